@@ -27,7 +27,7 @@ demo: ## Run the paper's use cases on four validators, with real brokers and sim
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-triggers test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
+.PHONY: test test-slow test-delivery test-triggers test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
 test: test-deps build ## Run the fast tests
 ifeq ($(NEXTEST),yes)
 	cargo nextest run --workspace
@@ -42,6 +42,14 @@ ifeq ($(NEXTEST),yes)
 else
 	cargo test --workspace --no-fail-fast -- slow_ --nocapture --test-threads 1
 endif
+
+# The size of the delivery test, and a comma-separated list of its scenarios. The default is all of them.
+MESSAGES ?= 1000000
+FAULTS ?= 500
+SCENARIO ?=
+test-delivery: test-deps ## Check that messages reach the chain once and in order despite faults: SCENARIO=mqtt-quorum SEED=N
+	cargo build --release --package pervade-cli --package pervade-tests --bins
+	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
 
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
 	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test trigger_model -- slow_ --nocapture
@@ -103,8 +111,8 @@ conformance-iot: ## Run third-party test suites for IoT formats: make conformanc
 # A comma-separated list of: transfers, erc20, fresh-slots, reads, traces.
 WORKLOADS ?= transfers,erc20
 RUNS ?= 5
-BENCHES = components compare cluster gateway client scheduled gas explorer
-.PHONY: bench bench-build $(BENCHES:%=bench-%)
+BENCHES = components compare cluster gateway client scheduled gas explorer fleet
+.PHONY: bench bench-build bench-fleet-soak $(BENCHES:%=bench-%)
 bench: bench-build ## Run all benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
 	for part in $(BENCHES); do \
@@ -136,6 +144,15 @@ bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls wait
 
 bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/release/gateway throughput
+
+# An older `pervade` binary to compare with, and the duration of the soak test.
+BASELINE ?=
+MINUTES ?= 30
+bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
+	$(TARGET_DIR)/release/bench fleet $(BASELINE:%=--baseline %)
+
+bench-fleet-soak: bench-build ## Run 100,000 devices for MINUTES, and check backlog, fees, memory and state growth
+	$(TARGET_DIR)/release/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
 
 bench-explorer: test-deps bench-build ## Measure the explorer with 10,000 things and 1,000,000 readings
 	tests/clients/run.sh --install

@@ -83,8 +83,14 @@ interface IPrecompile {
         ExposureSlots,
         /// The number of positions in the area.
         PolygonVertices,
+        /// The number of accounts of the member.
+        MemberAccounts,
+        /// The number of nodes of the member.
+        MemberNodes,
         /// The value of minReadings.
-        MinReadings
+        MinReadings,
+        /// The number of fleets that one account owns.
+        OwnerFleets
     }
 
     /// @notice The calldata has no function selector.

@@ -35,7 +35,7 @@ interface ISemantics is IPrecompile {
 
     /// @param property The keccak256 hash of the IRI.
     /// @param iri A term from a public vocabulary, such as SOSA, SAREF, QUDT or GS1.
-    /// @param unit A case-sensitive UCUM unit, or empty.
+    /// @param unit A case-sensitive UCUM unit of at most 31 bytes, or empty.
     /// @param exponent The scale of the property's numbers.
     /// @param minimum The lowest valid number at that scale.
     /// @param maximum The highest valid number at that scale.
@@ -65,18 +65,32 @@ interface ISemantics is IPrecompile {
         TimeSource timeSource;
     }
 
+    /// @notice One value of an Observed log.
+    /// @param number The value of a Number, Bool (0 or 1) or Position. For a Text or Bytes, it is an index into the log's `data`.
+    /// @param unit The UCUM unit as ASCII, right-padded with zeros.
+    struct Value {
+        bytes32 property;
+        ValueKind kind;
+        int256 number;
+        int8 exponent;
+        bytes32 unit;
+    }
+
     event ModelDefined(bytes32 indexed model, string iri);
     event MappingDefined(bytes32 indexed mappingId, bytes32 indexed model, Format format);
     /// @notice Emitted when an event is bound to a mapping. A zero `mappingId` means that the binding was removed.
     event EventBound(address indexed emitter, bytes32 indexed topic0, bytes32 indexed mappingId);
     /// @notice Emitted when a function is bound to a mapping. A zero `mappingId` means that the binding was removed.
     event CallBound(address indexed target, bytes4 indexed selector, bytes32 indexed mappingId);
-    /// @param source The thing that reported the observation, or the account that recorded it, as bytes32.
-    event Observed(bytes32 indexed source, bytes32 indexed subject, bytes32 indexed property, bytes32 mappingId, Observation observation, bytes32 payloadHash);
+    /// @notice Emitted once for all values of a payload that have the same subject and time, so usually once per message.
+    /// @param source The thing that reported the values, or the account that recorded them, as bytes32.
+    /// @param possibleDuplicate Whether a gateway could not rule out that the message has been published before.
+    /// @param data The contents of the Text and Bytes values.
+    event Observed(bytes32 indexed source, bytes32 indexed subject, bytes32 indexed mappingId, uint64 timeMs, TimeSource timeSource, TrustLevel trustLevel, bool possibleDuplicate, Value[] values, bytes[] data);
     /// @notice Emitted for a value that was rejected while the rest of its payload was accepted.
     /// @param property The rejected property, or zero if a nested part of the payload could not be decoded.
     /// @param reason The ABI-encoded error that a payload with only this value would revert with.
-    event ValueRejected(bytes32 indexed source, bytes32 indexed mappingId, bytes32 indexed property, bytes reason, bytes32 payloadHash);
+    event ValueRejected(bytes32 indexed source, bytes32 indexed mappingId, bytes32 indexed property, bytes reason);
 
     /// @notice Model {model} is not defined.
     error UnknownModel(bytes32 model);
@@ -125,8 +139,8 @@ interface ISemantics is IPrecompile {
     function normalize(bytes32 mappingId, bytes32 subject, bytes calldata payload) external view returns (Observation[] memory);
     /// @notice Decodes a payload with mapping `from` and encodes it with mapping `to`. Both must use the same model.
     function translate(bytes32 from, bytes32 to, bytes32 subject, bytes calldata payload) external view returns (bytes memory);
-    /// @notice Decodes a payload, stores the latest values with the caller as their source, and emits Observed or ValueRejected for
-    /// each value. If a payload has several values with the same property and time, the first one becomes the latest value.
+    /// @notice Decodes a payload, stores the latest values with the caller as their source, and emits Observed and
+    /// ValueRejected. If a payload has several values with the same property and time, the first one becomes the latest value.
     function record(bytes32 mappingId, bytes32 subject, bytes calldata payload) external returns (uint256 observations);
     /// @notice Returns the latest value of a property, or reverts with NoValue.
     /// @param source A thing, or an account as bytes32(uint256(uint160(account))).

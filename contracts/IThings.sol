@@ -41,10 +41,12 @@ interface IThings is IPrecompile {
     /// Triggered: the condition is met. Cleared: a silent subject has reported again, or a position has left a geofence.
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
-    /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger or retired the thing.
+    /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
+    /// transferred the thing.
     enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended }
 
-    /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay. NotAuthorized: its owner has no watch grant.
+    /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
+    /// NotAuthorized: its owner has no watch grant, or no permission to run scheduled calls.
     enum SuspensionReason { None, Underfunded, NotAuthorized }
 
     enum Comparison { Less, LessOrEqual, Equal, NotEqual, GreaterOrEqual, Greater }
@@ -80,7 +82,39 @@ interface IThings is IPrecompile {
         /// A failure must have a code from 1 to 9 and an empty result.
         MalformedFailure,
         /// Code 6 (no quorum) is only valid with Identical or Median aggregation.
-        UnexpectedNoQuorum
+        UnexpectedNoQuorum,
+        /// A response cannot be reported in the block that created its request.
+        SameBlock,
+        /// The device signed a time more than 30 seconds before the request was created; check its clock.
+        StaleResponse,
+        /// The thing was transferred or retired after the request was created, so the request can only fail.
+        Superseded
+    }
+
+    /// @notice The reason for InvalidBatch.
+    enum BatchFault {
+        /// The batch is larger than 112 KiB; split it.
+        TooLarge,
+        /// The first byte of the batch is not a known version.
+        UnknownVersion,
+        /// The batch is truncated, refers to a missing group, or contains an invalid number or string.
+        Malformed,
+        /// The batch is not in its canonical encoding.
+        NotCanonical,
+        /// A batch must have 1 to 256 entries.
+        EntryCount,
+        /// A stream must have 1 to 64 gateways.
+        GatewayCount,
+        /// The ID of an instance is longer than 256 bytes.
+        IdTooLong,
+        /// An entry that enrolls an instance must have 1 to 8 values.
+        ValueCount,
+        /// Each confirmation must have 65 bytes, and there must not be more of them than gateways.
+        MalformedConfirmations,
+        /// A confirmation is not signed for this batch by one of the stream's gateways.
+        ForeignConfirmation,
+        /// The batch is not confirmed by more than two thirds of the stream's gateways.
+        NoQuorum
     }
 
     /// @notice The reason for InvalidTrigger.
@@ -114,6 +148,7 @@ interface IThings is IPrecompile {
         string affordance;      // The name of the property or action in the Thing Description.
         bytes input;            // JSON {"uriVariables": {...}, "data": ...}, or empty.
         bytes32 mappingId;      // Decodes the response into abi.encode(ISemantics.Observation[]). Zero returns the raw bytes.
+                                // Only a mapping that the affordance lists updates the thing, and only if the input is empty.
         IThings.Aggregation aggregation;
         uint8 minGateways;      // Identical, Median: the request reverts if the thing has fewer gateways.
         uint64 deadline;
@@ -170,17 +205,27 @@ interface IThings is IPrecompile {
 
     /// @notice A message from a device. The device signs the EIP-712 struct
     /// DeviceMessage(bytes32 thing,uint64 generation,uint64 sequence,uint64 observedAtMs,bytes32 mappingId,bytes32 payloadHash)
-    /// in the domain (name "Pervade", version "1", chainId, verifyingContract 0x…7101). The signature is either a raw signature or a
-    /// COSE_Sign1 whose payload is the digest.
+    /// in the domain (name "Pervade", version "1", chainId, verifyingContract 0x…7101, salt: the genesis hash). The signature is either a
+    /// raw signature or a COSE_Sign1 whose payload is the digest.
     struct Message { bytes32 thing; uint64 sequence; uint64 observedAtMs; bytes32 mappingId; bytes payload; bytes signature; }
 
     /// @param fleet The instance's fleet, or zero if the thing is not an instance.
     /// @param values The values of the fleet's variables. Empty if the instance is retired.
     struct Instance { bytes32 fleet; string[] values; }
 
-    /// @notice Emitted when a gateway attests an unsigned message or a response. A `trustLevel` of None means that the message is not
-    /// accepted by this attestation, for example because more gateways must attest it.
-    event GatewayAttested(bytes32 indexed thing, bytes32 indexed payloadHash, address indexed gateway, TrustLevel trustLevel, uint64 sequence);
+    /// @notice Emitted for an accepted unsigned message that yields no ISemantics.Observed log, such as a message without a mapping or a
+    /// death certificate.
+    event MessageAttested(bytes32 indexed thing, bytes32 payloadHash, uint64 timeMs, TrustLevel trustLevel, bool possibleDuplicate);
+    /// @notice Emitted when a batch becomes the head of its stream. The batch is in the calldata of the transaction.
+    /// @param position 1 for the stream's first batch, 2 for the next, and so on.
+    /// @param accepted A bitmap in which bit i is set if entry i was published. The others emitted MessageRejected.
+    event BatchIngested(bytes32 indexed stream, address indexed gateway, uint64 position, bytes32 head, uint256 accepted);
+    /// @notice Emitted when one of a stream's gateways submits a batch whose parent is not the head. The batch has no other effect.
+    event BatchStale(bytes32 indexed stream, address indexed gateway, bytes32 batchHash, bytes32 parent);
+    event AllowanceSet(address indexed owner, address indexed gateway, uint128 value);
+    /// @notice Emitted when an owner pays a gateway `value` wei for the `gas` of its accepted messages. If the allowance or the owner's
+    /// balance is too low, `value` is less than `gas` times the base fee.
+    event GatewayRefunded(address indexed owner, address indexed gateway, uint64 gas, uint256 value);
     event MinTrustLevelSet(bytes32 indexed thing, TrustLevel minimum);
     event ThingRegistered(bytes32 indexed thing, address indexed owner, string id, uint64 generation);
     /// @notice Emitted after ThingRegistered for a new instance, and on its own when the values of an instance change.
@@ -188,7 +233,9 @@ interface IThings is IPrecompile {
     event EnrollmentQuotaSet(bytes32 indexed fleet, uint32 quota, string prefix);
     event PresenceChanged(bytes32 indexed thing, bool offline);
     event ThingUpdated(bytes32 indexed thing, bytes32 descriptionHash);
-    event ThingTransferred(bytes32 indexed thing, address indexed owner);
+    /// @param to The zero address if the offer is withdrawn.
+    event TransferOffered(bytes32 indexed thing, address indexed to, uint32 offer);
+    event ThingTransferred(bytes32 indexed thing, address indexed owner, uint64 generation);
     event KeyRotated(bytes32 indexed thing, KeyType keyType, bytes key);
     event ThingRetired(bytes32 indexed thing);
     event GatewaysAssigned(bytes32 indexed thing, address[] gateways);
@@ -196,8 +243,11 @@ interface IThings is IPrecompile {
     event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester);
     event StatusChanged(uint256 indexed requestId, Status indexed status, uint16 code, bytes32 resultHash);
     event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash);
+    /// @param sequence The sequence number of the message, or zero in ingest.
+    /// @param index The index of the message in its batch.
     /// @param code One of the codes of publishBatch.
-    event MessageRejected(bytes32 indexed thing, uint64 indexed sequence, uint16 code);
+    /// @param reason The cause as an ABI-encoded error, such as UnknownThing or the error of the mapping.
+    event MessageRejected(bytes32 indexed thing, uint64 indexed sequence, uint16 index, uint16 code, bytes reason);
     event TriggerCreated(uint256 indexed triggerId, bytes32 indexed thing, address indexed owner);
     /// @notice Emitted for each call of an action.
     event Triggered(uint256 indexed triggerId, Firing firing, bool succeeded);
@@ -221,6 +271,16 @@ interface IThings is IPrecompile {
 
     /// @notice Thing {thing} is not registered.
     error UnknownThing(bytes32 thing);
+    /// @notice Account {owner} owns no thing or fleet with this ID.
+    error UnknownId(address owner);
+    /// @notice Things {first} and {second} have the same owner and ID; use one of these identifiers, or retire one of the things.
+    error AmbiguousId(bytes32 first, bytes32 second);
+    /// @notice The ID is taken by thing {thing}, which the caller owns or has transferred; retire it or use another ID.
+    error IdInUse(bytes32 thing);
+    /// @notice Offer {offer} is not the current offer of this thing to the caller; read it with transferOfferOf.
+    error UnknownOffer(uint32 offer);
+    /// @notice The instances of a fleet cannot change while it is offered to {to}; withdraw the offer first.
+    error TransferPending(address to);
     /// @notice Request {requestId} does not exist.
     error UnknownRequest(uint256 requestId);
     /// @notice Trigger {triggerId} does not exist.
@@ -235,6 +295,16 @@ interface IThings is IPrecompile {
     error InvalidRequest(RequestFault fault);
     /// @notice The report is invalid. {fault}.
     error InvalidReport(ReportFault fault);
+    /// @notice The batch is invalid. {fault}.
+    error InvalidBatch(BatchFault fault);
+    /// @notice Thing {thing} is not in the batch's stream; check its owner, gateways and minimum trust level.
+    error WrongStream(bytes32 thing);
+    /// @notice Thing {thing} needs a quorum of gateways; submit its messages and enrollment with ingest.
+    error QuorumRequired(bytes32 thing);
+    /// @notice Fleet {fleet} does not let its gateways enroll this device; raise the enrollment quota or change its prefix.
+    error EnrollmentDenied(bytes32 fleet);
+    /// @notice Only a transaction can call this function, not a contract.
+    error CallerIsNotAccount();
     /// @notice The trigger is invalid. {fault}.
     error InvalidTrigger(TriggerFault fault);
     /// @notice The key, signature or proof is invalid, or its signer is not allowed to sign for this thing or request.
@@ -275,23 +345,33 @@ interface IThings is IPrecompile {
     /// @notice Registers a thing that the caller owns.
     /// @param key A curve point of 33, 64 or 65 bytes, or an Ed25519 key of 32 bytes. Empty for KeyType.None.
     /// @param possession The key's signature over Register(string id,address owner), which proves possession of the key.
-    /// A retired ID stays reserved for its last owner and its last key. To register it for another account, that key must sign
-    /// Takeover(string id,address owner,uint64 generation) with the new generation.
-    /// For a thing without a key, leave this empty. The exception is a retired thing that another account registered first: its last
-    /// owner passes the thing's 32-byte identifier to register it again.
-    /// @return thing keccak256(bytes(id)). For a thing without a key it is keccak256(abi.encode(msg.sender, id)), so that no account
-    /// can claim another's identifier.
+    /// For a thing without a key, leave this empty.
+    /// @return thing keccak256(abi.encode(msg.sender, id)), so no account can claim another's ID. If the caller has retired a thing with
+    /// this ID that it received by transfer, that thing is registered again and keeps its identifier.
     function register(string calldata id, KeyType keyType, bytes calldata key, bytes calldata description, bytes calldata possession) external returns (bytes32 thing);
     /// @notice Replaces the Thing Description of a thing, or the Thing Model of a fleet.
     function update(bytes32 thing, bytes calldata description) external;
     function rotateKey(bytes32 thing, KeyType keyType, bytes calldata key) external;
-    function transferThing(bytes32 thing, address owner) external;
+    /// @notice Returns the identifier of the thing, fleet or instance with this ID that `owner` currently owns. Reverts with UnknownId if
+    /// there is none, and with AmbiguousId if there are several.
+    function resolve(address owner, string calldata id) external view returns (bytes32 thing);
+    /// @notice Offers a thing or fleet to `to`, replacing any earlier offer. The zero address withdraws the offer. The instances of an
+    /// offered fleet cannot be enrolled or changed.
+    /// @return offer The number that `to` passes to acceptTransfer.
+    function offerTransfer(bytes32 thing, address to) external returns (uint32 offer);
+    /// @notice Makes the caller the owner of a thing or fleet that was offered to it. The thing keeps its identifier, and starts a new
+    /// generation as if it had just been registered: it has no key, grants, gateways, minimum trust level or enrollment quota. Its
+    /// triggers end and its open requests can only fail. The same applies to every instance of a fleet, which stays enrolled.
+    /// @param description The Thing Description, or the Thing Model of a fleet. It replaces that of the previous owner.
+    function acceptTransfer(bytes32 thing, uint32 offer, bytes calldata description) external;
+    /// @return to The zero address if the thing is not offered.
+    function transferOfferOf(bytes32 thing) external view returns (address to, uint32 offer);
     function retire(bytes32 thing) external;
     /// @notice Sets the gateways that serve the thing. Open requests keep the gateways that they were created with.
     /// @param gateways An empty list selects the chain's gateways.
     function assignGateways(bytes32 thing, address[] calldata gateways) external;
     /// @notice Sets the minimum trust level for the thing's data.
-    /// None accepts signed messages, and the results of requests with any aggregation.
+    /// None accepts only data that the device signed if it has a key, and otherwise the results of requests with any aggregation.
     /// Gateway and Quorum also accept unsigned messages that one of the thing's gateways, or more than two thirds of them, attest.
     /// Device accepts only data that the device signed.
     /// Results below the minimum still reach the requester, but do not update the latest values or fire triggers.
@@ -317,7 +397,7 @@ interface IThings is IPrecompile {
     /// @return fleet keccak256(abi.encode(msg.sender, id)).
     function registerFleet(string calldata id, bytes calldata model) external returns (bytes32 fleet);
     /// @notice Adds instances to a fleet. The owner can also change the values of existing instances. The fleet's gateways can only add
-    /// new instances, within the enrollment quota.
+    /// new instances, within the enrollment quota, and only if one gateway suffices. A quorum of gateways enrolls with ingest.
     /// @param instances For each instance, the values of the placeholders in the ID and the model, sorted by placeholder name.
     /// @return things keccak256(abi.encode(fleet, id)) for each instance, or zero if a gateway's call did not enroll it.
     function enroll(bytes32 fleet, string[][] calldata instances) external returns (bytes32[] memory things);
@@ -334,27 +414,50 @@ interface IThings is IPrecompile {
     function request(Request calldata request_) external payable returns (uint256 requestId);
     function cancel(uint256 requestId) external;
     /// @notice Records that a gateway holds the request until the device is online again.
-    /// @param signature The gateway's signature over Custody(uint256 requestId).
+    /// @param signature The gateway's signature over Custody(bytes32 requestHash).
     function queue(uint256 requestId, bytes calldata signature) external;
     /// @notice Settles a request with a result or a failure code. Any account can submit the proof.
     function report(uint256 requestId, uint16 code, bytes calldata result, bytes calldata proof) external;
     /// @notice Retries a failed callback. Only the requester can call this, and it pays for the callback again.
     function retryCallback(uint256 requestId) external;
     /// @notice Retries a failed callback with more gas. A caller other than the requester must send the maximum cost of the callback as
-    /// value. Unused funds are credited to the requester.
+    /// value. Unused funds are credited to the requester. If gas is free, the caller must share the requester's quota.
     function retryCallbackWithGas(uint256 requestId, uint32 callbackGas) external payable;
     function requestOf(uint256 requestId) external view returns (address requester, Request memory request_, uint64 created);
+    /// @notice Returns the values that bind signatures to a request. They exist once the block that created the request is complete.
+    /// @return challenge keccak256(abi.encode(requestId, the hash of that block)).
+    /// @return requestHash The EIP-712 struct hash of
+    /// RequestContent(bytes32 thing,uint8 operation,string affordance,bytes input,bytes32 challenge).
+    function challengeOf(uint256 requestId) external view returns (bytes32 challenge, bytes32 requestHash);
     function statusOf(uint256 requestId) external view returns (Status status, uint16 code, bytes32 resultHash);
     function resultOf(uint256 requestId) external view returns (bytes memory result);
     /// @notice Returns a page of the thing's open requests, oldest first.
     function pending(bytes32 thing, uint256 cursor, uint256 limit) external view returns (uint256[] memory requestIds, uint256 next);
 
-    /// @notice Publishes a message. If it has no signature, the caller attests it and must be one of the thing's gateways.
+    /// @notice Publishes a message. If it has no signature, the caller attests it. The caller must then be one of the thing's gateways
+    /// and suffice for its minimum trust level, and the message is not deduplicated.
     function publish(Message calldata message) external;
     /// @notice Publishes several messages. A rejected message emits MessageRejected and does not affect the others.
     /// @return codes For each message, 0: accepted; 1: unknown thing; 2: sequence number already used; 3: observed in the future;
-    /// 4: invalid signature; 5: the mapping rejects the payload; 6: payload or signature too long.
+    /// 4: invalid signature, or the caller cannot attest the message; 5: the mapping rejects the payload; 6: payload or signature too long;
+    /// 7 (only in ingest): the thing is not in the batch's stream.
     function publishBatch(Message[] calldata messages) external returns (uint16[] memory codes);
+    /// @notice Publishes a batch of unsigned messages exactly once. Only a transaction from one of the stream's gateways can call this.
+    /// A stream comprises the things that have the same owner, gateways and minimum trust level (Gateway or Quorum). Each batch names
+    /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
+    /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
+    /// @param batch The encoded batch, as specified in docs/reference/protocol.md.
+    /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the
+    /// minimum trust level is Quorum, they and the caller must be more than two thirds of the gateways.
+    /// @return accepted A bitmap in which bit i is set if entry i was published.
+    function ingest(bytes calldata batch, bytes calldata confirmations) external returns (uint256 accepted);
+    /// @return stream keccak256(abi.encode(owner, gateways, minimum == Quorum)) for a thing or fleet, or zero if its minimum trust level
+    /// does not allow unsigned messages.
+    function streamOf(bytes32 thing) external view returns (bytes32 stream);
+    /// @return head The keccak256 hash of the stream's last batch, or zero if it has none.
+    /// @return position The number of its batches.
+    /// @return blockNumber The block that contains the last batch.
+    function streamHead(bytes32 stream) external view returns (bytes32 head, uint64 position, uint64 blockNumber);
     /// @notice Returns whether the thing's last message was a death certificate, which is a message with mappingId 1. The latest values
     /// of an offline thing are stale.
     function isOffline(bytes32 thing) external view returns (bool);
@@ -392,4 +495,11 @@ interface IThings is IPrecompile {
     function fund(address account) external payable;
     function balanceOf(address account) external view returns (uint256 free, uint256 reserved);
     function withdraw(address to, uint256 value) external;
+    /// @notice Lets `gateway` take up to `value` wei from the caller's balance in this precompile. When the gateway's transaction calls
+    /// ingest or publishBatch, it is refunded the base fee for the gas of the caller's accepted messages. The value sent is added to the
+    /// caller's balance.
+    function setAllowance(address gateway, uint128 value) external payable;
+    /// @return remaining The wei that are left of the allowance.
+    /// @return available The lesser of `remaining` and the owner's free balance.
+    function allowanceOf(address owner, address gateway) external view returns (uint128 remaining, uint128 available);
 }

@@ -16,7 +16,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends ca-certifica
 COPY --from=build /pervade /usr/bin/pervade
 USER pervade
 WORKDIR /var/lib/pervade
-ENV PERVADE_DATADIR=/var/lib/pervade/data
+ENV PERVADE_DATADIR=/var/lib/pervade/data PERVADE_GATEWAY_JOURNAL_DIR=/var/lib/pervade/gateway
 VOLUME /var/lib/pervade
 # Peer-to-peer (TCP and QUIC), JSON-RPC over HTTP, and JSON-RPC over WebSocket.
 EXPOSE 30303/tcp 30303/udp 8545 8546

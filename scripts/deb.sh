@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 
 root=$work/root
 install -D "$binary" "$root/usr/bin/pervade"
-install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/pervade.service deploy/packaging/pervade-signer.service
+install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/*.service
 "$binary" completions bash | install -D -m 644 /dev/stdin "$root/usr/share/bash-completion/completions/pervade"
 "$binary" completions zsh | install -D -m 644 /dev/stdin "$root/usr/share/zsh/vendor-completions/_pervade"
 "$binary" completions fish | install -D -m 644 /dev/stdin "$root/usr/share/fish/vendor_completions.d/pervade.fish"

@@ -20,7 +20,7 @@ strip --strip-all --remove-section=.comment -o "$files/pervade" "$binary"
 "$binary" completions zsh > "$files/completions/_pervade"
 "$binary" completions fish > "$files/completions/pervade.fish"
 "$binary" man "$files/man"
-cp -r LICENSE CHANGELOG.md deploy/monitoring deploy/packaging/pervade.service deploy/packaging/pervade-signer.service "$files/"
+cp -r LICENSE CHANGELOG.md deploy/monitoring deploy/packaging/*.service "$files/"
 cp docs/how-to/install.md "$files/INSTALL.md"
 
 rm -rf "$out"

@@ -1,7 +1,7 @@
 //! Builds the genesis of a new Pervade network.
 use crate::{
-    BaseFeeRule, BeneficiaryRule, ChainSpec, PermissionRule, PervadeConfig, PrecompileActivations, ValidatorConfig,
-    fork_table::FORKS, genesis_json::PERVADE_FIELD, params, validator_set_hash,
+    BaseFeeRule, BeneficiaryRule, ChainSpec, MemberConfig, PermissionRule, PervadeConfig, PrecompileActivations,
+    ValidatorConfig, fork_table::FORKS, genesis_json::PERVADE_FIELD, params, validator_set_hash,
 };
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip7840::BlobParams};
 use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
@@ -17,6 +17,8 @@ pub struct NetworkParams {
     pub timestamp: u64,
     /// The initial validator set.
     pub validators: Vec<ValidatorConfig>,
+    /// The initial members.
+    pub members: Vec<MemberConfig>,
     /// The prefunded accounts and their balances in wei.
     pub funded: Vec<(Address, U256)>,
     /// The gas limit of every block.
@@ -49,6 +51,7 @@ impl NetworkParams {
             chain_id,
             timestamp: 0,
             validators: defaults.validators,
+            members: Vec::new(),
             funded: Vec::new(),
             gas_limit: defaults.gas_limit,
             transaction_gas_limit: defaults.transaction_gas_limit,
@@ -74,6 +77,7 @@ impl ChainSpec {
     pub fn new_network(network: NetworkParams) -> Genesis {
         let pervade = PervadeConfig {
             validators: network.validators,
+            members: network.members.into(),
             block_period_ms: network.block_period_ms,
             empty_block_period_ms: network.empty_block_period_ms,
             gas_limit: network.gas_limit,

@@ -2,6 +2,7 @@
 use crate::{
     Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig,
     error::FieldError,
+    members,
     network::{SYSTEM_CONTRACTS, SystemContract},
     params, validator_set_hash, validators,
 };
@@ -22,6 +23,7 @@ pub(crate) fn check(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSche
 
 fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), FieldError> {
     validators::check(&pervade.validators, "config.pervade.validators")?;
+    members::check(&pervade.members)?;
     let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
     let (period, empty) = (pervade.block_period_ms, pervade.empty_block_period_ms);
     if period > params::BLOCK_PERIOD_MS_MAX {

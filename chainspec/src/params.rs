@@ -93,7 +93,7 @@ pub const SYSTEM_GAS_SHARE_PERCENT_DEFAULT: u64 = 20;
 pub const BASE_FEE_MAX: u64 = 1_000_000_000_000_000;
 /// The base fee of the first EIP-1559 block, in wei per gas.
 pub const INITIAL_BASE_FEE: u64 = 1_000_000_000;
-/// The default minimum of the dynamic base fee, in wei per gas.
+/// The default minimum of the dynamic base fee, and the fixed base fee of generated networks, in wei per gas.
 pub const BASE_FEE_MINIMUM_DEFAULT: u64 = 1_000_000;
 /// The EIP-1559 elasticity multiplier. The gas target is the gas limit divided by this value.
 pub const BASE_FEE_ELASTICITY: u64 = 2;
@@ -113,10 +113,18 @@ pub const POWER_CHANGE_DIVISOR: u64 = 3;
 pub const POWER_CHANGE_VALIDATORS_MIN: usize = 4;
 /// The maximum lifetime of a governance proposal, in seconds (30 days).
 pub const PROPOSAL_SECONDS_MAX: u64 = 30 * 86_400;
-/// The maximum size of a proposal's arguments, in bytes. The largest action needs 256.
+/// The maximum size of a proposal's arguments, in bytes. The largest action needs 736.
 pub const PROPOSAL_ARGUMENTS_BYTES_MAX: usize = 1_024;
 /// The maximum number of chain-wide gateways. All of them serve any thing that has no gateways of its own.
 pub const GATEWAYS_MAX: usize = 64;
+/// The maximum number of members, including expelled ones.
+pub const MEMBERS_MAX: usize = 256;
+/// The maximum length of a member's name, in bytes. It fits into one storage slot.
+pub const MEMBER_NAME_BYTES_MAX: usize = 31;
+/// The maximum number of accounts of a member, including its admin. Revoked accounts and created contracts do not count.
+pub const MEMBER_ACCOUNTS_MAX: usize = 256;
+/// The maximum number of nodes of a member.
+pub const MEMBER_NODES_MAX: usize = 16;
 /// The minimum notice for scheduling a fork, in seconds. It gives operators time to upgrade.
 pub const FORK_NOTICE_SECONDS_MIN: u64 = 3_600;
 /// The permission to send transactions.

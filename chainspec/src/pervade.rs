@@ -1,5 +1,5 @@
 //! The `config.pervade` section of a genesis file.
-use crate::params;
+use crate::{GenesisMembers, params};
 use alloy_primitives::Address;
 use pervade_light::ValidatorConfig;
 use serde::Serialize;
@@ -11,6 +11,9 @@ use serde::Serialize;
 pub struct PervadeConfig {
     /// The initial validator set, with 1 to [`params::VALIDATORS_MAX`] members.
     pub validators: Vec<ValidatorConfig>,
+    /// The initial members.
+    #[serde(skip_serializing_if = "GenesisMembers::is_empty")]
+    pub members: GenesisMembers,
     /// The minimum interval between blocks that contain transactions, in milliseconds. With zero, a block is proposed
     /// as soon as a transaction arrives.
     pub block_period_ms: u64,
@@ -119,6 +122,7 @@ impl PervadeConfig {
     pub fn new(validators: Vec<ValidatorConfig>, gas_limit: u64) -> Self {
         Self {
             validators,
+            members: GenesisMembers::default(),
             block_period_ms: params::BLOCK_PERIOD_MS_DEFAULT,
             empty_block_period_ms: params::EMPTY_BLOCK_PERIOD_MS_DEFAULT,
             gas_limit,
@@ -170,6 +174,10 @@ impl PervadeConfig {
 }
 
 impl BaseFeeRule {
+    /// The rule of the networks that Pervade generates. Devices do not send less when the price rises, so a fee that
+    /// follows demand would grow without bound under a sustained load.
+    pub const GENERATED: Self = Self::Fixed { value: params::BASE_FEE_MINIMUM_DEFAULT };
+
     /// Returns the base fee of the genesis block if the file does not specify one.
     pub fn initial(&self) -> u64 {
         match *self {

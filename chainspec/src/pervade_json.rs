@@ -3,7 +3,8 @@
 //! Unknown fields are rejected. A misspelled field would otherwise silently use its default, and nodes with different
 //! settings disagree on blocks.
 use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations, ValidatorConfig,
+    Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NodeId, PermissionRule, PervadeConfig,
+    PrecompileActivations, ValidatorConfig,
     error::FieldError,
     json::{JsonObject, JsonValue},
     params,
@@ -11,6 +12,7 @@ use crate::{
 
 const FIELDS: &[&str] = &[
     "validators",
+    "members",
     "blockPeriodMs",
     "emptyBlockPeriodMs",
     "gasLimit",
@@ -27,6 +29,7 @@ pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeCon
     let mut object = section.object()?;
     let validators = object.required("validators")?.array()?.iter().map(validator).collect::<Result<_, _>>()?;
     let mut config = PervadeConfig::new(validators, gas_limit);
+    read_into(&mut config.members, &mut object, "members", |value| list(value, member).map(Into::into))?;
     read_into(&mut config.block_period_ms, &mut object, "blockPeriodMs", JsonValue::u64)?;
     read_into(&mut config.empty_block_period_ms, &mut object, "emptyBlockPeriodMs", JsonValue::u64)?;
     read_into(&mut config.gas_limit, &mut object, "gasLimit", JsonValue::u64)?;
@@ -61,6 +64,30 @@ fn validator(value: &JsonValue<'_>) -> Result<ValidatorConfig, FieldError> {
     };
     object.reject_unknown_fields(&["account", "publicKey", "power"])?;
     Ok(validator)
+}
+
+fn list<'a, T>(
+    value: &JsonValue<'a>,
+    reader: impl Fn(&JsonValue<'a>) -> Result<T, FieldError>,
+) -> Result<Vec<T>, FieldError> {
+    value.array()?.iter().map(reader).collect()
+}
+
+fn member(value: &JsonValue<'_>) -> Result<MemberConfig, FieldError> {
+    let mut object = value.object()?;
+    let mut member = MemberConfig::new(object.required("name")?.string()?, object.required("admin")?.address()?);
+    // Validation rejects the values that do not fit.
+    read_into(&mut member.permissions, &mut object, "permissions", |value| {
+        Ok(u8::try_from(value.u64()?).unwrap_or(u8::MAX))
+    })?;
+    read_into(&mut member.accounts, &mut object, "accounts", |value| list(value, JsonValue::address))?;
+    read_into(&mut member.nodes, &mut object, "nodes", |value| list(value, node))?;
+    object.reject_unknown_fields(&["name", "admin", "permissions", "accounts", "nodes"])?;
+    Ok(member)
+}
+
+fn node(value: &JsonValue<'_>) -> Result<NodeId, FieldError> {
+    value.string()?.parse().map_err(|reason: String| value.reject(reason))
 }
 
 fn base_fee(value: &JsonValue<'_>) -> Result<BaseFeeRule, FieldError> {

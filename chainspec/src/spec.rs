@@ -6,6 +6,7 @@ use crate::{
 use alloy_consensus::Header;
 use alloy_genesis::Genesis;
 use alloy_primitives::{Address, B256, U256};
+use pervade_contracts::SigningDomain;
 use std::{fs::File, io::Read, path::Path, sync::Arc};
 
 /// The validated specification of a chain, read from its genesis file. It is usually shared in an `Arc`.
@@ -97,6 +98,11 @@ impl ChainSpec {
     /// Returns the hash of the genesis block.
     pub fn genesis_hash(&self) -> B256 {
         self.hash
+    }
+
+    /// Returns the domain of the signatures that devices and gateways make for this chain.
+    pub fn signing_domain(&self) -> SigningDomain {
+        SigningDomain { chain_id: self.chain_id(), genesis_hash: self.hash }
     }
 
     /// Returns whether the genesis block is a proof-of-stake block, which means that the terminal total difficulty is

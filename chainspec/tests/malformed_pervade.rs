@@ -94,7 +94,7 @@ fn rejects_malformed_pervade_sections() {
             "blockPeriod",
             Some(json!(500)),
             "config.pervade.blockPeriod".into(),
-            "unknown field; expected one of validators, blockPeriodMs",
+            "unknown field; expected one of validators, members, blockPeriodMs",
         ),
         ("blockPeriodMs", Some(json!(60_001)), "config.pervade.blockPeriodMs".into(), "at most 60000"),
         ("blockPeriodMs", Some(json!("fast")), "config.pervade.blockPeriodMs".into(), "expected a whole number"),

@@ -1,13 +1,14 @@
 //! The top-level command line arguments.
 use crate::commands::{
     admin::AdminCommand,
+    checkpoint::CheckpointArgs,
     datadir::DatadirCommand,
     device::DeviceCommand,
     devnet::DevnetArgs,
     export::ExportArgs,
     gateway::GatewayArgs,
     genesis::{CheckArgs, NewArgs},
-    governance::GovernanceCommand,
+    governance::{GovernanceCommand, MemberCommand},
     import::ImportArgs,
     keys::KeysCommand,
     mapping::MappingCommand,
@@ -65,6 +66,8 @@ pub enum Command {
     Status(StatusArgs),
     /// Verify a node's head block, starting from genesis or a trusted block
     Verify(VerifyArgs),
+    /// Print a block of a node that you trust, for --checkpoint
+    Checkpoint(CheckpointArgs),
     /// Import blocks from an RLP file
     Import(ImportArgs),
     /// Export blocks to an RLP file
@@ -81,6 +84,9 @@ pub enum Command {
     /// Propose and vote on changes to validators, gateways, parameters and permissions
     #[command(subcommand)]
     Governance(GovernanceCommand),
+    /// List, admit and expel member organizations, and manage a member's accounts and nodes
+    #[command(subcommand)]
+    Member(MemberCommand),
     /// Create, import and inspect keys
     #[command(subcommand)]
     Keys(KeysCommand),

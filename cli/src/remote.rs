@@ -21,12 +21,27 @@ fn revert_hint(output: &[u8], is_of_things: bool) -> Option<&'static str> {
         IPrecompile::NotAuthorized::SELECTOR if is_of_things => {
             Some("`pervade thing show` names the owner; pass the owner's keystore with --key")
         }
-        IPrecompile::NotAuthorized::SELECTOR => {
-            Some("only validator accounts can propose and vote; `pervade governance show` lists them")
-        }
+        IPrecompile::NotAuthorized::SELECTOR => Some(
+            "only validator accounts can propose and vote, and only admins can manage a member; \
+             `pervade governance show` lists them",
+        ),
         IGovernance::UnknownProposal::SELECTOR => Some("`pervade governance list --all` lists the proposals"),
         _ => None,
     }
+}
+
+/// The node to connect to.
+#[derive(Debug, Clone, clap::Args)]
+pub struct RemoteArgs {
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
+    pub rpc: String,
 }
 
 /// A connection to a running node. Its responses are not verified.

@@ -12,9 +12,10 @@ contract Thermometer is ThingClient {
     /// @notice The failure code of the latest request, or 0 if it succeeded.
     uint16 public failure;
 
+    /// @param owner The account that owns the sensor.
     /// @param id The ID under which the sensor is registered.
-    constructor(string memory id) {
-        sensor = keccak256(bytes(id));
+    constructor(address owner, string memory id) {
+        sensor = THINGS.resolve(owner, id);
     }
 
     /// @notice Requests the temperature. The value sent pays for the request.

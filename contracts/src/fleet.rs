@@ -9,8 +9,10 @@ use alloy_sol_types::SolValue;
 
 /// The `@type` of a Thing Model, as a JSON string.
 pub const MODEL_TYPE: &str = "\"tm:ThingModel\"";
-/// The characters that values may not contain, because they are special in JSON strings, URLs or MQTT topics.
-const RESERVED: &str = "\"\\/+#{}%?&";
+/// The characters that values may not contain, because they are MQTT wildcards or delimit placeholders.
+const RESERVED: &str = "+#{}";
+/// The characters that are special in URLs or JSON strings. Escaped, each takes up to three bytes.
+const ESCAPED: &str = " \"\\/%?&";
 
 /// Finds the first placeholder and returns the text before it, its name and the text after it.
 ///
@@ -45,17 +47,21 @@ pub fn instance_id<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<S
     for (name, value) in values {
         let (name, value) = (name.as_ref(), value.as_ref());
         let is_reserved = |character: char| character.is_ascii_control() || RESERVED.contains(character);
-        if value.len() > FLEET_VALUE_BYTES_MAX || matches!(value, "" | "." | "..") || value.contains(is_reserved) {
-            return Err(format!("{name} must have 1 to {FLEET_VALUE_BYTES_MAX} bytes, and none of {RESERVED}"));
+        if value.contains(is_reserved) {
+            return Err(format!("{name} must not contain control characters or any of {RESERVED}"));
+        }
+        if value.split('/').any(|level| matches!(level, "" | "." | "..")) {
+            return Err(format!("{name} must not be empty, `.` or `..`, and neither may a part between slashes"));
+        }
+        let escaped = value.matches(|character| ESCAPED.contains(character)).count();
+        if value.len().saturating_add(escaped.saturating_mul(2)) > FLEET_VALUE_BYTES_MAX {
+            return Err(format!(
+                "{name} may have at most {FLEET_VALUE_BYTES_MAX} bytes, of which a space and each of{ESCAPED} take three"
+            ));
         }
     }
     let id = fill(fleet_id, values, |id, value| {
-        for byte in value.bytes() {
-            match byte.is_ascii_alphanumeric() || b"-._~:@".contains(&byte) {
-                true => id.push(byte.into()),
-                false => id.push_str(&format!("%{byte:02X}")),
-            }
-        }
+        percent_encode(id, value, |character| !character.is_ascii_alphanumeric() && !"-._~:@".contains(character));
     })?;
     if id.len() > THING_ID_BYTES_MAX {
         return Err(format!("the id would have more than {THING_ID_BYTES_MAX} bytes"));
@@ -68,13 +74,46 @@ pub fn instance_name(fleet: B256, id: &str) -> B256 {
     keccak256((fleet, id).abi_encode_params())
 }
 
-/// Returns the Thing Description of the instance with the given ID and values.
+/// Returns the Thing Description of the instance with the given ID and values. Values are escaped, so that they
+/// cannot change the structure of the document or of a URL in `href` or `base`.
 ///
 /// # Errors
 /// Returns an error if a value is missing.
 pub fn describe(model: &str, fleet_id: &str, id: &str, values: &[(&str, &str)]) -> Result<String, String> {
     let model = model.replace(MODEL_TYPE, "\"Thing\"").replace(&format!("\"{fleet_id}\""), &format!("\"{id}\""));
-    fill(&model, values, String::push_str)
+    let in_url = |out: &mut String, value: &str| percent_encode(out, value, |character| ESCAPED.contains(character));
+    let in_string = |out: &mut String, value: &str| out.push_str(&value.replace('\\', "\\\\").replace('"', "\\\""));
+    let (mut described, mut rest, mut previous) = (String::with_capacity(model.len()), model.as_str(), "");
+    while let Some((before, string, after)) = split_string(rest) {
+        let is_url = matches!(previous, "\"href\"" | "\"base\"") && before.trim_ascii() == ":";
+        described.push_str(before);
+        described.push_str(&if is_url { fill(string, values, in_url) } else { fill(string, values, in_string) }?);
+        (previous, rest) = (string, after);
+    }
+    described.push_str(rest);
+    Ok(described)
+}
+
+/// Finds the first JSON string and returns the text before it, the string with its quotes, and the text after it.
+fn split_string(json: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = json.split_at_checked(json.find('"')?)?;
+    let mut is_escaped = false;
+    let length = rest.bytes().skip(1).position(|byte| {
+        let is_end = byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_end
+    })?;
+    let (string, after) = rest.split_at_checked(length.saturating_add(2))?;
+    Some((before, string, after))
+}
+
+fn percent_encode(out: &mut String, value: &str, is_encoded: impl Fn(char) -> bool) {
+    for character in value.chars() {
+        match is_encoded(character) {
+            true => out.extend(character.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("%{byte:02X}"))),
+            false => out.push(character),
+        }
+    }
 }
 
 fn fill<S: AsRef<str>>(mut text: &str, values: &[(S, S)], write: impl Fn(&mut String, &str)) -> Result<String, String> {
@@ -100,11 +139,20 @@ mod tests {
     }
 
     #[test]
-    fn values_are_percent_encoded_only_in_the_id() {
+    fn values_are_percent_encoded_in_the_id() {
         let (fleet, values) = ("urn:x:{{N}}", [("N", "Küche 1")]);
         let id = instance_id(fleet, &values).unwrap();
         let described = describe(r#"["tm:ThingModel","urn:x:{{N}}","z/{{N}}"]"#, fleet, &id, &values);
         assert_eq!(described.unwrap(), r#"["Thing","urn:x:K%C3%BCche%201","z/Küche 1"]"#);
+    }
+
+    #[test]
+    fn values_cannot_break_out_of_strings_or_urls() {
+        let values = [("N", r#"a/b?c=5% & "d\"#)];
+        let model = r#"{"title":"\"href\\","href" : "http://h/{{N}}","op":["href","z/{{N}}"]}"#;
+        let expected = r#"{"title":"\"href\\","href" : "http://h/a%2Fb%3Fc=5%25%20%26%20%22d%5C","op":["href","z/a/b?c=5% & \"d\\"]}"#;
+        assert_eq!(describe(model, "urn:x:{{N}}", "urn:x:1", &values).unwrap(), expected);
+        assert_eq!(instance_id("urn:x:{{N}}", &values).unwrap(), "urn:x:a%2Fb%3Fc%3D5%25%20%26%20%22d%5C");
     }
 
     #[test]
@@ -113,9 +161,11 @@ mod tests {
         let longest = "x".repeat(FLEET_VALUE_BYTES_MAX);
         assert_eq!(id("{{N}}{{N}}{{N}}{{N}}", &longest).unwrap().len(), THING_ID_BYTES_MAX);
         assert!(id("a{{N}}{{N}}{{N}}{{N}}", &longest).is_err());
-        for wrong in ["", "..", "a/b", "a\"", "+", "#", "a\n", "{{N}}", &format!("{longest}x")] {
+        for wrong in ["", "..", "a//b", "a/../b", "/a", "+", "#", "a\n", "{{N}}", &format!("{longest}x")] {
             assert!(id("urn:x:{{N}}", wrong).is_err(), "{wrong}");
         }
+        let with_space = |bytes: usize| id("urn:x:{{N}}", &format!("{:bytes$}.", "x".repeat(bytes - 1)));
+        assert!(with_space(FLEET_VALUE_BYTES_MAX - 3).is_ok() && with_space(FLEET_VALUE_BYTES_MAX - 2).is_err());
         assert_eq!(id("urn:x:{{M}}", "1").unwrap_err(), "M has no value");
     }
 }

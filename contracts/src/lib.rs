@@ -4,11 +4,13 @@
 //!  I….sol ──► abi         calls, events and errors
 //!             errors      English messages for revert data
 //!             addresses   the addresses of the precompiles
+//!             batch       the encoding of the batches of unsigned messages
 //!             columns     the row format of the Contract Database
 //!             fleet       Thing Descriptions derived from a Thing Model
 //!             limits      limits on arguments
 //!             signed      the EIP-712 structs that devices and gateways sign
-//!             requests    request status and trust levels, decoded from logs
+//!             requests    request status, decoded from logs
+//!             observed    observations, decoded from logs
 //! ```
 //!
 //! The crate is `no_std` and performs no I/O. The implementation of the precompiles is in `pervade-precompiles`.
@@ -20,10 +22,12 @@
 extern crate alloc;
 
 pub mod addresses;
+pub mod batch;
 mod columns;
 mod errors;
 pub mod fleet;
 pub mod limits;
+mod observed;
 mod requests;
 mod signed;
 mod triggers;
@@ -31,13 +35,24 @@ mod triggers;
 pub use abi::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
-pub use requests::{RequestEvent, request_event, trust_level_of};
-pub use signed::{Custody, DeviceMessage, Fetch, Register, SignedResponse, Takeover, ThingResponse, digest, domain};
+pub use requests::{RequestEvent, request_event};
+pub use signed::{
+    BatchConfirmation, Custody, DeviceMessage, DeviceResponse, Fetch, JoinMember, Register, RequestContent,
+    SignedResponse, SigningDomain, StreamMessage, ThingResponse, digest,
+};
 
 /// The `mappingId` of a death certificate, which is a message that marks its thing as offline.
 pub const OFFLINE_MAPPING: alloy_primitives::B256 = alloy_primitives::B256::with_last_byte(1);
 
-#[allow(missing_docs)]
+/// Returns the 32-byte on-chain identifier that a thing or fleet gets when `owner` registers it.
+///
+/// A transfer does not change the identifier, and the instances of a fleet have [their own rule](fleet::instance_name).
+/// `IThings.resolve` finds the identifier of any thing from its current owner and its ID.
+pub fn thing_name(owner: alloy_primitives::Address, id: &str) -> alloy_primitives::B256 {
+    alloy_primitives::keccak256(alloy_sol_types::SolValue::abi_encode_params(&(owner, id)))
+}
+
+#[allow(missing_docs, clippy::too_many_arguments)]
 mod abi {
     include!(concat!(env!("OUT_DIR"), "/interfaces.rs"));
 }

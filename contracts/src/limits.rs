@@ -15,6 +15,8 @@ pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
 pub const DESCRIPTION_DEPTH_MAX: usize = 32;
 /// The maximum size of a thing's ID in bytes.
 pub const THING_ID_BYTES_MAX: usize = 256;
+/// The maximum number of fleets that one account owns. Resolving an ID searches all of them.
+pub const OWNER_FLEETS_MAX: usize = 256;
 /// The maximum number of variables of a fleet.
 pub const FLEET_VARIABLES_MAX: usize = 8;
 /// The maximum size of a fleet variable's value in bytes. A UUID takes 36.
@@ -30,6 +32,15 @@ pub const SIGNATURE_BYTES_MAX: usize = 1_024;
 pub const PAYLOAD_BYTES_MAX: usize = 24 << 10;
 /// The maximum number of messages in a batch.
 pub const BATCH_MESSAGES_MAX: usize = 256;
+/// The maximum size of an encoded batch for `ingest` in bytes. With a confirmation from each gateway, it fits in a
+/// transaction of 128 KiB.
+pub const BATCH_BYTES_MAX: usize = 112 << 10;
+/// The maximum size in bytes of the body of a message that nodes relay between gateways. It holds a batch and a header.
+pub const RELAY_BODY_BYTES_MAX: usize = BATCH_BYTES_MAX + 1_024;
+/// The time after which a relayed message expires, in milliseconds. Its time may also lie this far in the future.
+pub const RELAY_LIFETIME_MS: u64 = 60_000;
+/// The maximum number of streams in one call to `pervade_getStreamMessages`.
+pub const RELAY_STREAMS_MAX: usize = 1_024;
 /// The maximum number of milliseconds by which an observation time may lie after the block time.
 pub const OBSERVED_AHEAD_MS_MAX: u64 = 30_000;
 /// The fixed Unix time, in seconds, that gateways use as "now" when they decode a response with a mapping.
@@ -38,11 +49,6 @@ pub const OBSERVED_AHEAD_MS_MAX: u64 = 30_000;
 /// shifts timestamps up to this value to the time at which the response was observed. The value lies in 1978, before
 /// any real timestamp: even clocks that were never set start in 1980.
 pub const READ_AT_SECONDS: u64 = 1 << 28;
-/// The time in which a thing's gateways must attest the same message, in seconds of block time.
-///
-/// After this time, the same payload is a new message. It is twice the longest time that a gateway waits before it
-/// takes over from three others.
-pub const SAME_MESSAGE_SECONDS: u64 = 60;
 /// The maximum number of active and suspended triggers on one thing or fleet.
 pub const THING_TRIGGERS_MAX: u64 = 64;
 /// The default capacity of a trigger's queue.

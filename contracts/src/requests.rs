@@ -1,7 +1,6 @@
-//! Decodes request status changes and trust levels from logs.
+//! Decodes request status changes from logs.
 use crate::{
-    ISemantics,
-    IThings::{self, Status, TrustLevel},
+    IThings::{self, Status},
     addresses::THINGS_ADDRESS,
 };
 use alloy_primitives::{Address, B256, Log, U256};
@@ -49,31 +48,6 @@ pub fn request_event(log: &Log) -> Option<RequestEvent> {
         });
     }
     None
-}
-
-/// Returns the `IThings.TrustLevel` of the `Observed` log at `index` in a transaction's logs.
-///
-/// The address of the gateway is included if a single gateway attested the observation. Returns `None` if the log is
-/// not an observation of a thing.
-pub fn trust_level_of(logs: &[Log], index: usize) -> Option<(u8, Option<Address>)> {
-    let observed = ISemantics::Observed::decode_log(logs.get(index)?).ok()?;
-    // An account occupies only the last 20 of the 32 bytes.
-    if observed.source.0.iter().take(12).all(|byte| *byte == 0) {
-        return None;
-    }
-    let before = logs.get(..index)?.iter().rev().filter(|log| log.address == THINGS_ADDRESS);
-    let mut of_thing = before.filter(|log| log.topics().get(1) == Some(&observed.source));
-    let attested = of_thing.find_map(|log| match log.topics().first() {
-        Some(kind) if *kind == IThings::Published::SIGNATURE_HASH => Some(None),
-        Some(kind) if *kind == IThings::GatewayAttested::SIGNATURE_HASH => {
-            IThings::GatewayAttested::decode_log(log).ok().map(Some)
-        }
-        _ => None,
-    });
-    Some(match attested.flatten() {
-        Some(event) => (event.trustLevel as u8, (event.trustLevel == TrustLevel::Gateway).then_some(event.gateway)),
-        None => (TrustLevel::Device as u8, None),
-    })
 }
 
 #[cfg(test)]

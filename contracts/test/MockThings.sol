@@ -15,11 +15,18 @@ contract MockThings is MockTriggers {
     struct RequestRecord { address requester; uint64 created; IThings.Status status; uint16 code; bytes result; }
     mapping(uint256 => RequestRecord) private _records;
     mapping(uint256 => IThings.Request) private _requests;
+    mapping(bytes32 => bool) private _isAdded;
 
     /// @notice The precompile has this function, but the mock does not implement it.
     error NotMocked(bytes4 selector);
 
     // Functions for the contract under test.
+
+    /// @notice Resolves the IDs that the test has passed to `addThing`.
+    function resolve(address owner, string calldata id) external view returns (bytes32 thing) {
+        thing = keccak256(abi.encode(owner, id));
+        if (!_isAdded[thing]) revert IThings.UnknownId(owner);
+    }
 
     function quote(IThings.Request calldata) external pure returns (uint256) {
         return 0;
@@ -72,6 +79,12 @@ contract MockThings is MockTriggers {
     }
 
     // Functions for the test.
+
+    /// @notice Makes `resolve` find a thing, and returns the identifier that the chain would give it.
+    function addThing(address owner, string calldata id) external returns (bytes32 thing) {
+        thing = keccak256(abi.encode(owner, id));
+        _isAdded[thing] = true;
+    }
 
     /// @notice Delivers a result by calling the requester's `onResult` with the request's `callbackGas`.
     /// @return succeeded Whether the callback succeeded. If it reverted, the request is parked, as on a real chain.

@@ -102,6 +102,46 @@ groups:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
           description: "The node stops when the disk is full. Free up space or keep less history."
           runbook: docs/reference/data-directory.md
+      - alert: PervadeGatewayJournalBlocked
+        expr: max_over_time(pervade_gateway_journal_blocked[1m]) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} is not acknowledging device messages"
+          description: "Its journal is full or its disk fails, and brokers drop messages once their queues overflow. See `journal.problem` in the gateway's status."
+          runbook: docs/reference/delivery.md
+      - alert: PervadeGatewayJournalFilling
+        expr: pervade_gateway_journal_usage_ratio > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A tenant of the gateway of {{ $labels.instance }} uses more than half of its share of the journal"
+          description: "Device messages arrive faster than they reach the chain. The gateway's status shows what holds them back."
+          runbook: docs/reference/delivery.md
+      - alert: PervadeGatewayBacklogOld
+        expr: pervade_gateway_journal_oldest_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} holds a device message that is more than 15 minutes old"
+          description: "The message is safe in the journal, but is not on chain. The gateway's status shows what holds it back."
+          runbook: docs/reference/delivery.md
+      - alert: PervadeGatewayHeldBack
+        expr: pervade_gateway_messages_held_back > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} is holding back device messages ({{ $labels.reason }})"
+          description: "The messages are safe in the journal. See `problem` under `streams` in the gateway's status."
+          runbook: docs/reference/delivery.md
+      - alert: PervadeGatewayUnconfirmed
+        expr: delta(pervade_gateway_messages_unconfirmed[15m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Too few gateways confirm the messages of the gateway of {{ $labels.instance }}"
+          description: "The messages stay in the journal. Check that the other gateways are running and can reach the devices."
+          runbook: docs/reference/delivery.md
       - alert: PervadeGatewayUnfunded
         expr: pervade_gateway_unfunded == 1
         for: 1m

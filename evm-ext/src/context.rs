@@ -1,11 +1,16 @@
 //! The EVM context: block, transaction, state and the conditions that abort execution.
-use crate::state::{BlockState, StateError};
+use crate::{
+    creation::Creations,
+    state::{BlockState, StateError},
+};
+use alloy_primitives::{Address, B256};
+use pervade_chainspec::PervadeConfig;
 use pervade_precompiles::PrecompileRevert;
 use revm::{
     Context, Journal,
     context::{BlockEnv, CfgEnv, TxEnv},
 };
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
 /// The number of jumps and calls between two checks of the deadline.
 const TICKS_PER_CLOCK_CHECK: u32 = 1024;
@@ -17,6 +22,16 @@ pub type PervadeContext<R> = Context<BlockEnv, TxEnv, CfgEnv, BlockState<R>, Jou
 /// are executed without a deadline.
 #[derive(Debug, Default)]
 pub struct Control {
+    /// The hash of the genesis block. revm's configuration has no field for it, so the precompiles read it from here.
+    pub(crate) genesis_hash: B256,
+    /// The hash of the block on whose final state a call runs, or `None` while a block is executed.
+    pub(crate) head_hash: Option<B256>,
+    /// The chain's configuration, or `None` if this is not a Pervade chain.
+    pub(crate) config: Option<Arc<PervadeConfig>>,
+    /// The contract that the most recent system transaction called.
+    pub(crate) called_back: Address,
+    /// Who is behind the contracts that the running transaction creates.
+    pub(crate) creations: Creations,
     deadline: Option<Instant>,
     ticks: u32,
     expired: bool,

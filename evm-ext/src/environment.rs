@@ -1,7 +1,7 @@
 //! Derives the EVM environment from a block header.
 use crate::{net_gas_metering, spec_id};
 use alloy_consensus::Header;
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{BlockForks, ChainSpec};
 use revm::{
     context::{BlockEnv, CfgEnv, TxEnv},
@@ -23,12 +23,14 @@ pub(crate) struct Environment {
     pub(crate) block: BlockEnv,
     /// Whether `SSTORE` is priced according to EIP-1283.
     pub(crate) net_gas_metering: bool,
+    /// The hash of the genesis block, to which the signatures of devices and gateways are bound.
+    pub(crate) genesis_hash: B256,
 }
 
 /// Returns the EVM environment for a header.
-pub(crate) fn environment(chain_id: u64, forks: &BlockForks<'_>, header: &Header) -> Environment {
+pub(crate) fn environment(spec: &ChainSpec, forks: &BlockForks<'_>, header: &Header) -> Environment {
     let spec_id = spec_id(forks);
-    let mut cfg = CfgEnv::new_with_spec(spec_id).with_chain_id(chain_id);
+    let mut cfg = CfgEnv::new_with_spec(spec_id).with_chain_id(spec.chain_id());
     let blob_params = forks.blob_params();
     if let Some(params) = &blob_params {
         cfg.set_max_blobs_per_tx(params.max_blobs_per_tx);
@@ -53,7 +55,7 @@ pub(crate) fn environment(chain_id: u64, forks: &BlockForks<'_>, header: &Header
     if net_gas_metering {
         net_gas_metering::set_base_price(&mut cfg);
     }
-    Environment { cfg, block, net_gas_metering }
+    Environment { cfg, block, net_gas_metering, genesis_hash: spec.genesis_hash() }
 }
 
 /// Sets a transaction's fees to zero on a chain with free gas, so that the sender needs no funds even if the wallet set

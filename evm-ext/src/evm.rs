@@ -1,6 +1,7 @@
 //! Builds the EVM: revm with mainnet rules, Pervade's precompiles, an optional inspector and an optional deadline.
 use crate::{
     context::{Control, PervadeContext},
+    creation::{checked_create, tracked_call},
     environment::Environment,
     net_gas_metering,
     precompiles::Precompiles,
@@ -33,9 +34,10 @@ pub(crate) fn build<R: StateReader, I>(
     environment: Environment,
     precompiles: Precompiles,
     inspector: I,
-    control: Control,
+    mut control: Control,
 ) -> PervadeEvm<R, I> {
-    let Environment { cfg, block, net_gas_metering } = environment;
+    let Environment { cfg, block, net_gas_metering, genesis_hash } = environment;
+    control.genesis_hash = genesis_hash;
     let spec = cfg.spec;
     let mut instruction = EthInstructions::new_mainnet_with_spec(spec);
     if control.has_deadline() {
@@ -45,6 +47,16 @@ pub(crate) fn build<R: StateReader, I>(
     instruction.instruction_table_mut()[usize::from(opcode::EXTCODEHASH)] = Instruction::new(extcodehash::<R>);
     if net_gas_metering {
         instruction.insert_instruction(opcode::SSTORE, Instruction::new(net_gas_metering::sstore::<R>), 0);
+    }
+    control.config = precompiles.chain();
+    if control.config.is_some() {
+        let table = instruction.instruction_table_mut();
+        table[usize::from(opcode::CALL)] = Instruction::new(tracked_call::<{ opcode::CALL }, R>);
+        table[usize::from(opcode::CALLCODE)] = Instruction::new(tracked_call::<{ opcode::CALLCODE }, R>);
+        table[usize::from(opcode::DELEGATECALL)] = Instruction::new(tracked_call::<{ opcode::DELEGATECALL }, R>);
+        table[usize::from(opcode::STATICCALL)] = Instruction::new(tracked_call::<{ opcode::STATICCALL }, R>);
+        table[usize::from(opcode::CREATE)] = Instruction::new(checked_create::<false, R>);
+        table[usize::from(opcode::CREATE2)] = Instruction::new(checked_create::<true, R>);
     }
     let mut journaled_state = Journal::new(state);
     journaled_state.set_spec_id(spec);

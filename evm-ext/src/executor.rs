@@ -9,6 +9,7 @@
 use crate::{
     BlockError,
     context::Control,
+    creation,
     environment::{environment, waive_fees},
     evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles, StepBlock, protocol_step},
@@ -28,7 +29,7 @@ use alloy_evm::FromRecoveredTx;
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks};
 use alloy_primitives::{Address, B256, Bytes, Log};
 use pervade_chainspec::{
-    BlockForks, ChainSpec, PermissionRule,
+    BlockForks, ChainSpec,
     params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, SYSTEM_GAS_MIN, THINGS_ADDRESS},
 };
 use pervade_precompiles::{Frame, PrecompileError, governance, things};
@@ -47,7 +48,7 @@ use revm::{
 pub struct BlockOutcome {
     /// The receipts, one per transaction.
     pub receipts: Vec<Receipt>,
-    /// The total gas used.
+    /// The total gas used, including the gas of evaluating triggers, which no receipt contains.
     pub gas_used: u64,
     /// The total blob gas used.
     pub blob_gas_used: u64,
@@ -80,8 +81,8 @@ pub enum TransactionError {
     /// A user transaction is sent from the system account or delegates it.
     #[error("sender is the system account, which only the protocol itself uses")]
     SystemAccount,
-    /// The chain is permissioned, and the sender lacks a required permission.
-    #[error("{sender} may not {missing}; validators grant permissions by vote")]
+    /// The sender lacks a required permission.
+    #[error("{sender} may not {missing}; it lacks the permission, is revoked, or its member is expelled")]
     NotPermitted {
         /// The sender of the transaction.
         sender: Address,
@@ -119,6 +120,7 @@ pub struct BlockExecutor<'a, R: StateReader, I = ()> {
     is_open: bool,
     /// The gas that user transactions may not use: the share of scheduled calls, and the gas of evaluating triggers.
     reserved_gas: u64,
+    evaluation_gas: u64,
 }
 
 impl<'a, R: StateReader> BlockExecutor<'a, R> {
@@ -143,7 +145,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         control: Control,
     ) -> Result<Self, StateError> {
         let forks = spec.forks_at(header.number, header.timestamp, merged);
-        let mut environment = environment(spec.chain_id(), &forks, header);
+        let mut environment = environment(spec, &forks, header);
         let spec_id = environment.cfg.spec;
         let precompiles = Precompiles::new(spec_id, PrecompileSet::active(spec, &forks, &mut state)?);
         let settings = chain_settings_in(spec, &mut state, header.number)?;
@@ -165,6 +167,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             system_gas,
             is_open,
             reserved_gas: 0,
+            evaluation_gas: 0,
         })
     }
 
@@ -183,6 +186,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             self.system_call(HISTORY_STORAGE_ADDRESS, header.parent_hash.0.into())?;
         }
         if self.is_active(THINGS_ADDRESS) && header.number > 0 {
+            self.as_protocol(THINGS_ADDRESS, |frame| things::keep_parent_hash(frame, header.parent_hash))?;
             self.as_protocol(THINGS_ADDRESS, things::promote)?;
             if !self.is_open && self.as_protocol(THINGS_ADDRESS, things::is_due)? {
                 self.reserved_gas = self.system_gas;
@@ -204,7 +208,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
     }
 
     fn check_permissions(&mut self, transaction: &Transaction, sender: Address) -> Result<(), TransactionError> {
-        if self.spec.pervade().is_none_or(|chain| chain.permissions == PermissionRule::Off) {
+        if !self.is_pervade {
             return Ok(());
         }
         let (spec, number) = (self.spec, self.forks.number);
@@ -252,10 +256,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         let result = SystemHandler::new(chain, work).run(&mut self.evm);
         let state = self.evm.finalize();
         match result {
-            Ok(result) => {
-                self.include_result(transaction, result, state);
-                Ok(())
-            }
+            Ok(result) => Ok(self.include_result(transaction, result, state)?),
             Err(error) => Err(self.transaction_error(error)),
         }
     }
@@ -271,7 +272,8 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
     ) -> Result<T, StateError> {
         let (base_fee, beneficiary) = (self.evm.ctx.block.basefee, self.evm.ctx.block.beneficiary);
-        let block = StepBlock { number: self.forks.number, timestamp: self.forks.timestamp, base_fee, beneficiary };
+        let block =
+            StepBlock { number: self.forks.number, timestamp: self.forks.timestamp, base_fee, beneficiary, hash: None };
         let spec = self.spec;
         protocol_step(spec, self.state_mut(), precompile, block, body)
     }
@@ -287,8 +289,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             Ok(output) => output,
             Err(error) => return Err(self.transaction_error(error)),
         };
-        self.include_result(transaction, output.result, output.state);
-        Ok(())
+        Ok(self.include_result(transaction, output.result, output.state)?)
     }
 
     fn check_fits_in_block(&self, transaction: &Transaction) -> Result<(), TransactionError> {
@@ -306,9 +307,14 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
     }
 
     /// Commits the state changes of an execution result and stores its receipt.
-    pub(crate) fn include_result(&mut self, transaction: &Transaction, result: ExecutionResult, state: EvmState) {
+    pub(crate) fn include_result(
+        &mut self,
+        transaction: &Transaction,
+        result: ExecutionResult,
+        state: EvmState,
+    ) -> Result<(), StateError> {
         let (succeeded, gas_used) = (result.is_success(), result.tx_gas_used());
-        self.include(transaction, succeeded, gas_used, result.into_logs(), state);
+        self.include(transaction, succeeded, gas_used, result.into_logs(), state)
     }
 
     /// Commits the state changes of an executed transaction and stores its receipt.
@@ -319,11 +325,13 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         gas_used: u64,
         logs: Vec<Log>,
         state: EvmState,
-    ) {
-        self.state_mut().commit(state);
+    ) -> Result<(), StateError> {
+        creation::commit(&mut self.evm.ctx, state)?;
         self.gas_used = self.gas_used.saturating_add(gas_used);
         if self.is_active(THINGS_ADDRESS) {
-            self.reserved_gas = self.reserved_gas.saturating_add(things::evaluation_gas(&logs));
+            let gas = things::evaluation_gas(&logs);
+            self.reserved_gas = self.reserved_gas.saturating_add(gas);
+            self.evaluation_gas = self.evaluation_gas.saturating_add(gas);
         }
         let blob_gas = transaction.blob_gas_used().unwrap_or_default();
         self.blob_gas_used = self.blob_gas_used.saturating_add(blob_gas);
@@ -333,6 +341,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             cumulative_gas_used: self.gas_used,
             logs,
         });
+        Ok(())
     }
 
     /// Returns whether receipts contain the post-transaction state root instead of a status (before EIP-658).
@@ -392,7 +401,10 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
         let outcome = BlockOutcome {
             receipts: self.receipts,
-            gas_used: self.gas_used,
+            // The last evaluation may exceed the space that was left.
+            gas_used: self
+                .gas_used
+                .saturating_add(self.evaluation_gas.min(header.gas_limit.saturating_sub(self.gas_used))),
             blob_gas_used: self.blob_gas_used,
             requests,
         };

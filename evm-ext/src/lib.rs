@@ -41,6 +41,7 @@ mod call;
 pub mod canonical;
 mod code_cache;
 mod context;
+mod creation;
 mod environment;
 mod error;
 mod evm;

@@ -104,7 +104,8 @@ mod tests {
         let state = BlockState::new(state.with_slot(CONTRACT, 0, original));
         let mut cfg = CfgEnv::new_with_spec(SpecId::PETERSBURG);
         set_base_price(&mut cfg);
-        let environment = Environment { cfg, block: BlockEnv::default(), net_gas_metering: true };
+        let environment =
+            Environment { cfg, block: BlockEnv::default(), net_gas_metering: true, genesis_hash: Default::default() };
         let precompiles = Precompiles::new(SpecId::PETERSBURG, PrecompileSet::default());
         let mut evm = build(state, environment, precompiles, (), Control::default());
         let call = TxEnv { caller: SENDER, kind: TxKind::Call(CONTRACT), gas_limit: 1_000_000, ..TxEnv::default() };

@@ -387,7 +387,7 @@ mod tests {
         let precompiles = Precompiles::new(spec, PrecompileSet::default());
         let mut evm = build(
             BlockState::new(state),
-            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false },
+            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
             precompiles,
             (),
             Control::default(),
@@ -471,7 +471,7 @@ mod tests {
         let precompiles = Precompiles::new(SpecId::OSAKA, PrecompileSet::default());
         let mut evm = build(
             BlockState::new(state),
-            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false },
+            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
             precompiles,
             (),
             Control::default(),

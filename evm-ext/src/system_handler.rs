@@ -122,6 +122,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
     /// Calls a contract with the Things precompile as the caller.
     fn call(&mut self, evm: &mut PervadeEvm<R, I>, callback: &things::Callback) -> Result<InterpreterResult, Error> {
         let context: &mut PervadeContext<R> = evm.ctx_mut();
+        context.chain.called_back = callback.to;
         let journal = context.journal_mut();
         let load = |journal: &mut revm::Journal<_>, address| -> Result<_, Error> {
             let account = &journal.load_account_with_code(address)?.data.info;

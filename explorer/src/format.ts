@@ -197,4 +197,5 @@ export const MESSAGE_REJECTIONS: Record<number, string> = {
   4: "invalid signature",
   5: "payload rejected by the mapping",
   6: "payload or signature too long",
+  7: "the thing’s owner, gateways or minimum trust level changed",
 };

@@ -31,9 +31,19 @@ export async function newestLogs(query: LogQuery, count: number): Promise<LogPag
   return { logs, next };
 }
 
-/** Returns up to `count` observations, newest first. */
-export const newestObservations = (filter: { subject?: Hex; source?: Hex; property?: Hex; fromBlock?: Hex }, count: number): Promise<ObservationEntry[]> =>
-  call<ObservationPage>("pervade_getObservations", [{ ...filter, order: "newestFirst", limit: `0x${count.toString(16)}` }]).then(({ observations }) => observations);
+/** Returns up to `count` observations from the retained blocks, newest first, searching at most `PAGES_MAX` pages. */
+export async function newestObservations(filter: { subject?: Hex; source?: Hex; property?: Hex; fromBlock?: Hex; orderBy?: "time" }, count: number): Promise<ObservationEntry[]> {
+  const entries: ObservationEntry[] = [];
+  let cursor: Hex | null = null;
+  for (let page = 0; page < PAGES_MAX; page++) {
+    const limit = `0x${(count - entries.length).toString(16)}`;
+    const found: ObservationPage = await call("pervade_getObservations", [{ fromBlock: "earliest", ...filter, order: "newestFirst", limit, cursor }]);
+    entries.push(...found.observations);
+    cursor = found.next;
+    if (!cursor || entries.length >= count) break;
+  }
+  return entries;
+}
 
 /** Returns the first item for each key, preserving the order. */
 export function uniqueBy<T>(items: T[], key: (item: T) => string): T[] {

@@ -1,6 +1,5 @@
 /** Decodes signed responses to requests and recovers their signers. */
 import { decodeAbiParameters, hashTypedData, recoverAddress, sliceHex, hexToNumber, size } from "viem/utils";
-import { THINGS } from "./chain";
 import type { Hex } from "./types";
 
 /** A response and the account that signed it. */
@@ -9,6 +8,13 @@ export interface SignedResponse {
   attempt: number;
   code: number;
   observedAtMs: number;
+}
+
+/** The values that a signature is bound to. `domain` is the result of `pervade_signingDomain`. */
+export interface Binding {
+  domain: { name: string; version: string; chainId: number; verifyingContract: Hex; salt: Hex };
+  requestId: bigint;
+  requestHash: Hex;
 }
 
 interface ResponseFields {
@@ -22,16 +28,23 @@ interface ResponseFields {
 const TYPES = {
   ThingResponse: [
     { name: "requestId", type: "uint256" },
+    { name: "requestHash", type: "bytes32" },
     { name: "attempt", type: "uint32" },
+    { name: "code", type: "uint16" },
+    { name: "resultHash", type: "bytes32" },
+    { name: "observedAtMs", type: "uint64" },
+  ],
+  DeviceResponse: [
+    { name: "requestHash", type: "bytes32" },
     { name: "code", type: "uint16" },
     { name: "resultHash", type: "bytes32" },
     { name: "observedAtMs", type: "uint64" },
   ],
 } as const;
 
-async function signerOf(chainId: number, requestId: bigint, response: ResponseFields): Promise<SignedResponse> {
-  const domain = { name: "Pervade", version: "1", chainId, verifyingContract: THINGS };
-  const hash = hashTypedData({ domain, types: TYPES, primaryType: "ThingResponse", message: { requestId, ...response } });
+async function signerOf({ domain, ...request }: Binding, response: ResponseFields): Promise<SignedResponse> {
+  const primaryType = response.attempt === 0 ? "DeviceResponse" : "ThingResponse";
+  const hash = hashTypedData({ domain, types: TYPES, primaryType, message: { ...request, ...response } });
   const signer = await recoverAddress({ hash, signature: response.signature });
   return { signer, attempt: response.attempt, code: response.code, observedAtMs: Number(response.observedAtMs) };
 }
@@ -53,25 +66,25 @@ const PROOF = [
 ] as const;
 
 /** Recovers the signers of a report's proof. Signatures that are not 65-byte account signatures are skipped. */
-export async function signersOf(chainId: number, requestId: bigint, proof: Hex): Promise<SignedResponse[]> {
+export async function signersOf(binding: Binding, proof: Hex): Promise<SignedResponse[]> {
   const [, responses] = decodeAbiParameters(PROOF, proof);
-  return keepFulfilled(responses.filter(({ signature }) => size(signature) === 65).map((response) => signerOf(chainId, requestId, response)));
+  return keepFulfilled(responses.filter(({ signature }) => size(signature) === 65).map((response) => signerOf(binding, response)));
 }
 
 /**
  * Decodes the responses that gateways broadcast before a report is on chain. See docs/reference/gateway.md for the
  * layout.
  */
-export function decodeGossipedResponses(chainId: number, requestId: bigint, messages: Hex[], resultHash: (result: Hex) => Hex): Promise<SignedResponse[]> {
+export function decodeGossipedResponses(binding: Binding, messages: Hex[], resultHash: (result: Hex) => Hex): Promise<SignedResponse[]> {
   return keepFulfilled(
     messages.map((message) => {
       const number = (from: number, to: number) => hexToNumber(sliceHex(message, from, to));
-      const result: Hex = size(message) > 112 ? sliceHex(message, 112) : "0x";
-      return signerOf(chainId, requestId, {
-        attempt: number(33, 37),
-        code: number(37, 39),
-        observedAtMs: BigInt(number(39, 47)),
-        signature: sliceHex(message, 47, 112),
+      const result: Hex = size(message) > 144 ? sliceHex(message, 144) : "0x";
+      return signerOf(binding, {
+        attempt: number(65, 69),
+        code: number(69, 71),
+        observedAtMs: BigInt(number(71, 79)),
+        signature: sliceHex(message, 79, 144),
         resultHash: resultHash(result),
       });
     }),

@@ -85,6 +85,9 @@ export interface ObservationEntry {
   to: Hex | null;
   origin: "observed" | "event" | "call" | "translation";
   source: Hex;
+  fleet?: Hex;
+  /** Whether the gateway could not rule out that the message had already been published. */
+  possibleDuplicate: boolean;
   /** The strength of the proof that the observation came from the thing. */
   trustLevel?: "none" | "gateway" | "quorum" | "device";
   gateway?: Hex;
@@ -93,9 +96,16 @@ export interface ObservationEntry {
   log?: { address: Hex; topics: Hex[]; data: Hex; logIndex: Hex };
 }
 
+/** The block and the event time from which a pruned node has all observations. */
+export interface RetainedHistory {
+  fromBlock: Hex;
+  fromTimeMs: Hex;
+}
+
 export interface ObservationPage {
   fromBlock: Hex;
   toBlock: Hex;
+  retained: RetainedHistory | null;
   observations: ObservationEntry[];
   next: Hex | null;
 }
@@ -121,6 +131,7 @@ export interface ThingSummary {
 
 export interface RequestRecord {
   requestId: Hex;
+  requestHash: Hex;
   requester: Hex;
   thing: Hex;
   operation: "readProperty" | "writeProperty" | "invokeAction";

@@ -16,7 +16,7 @@ import { observed, signed } from "./format";
 import { cached } from "./live";
 import { call } from "./rpc";
 import type { CertifiedHeader, Hex, Log, ObservationEntry, Validator } from "./types";
-import { fromEvent } from "./describe/logs";
+import { observationsOf } from "./describe/logs";
 
 export interface Chain {
   chainId: number;
@@ -131,13 +131,18 @@ export async function verifyObservation(entry: ObservationEntry, chain: Chain): 
  */
 export const isObserved = ({ log }: ObservationEntry): boolean => log?.address.toLowerCase() === SEMANTICS;
 
-/** Verifies that the observation reported by the node matches the `Observed` log. */
-function verifyDecodedValue({ source, observation }: ObservationEntry, log: Pick<Log, "address" | "topics" | "data">): void {
-  const args = decodeLog(log)?.args;
-  const { subject, property, unit, exponent, data, number, timeMs, timeSource } = observation;
-  const reported = [source, subject, property, unit, exponent, data, signed(number), BigInt(timeMs), timeSource].join();
-  const { observation: logged } = args ?? {};
-  const verified = logged && [args?.source, logged.subject, logged.property, logged.unit, logged.exponent, logged.data, logged.number, logged.timeMs, fromEvent(logged).timeSource].join();
-  // Also compare the formatted values, which depend on the `kind` and `value` fields that the node reported.
-  if (reported !== verified || observed(observation) !== observed(fromEvent(logged))) fail("the value does not match the log");
+/** The members of `ISemantics.TrustLevel`, in order. */
+const TRUST_LEVELS = ["none", "gateway", "quorum", "device"];
+
+/** Verifies that the observation reported by the node is one of those in the `Observed` log, with the same provenance. */
+function verifyDecodedValue(entry: ObservationEntry, log: Pick<Log, "address" | "topics" | "data">): void {
+  const decoded = decodeLog(log);
+  if (decoded?.name !== "Observed") fail("the log holds no values");
+  const { args } = decoded;
+  // The formatted value is compared too, because it depends on the `kind` and `value` fields that the node reported.
+  const fields = (value: ObservationEntry["observation"]) =>
+    JSON.stringify([value.subject, value.property, value.unit, value.exponent, value.data, `${signed(value.number)}`, `${BigInt(value.timeMs)}`, value.timeSource, observed(value)]);
+  if (!observationsOf(args).map(fields).includes(fields(entry.observation))) fail("the value does not match the log");
+  const reported = [entry.source, entry.mappingId, entry.trustLevel ?? "none", Boolean(entry.possibleDuplicate)].join();
+  if (reported !== [args.source, args.mappingId, TRUST_LEVELS[args.trustLevel], args.possibleDuplicate].join()) fail("the source or trust level does not match the log");
 }

@@ -1,10 +1,11 @@
 //! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
 use crate::{
-    DescriptionOrigin, Input, Operation, Thing, amqp, coap,
+    DescriptionOrigin, Input, Operation, Thing, amqp, coap, compression,
     config::GatewayConfig,
     error::{Failure, FailureCode, GatewayError},
     exchange::{BindingContext, BindingResponse, Exchange},
     http,
+    identity::{StreamPosition, fingerprint},
     ipfs::{self, IpfsContent},
     mqtt,
     policy::{Admitted, Policy, Resolve},
@@ -39,6 +40,11 @@ impl Bindings {
     /// Returns the tenants that the configuration names.
     pub fn tenants(&self) -> &Arc<Tenants> {
         &self.tenants
+    }
+
+    /// Returns the prices that the configuration sets.
+    pub(crate) fn fees(&self) -> crate::config::FeeSettings {
+        self.config.fees
     }
 
     /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
@@ -104,7 +110,12 @@ impl Bindings {
         };
         // The future contains the binding's buffers. Box it to keep the callers' futures small.
         let attempt = Box::pin(tokio::time::timeout(context.policy.config().attempt_timeout, attempt));
-        let response = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        let mut response = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        if compression::is_enabled(thing, operation, affordance)
+            && let Some(plain) = compression::decompress(&response.body, crate::limits::RESPONSE_BYTES_MAX)?
+        {
+            response.body = plain.into();
+        }
         let Some(decryptor) = decryptor else { return Ok(response) };
         Ok(BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response })
     }
@@ -149,7 +160,7 @@ impl Bindings {
     /// while let Some(message) = messages.next().await {
     ///     match message {
     ///         Ok(message) => {
-    ///             publish(&message.body).await?;      // included in a block, or permanently rejected
+    ///             publish(&message.body).await?;      // stored durably, or permanently rejected
     ///             message.ack_handle.accept();
     ///         }
     ///         Err(failure) => warn!(%failure),        // the stream continues unless the failure is permanent
@@ -166,15 +177,32 @@ impl Bindings {
         affordance: &str,
         gateway: &str,
     ) -> Result<Subscription, Failure> {
+        self.resume(thing, operation, affordance, gateway, None).await
+    }
+
+    /// Subscribes like [`Self::subscribe`]. A RabbitMQ stream keeps no position for its consumers, so it continues
+    /// after `position`, or with new messages if there is none.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] if no form is usable.
+    pub async fn resume(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        gateway: &str,
+        position: Option<StreamPosition>,
+    ) -> Result<Subscription, Failure> {
         if !operation.is_subscription() {
             return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
         }
         self.check(thing, operation, affordance).await?;
         let decryptor = Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default())?;
         let context = Arc::new(self.context(thing.origin, operation));
+        let decompresses = compression::is_enabled(thing, operation, affordance);
         let (thing, affordance) = (thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
-        Ok(Subscription::start(move |mut sink| {
+        Ok(Subscription::start(position, move |mut sink| {
             let (context, thing, affordance, session) =
                 (context.clone(), thing.clone(), affordance.clone(), session.clone());
             async move {
@@ -182,6 +210,7 @@ impl Bindings {
                 (sink, failure)
             }
         })
+        .with_decompression(decompresses)
         .with_decryptor(decryptor))
     }
 }
@@ -204,6 +233,10 @@ impl BindingContext {
             Err(failure) => return failure,
         };
         let context = &self.for_form(admitted.target(), &exchange.form);
+        let will_topic = exchange.form.term(mqtt::WILL_TOPIC_TERM).unwrap_or_default();
+        let url = admitted.target().to_string();
+        sink.connection.endpoint = fingerprint([url.as_str(), will_topic, session].map(str::as_bytes));
+        sink.connection.is_resumed = false;
         let ended = match admitted.target().scheme {
             Scheme::Mqtt | Scheme::Mqtts => {
                 Box::pin(mqtt::run_subscription(context, &admitted, &exchange, session, sink)).await

@@ -1,4 +1,5 @@
 //! Error types: failures of device requests, and errors of the gateway itself.
+use crate::filter::Variables;
 use std::path::PathBuf;
 
 /// The reason why a request produced no result. These codes are part of the protocol and are visible to contracts.
@@ -31,12 +32,29 @@ pub struct Failure {
     pub reason: String,
     /// Whether a retry may succeed.
     pub transient: bool,
+    /// The origin of the message, if a subscription reports a problem with one message and not with its connection.
+    pub message: Option<Box<MessageOrigin>>,
+}
+
+/// The place where a message was published.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MessageOrigin {
+    /// The topic or routing key, if the protocol has one.
+    pub topic: String,
+    /// The placeholder values that identify the device within a fleet.
+    pub variables: Variables,
 }
 
 impl Failure {
-    pub(crate) fn new(code: FailureCode, reason: impl Into<String>) -> Self {
+    /// Creates a failure. It is transient if it is a timeout or the device is unreachable.
+    pub fn new(code: FailureCode, reason: impl Into<String>) -> Self {
         let transient = matches!(code, FailureCode::Timeout | FailureCode::Unreachable);
-        Self { code, reason: reason.into(), transient }
+        Self { code, reason: reason.into(), transient, message: None }
+    }
+
+    /// Attributes the failure to one message of a subscription, which continues.
+    pub(crate) fn of_message(self, topic: impl Into<String>, variables: Variables) -> Self {
+        Self { transient: true, message: Some(Box::new(MessageOrigin { topic: topic.into(), variables })), ..self }
     }
 
     pub(crate) fn malformed(reason: impl Into<String>) -> Self {
@@ -117,6 +135,9 @@ pub enum GatewayError {
         /// The JSON-RPC error message.
         message: String,
     },
+    /// The journal cannot be used.
+    #[error(transparent)]
+    Journal(#[from] crate::JournalError),
     /// A configuration field has an invalid value.
     #[error("{field}: {value}: {problem}")]
     Field {

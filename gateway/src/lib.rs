@@ -23,8 +23,8 @@
 //! - No description, input or device data can cause a panic.
 //!
 //! # Non-goals
-//! The gateway is not a broker and stores nothing on disk. It relies on brokers to queue messages and on the chain to
-//! record open requests.
+//! The gateway is not a broker. Its [`Journal`] holds messages only until they are on chain. It relies on brokers to
+//! queue messages while it is down, and on the chain to record open requests.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing))]
@@ -33,12 +33,15 @@ mod address;
 mod amqp;
 mod bindings;
 mod coap;
+mod compression;
 mod config;
 mod error;
 mod exchange;
 mod filter;
 mod http;
+mod identity;
 mod ipfs;
+mod journal;
 pub mod limits;
 mod mqtt;
 mod policy;
@@ -54,11 +57,14 @@ mod tls;
 mod transport;
 
 pub use bindings::Bindings;
+pub use compression::{COMPRESSION_TERM, decompress};
 pub use config::GatewayConfig;
-pub use error::{Failure, FailureCode, GatewayError};
+pub use error::{Failure, FailureCode, GatewayError, MessageOrigin};
 pub use exchange::BindingResponse;
-pub use filter::Variables;
+pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM, Variables};
+pub use identity::{ConnectionId, Identity, MessageId, StreamPosition};
 pub use ipfs::IpfsContent;
+pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal, JournalError};
 pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};
 pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};

@@ -11,10 +11,10 @@ pub const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// The maximum size of a message that a device publishes. It fits the chain's largest payload (24 KiB) in a signed,
 /// base64-encoded envelope.
 pub const UPLINK_BYTES_MAX: usize = 64 * 1024;
-/// The maximum number of delivered but unsettled messages per subscription connection, equal to 64 batches.
+/// The maximum number of delivered but unsettled messages per subscription connection.
 ///
-/// A message is settled once it is in a block, so this limit bounds the throughput. With half a second per block and
-/// another half second to observe it, it allows about 16,000 messages per second.
+/// The gateway requests this window from brokers, so it adds to their queue while the journal is stalled. It is also the
+/// number of deliveries per subscription that the journal remembers to recognize redeliveries.
 pub const UNSETTLED_MAX: usize = 16_384;
 /// The maximum total size of the unsettled messages: 1 KiB for each typical message, or 256 of the largest.
 pub const UNSETTLED_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -34,6 +34,10 @@ pub const SESSION_EXPIRY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 pub const HREF_BYTES_MAX: usize = 2 * 1024;
 /// The maximum length of a topic, queue name, exchange name or routing key. This is the limit of AMQP.
 pub const NAME_BYTES_MAX: usize = 255;
+/// The maximum number of topic levels that the name of a fleet's device may span. Each takes one subscription.
+pub const NAME_LEVELS_MAX: usize = 8;
+/// The maximum length of a client ID prefix. It keeps the whole ID within the 128 bytes that hosted brokers allow.
+pub const CLIENT_ID_PREFIX_BYTES_MAX: usize = 100;
 /// The maximum number of forms that are considered per affordance.
 pub const FORMS_MAX: usize = 16;
 /// The maximum nesting depth of `combo` security schemes.

@@ -1,7 +1,7 @@
 //! Subscriptions to the messages that devices publish, with at-least-once delivery.
 //!
 //! ```text
-//!  device ──► broker ──► connection ──► window ──► message ──► included in a block ──► ack_handle.accept()
+//!  device ──► broker ──► connection ──► window ──► message ──► synced to a journal ──► ack_handle.accept()
 //!               ▲  keeps unacknowledged messages                                               │
 //!               └──────────────────────────────── acknowledgment ◄─────────────────────────────┘
 //! ```
@@ -9,8 +9,10 @@
 //! A lost connection is reported once and then reestablished, using exponential backoff with jitter. Messages that were
 //! delivered on the old connection but not accepted are delivered again.
 use crate::{
-    error::{Failure, FailureCode},
+    compression::decompress,
+    error::Failure,
     filter::Variables,
+    identity::{ConnectionId, Identity, StreamPosition},
     limits,
     sparkplug::SparkplugHost,
     telegram::Decryptor,
@@ -20,13 +22,14 @@ use futures_util::Stream;
 use rand::Rng;
 use std::{
     pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll},
     time::{Duration, Instant},
 };
-use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc},
-    task::JoinHandle,
-};
+use tokio::{sync::mpsc, task::JoinHandle};
 
 /// A stream of messages from a property or event. It ends only after a permanent failure.
 ///
@@ -35,7 +38,9 @@ use tokio::{
 pub struct Subscription {
     messages: mpsc::Receiver<Result<InboundMessage, Failure>>,
     task: JoinHandle<()>,
+    established: Arc<AtomicBool>,
     decryptor: Option<Decryptor>,
+    decompresses: bool,
 }
 
 /// A message that a device published.
@@ -47,6 +52,10 @@ pub struct InboundMessage {
     pub content_type: Option<String>,
     /// Whether the message is new, redelivered or retained, as far as the protocol indicates.
     pub delivery: Delivery,
+    /// The topic or routing key, if the protocol has one.
+    pub topic: String,
+    /// The identity by which a redelivery of the message can be recognized.
+    pub identity: Identity,
     /// The placeholder values that identify the device within a fleet.
     pub variables: Variables,
     /// The change of presence, if the message reports one instead of data. Such a message has no payload.
@@ -76,7 +85,7 @@ pub enum Delivery {
     First,
     /// The message was delivered before but was not acknowledged.
     Redelivered,
-    /// The message is the topic's retained value, which the device may have published at any earlier time.
+    /// The message is the source's current value, such as a topic's retained message, which the device may have published at any earlier time.
     Retained,
 }
 
@@ -92,8 +101,6 @@ pub struct AckHandle {
     number: u64,
     bytes: usize,
     settlements: Option<mpsc::Sender<Settlement>>,
-    /// The message's slot in its tenant's share, which is freed when the message is settled.
-    pub(crate) slot: Option<OwnedSemaphorePermit>,
 }
 
 impl AckHandle {
@@ -103,7 +110,6 @@ impl AckHandle {
     }
 
     fn settle(&mut self, accepted: bool) {
-        drop(self.slot.take());
         if let Some(settlements) = self.settlements.take() {
             // The channel has capacity for every outstanding handle, so this fails only if the connection is gone.
             let _ = settlements.try_send(Settlement { number: self.number, bytes: self.bytes, accepted });
@@ -124,45 +130,83 @@ impl Subscription {
         futures_util::StreamExt::next(self).await
     }
 
+    /// Returns whether the subscription currently has a working connection.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.established.load(Ordering::Relaxed)
+    }
+
     /// Sets the decryptor for a subscription whose messages are encrypted telegrams.
     pub(crate) fn with_decryptor(mut self, decryptor: Option<Decryptor>) -> Self {
         self.decryptor = decryptor;
         self
     }
 
+    /// Sets whether compressed payloads are unpacked.
+    pub(crate) fn with_decompression(mut self, is_enabled: bool) -> Self {
+        self.decompresses = is_enabled;
+        self
+    }
+
+    /// Unpacks and decrypts the body of a message.
+    ///
+    /// # Errors
+    /// Returns a failure that names the message's origin. The message is acknowledged in that case to prevent endless
+    /// redelivery.
+    fn open(&self, mut message: InboundMessage) -> Result<InboundMessage, Failure> {
+        let mut open = || {
+            if self.decompresses
+                && let Some(plain) = decompress(&message.body, limits::UPLINK_BYTES_MAX)?
+            {
+                message.body = plain.into();
+            }
+            if let Some(decryptor) = &self.decryptor {
+                (message.body, message.content_type) = (decryptor.decrypt(&message.body)?, None);
+            }
+            Ok::<_, Failure>(())
+        };
+        let Err(failure) = open() else { return Ok(message) };
+        message.ack_handle.accept();
+        Err(failure.of_message(message.topic, message.variables))
+    }
+
     /// Starts a subscription. `connect` runs one connection until it fails and is called again after each transient
     /// failure.
-    pub(crate) fn start<F, R>(mut connect: F) -> Self
+    pub(crate) fn start<F, R>(position: Option<StreamPosition>, mut connect: F) -> Self
     where
         F: FnMut(SubscriptionSink) -> R + Send + 'static,
         R: Future<Output = (SubscriptionSink, Failure)> + Send + 'static,
     {
         let (sender, messages) = mpsc::channel(limits::UNSETTLED_MAX);
+        let established = Arc::new(AtomicBool::new(false));
+        let flag = established.clone();
         let task = tokio::spawn(async move {
             let mut sink = SubscriptionSink {
                 messages: sender,
-                established: false,
+                established: flag,
+                connection: ConnectionId::default(),
+                position,
                 had_session: false,
                 sparkplug: None,
                 loss: None,
             };
             let mut delay = limits::RECONNECT_DELAY_MIN;
             loop {
-                sink.established = false;
+                sink.connection.number = sink.connection.number.wrapping_add(1);
                 let (returned, failure) = connect(sink).await;
                 sink = returned;
+                let was_established = sink.established.swap(false, Ordering::Relaxed);
                 let is_transient = failure.transient;
                 if sink.messages.send(Err(failure)).await.is_err() || !is_transient {
                     return;
                 }
-                if sink.established {
+                if was_established {
                     delay = limits::RECONNECT_DELAY_MIN;
                 }
                 tokio::time::sleep(jittered(delay)).await;
                 delay = delay.saturating_mul(2).min(limits::RECONNECT_DELAY_MAX);
             }
         });
-        Self { messages, task, decryptor: None }
+        Self { messages, task, established, decryptor: None, decompresses: false }
     }
 }
 
@@ -170,11 +214,9 @@ impl Stream for Subscription {
     type Item = Result<InboundMessage, Failure>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match (self.messages.poll_recv(context), &self.decryptor) {
-            (Poll::Ready(Some(Ok(message))), Some(decryptor)) if message.presence.is_none() => {
-                Poll::Ready(Some(decrypt(decryptor, message)))
-            }
-            (other, _) => other,
+        match self.messages.poll_recv(context) {
+            Poll::Ready(Some(Ok(message))) if message.presence.is_none() => Poll::Ready(Some(self.open(message))),
+            other => other,
         }
     }
 }
@@ -182,21 +224,6 @@ impl Stream for Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.task.abort();
-    }
-}
-
-/// Replaces the message's body with the decrypted telegram.
-///
-/// # Errors
-/// Returns a failure for which [`Failure::is_rejected_telegram`] is true. The message is acknowledged in that case to
-/// prevent endless redelivery.
-fn decrypt(decryptor: &Decryptor, message: InboundMessage) -> Result<InboundMessage, Failure> {
-    match decryptor.decrypt(&message.body) {
-        Ok(body) => Ok(InboundMessage { body, content_type: None, ..message }),
-        Err(failure) => {
-            message.ack_handle.accept();
-            Err(Failure { code: FailureCode::NotAllowed, transient: true, ..failure })
-        }
     }
 }
 
@@ -209,7 +236,11 @@ fn jittered(delay: Duration) -> Duration {
 pub(crate) struct SubscriptionSink {
     messages: mpsc::Sender<Result<InboundMessage, Failure>>,
     /// Whether the current connection has subscribed successfully.
-    pub(crate) established: bool,
+    established: Arc<AtomicBool>,
+    /// The identity of the current connection.
+    pub(crate) connection: ConnectionId,
+    /// The last accepted message, if the source is a stream.
+    pub(crate) position: Option<StreamPosition>,
     /// Whether an earlier connection created a persistent session at the broker.
     pub(crate) had_session: bool,
     /// The Sparkplug state collected by earlier connections.
@@ -219,6 +250,14 @@ pub(crate) struct SubscriptionSink {
 }
 
 impl SubscriptionSink {
+    pub(crate) fn is_established(&self) -> bool {
+        self.established.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_established(&self, is_established: bool) {
+        self.established.store(is_established, Ordering::Relaxed);
+    }
+
     /// Returns a sender for messages.
     pub(crate) fn sender(&self) -> MessageSender {
         MessageSender(self.messages.clone())
@@ -272,8 +311,7 @@ impl AckWindow {
 
     /// Adds a message to the window. Messages are numbered from 0, and each settlement carries its message's number.
     pub(crate) fn put(&mut self, body: Bytes, content_type: Option<String>) -> InboundMessage {
-        let ack_handle =
-            AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()), slot: None };
+        let ack_handle = AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()) };
         self.next = self.next.saturating_add(1);
         self.outstanding = self.outstanding.saturating_add(1);
         self.bytes = self.bytes.saturating_add(body.len());
@@ -281,6 +319,8 @@ impl AckWindow {
             body,
             content_type,
             delivery: Delivery::First,
+            identity: Identity::default(),
+            topic: String::new(),
             variables: Variables::new(),
             presence: None,
             received_at: Instant::now(),
@@ -356,7 +396,7 @@ mod tests {
     #[tokio::test]
     async fn reconnects_until_permanent_failure() {
         let mut attempts = 0;
-        let mut subscription = Subscription::start(move |sink| {
+        let mut subscription = Subscription::start(None, move |sink| {
             attempts += 1;
             async move {
                 let last = attempts == 3;

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! DIR/genesis.json   a copy of the genesis file, so that later starts do not need --chain
-//! DIR/db/            RocksDB: blocks, receipts, state
+//! DIR/db/            RocksDB: blocks, receipts, state; and the checkpoint that they are known to lead through
 //! DIR/txpool/        the transaction pool's journal
+//! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/snapshots/     snapshots for new nodes, kept while they are requested
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
@@ -47,9 +48,19 @@ impl DataDir {
         self.root.join("db")
     }
 
+    /// Returns the path of the last verified checkpoint. It is next to the blocks, so that it is removed with them.
+    pub fn checkpoint(&self) -> PathBuf {
+        self.database().join("verified-checkpoint")
+    }
+
     /// Returns the path of the transaction pool's journal.
     pub fn txpool(&self) -> PathBuf {
         self.root.join("txpool")
+    }
+
+    /// Returns the directory of the embedded gateway's journal.
+    pub fn gateway(&self) -> PathBuf {
+        self.root.join("gateway")
     }
 
     /// Returns the directory of the write-ahead log and the sign state.
@@ -164,7 +175,7 @@ impl DataDir {
 }
 
 /// Writes a file atomically, so that a crash leaves either the complete file or none.
-fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
+pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
     let temporary = path.with_extension("tmp");
     let written = File::create(&temporary).and_then(|mut file| {
         file.write_all(bytes)?;

@@ -4,7 +4,7 @@
 use crate::{NodeError, config::DevConfig, keys::compressed_public_key, pacing::Pacing};
 use alloy_primitives::{Address, U256, hex, keccak256};
 use alloy_signer_local::{LocalSignerError, MnemonicBuilder, PrivateKeySigner};
-use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params};
+use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params};
 use rayon::prelude::*;
 use std::fmt::Write;
 
@@ -114,6 +114,7 @@ fn genesis(gas_limit: u64, validator: &PrivateKeySigner, funded: Vec<(Address, U
         // another period.
         block_period_ms: 0,
         empty_block_period_ms: 0,
+        base_fee: BaseFeeRule::GENERATED,
         precompiles: PrecompileActivations::all_from_genesis(),
         create2_deployer: true,
         ..NetworkParams::new(params::DEV_CHAIN_ID, validators)

@@ -1,9 +1,10 @@
 //! The embedded gateway. It runs the same service as the standalone gateway, but calls the node in-process instead of
 //! over a socket.
 use crate::{NodeError, config::GatewaySettings, responses::ResponsePool, shutdown::Shutdown};
+use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use pervade_gateway::{
-    Bindings, GatewayConfig, GatewayError, SystemResolver, Tenant,
+    Bindings, GatewayConfig, GatewayError, Journal, JournalError, SystemResolver, Tenant,
     service::{Gateway, NodeRpc, StatusBoard, decode_response},
 };
 use pervade_rpc::{GatewayView, LocalCalls};
@@ -76,6 +77,20 @@ pub(crate) fn embedded_bindings(settings: &GatewaySettings, is_dev: bool) -> Res
     Bindings::new(config, SystemResolver).map_err(invalid)
 }
 
+/// Opens the journal of the gateway `account`, which may hold `megabytes` of messages.
+///
+/// # Errors
+/// Returns an error if the directory is in use, cannot be written, or holds the journal of another account.
+pub async fn open_journal(directory: &Path, megabytes: u64, account: Address) -> Result<Journal, NodeError> {
+    if megabytes == 0 {
+        return Err(NodeError::Setting { setting: "gateway.journal-size", reason: "must be at least 1".into() });
+    }
+    let directory = directory.to_owned();
+    // After a crash, opening reads the whole journal.
+    let opened = tokio::task::spawn_blocking(move || Journal::open(&directory, megabytes, account)).await;
+    opened.unwrap_or_else(|error| Err(JournalError::Storage(error.to_string()))).map_err(|error| invalid(error.into()))
+}
+
 fn config(file: Option<&Path>, allow: &[String], tenants: &[Tenant]) -> Result<GatewayConfig, NodeError> {
     let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
     for url in allow {
@@ -127,6 +142,7 @@ pub struct RunningGateway {
 /// Starts the gateway, which runs until shutdown.
 pub fn start(
     role: GatewayRole,
+    journal: Journal,
     calls: LocalCalls,
     responses: &ResponsePool,
     heads: &broadcast::Sender<ExecutedBlock>,
@@ -142,7 +158,7 @@ pub fn start(
         let work = async {
             let mut bindings = role.bindings;
             loop {
-                let gateway = Gateway::new(node.clone(), bindings, role.key.clone(), status.clone());
+                let gateway = Gateway::new(node.clone(), bindings, role.key.clone(), journal.clone(), status.clone());
                 tokio::select! {
                     () = Box::pin(gateway.run()) => return,
                     Some(updated) = updates.recv() => bindings = updated,

@@ -30,6 +30,7 @@
 pub mod blobs;
 pub mod bootstrap;
 mod chain_time;
+pub mod checkpoint;
 pub mod cluster;
 pub mod config;
 pub mod datadir;
@@ -45,6 +46,7 @@ pub mod metrics;
 pub mod observer;
 pub mod pacing;
 pub mod producer;
+mod relay;
 pub mod reload;
 mod responses;
 pub mod service;

@@ -103,6 +103,9 @@ impl Reloader {
         if new.rpc.keys.is_some() {
             reloaded.changed.push(format!("rpc.keys: {} loaded", access.keys.len()));
         }
+        if let Some(tokens) = &access.tokens {
+            reloaded.changed.push(format!("rpc.jwks: {} loaded", tokens.key_count()));
+        }
         if new.rpc.tls_cert.is_some() {
             reloaded.changed.push("rpc.tls-cert: reloaded for new connections".to_owned());
         }
@@ -159,6 +162,9 @@ fn apply_reloadable(running: &mut NodeConfig, new: &NodeConfig, has_gateway: boo
     running.rpc.proxies = new.rpc.proxies.clone();
     running.rpc.auth = new.rpc.auth;
     running.rpc.keys = new.rpc.keys.clone();
+    running.rpc.jwks = new.rpc.jwks.clone();
+    running.rpc.jwt_issuer = new.rpc.jwt_issuer.clone();
+    running.rpc.jwt_audience = new.rpc.jwt_audience.clone();
     running.rpc.tls_cert = new.rpc.tls_cert.clone();
     running.rpc.tls_key = new.rpc.tls_key.clone();
     // A gateway cannot be enabled or disabled at runtime, because its account key is loaded at startup.

@@ -8,7 +8,7 @@
 //! ```
 use crate::{
     NodeError, blobs, chain_time,
-    cluster::{Cluster, ClusterSettings},
+    cluster::{Cluster, ClusterSettings, member_peers},
     config::NodeConfig,
     datadir::DataDir,
     gateway::{self, GatewayRole, GatewayStatusView, RunningGateway},
@@ -18,6 +18,7 @@ use crate::{
     observer::{Observer, ObserverThread},
     pacing::Pacing,
     producer::Producer,
+    relay::StreamRelay,
     reload::{ReloadTargets, Reloader},
     responses::ResponsePool,
     shutdown::Shutdown,
@@ -26,9 +27,10 @@ use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
-use pervade_p2p::NetworkHandle;
+use pervade_p2p::{NetworkConfig, NetworkHandle};
 use pervade_rpc::{
-    ClusterView, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, RpcContext, RpcHandle,
+    ClusterView, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, RpcContext,
+    RpcHandle,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -140,19 +142,34 @@ impl Node {
             metrics::install();
         }
         let OpenedChain { spec, storage, datadir, temporary } = chain;
-        let network = match &role {
-            Role::Member { .. } => Some(config.network_config(datadir.root())?),
-            _ => None,
+        let is_networked = matches!(role, Role::Member { .. });
+        let network = || -> Result<NetworkConfig, NodeError> {
+            Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })
         };
-        blobs::ensure(&spec, &storage, network, &shutdown).await?;
-        let ledger = open_ledger(spec.clone(), storage.clone()).await?;
+        blobs::ensure(&spec, &storage, is_networked.then(network).transpose()?, &shutdown).await?;
+        let mut ledger = open_ledger(spec.clone(), storage.clone()).await?;
+        match config.network.checkpoint {
+            Some(checkpoint) if is_networked => {
+                ledger = checkpoint.enforce(ledger, network()?, &datadir, &shutdown).await?
+            }
+            Some(checkpoint) => checkpoint.verify(&ledger, &datadir)?,
+            None => {}
+        }
         let pool = TxPool::open(&datadir.txpool(), spec.clone(), storage.clone(), config.pool_config())?;
+        let journal = match &gateway {
+            Some(role) => {
+                Some(gateway::open_journal(&datadir.gateway(), config.gateway.journal_size, role.key.address()).await?)
+            }
+            None => None,
+        };
         let heads = broadcast::Sender::new(HEADS_CAPACITY);
         let observed = broadcast::Sender::new(OBSERVED_CAPACITY);
         let responses = Arc::new(ResponsePool::new(spec.clone(), storage.clone()));
+        let relay = Arc::new(StreamRelay::new(spec.clone(), storage.clone(), responses.new_response.clone()));
         let cluster = match &role {
             Role::Member { key } => {
-                let settings = cluster_settings(config, &datadir, key.clone(), responses.clone())?;
+                let settings =
+                    cluster_settings(config, network()?, &datadir, key.clone(), responses.clone(), relay.clone());
                 Some(Cluster::start(settings, ledger.clone(), pool.clone(), heads.clone(), shutdown.clone()).await?)
             }
             _ => None,
@@ -171,6 +188,7 @@ impl Node {
             operator: Some(Arc::new(reloader.clone()) as Arc<dyn OperatorControl>),
             cluster: view.map(|view| view as Arc<dyn ClusterView>),
             responses: spec.pervade().is_some().then(|| responses.clone() as Arc<dyn GatewayResponseStore>),
+            relay: spec.pervade().is_some().then_some(relay as Arc<dyn GatewayRelay>),
             gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
@@ -197,8 +215,9 @@ impl Node {
             }
         };
 
-        let gateway =
-            gateway.map(|role| gateway::start(role, rpc.local.clone(), &responses, &heads, status, shutdown.clone()));
+        let gateway = gateway.zip(journal).map(|(role, journal)| {
+            gateway::start(role, journal, rpc.local.clone(), &responses, &heads, status, shutdown.clone())
+        });
         let (blocks, network) = match (role, cluster) {
             (Role::Producer { account, pacing, .. }, _) => {
                 let producer = Producer {
@@ -216,7 +235,9 @@ impl Node {
         };
         // Start the observer last, so that a failed startup leaves no thread behind.
         let observer = match Observer::is_supported(&spec) {
-            true => Some(ObserverThread::start(spec, storage.clone(), observed, shutdown.clone())?),
+            true => {
+                Some(ObserverThread::start(spec, storage.clone(), config.network.backfill, observed, shutdown.clone())?)
+            }
             false => None,
         };
         let (gateway, bindings) = gateway.map(|RunningGateway { task, bindings }| (task, bindings)).unzip();
@@ -353,12 +374,14 @@ async fn serve(
 
 fn cluster_settings(
     config: &NodeConfig,
+    network: NetworkConfig,
     datadir: &DataDir,
     key: Option<PrivateKeySigner>,
     responses: Arc<ResponsePool>,
-) -> Result<ClusterSettings, NodeError> {
-    Ok(ClusterSettings {
-        network: config.network_config(datadir.root())?,
+    relay: Arc<StreamRelay>,
+) -> ClusterSettings {
+    ClusterSettings {
+        network,
         directory: datadir.consensus(),
         key,
         signer: config.signer(),
@@ -366,7 +389,8 @@ fn cluster_settings(
         snapshots: config.network.snapshots.then(|| datadir.snapshots()),
         backfill: config.network.backfill,
         responses,
-    })
+        relay,
+    }
 }
 
 /// Opens the ledger on a blocking thread, because crash recovery executes blocks.

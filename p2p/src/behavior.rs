@@ -42,6 +42,8 @@ impl Protocols {
         let identify = identify::Config::new(PROTOCOL_VERSION.to_owned(), key)
             .with_agent_version(config.agent.clone())
             .with_interval(IDENTIFY_INTERVAL)
+            // The addresses of a wildcard listener are found only after the first connections may have opened.
+            .with_push_listen_addr_updates(true)
             .with_cache_size(0);
         Ok(Self {
             gate: Gate::new(config),

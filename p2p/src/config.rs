@@ -1,8 +1,7 @@
 //! The network configuration.
-use crate::{NetworkError, limits};
+use crate::{Admission, MemberPeers, NetworkError, limits};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use std::{
-    collections::BTreeSet,
     net::{IpAddr, Ipv4Addr},
     path::PathBuf,
     time::Duration,
@@ -19,25 +18,6 @@ pub const BAN_DEFAULT: Duration = Duration::from_secs(3_600);
 /// The default ban duration for a trusted peer. It is short, so that a mistaken ban cannot halt the cluster.
 pub const TRUSTED_BAN_DEFAULT: Duration = Duration::from_secs(10);
 
-/// The rule for which untrusted peers may connect. Trusted peers always may.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Admission {
-    /// Any peer of the same chain may connect.
-    #[default]
-    Open,
-    /// Only these peers may connect. Any other is disconnected as soon as it has proved its peer ID.
-    Closed(BTreeSet<PeerId>),
-}
-
-impl Admission {
-    pub(crate) fn accepts(&self, peer: &PeerId) -> bool {
-        match self {
-            Self::Open => true,
-            Self::Closed(allowed) => allowed.contains(peer),
-        }
-    }
-}
-
 /// The network configuration. Fields are named after the corresponding geth and reth flags, where those exist.
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
@@ -53,6 +33,8 @@ pub struct NetworkConfig {
     pub trusted_peers: Vec<Multiaddr>,
     /// The untrusted peers that may connect (`--closed`, `--allowed-peers`).
     pub admission: Admission,
+    /// The members' nodes at startup. They only matter in a closed network.
+    pub members: MemberPeers,
     /// The maximum number of untrusted peers, inbound and outbound (`--max-peers`). With 0, only trusted peers can
     /// connect.
     pub max_peers: usize,
@@ -86,6 +68,7 @@ impl NetworkConfig {
             bootnodes: Vec::new(),
             trusted_peers: Vec::new(),
             admission: Admission::Open,
+            members: MemberPeers::default(),
             max_peers: PEERS_MAX_DEFAULT,
             max_peers_per_address: PEERS_PER_ADDRESS_MAX_DEFAULT,
             nodekey,

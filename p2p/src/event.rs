@@ -106,13 +106,15 @@ pub struct NetworkEvents {
     consensus: EventQueue,
     requests: EventQueue,
     gateway: EventQueue,
+    streams: EventQueue,
     transactions: EventQueue,
 }
 
 impl NetworkEvents {
     /// Returns the next event, or `None` once the network has stopped. This method is cancel safe.
     ///
-    /// The order of priority is peer events, consensus messages, requests, gateway messages and transactions.
+    /// The order of priority is peer events, consensus messages, requests, gateway responses, stream messages and
+    /// transactions.
     pub async fn recv(&mut self) -> Option<NetworkEvent> {
         tokio::select! {
             biased;
@@ -120,6 +122,7 @@ impl NetworkEvents {
             Some(event) = self.consensus.recv() => Some(event),
             Some(event) = self.requests.recv() => Some(event),
             Some(event) = self.gateway.recv() => Some(event),
+            Some(event) = self.streams.recv() => Some(event),
             Some(event) = self.transactions.recv() => Some(event),
             else => None,
         }
@@ -142,6 +145,7 @@ impl NetworkEvents {
         match topic {
             Topic::Consensus | Topic::BlockParts => &mut self.consensus,
             Topic::Gateway => &mut self.gateway,
+            Topic::Streams => &mut self.streams,
             Topic::Transactions => &mut self.transactions,
         }
     }
@@ -185,6 +189,7 @@ pub(crate) struct EventSink {
     consensus: EventQueueSink,
     requests: EventQueueSink,
     gateway: EventQueueSink,
+    streams: EventQueueSink,
     transactions: EventQueueSink,
     notices: PeerNotices,
 }
@@ -225,14 +230,17 @@ pub(crate) fn queues() -> (EventSink, NetworkEvents) {
     let queue_for = |name, capacity| EventQueueSink::new(name, capacity, Backlog::shared());
     let (requests, requests_out) = queue_for("requests", limits::REQUEST_QUEUE_MAX);
     let (gateway, gateway_out) = queue_for("gateway", limits::GATEWAY_QUEUE_MAX);
+    let fair = Backlog::fair(limits::STREAM_QUEUE_PER_PEER_MAX);
+    let (streams, streams_out) = EventQueueSink::new("streams", limits::STREAM_QUEUE_MAX, fair);
     let (transactions, transactions_out) = queue_for("transactions", limits::TRANSACTION_QUEUE_MAX);
     (
-        EventSink { peers, consensus, requests, gateway, transactions, notices: PeerNotices::default() },
+        EventSink { peers, consensus, requests, gateway, streams, transactions, notices: PeerNotices::default() },
         NetworkEvents {
             peers: peers_out,
             consensus: consensus_out,
             requests: requests_out,
             gateway: gateway_out,
+            streams: streams_out,
             transactions: transactions_out,
         },
     )
@@ -244,6 +252,7 @@ impl EventSink {
         let queue_for = match message.topic {
             Topic::Consensus | Topic::BlockParts => &self.consensus,
             Topic::Gateway => &self.gateway,
+            Topic::Streams => &self.streams,
             Topic::Transactions => &self.transactions,
         };
         (!queue_for.push(NetworkEvent::Message(message))).then_some(Verdict::Ignore)

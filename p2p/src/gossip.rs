@@ -152,7 +152,7 @@ mod tests {
     fn gossipsub_accepts_configuration() {
         let topics = Topics::new(B256::ZERO);
         let gossip = new_behavior(&topics).unwrap();
-        assert_eq!(gossip.topics().count(), 4);
+        assert_eq!(gossip.topics().count(), crate::Topic::ALL.len());
         scores(&topics).validate().unwrap();
         thresholds().validate().unwrap();
     }

@@ -1,6 +1,6 @@
 //! The handle through which consumers control the network.
 use crate::{
-    Admission, NetworkError, PeerHead, RequestError,
+    Admission, MemberPeers, NetworkError, PeerHead, RequestError,
     event::{Direction, MessageToken},
     limits,
     metrics::count_dropped,
@@ -24,6 +24,7 @@ pub struct NetworkHandle {
     pub(crate) urgent: mpsc::Sender<Command>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) head: Arc<watch::Sender<PeerHead>>,
+    pub(crate) members: Arc<watch::Sender<MemberPeers>>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Receiver<Vec<Multiaddr>>,
 }
@@ -97,6 +98,14 @@ impl NetworkHandle {
     /// Sets this node's head. New peers receive it in the handshake, and connected peers within about a second.
     pub fn update_head(&self, head: PeerHead) {
         self.head.send_replace(head);
+    }
+
+    /// Sets the members' nodes. In a closed network, the peers that are no longer accepted are disconnected at once.
+    /// This method never waits.
+    pub fn update_members(&self, members: MemberPeers) {
+        if *self.members.borrow() != members {
+            self.members.send_replace(members);
+        }
     }
 
     /// Returns information about the connected peers.
@@ -268,6 +277,7 @@ pub(crate) struct Commands {
     pub(crate) urgent: mpsc::Receiver<Command>,
     pub(crate) others: mpsc::Receiver<Command>,
     pub(crate) head: watch::Receiver<PeerHead>,
+    pub(crate) members: watch::Receiver<MemberPeers>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
     /// The sender that responders use. It is weak so that the task does not keep itself alive.
@@ -275,10 +285,11 @@ pub(crate) struct Commands {
 }
 
 /// Creates a handle and the task's end of its channels.
-pub(crate) fn handle(peer_id: PeerId, head: PeerHead) -> (NetworkHandle, Commands) {
+pub(crate) fn handle(peer_id: PeerId, head: PeerHead, members: MemberPeers) -> (NetworkHandle, Commands) {
     let (urgent, urgent_in) = mpsc::channel(limits::URGENT_COMMANDS_MAX);
     let (commands, commands_in) = mpsc::channel(limits::COMMANDS_MAX);
     let (head, head_in) = watch::channel(head);
+    let (members, members_in) = watch::channel(members);
     let (listening_out, listening) = watch::channel(Vec::new());
     let peer_count = Arc::<AtomicUsize>::default();
     let task = Commands {
@@ -286,9 +297,10 @@ pub(crate) fn handle(peer_id: PeerId, head: PeerHead) -> (NetworkHandle, Command
         urgent: urgent_in,
         others: commands_in,
         head: head_in,
+        members: members_in,
         peer_count: peer_count.clone(),
         listening: listening_out,
     };
-    let head = Arc::new(head);
-    (NetworkHandle { peer_id, urgent, commands, head, peer_count, listening }, task)
+    let (head, members) = (Arc::new(head), Arc::new(members));
+    (NetworkHandle { peer_id, urgent, commands, head, members, peer_count, listening }, task)
 }

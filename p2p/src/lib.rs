@@ -9,7 +9,7 @@
 //!   ┌─ driver: one task ────────────────────────────────┴──────────────────────────────────────────┐
 //!   │ address book, dialing     handshake: chain ID, genesis, forks      reputation, bans          │
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
-//!   │ gate │ gossipsub: four topics │ status, peers, sync, content, snapshot │ identify, ping      │
+//!   │ gate │ gossipsub: five topics │ status, peers, sync, content, snapshot │ identify, ping      │
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
 //!   │ throttle: bandwidth limit per peer                                                           │
 //!   │ TCP + Noise + Yamux │ QUIC │ DNS                                                             │
@@ -58,6 +58,7 @@
 
 mod address_book;
 mod address_file;
+mod admission;
 mod backlog;
 mod behavior;
 mod chain;
@@ -82,11 +83,11 @@ mod topic;
 mod transport;
 
 pub use address_file::ADDRESS_BOOK_VERSION;
+pub use admission::{Admission, MemberPeers};
 pub use alloy_eips::eip2124::{ForkFilterKey, ForkHash, ForkId};
 pub use chain::ChainIdentity;
 pub use config::{
-    Admission, BAN_DEFAULT, NetworkConfig, PEERS_MAX_DEFAULT, PEERS_PER_ADDRESS_MAX_DEFAULT, PORT_DEFAULT,
-    TRUSTED_BAN_DEFAULT,
+    BAN_DEFAULT, NetworkConfig, PEERS_MAX_DEFAULT, PEERS_PER_ADDRESS_MAX_DEFAULT, PORT_DEFAULT, TRUSTED_BAN_DEFAULT,
 };
 pub use driver::start;
 pub use error::{NetworkError, RequestError};

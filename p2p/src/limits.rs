@@ -15,6 +15,8 @@ pub const BLOCK_PART_BYTES_MAX: usize = 256 * 1024;
 pub const TRANSACTIONS_MESSAGE_BYTES_MAX: usize = 256 * 1024;
 /// The maximum size of a gateway message. It fits a 24 KiB result with its signature.
 pub const GATEWAY_MESSAGE_BYTES_MAX: usize = 32 * 1024;
+/// The maximum size of a message between the gateways of a stream. It fits the largest batch with its headers.
+pub const STREAM_MESSAGE_BYTES_MAX: usize = 128 * 1024;
 /// The allowance for protobuf framing and the topic name around a gossip message.
 pub const GOSSIP_OVERHEAD_BYTES: usize = 256;
 /// The maximum size of a gossip frame. It fits the largest message, or the control messages of all topics.
@@ -23,7 +25,7 @@ pub const GOSSIP_FRAME_BYTES_MAX: usize = 512 * 1024;
 pub const GOSSIP_FRAME_MESSAGES_MAX: usize = 64;
 /// The maximum number of gossip frames queued for a slow peer. Further frames are dropped.
 pub const GOSSIP_QUEUE_FRAMES_MAX: usize = 512;
-/// The maximum number of subscriptions in a gossip frame. There are four topics.
+/// The maximum number of subscriptions in a gossip frame. There are five topics.
 pub const SUBSCRIPTIONS_PER_FRAME_MAX: usize = 16;
 /// The maximum sustained number of messages per second, peer and topic. Bursts may be twice as large.
 pub const GOSSIP_MESSAGES_PER_SECOND_MAX: u32 = 4_000;
@@ -123,6 +125,10 @@ pub const REQUEST_QUEUE_MAX: usize = 256;
 pub const TRANSACTION_QUEUE_MAX: usize = 256;
 /// The capacity of the queue for gateway messages.
 pub const GATEWAY_QUEUE_MAX: usize = 512;
+/// The capacity of the queue for messages between the gateways of streams.
+pub const STREAM_QUEUE_MAX: usize = 512;
+/// The number of entries of that queue that one peer may occupy.
+pub const STREAM_QUEUE_PER_PEER_MAX: usize = STREAM_QUEUE_MAX / 4;
 /// The maximum total size of the messages in one queue.
 pub const QUEUE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The capacity of the queue for peer events. Further events are coalesced to one per peer.
@@ -136,6 +142,7 @@ const _: () = {
     assert!(BLOCK_PART_BYTES_MAX + GOSSIP_OVERHEAD_BYTES <= GOSSIP_FRAME_BYTES_MAX);
     assert!(TRANSACTIONS_MESSAGE_BYTES_MAX + GOSSIP_OVERHEAD_BYTES <= GOSSIP_FRAME_BYTES_MAX);
     assert!(CONSENSUS_MESSAGE_BYTES_MAX <= BLOCK_PART_BYTES_MAX && GATEWAY_MESSAGE_BYTES_MAX <= BLOCK_PART_BYTES_MAX);
+    assert!(STREAM_MESSAGE_BYTES_MAX <= BLOCK_PART_BYTES_MAX);
     assert!(PEERS_RESPONSE_BYTES_MAX >= PEERS_PER_RESPONSE_MAX * ADDRESSES_PER_PEER_MAX * 64);
     assert!(QUEUE_BYTES_MAX > GOSSIP_FRAME_BYTES_MAX);
 };

@@ -2,10 +2,13 @@
 //!
 //! ```text
 //! offset  bytes  gossip frame
-//!      0      1  version, 1
+//!      0      1  encoding of the content: 1 plain, 2 Snappy (the raw format, without framing)
 //!      1      1  repeat counter: starts at 0, and increases each time the sender rebroadcasts the content
 //!      2      n  content
 //! ```
+//!
+//! The sender compresses the content if that makes it smaller. A topic's size limit applies to the uncompressed content,
+//! and is checked before anything is allocated.
 //!
 //! The message ID is the first 20 bytes of `blake3(topic name || 0x00 || frame)`, so identical frames are deduplicated
 //! regardless of their sender. The repeat counter lets a deliberate rebroadcast bypass deduplication.
@@ -16,7 +19,11 @@ use libp2p::gossipsub::{IdentTopic, MessageId, TopicHash};
 
 /// The version of the gossip frame format.
 pub const GOSSIP_VERSION: u8 = 1;
-/// The size of the version and the repeat counter, in bytes.
+/// The first byte of a frame with uncompressed content.
+const PLAIN: u8 = 1;
+/// The first byte of a frame with compressed content.
+const SNAPPY: u8 = 2;
+/// The size of the encoding and the repeat counter, in bytes.
 const FRAME_HEADER_BYTES: usize = 2;
 /// The size of a message ID, in bytes.
 const MESSAGE_ID_BYTES: usize = 20;
@@ -32,11 +39,13 @@ pub enum Topic {
     Transactions,
     /// Signed gateway responses.
     Gateway,
+    /// Messages between the gateways of a stream.
+    Streams,
 }
 
 impl Topic {
     /// All topics, in descending order of priority.
-    pub const ALL: [Self; 4] = [Self::Consensus, Self::BlockParts, Self::Gateway, Self::Transactions];
+    pub const ALL: [Self; 5] = [Self::Consensus, Self::BlockParts, Self::Gateway, Self::Streams, Self::Transactions];
 
     /// Returns the name used in logs, in metrics and on the wire.
     pub const fn name(self) -> &'static str {
@@ -45,6 +54,7 @@ impl Topic {
             Self::BlockParts => "block-parts",
             Self::Transactions => "transactions",
             Self::Gateway => "gateway",
+            Self::Streams => "streams",
         }
     }
 
@@ -55,12 +65,13 @@ impl Topic {
             Self::BlockParts => limits::BLOCK_PART_BYTES_MAX,
             Self::Transactions => limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
             Self::Gateway => limits::GATEWAY_MESSAGE_BYTES_MAX,
+            Self::Streams => limits::STREAM_MESSAGE_BYTES_MAX,
         }
     }
 
-    /// Returns whether this topic has priority over transactions.
+    /// Returns whether this topic has priority over transactions and proposed batches, which are bulky.
     pub(crate) const fn is_urgent(self) -> bool {
-        !matches!(self, Self::Transactions)
+        !matches!(self, Self::Transactions | Self::Streams)
     }
 }
 
@@ -77,7 +88,7 @@ pub enum Verdict {
 
 /// The topics of one chain, named `/pervade/<genesis hash>/<topic>/1`. Different chains share no topics.
 #[derive(Debug, Clone)]
-pub(crate) struct Topics([(Topic, IdentTopic, TopicHash); 4]);
+pub(crate) struct Topics([(Topic, IdentTopic, TopicHash); Topic::ALL.len()]);
 
 impl Topics {
     pub(crate) fn new(genesis_hash: B256) -> Self {
@@ -103,21 +114,25 @@ impl Topics {
 
 /// Wraps `content` in a gossip frame.
 pub(crate) fn frame(repeat: u8, content: &[u8]) -> Bytes {
-    let mut frame = BytesMut::with_capacity(FRAME_HEADER_BYTES.saturating_add(content.len()));
-    frame.put_u8(GOSSIP_VERSION);
+    let compressed = snap::raw::Encoder::new().compress_vec(content).ok().filter(|bytes| bytes.len() < content.len());
+    let (encoding, body) = compressed.as_deref().map_or((PLAIN, content), |bytes| (SNAPPY, bytes));
+    let mut frame = BytesMut::with_capacity(FRAME_HEADER_BYTES.saturating_add(body.len()));
+    frame.put_u8(encoding);
     frame.put_u8(repeat);
-    frame.put_slice(content);
+    frame.put_slice(body);
     frame.freeze()
 }
 
-/// Returns the content of a frame without copying it, or `None` if the version is unknown or the size is invalid.
+/// Returns the content of a frame, or `None` if the frame is malformed or the content exceeds the topic's limit.
 pub(crate) fn content(topic: Topic, frame: Bytes) -> Option<Bytes> {
-    let version = *frame.first()?;
-    if version != GOSSIP_VERSION || frame.len() < FRAME_HEADER_BYTES {
-        return None;
+    let body = frame.get(FRAME_HEADER_BYTES..).filter(|body| body.len() <= topic.bytes_max())?;
+    match *frame.first()? {
+        PLAIN => Some(frame.slice(FRAME_HEADER_BYTES..)),
+        SNAPPY if snap::raw::decompress_len(body).ok()? <= topic.bytes_max() => {
+            snap::raw::Decoder::new().decompress_vec(body).ok().map(Bytes::from)
+        }
+        _ => None,
     }
-    let content = frame.slice(FRAME_HEADER_BYTES..);
-    (content.len() <= topic.bytes_max()).then_some(content)
 }
 
 /// Computes the message ID, as described in the module documentation.
@@ -144,8 +159,17 @@ mod tests {
     }
 
     #[test]
-    fn rejects_short_frame_and_unknown_version() {
-        for bytes in [&[][..], &[1], &[0, 0, 1], &[2, 0, 1]] {
+    fn compresses_repetitive_content() {
+        // The length 40, a literal of one byte, and a copy of 39 bytes from offset 1.
+        let golden = [2, 7, 40, 0, b'a', 0x9a, 1, 0];
+        assert_eq!(frame(7, &[b'a'; 40])[..], golden);
+        assert_eq!(content(Topic::Transactions, Bytes::copy_from_slice(&golden)).unwrap()[..], [b'a'; 40]);
+    }
+
+    #[test]
+    fn rejects_malformed_frames() {
+        let four_gigabytes = [2, 0, 0xff, 0xff, 0xff, 0xff, 0x0f];
+        for bytes in [&[][..], &[1], &[0, 0, 1], &[3, 0, 1], &[2, 0], &[2, 0, 1], &four_gigabytes] {
             assert_eq!(content(Topic::Consensus, Bytes::copy_from_slice(bytes)), None);
         }
     }
@@ -155,6 +179,9 @@ mod tests {
         for topic in Topic::ALL {
             assert!(content(topic, frame(0, &vec![0; topic.bytes_max()])).is_some());
             assert!(content(topic, frame(0, &vec![0; topic.bytes_max() + 1])).is_none());
+            let plain = |bytes: usize| Bytes::from([vec![PLAIN, 0], vec![0; bytes]].concat());
+            assert!(content(topic, plain(topic.bytes_max())).is_some());
+            assert!(content(topic, plain(topic.bytes_max() + 1)).is_none());
         }
     }
 

@@ -3,15 +3,15 @@ use super::{PrecompileError, PrecompileHost, prices};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
 use pervade_chainspec::PervadeConfig;
-use pervade_contracts::IPrecompile;
+use pervade_contracts::{IPrecompile, SigningDomain};
 
 /// The arguments of a precompile call and the block in which it executes.
 #[derive(Debug, Clone, Copy)]
 pub struct PrecompileCall<'a> {
     /// The chain's configuration.
     pub chain: &'a PervadeConfig,
-    /// The EIP-155 chain ID.
-    pub chain_id: u64,
+    /// The domain of the signatures that devices and gateways make for this chain.
+    pub domain: SigningDomain,
     /// The address of the precompile.
     pub address: Address,
     /// `msg.sender`.
@@ -28,6 +28,8 @@ pub struct PrecompileCall<'a> {
     pub is_direct: bool,
     /// The block number.
     pub block_number: u64,
+    /// The hash of the block whose final state a query or `eth_call` reads. It is `None` while a block is executed.
+    pub head_hash: Option<B256>,
     /// The block timestamp in Unix seconds.
     pub block_timestamp: u64,
     /// The block's base fee in wei per gas.
@@ -41,7 +43,7 @@ impl<'a> PrecompileCall<'a> {
     pub fn new(chain: &'a PervadeConfig, address: Address, input: &'a [u8]) -> Self {
         Self {
             chain,
-            chain_id: 0,
+            domain: SigningDomain::default(),
             address,
             caller: Address::ZERO,
             origin: Address::ZERO,
@@ -50,6 +52,7 @@ impl<'a> PrecompileCall<'a> {
             is_static: false,
             is_direct: true,
             block_number: 0,
+            head_hash: None,
             block_timestamp: 0,
             base_fee: 0,
             beneficiary: Address::ZERO,
@@ -142,6 +145,16 @@ impl<'a> Frame<'a> {
     /// Returns the remaining gas.
     pub fn gas_left(&self) -> u64 {
         self.host.gas_left()
+    }
+
+    /// Returns the gas that the call has used so far, minus the storage refunds that it has earned.
+    pub fn gas_spent(&self) -> u64 {
+        self.host.gas_spent()
+    }
+
+    /// Returns whether the transaction itself makes the call, rather than a contract.
+    pub fn is_top_level(&self) -> bool {
+        self.host.is_top_level()
     }
 
     /// Moves the rest of the call to a separate meter if possible. See [`PrecompileHost::detach_gas`].

@@ -9,6 +9,10 @@ pub trait PrecompileHost {
     fn charge(&mut self, gas: u64) -> Result<(), PrecompileError>;
     /// Returns the remaining gas.
     fn gas_left(&self) -> u64;
+    /// Returns the gas that the call has used so far, minus the storage refunds that it has earned.
+    fn gas_spent(&self) -> u64;
+    /// Returns whether the transaction itself makes the call, rather than a contract.
+    fn is_top_level(&self) -> bool;
     /// Moves the rest of the call to a separate meter without a limit. The sender neither pays for its gas nor receives
     /// its refunds, so the precompile must bound the remaining work and must not fail.
     ///

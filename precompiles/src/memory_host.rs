@@ -60,6 +60,7 @@ impl MemoryHost {
             caller,
             origin: caller,
             block_number: 1,
+            head_hash: Some(B256::repeat_byte(0xb1)),
             block_timestamp: now,
             ..PrecompileCall::new(&chain, address, input)
         };
@@ -86,6 +87,14 @@ impl PrecompileHost for MemoryHost {
 
     fn gas_left(&self) -> u64 {
         u64::MAX
+    }
+
+    fn gas_spent(&self) -> u64 {
+        0
+    }
+
+    fn is_top_level(&self) -> bool {
+        true
     }
 
     fn detach_gas(&mut self) -> bool {

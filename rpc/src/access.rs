@@ -1,11 +1,15 @@
 //! The access rules and the TLS certificate, which an operator can reload while the server runs.
 use crate::{
     Role, Roles, RpcConfig,
-    clients::{Connection, Credential, Identity},
+    clients::{Connection, Credential, Grant, Identity},
 };
 use hyper::{HeaderMap, Uri};
 use parking_lot::{Mutex, RwLock};
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::SystemTime,
+};
+use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConfig;
 
 /// A handle to the access rules of the running servers. Clones share the rules.
@@ -19,16 +23,34 @@ pub struct AccessLists {
 /// A WebSocket, which keeps the roles that it was opened with.
 #[derive(Debug)]
 pub(crate) struct OpenWebSocket {
-    pub(crate) connection: Weak<Connection>,
-    pub(crate) credential: Option<Credential>,
-    pub(crate) roles: Roles,
+    connection: Weak<Connection>,
+    credential: Option<Credential>,
+    roles: Roles,
+    /// The task that closes the socket when its token expires. Dropping the set cancels it.
+    _expiry: JoinSet<()>,
 }
 
 impl OpenWebSocket {
+    /// Describes a socket that was opened with `credential`, and schedules its end if the grant expires.
+    pub(crate) fn new(connection: &Arc<Connection>, credential: Option<Credential>, grant: Grant) -> Self {
+        let (connection, mut expiry) = (Arc::downgrade(connection), JoinSet::new());
+        if let Some(time) = grant.expiry {
+            let connection = connection.clone();
+            expiry.spawn(async move {
+                tokio::time::sleep(time.duration_since(SystemTime::now()).unwrap_or_default()).await;
+                if let Some(connection) = connection.upgrade() {
+                    connection.close();
+                }
+            });
+        }
+        Self { connection, credential, roles: grant.roles, _expiry: expiry }
+    }
+
     /// Closes the socket if the rules no longer give it the same roles. Returns whether it is still open.
     fn enforce(&self, rules: &AccessRules) -> bool {
         let Some(connection) = self.connection.upgrade() else { return false };
-        let is_current = rules.identity.authenticate(self.credential).is_ok_and(|grant| grant.roles == self.roles);
+        let is_current =
+            rules.identity.authenticate(self.credential.as_ref()).is_ok_and(|grant| grant.roles == self.roles);
         if !is_current {
             connection.close();
         }
@@ -67,7 +89,7 @@ impl AccessLists {
 
     /// Returns whether a request has the `read` role.
     pub fn may_read(&self, uri: &Uri, headers: &HeaderMap) -> bool {
-        let grant = self.get().identity.authenticate(Credential::of_request(uri, headers));
+        let grant = self.get().identity.authenticate(Credential::of_request(uri, headers).as_ref());
         grant.is_ok_and(|grant| grant.roles.contains(Role::Read))
     }
 

@@ -1,5 +1,5 @@
 //! The configuration of the JSON-RPC servers.
-use crate::{ApiKey, limits::RpcLimits};
+use crate::{ApiKey, TokenIssuer, limits::RpcLimits};
 use std::{
     net::{IpAddr, SocketAddr},
     path::PathBuf,
@@ -28,8 +28,10 @@ pub struct RpcConfig {
     pub ws_origins: Vec<String>,
     /// The API keys. Each key has its own roles and resource budgets.
     pub keys: Vec<ApiKey>,
-    /// Whether requests without an API key are rejected. Otherwise they have all roles. Health probes and IPC never
-    /// need a key.
+    /// The identity provider whose tokens are accepted like API keys. Each subject has its own resource budgets.
+    pub tokens: Option<TokenIssuer>,
+    /// Whether requests without an API key or token are rejected. Otherwise they have all roles. Health probes and IPC
+    /// never need one.
     pub requires_key: bool,
     /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<IpAddr>,
@@ -55,6 +57,7 @@ impl Default for RpcConfig {
             http_vhosts: vec!["localhost".into()],
             ws_origins: Vec::new(),
             keys: Vec::new(),
+            tokens: None,
             requires_key: false,
             proxies: Vec::new(),
             tls: None,

@@ -1,8 +1,9 @@
 //! The dependencies that the node passes to the servers, and the traits that it implements for them.
 use crate::{cluster::Cluster, http::Probe};
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
+use pervade_rpc_types::{RelayedMessages, SignedStreamMessage};
 use pervade_storage::{ExecutedBlock, ObservationRecord, Storage};
 use pervade_txpool::TxPool;
 use serde::Serialize;
@@ -31,6 +32,8 @@ pub struct RpcContext {
     pub operator: Option<Arc<dyn OperatorControl>>,
     /// The pool through which gateways exchange signed responses.
     pub responses: Option<Arc<dyn GatewayResponseStore>>,
+    /// The relay through which the gateways of a stream exchange messages.
+    pub relay: Option<Arc<dyn GatewayRelay>>,
     /// The embedded gateway.
     pub gateway: Option<Arc<dyn GatewayView>>,
     /// The accounts for which the node signs. Only a development network has any.
@@ -64,6 +67,17 @@ pub trait GatewayResponseStore: Send + Sync {
     /// # Errors
     /// Returns the reason if the responses cannot be read.
     fn responses(&self, requests: &[U256]) -> Result<Vec<Bytes>, &'static str>;
+}
+
+/// A relay for the messages that the gateways of a stream exchange.
+pub trait GatewayRelay: Send + Sync {
+    /// Stores a message and broadcasts it.
+    ///
+    /// # Errors
+    /// Returns the reason if the message is too large, is not recent, or is not signed by one of the stream's gateways.
+    fn send(&self, message: &SignedStreamMessage) -> Result<(), &'static str>;
+    /// Returns a page of the messages of the given streams that arrived after `cursor`.
+    fn messages(&self, streams: &[B256], cursor: u64) -> RelayedMessages;
 }
 
 /// The gateway that is embedded in this node.

@@ -75,6 +75,12 @@ pub enum RpcError {
         "the observation index is not available yet; it is built after startup, on chains with Pervade's precompiles"
     )]
     NotIndexed,
+    /// The observation index is still far from the last block of a query.
+    #[error("the observation index is being built and has reached block {indexed}; retry later, or set toBlock")]
+    IndexBehind {
+        /// The last indexed block.
+        indexed: u64,
+    },
     /// `eth_feeHistory` was called for a block beyond the head.
     #[error("request beyond head block: requested {requested}, head {head}")]
     BeyondHead {
@@ -213,7 +219,11 @@ impl RpcError {
             Self::RoleRequired { .. } => 4100,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
-            Self::Storage(StorageError::Pruned { .. } | StorageError::BlockPruned { .. }) => 4444,
+            Self::Storage(
+                StorageError::Pruned { .. }
+                | StorageError::BlockPruned { .. }
+                | StorageError::ObservationsPruned { .. },
+            ) => 4444,
             Self::Internal { .. } => -32603,
             Self::Simulation { error } => simulation_code(error),
             Self::Trace { error } => match **error {

@@ -1,11 +1,12 @@
-//! The methods through which gateways exchange responses, and the status of the embedded gateway.
+//! The methods through which gateways exchange responses and stream messages, and the status of the embedded gateway.
 use crate::{
-    GatewayResponseStore, RpcError,
+    GatewayRelay, GatewayResponseStore, RpcError,
     api::{Api, Json, Module, heavy, json, light},
-    params::{Arguments, Data, Number},
+    params::{Arguments, Data, Fixed, Number},
 };
-use alloy_primitives::U256;
+use alloy_primitives::{B256, U256};
 use jsonrpsee::server::RegisterMethodError;
+use pervade_contracts::limits::RELAY_STREAMS_MAX;
 use serde_json::Value;
 
 /// The maximum number of request IDs in one call to `pervade_getResponses`.
@@ -20,7 +21,27 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         response_store(api)?.submit(message).map_err(invalid_params)?;
         json(&true)
     })?;
-    heavy(module, "pervade_getResponses", 1, responses)
+    heavy(module, "pervade_getResponses", 1, responses)?;
+    heavy(module, "pervade_sendStreamMessage", 1, |api, arguments| {
+        let message = arguments.required(0)?;
+        relay(api)?.send(&message).map_err(invalid_params)?;
+        json(&true)
+    })?;
+    heavy(module, "pervade_getStreamMessages", 2, stream_messages)
+}
+
+fn relay(api: &Api) -> Result<&dyn GatewayRelay, RpcError> {
+    api.context.relay.as_deref().ok_or(invalid_params("this node does not relay stream messages"))
+}
+
+fn stream_messages(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let streams: Vec<Fixed<32>> = arguments.required(0)?;
+    if streams.len() > RELAY_STREAMS_MAX {
+        return Err(RpcError::LimitExceeded { what: "stream IDs per call are", limit: RELAY_STREAMS_MAX as u64 });
+    }
+    let cursor = arguments.optional::<Number>(1)?.map_or(Ok(0), Number::to_u64).map_err(invalid_params)?;
+    let streams: Vec<B256> = streams.into_iter().map(B256::from).collect();
+    json(&relay(api)?.messages(&streams, cursor))
 }
 
 fn response_store(api: &Api) -> Result<&dyn GatewayResponseStore, RpcError> {

@@ -129,7 +129,7 @@ impl Access {
     fn identify(&self, request: &mut HttpRequest) -> Result<(), Unauthenticated> {
         let identity = &self.lists.get().identity;
         let credential = Credential::of_request(request.uri(), request.headers());
-        let grant = identity.authenticate(credential)?;
+        let grant = identity.authenticate(credential.as_ref())?;
         let extensions = request.extensions_mut();
         extensions.insert(grant.roles);
         let (Some(connection), Some(exchange)) =
@@ -138,7 +138,7 @@ impl Access {
             return Ok(());
         };
         if is_upgrade(request) {
-            self.lists.track(OpenWebSocket { connection: Arc::downgrade(&connection), credential, roles: grant.roles });
+            self.lists.track(OpenWebSocket::new(&connection, credential, grant));
         }
         let client = self.clients.client(identity.client(grant, request.headers(), connection.address));
         request.extensions_mut().insert(Caller::new(client, connection, exchange));
@@ -169,7 +169,7 @@ impl Access {
         let identity = &self.lists.get().identity;
         // The path of a file is not a key, so look for a key only if anonymous requests are rejected.
         let credential = || Credential::of_request(request.uri(), request.headers());
-        match identity.authenticate(None).or_else(|_| identity.authenticate(credential())) {
+        match identity.authenticate(None).or_else(|_| identity.authenticate(credential().as_ref())) {
             Ok(_) => explorer::file(request).filter(|_| self.explorer).unwrap_or_else(|| text(200, GREETING.into())),
             Err(error) => unauthorized(&error),
         }

@@ -50,7 +50,6 @@ mod ipc;
 pub mod limits;
 mod local;
 mod log_query;
-mod members;
 mod methods;
 mod middleware;
 mod modules;
@@ -69,22 +68,25 @@ mod subscription;
 mod testing;
 mod things;
 mod threads;
+mod tokens;
 mod trace;
 mod txpool;
+mod validator_status;
 mod web3;
 
 pub use access::AccessLists;
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{
-    CommandFuture, GatewayResponseStore, GatewayView, NetworkControl, ObservedBlock, OperatorControl, PeerConnection,
-    Reloaded, RpcContext,
+    CommandFuture, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, ObservedBlock, OperatorControl,
+    PeerConnection, Reloaded, RpcContext,
 };
 pub use errors::RpcError;
 pub use http::{Probe, is_host_allowed};
 pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
-pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus};
+pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus, RelayedMessage, RelayedMessages, SignedStreamMessage};
 pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};
+pub use tokens::{KeySetError, TokenIssuer};

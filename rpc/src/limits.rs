@@ -90,6 +90,8 @@ pub const OBSERVATION_VALUES_MAX: usize = 64;
 /// The time that a query waits for the observation index, which normally lags by milliseconds. After that, it returns
 /// what is indexed.
 pub const OBSERVATION_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The number of blocks by which the observation index may fall short of a query. Beyond it, the query fails.
+pub const OBSERVATION_LAG_BLOCKS_MAX: u64 = 64;
 /// The maximum number of calls in all blocks of a simulation, which is about one block of transfers. Gas and time are
 /// also limited.
 pub const SIMULATED_CALLS_MAX: usize = 2_048;

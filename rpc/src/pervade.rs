@@ -5,8 +5,8 @@ use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, light, not_found},
     block_id::BlockId,
-    members::members,
     params::{Arguments, Number64},
+    validator_status::validator_set,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{B256, Bytes, U64};
@@ -57,7 +57,7 @@ fn node_status(api: &Api) -> Result<NodeStatus, RpcError> {
         highest: U64::from(highest),
         lag: U64::from(highest - head.number()),
         validators: validators.len(),
-        members: members(api, head.number(), &validators, cluster.as_ref())?,
+        validator_set: validator_set(api, head.number(), &validators, cluster.as_ref())?,
         cluster,
         snapshot: None,
     })

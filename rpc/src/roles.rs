@@ -19,6 +19,7 @@ impl Role {
     pub(crate) fn of_method(method: &str) -> Self {
         match method.split_once('_') {
             Some(("debug" | "trace" | "ots" | "erigon" | "testing", _)) => Self::Debug,
+            Some(("pervade", "signingDomain")) => Self::Read,
             Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,
             _ => Self::Read,
         }
@@ -45,6 +46,12 @@ pub struct Roles(u8);
 impl Roles {
     /// The set of all roles.
     pub const ALL: Self = Self(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
+
+    /// Returns the roles among `names`, or `None` if there is none. Other names are ignored.
+    pub(crate) fn of_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
+        let roles = names.filter_map(|name| Role::ALL.into_iter().find(|role| role.name() == name));
+        roles.map(Role::bit).reduce(|all, bit| all | bit).map(Self)
+    }
 
     pub(crate) const fn contains(self, role: Role) -> bool {
         self.0 & role.bit() != 0
@@ -96,6 +103,7 @@ mod tests {
             "eth_sign",
             "eth_signTransaction",
             "personal_sign",
+            "pervade_sendStreamMessage",
             "pervade_submitResponse",
         ];
         assert_eq!(sending, expected);

@@ -4,7 +4,7 @@ use crate::{
     api::{Api, Module, json, subscription},
     convert::Quantity,
     eth::LogCursor,
-    observations::{EntryBuilder, FilterArguments, fits},
+    observations::{EntryBuilder, subscription_filter},
     params::{Arguments, Number, Text},
     subscription::{LagPolicy, Subscriber, log_end, serve},
 };
@@ -43,9 +43,7 @@ fn kind(params: &Params<'_>) -> Result<PervadeSubscription, RpcError> {
     let arguments = Arguments::new(params, 2)?;
     let Text(kind) = arguments.required(0)?;
     Ok(match &*kind {
-        "observations" => {
-            PervadeSubscription::Observations(arguments.optional::<FilterArguments>(1)?.unwrap_or_default().check(1)?)
-        }
+        "observations" => PervadeSubscription::Observations(subscription_filter(&arguments, 1)?),
         "requests" => PervadeSubscription::Requests(arguments.optional(1)?.unwrap_or_default()),
         _ => return Err(RpcError::UnknownSubscription { kind: kind.into_owned(), namespace: "pervade" }),
     })
@@ -89,7 +87,7 @@ fn next_observation(
     position: &mut usize,
 ) -> Option<ObservationRecord> {
     let mut rest = block.observations.iter().enumerate().skip(*position);
-    let (at, record) = rest.find(|(_, record)| fits(filter, record))?;
+    let (at, record) = rest.find(|(_, record)| filter.accepts_names(record))?;
     *position = at.saturating_add(1);
     Some(record.clone())
 }

@@ -1,7 +1,7 @@
 //! The `pervade` methods that read things and their requests from the state of a block.
 use crate::{
     RpcError,
-    api::{Api, Json, Module, json, state},
+    api::{Api, Json, Module, json, light, state},
     block_id::BlockId,
     params::{Arguments, Number, Number64},
 };
@@ -10,7 +10,7 @@ use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::things::{self, RequestRecord, ThingRecord};
 use pervade_rpc_types::{
     Aggregation, ContentRange, KeyType, RegisteredThing, RequestOperation, RequestPage, RequestStatus, ThingRequest,
-    TrustLevel,
+    TrustLevel, TypedDataDomain,
 };
 use serde::Deserialize;
 
@@ -18,6 +18,7 @@ use serde::Deserialize;
 const REQUESTS_MAX: u64 = 256;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    light(module, "pervade_signingDomain", 0, |api, _| json(&signing_domain(api)))?;
     state(module, "pervade_getThing", 2, 1, |api, arguments| {
         let id: B256 = arguments.required(0)?;
         let view = api.view(block(arguments, 1)?)?;
@@ -31,6 +32,17 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         json(&record.map(|record| request_response(id, record)).transpose()?)
     })?;
     state(module, "pervade_getRequests", 2, 1, requests)
+}
+
+fn signing_domain(api: &Api) -> TypedDataDomain {
+    let domain = api.spec().signing_domain().eip712();
+    TypedDataDomain {
+        name: domain.name.unwrap_or_default().into_owned(),
+        version: domain.version.unwrap_or_default().into_owned(),
+        chain_id: api.spec().chain_id(),
+        verifying_contract: domain.verifying_contract.unwrap_or_default(),
+        salt: domain.salt.unwrap_or_default(),
+    }
 }
 
 fn block(arguments: &Arguments<'_>, index: usize) -> Result<BlockId, RpcError> {
@@ -64,6 +76,9 @@ fn request_response(id: U256, record: RequestRecord) -> Result<ThingRequest, Rpc
         request_id: id,
         requester: record.requester,
         thing: record.thing,
+        generation: U64::from(record.generation),
+        challenge: record.challenge,
+        request_hash: record.request_hash,
         operation: decode_enum(record.operation, RequestOperation::from_abi)?,
         affordance: record.affordance,
         input: record.input,

@@ -64,6 +64,8 @@ if [ $# -gt 0 ]; then
   send() { curl --silent --header 'content-type: application/json' --data @- "$url"; }
   request='{"jsonrpc":"2.0","id":1,"method":"eth_getTransactionCount","params":["0xa0Ee7A142d267C1f36714E4a8F75612F20a79720","latest"]}'
   nonce=$(send <<<"$request" | grep --only-matching '0x[0-9a-f]*')
+  GENESIS_HASH=$(send <<<'{"jsonrpc":"2.0","id":1,"method":"pervade_signingDomain"}' | grep -oE '0x[0-9a-f]{64}')
+  export GENESIS_HASH
   succeeds() { "$work/thermometer" "$1" "$2" | send | grep --quiet '"status":"0x1"'; }
   check "the example registers a thermometer" succeeds "$((nonce))" register
   check "the example publishes a reading" succeeds "$((nonce + 1))" 21.5

@@ -2,9 +2,9 @@
 use crate::{calendar::write_rfc3339, json::quoted};
 use alloy_primitives::B256;
 
-/// The label of the step limit. Exceeding it fails the whole payload, not just one value.
+/// The label of the step limit. Exceeding it ends the decoding of the payload.
 pub(crate) const STEPS: &str = "steps";
-/// The label of the observation limit. Exceeding it fails the whole payload, not just one value.
+/// The label of the observation limit. Exceeding it ends the decoding of the payload.
 pub(crate) const OBSERVATIONS: &str = "observations";
 
 /// An error from validating a model, compiling a mapping, decoding a payload or converting a number.

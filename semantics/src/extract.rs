@@ -9,6 +9,7 @@ use crate::{
     message_pack,
     meter::{Meter, prices},
     model::{ValueKind, to_i256},
+    recovery::Recovery,
     xml,
 };
 use num_bigint::BigInt;
@@ -61,7 +62,7 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
     let root = match format {
         Format::Json | Format::SenmlJson | Format::Epcis => json::parse(document, DEPTH_MAX)?,
         Format::Cbor | Format::SenmlCbor => cbor::parse(document, DEPTH_MAX)?,
-        Format::MessagePack => message_pack::parse(document, DEPTH_MAX)?,
+        Format::MessagePack => message_pack::parse(document, DEPTH_MAX, &mut Recovery::default())?,
         Format::Xml => xml::parse(document, DEPTH_MAX)?.into_document(),
         Format::Binary
         | Format::AbiEvent
@@ -96,6 +97,7 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
         Some(DocumentValue::Text(text)) => Ok(Extracted::Text(text.clone())),
         Some(DocumentValue::Bool(flag)) => Ok(Extracted::Bool(*flag)),
         Some(DocumentValue::Bytes(bytes)) => Ok(Extracted::Bytes(bytes.clone())),
+        Some(DocumentValue::Invalid(flaw)) => Err((*flaw).into()),
         Some(DocumentValue::Null | DocumentValue::Array(_) | DocumentValue::Object(_)) | None => Err(Error::NoValue),
     }
 }

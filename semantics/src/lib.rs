@@ -18,7 +18,7 @@
 //! - Numbers are exact. They are only rounded to the scale of a model's property, half to even.
 //! - Sizes, nesting depth, steps and digits are bounded by [`limits`]. Work is charged to a [`Meter`] before it is
 //!   performed.
-//! - A malformed payload is rejected with the byte offset of the error.
+//! - A flaw in a payload rejects only the values that depend on it, and is reported with its byte offset.
 //!
 //! # Non-goals
 //!
@@ -55,13 +55,14 @@ mod model;
 pub mod number;
 mod protobuf;
 mod raw_value;
+mod recovery;
 pub mod senml;
 mod sparkplug;
 mod text;
 pub mod ucum;
 mod xml;
 
-pub use calendar::write_rfc3339;
+pub use calendar::{parse_rfc3339, write_rfc3339};
 pub use error::Error;
 pub use extract::{Extracted, extract};
 pub use identifier::{canonical, subject};
@@ -71,3 +72,4 @@ pub use mapping::{
 };
 pub use meter::{Meter, WorkCounter, prices};
 pub use model::{Property, SemanticModel, ValueKind, from_i256, to_i256};
+pub use recovery::Flaw;

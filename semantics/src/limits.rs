@@ -22,6 +22,8 @@ pub const EXPONENT_MAX: i32 = 4_096;
 pub const RATIONAL_BITS_MAX: u64 = 32_768;
 /// The maximum length of a unit expression, in bytes.
 pub const UNIT_BYTES_MAX: usize = 256;
+/// The maximum length of the unit of a model's property, in bytes. Logs hold it as a zero-terminated `bytes32`.
+pub const PROPERTY_UNIT_BYTES_MAX: usize = 31;
 /// The maximum nesting depth of parentheses in a unit expression.
 pub const UNIT_DEPTH_MAX: usize = 16;
 /// The maximum exponent of a unit component, and of each base dimension of a whole unit. No physical unit needs more.

@@ -8,25 +8,27 @@
 //!  any other extension              its bytes
 //! ```
 //!
-//! Duplicate keys and keys of other types are rejected. A length that exceeds the remaining input is rejected before
-//! any memory is allocated.
+//! Duplicate keys and keys of other types are flaws. No memory is allocated for a declared length before its data has
+//! been read.
 use crate::{
     error::Error,
     json::DocumentValue,
     number::{Decimal, float32, float64},
+    recovery::Recovery,
+    text::lossless,
 };
 use alloy_primitives::hex;
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 /// Decodes one object. Arrays and maps may be nested `depth_max` levels deep.
 ///
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the input is invalid, and [`Error::LimitExceeded`] if it is nested too
 /// deeply.
-pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
-    let mut reader = MessagePackReader { bytes, at: 0, depth_max };
+pub(crate) fn parse(bytes: &[u8], depth_max: usize, recovery: &mut Recovery) -> Result<DocumentValue, Error> {
+    let mut reader = MessagePackReader { bytes, at: 0, depth_max, recovery };
     let value = reader.item(0)?;
-    if reader.at < bytes.len() { Err(Error::payload(reader.at, "trailing bytes after the object")) } else { Ok(value) }
+    reader.recovery.finish(value, bytes, reader.at)
 }
 
 /// The type code of the timestamp extension.
@@ -36,6 +38,7 @@ struct MessagePackReader<'a> {
     bytes: &'a [u8],
     at: usize,
     depth_max: usize,
+    recovery: &'a mut Recovery,
 }
 
 impl<'a> MessagePackReader<'a> {
@@ -85,16 +88,17 @@ impl<'a> MessagePackReader<'a> {
     }
 
     fn array(&mut self, length: u64, depth: usize) -> Result<DocumentValue, Error> {
-        let depth = self.nested_depth(depth)?;
-        self.check_length(length)?;
-        (0..length).map(|_| self.item(depth)).collect::<Result<_, _>>().map(DocumentValue::Array)
+        let (depth, mut elements) = (self.nested_depth(depth)?, Vec::new());
+        let outcome = (0..length).try_for_each(|_| {
+            elements.push(self.item(depth)?);
+            self.recovery.proceed()
+        });
+        self.recovery.close(DocumentValue::Array(elements), outcome, self.at)
     }
 
     fn map(&mut self, length: u64, depth: usize) -> Result<DocumentValue, Error> {
-        let depth = self.nested_depth(depth)?;
-        self.check_length(length.saturating_mul(2))?;
-        let mut members = BTreeMap::new();
-        for _ in 0..length {
+        let (depth, mut members) = (self.nested_depth(depth)?, BTreeMap::new());
+        let outcome = (0..length).try_for_each(|_| {
             let at = self.at;
             let name = match self.item(depth)? {
                 DocumentValue::Text(name) => name,
@@ -104,18 +108,18 @@ impl<'a> MessagePackReader<'a> {
                 _ => return Err(Error::payload(at, "map key must be a string, byte string or integer")),
             };
             let value = self.item(depth)?;
-            if members.insert(name, value).is_some() {
-                return Err(Error::payload(at, "duplicate map key"));
-            }
-        }
-        Ok(DocumentValue::Object(members))
+            self.recovery.insert(&mut members, name, value, at)?;
+            self.recovery.proceed()
+        });
+        self.recovery.close(DocumentValue::Object(members), outcome, self.at)
     }
 
     fn text(&mut self, length: u64) -> Result<DocumentValue, Error> {
         let at = self.at;
-        let text =
-            std::str::from_utf8(self.take(length)?).map_err(|_| Error::payload(at, "string is not valid UTF-8"))?;
-        Ok(DocumentValue::Text(text.to_owned()))
+        match lossless(self.take(length)?) {
+            Cow::Owned(_) if !self.recovery.is_enabled() => Err(Error::payload(at, "string is not valid UTF-8")),
+            text => Ok(DocumentValue::Text(text.into_owned())),
+        }
     }
 
     fn extension(&mut self, length: u64) -> Result<DocumentValue, Error> {
@@ -140,12 +144,6 @@ impl<'a> MessagePackReader<'a> {
             return Err(Error::limit("nested values", self.depth_max));
         }
         Ok(depth.saturating_add(1))
-    }
-
-    /// Rejects an element count that the remaining input cannot hold, given that each element takes at least one byte.
-    fn check_length(&self, length: u64) -> Result<(), Error> {
-        let remaining = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
-        if length > remaining { Err(Error::payload(self.at, "length exceeds the remaining payload")) } else { Ok(()) }
     }
 
     /// Reads a big-endian unsigned integer of up to eight bytes.
@@ -175,7 +173,7 @@ mod tests {
     use crate::{json::write, limits::DEPTH_MAX};
 
     fn read(digits: &str) -> Result<DocumentValue, Error> {
-        parse(&hex::decode(digits.replace(' ', "")).unwrap(), DEPTH_MAX)
+        parse(&hex::decode(digits.replace(' ', "")).unwrap(), DEPTH_MAX, &mut Recovery::default())
     }
 
     /// The inputs were encoded by msgpack 1.1 (PyPI).

@@ -89,6 +89,11 @@ impl<'a> Work<'a> {
         number(self.meter, bits)
     }
 
+    /// Charges the part of [`Self::number`] that depends on the size.
+    pub(crate) fn number_size(&mut self, bits: u64) -> Result<(), Error> {
+        self.meter.spend(size_price(bits))
+    }
+
     /// Returns the underlying meter, for work that is not counted in steps.
     pub(crate) fn meter(&mut self) -> &mut dyn Meter {
         self.meter
@@ -97,7 +102,10 @@ impl<'a> Work<'a> {
 
 /// Charges for an arithmetic operation on numbers of `bits` bits.
 pub(crate) fn number(meter: &mut dyn Meter, bits: u64) -> Result<(), Error> {
+    meter.spend(prices::NUMBER.saturating_add(size_price(bits)))
+}
+
+fn size_price(bits: u64) -> u64 {
     let words = bits.div_ceil(64);
-    let product = words.saturating_mul(words).saturating_mul(prices::NUMBER_WORDS);
-    meter.spend(prices::NUMBER.saturating_add(product))
+    words.saturating_mul(words).saturating_mul(prices::NUMBER_WORDS)
 }

@@ -2,7 +2,7 @@
 use crate::{
     error::Error,
     json::{self, DocumentValue},
-    limits::{DOCUMENT_DEPTH_MAX, IRI_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES_MAX},
+    limits::{DOCUMENT_DEPTH_MAX, IRI_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES_MAX, PROPERTY_UNIT_BYTES_MAX},
     number::Decimal,
     ucum::Unit,
 };
@@ -89,6 +89,10 @@ impl SemanticModel {
             }
             if properties.iter().take(position).any(|known| known.id == property.id) {
                 return Err(invalid(format!("{at}/iri"), "duplicates another property of the model"));
+            }
+            if property.unit.len() > PROPERTY_UNIT_BYTES_MAX {
+                let reason = format!("must have at most {PROPERTY_UNIT_BYTES_MAX} bytes; shorten its annotations");
+                return Err(invalid(format!("{at}/unit"), reason));
             }
             Unit::parse(&property.unit).map_err(|error| invalid(format!("{at}/unit"), error.to_string()))?;
             let measured = matches!(property.kind, ValueKind::Number | ValueKind::Position);
@@ -260,6 +264,18 @@ mod tests {
                 other => panic!("{property}: {other:?}"),
             }
         }
+    }
+
+    #[test]
+    fn enforces_unit_limit() {
+        let model = |bytes: usize| {
+            let unit = format!("m{{{}}}", "a".repeat(bytes - 3));
+            SemanticModel::parse(
+                format!(r#"{{"iri":"urn:m","properties":[{{"iri":"urn:t","unit":"{unit}"}}]}}"#).as_bytes(),
+            )
+        };
+        assert!(model(PROPERTY_UNIT_BYTES_MAX).is_ok());
+        assert!(matches!(model(PROPERTY_UNIT_BYTES_MAX + 1), Err(Error::InvalidModel { .. })));
     }
 
     #[test]

@@ -31,6 +31,7 @@ impl RawValue {
     pub(crate) fn from_value(value: &DocumentValue) -> Result<Option<Self>, Error> {
         Ok(Some(match value {
             DocumentValue::Null => return Ok(None),
+            DocumentValue::Invalid(flaw) => return Err((*flaw).into()),
             DocumentValue::Bool(value) => Self::Bool(*value),
             DocumentValue::Number(number) => Self::Number(number.to_rational()),
             DocumentValue::Text(text) => Self::Text(text.clone()),

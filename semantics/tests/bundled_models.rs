@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, keccak256};
 use pervade_semantics::{
-    DecodedPayload, Format, Mapping, SemanticModel, TimeSource, ValueKind, WorkCounter, json, subject,
+    DecodedPayload, Format, Mapping, SemanticModel, TimeSource, ValueKind, WorkCounter, cbor, json, subject,
 };
 use serde_json::{Value, json};
 use std::{
@@ -115,9 +115,25 @@ fn further_sensors_of_a_device_are_parts_of_it() {
     let part = |name: &str| keccak256([B256::ZERO.as_slice(), name.as_bytes()].concat());
     let senml = r#"[{"n":"/3303/0/5700","v":4},{"n":"/3303/1/5700","v":12}]"#.as_bytes().to_vec();
     let tasmota = r#"{"DS18B20-1":{"Temperature":4},"DS18B20-2":{"Temperature":12}}"#.as_bytes().to_vec();
+    let shelly = br#"{"params":{"ts":1.7e9,"switch:0":{"apower":4},"switch:1":{"apower":12}}}"#.to_vec();
+    let machines = json::parse(br#"[{"n":"parts","v":4},{"n":"lathe:parts","v":12}]"#, 2).unwrap();
+    let sparkplug = |names: [&str; 2]| {
+        let metric =
+            |name: &str| [&[0x12, name.len() as u8 + 4, 0x0a, name.len() as u8], name.as_bytes(), &[0x50, 9]].concat();
+        names.map(metric).concat()
+    };
     for (name, payload, expected) in [
         ("climate/lwm2m-climate", senml, [B256::ZERO, part("1")]),
         ("climate/lwm2m-tlv", payload("climate/lwm2m-tlv.instances"), [B256::ZERO, part("1")]),
+        ("climate/milesight-uc300", hex::decode("096728000a677800").unwrap(), [B256::ZERO, part("pt100-2")]),
+        ("energy-meter/shelly-switch", shelly, [B256::ZERO, part("switch:1")]),
+        (
+            "climate/sparkplug-climate",
+            sparkplug(["Temperature", "Oil temperature"]),
+            [B256::ZERO, part("Oil temperature")],
+        ),
+        ("machine-state/sparkplug-machine", sparkplug(["A/Speed", "B/2/Speed"]), [part("A"), part("B/2")]),
+        ("machine-state/senml-machine", cbor::write(&machines), [B256::ZERO, part("lathe:")]),
         ("climate/tasmota-sensors", tasmota, [part("DS18B20-1"), part("DS18B20-2")]),
     ] {
         let subjects: Vec<_> = read(&bundled(name), &payload).observations.iter().map(|found| found.subject).collect();
@@ -255,6 +271,41 @@ fn bundled_mappings_skip_invalid_values() {
         let bytes = hex::decode(payload).unwrap_or_else(|_| payload.into());
         assert_eq!(values(&bundled(name), &bytes), expected, "{name}: {payload}");
     }
+}
+
+#[test]
+fn bundled_mappings_read_the_other_messages_of_their_devices() {
+    for (name, payload, expected) in [
+        (
+            "energy-meter/tasmota-energy",
+            r#"{"ENERGY":{"Total":[1.5,0.25],"Power":[700,-20],"Voltage":[229,232],"Current":[3,0.125]}}"#,
+            "1750 680 230.5 3.125",
+        ),
+        (
+            "energy-meter/shelly-switch",
+            r#"{"method":"NotifyStatus","params":{"ts":1.7e9,"switch:0":{"apower":8.9}}}"#,
+            "8.9",
+        ),
+        ("energy-meter/shelly-switch", r#"{"method":"NotifyEvent","params":{"ts":1.7e9,"events":[{"id":0}]}}"#, ""),
+        ("climate/zigbee2mqtt-climate", r#"{"temperature":-100,"humidity":654.36,"pressure":983.6}"#, "98360"),
+        ("climate/tasmota-sensors", r#"{"SCD30":{"CarbonDioxide":0},"MHZ19B":{"CarbonDioxide":612}}"#, "612"),
+        // The report after joining a network, a reply to a command, and a door sensor of the same family.
+        ("climate/milesight-em300", "ff0bffff0101ff166136c40091605408ff090140ff0f000367d700", "21.5"),
+        ("climate/milesight-em300", "0367d700fe035802", "21.5"),
+        ("climate/milesight-em300", "0600010367d700", "21.5"),
+        ("energy-meter/milesight-ws523", "ff0a0101ff0f0203740609", "231"),
+        ("position/cayenne-gps", "0274014a018806765ff2960a0003e8", r#"{"latitude":42.3519,"longitude":-87.9094} 10"#),
+    ] {
+        let bytes = hex::decode(payload).unwrap_or_else(|_| payload.into());
+        assert_eq!(values(&bundled(name), &bytes), expected, "{name}: {payload}");
+    }
+}
+
+#[test]
+fn elsys_values_that_were_sampled_earlier_keep_their_times() {
+    let decoded = read(&bundled("climate/elsys"), &hex::decode("8100d202584100d43c0100d7").unwrap());
+    let found: Vec<_> = decoded.observations.iter().map(|one| (one.number.as_i64(), NOW - one.time_ms)).collect();
+    assert_eq!(found, [(2_100, 600_000), (2_120, 60_000), (2_150, 0)]);
 }
 
 #[test]

@@ -105,6 +105,10 @@ impl Database {
                 if let Some(end) = end {
                     options.set_iterate_upper_bound(end);
                 }
+                // Without a lower bound, a backward seek that finds nothing steps through all preceding tombstones.
+                if !prefix.is_empty() {
+                    options.set_iterate_lower_bound(prefix);
+                }
                 Ok(RecordIterator::Rocks(rocks.raw_iterator_cf_opt(handle(rocks, column)?, options)))
             }
             Engine::Memory(disk) => {

@@ -1,7 +1,7 @@
 //! Adds blocks below the first retained block.
 //!
 //! The `first_block` marker is updated in the same batch as the blocks, so there is never a gap. It stops at 1 instead
-//! of 0, because this node has not executed the backfilled blocks and has neither their state nor their observations.
+//! of 0, because this node has not executed the backfilled blocks and does not have their state.
 use crate::{
     ExecutedBlock, Storage, StorageError,
     codec::{key::block_key, meta},

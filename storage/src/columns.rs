@@ -28,6 +28,10 @@ const LOG_FILES: usize = 3;
 const LOG_FILE_BYTES_MAX: usize = 1 << 20;
 /// The size of an index or filter partition, which equals the size of a data block.
 const METADATA_BLOCK_BYTES: usize = 4 << 10;
+/// The size of a data block in columns whose records have a few bytes each. It is large enough for zstd to pay off.
+const SMALL_RECORDS_BLOCK_BYTES: usize = 16 << 10;
+/// The number of such records between two keys that are stored in full.
+const SMALL_RECORDS_RESTART_INTERVAL: i32 = 64;
 /// The bloom filter size, which trades memory against wasted reads for absent keys.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 
@@ -75,10 +79,16 @@ pub(crate) enum Column {
     ValidatorChanges,
     /// height and hash -> evidence of an equivocation
     Equivocations,
-    /// block and ordinal -> observation
+    /// block -> the observations of its messages
+    ObservationBlocks,
+    /// time bucket, source or subject, time and position -> the observations of one message
     Observations,
-    /// subject, source or property, block and ordinal -> empty
+    /// epoch, name and block -> empty
     ObservationIndex,
+    /// name, and an epoch or time bucket in which it occurs -> empty
+    ObservationDirectory,
+    /// name or field -> number, and the reverse; instance -> fleet
+    ObservationNames,
     /// contract, event or function, block and log -> mapping
     Bindings,
     /// marker name -> marker value
@@ -86,7 +96,7 @@ pub(crate) enum Column {
 }
 
 impl Column {
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 26] = [
         Self::Headers,
         Self::Bodies,
         Self::Transactions,
@@ -106,8 +116,11 @@ impl Column {
         Self::Certificates,
         Self::ValidatorChanges,
         Self::Equivocations,
+        Self::ObservationBlocks,
         Self::Observations,
         Self::ObservationIndex,
+        Self::ObservationDirectory,
+        Self::ObservationNames,
         Self::Bindings,
         Self::Meta,
     ];
@@ -134,8 +147,11 @@ impl Column {
             Self::Certificates => "certificates",
             Self::ValidatorChanges => "validator_changes",
             Self::Equivocations => "evidence",
+            Self::ObservationBlocks => "observation_blocks",
             Self::Observations => "observations",
             Self::ObservationIndex => "observation_index",
+            Self::ObservationDirectory => "observation_directory",
+            Self::ObservationNames => "observation_names",
             Self::Bindings => "bindings",
             Self::Meta => "meta",
         }
@@ -152,6 +168,9 @@ impl Column {
                 | Self::Certificates
                 | Self::ValidatorChanges
                 | Self::Equivocations
+                | Self::ObservationBlocks
+                | Self::ObservationDirectory
+                | Self::ObservationNames
                 | Self::Bindings
                 | Self::Meta
         )
@@ -169,7 +188,12 @@ impl Column {
             | Self::StorageTrie
             | Self::Certificates
             | Self::Meta => DBCompressionType::None,
-            Self::Headers | Self::Receipts | Self::Code | Self::HistoryIndex => DBCompressionType::Zstd,
+            Self::Headers | Self::Transactions | Self::Receipts | Self::LogIndex | Self::Code | Self::HistoryIndex => {
+                DBCompressionType::Zstd
+            }
+            Self::ObservationBlocks | Self::Observations | Self::ObservationIndex | Self::ObservationDirectory => {
+                DBCompressionType::Zstd
+            }
             _ => DBCompressionType::Snappy,
         }
     }
@@ -183,7 +207,10 @@ impl Column {
                 | Self::HistoryIndex
                 | Self::ValidatorChanges
                 | Self::Equivocations
+                | Self::ObservationBlocks
+                | Self::Observations
                 | Self::ObservationIndex
+                | Self::ObservationDirectory
                 | Self::Bindings
         )
     }
@@ -201,6 +228,10 @@ impl Column {
         blocks.set_partition_filters(true);
         blocks.set_metadata_block_size(METADATA_BLOCK_BYTES);
         blocks.set_pin_top_level_index_and_filter(true);
+        if matches!(self, Self::Observations | Self::ObservationIndex | Self::ObservationDirectory) {
+            blocks.set_block_size(SMALL_RECORDS_BLOCK_BYTES);
+            blocks.set_block_restart_interval(SMALL_RECORDS_RESTART_INTERVAL);
+        }
         if self.has_bloom() {
             blocks.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
         }
@@ -231,6 +262,8 @@ pub(crate) fn database_options(options: &StorageOptions) -> Options {
     let write_buffers = options.block_cache_bytes.clamp(WRITE_BUFFERS_BYTES_MIN, WRITE_BUFFERS_BYTES_MAX);
     database.set_db_write_buffer_size(write_buffers);
     database.set_max_total_wal_size(WAL_BYTES_MAX);
+    // ABI-encoded logs are mostly padding, and the keys of a batch share long prefixes.
+    database.set_wal_compression_type(DBCompressionType::Zstd);
     database.set_max_background_jobs(BACKGROUND_JOBS);
     database.set_manifest_preallocation_size(MANIFEST_PREALLOCATION_BYTES);
     database.set_bytes_per_sync(BYTES_PER_SYNC);

@@ -1,4 +1,5 @@
 //! Defines [`Direction`], the order in which an index is scanned.
+use std::ops::RangeInclusive;
 
 /// The order in which an index is scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -16,6 +17,22 @@ impl Direction {
         match self {
             Self::Forward => position < other,
             Self::Backward => position > other,
+        }
+    }
+
+    /// Returns the end of a range at which a scan in this direction starts.
+    pub(crate) const fn start<T: Copy>(self, range: &RangeInclusive<T>) -> T {
+        match self {
+            Self::Forward => *range.start(),
+            Self::Backward => *range.end(),
+        }
+    }
+
+    /// Returns the number that follows `number` in this direction, if there is one.
+    pub(crate) const fn after(self, number: u64) -> Option<u64> {
+        match self {
+            Self::Forward => number.checked_add(1),
+            Self::Backward => number.checked_sub(1),
         }
     }
 

@@ -74,10 +74,7 @@ pub(crate) struct Markers {
     pub(crate) first_state: u64,
     /// See [`crate::codec::meta`]. The value is 0 if the marker is absent.
     pub(crate) first_block: u64,
-    /// See [`crate::codec::meta`].
-    pub(crate) observed: Option<u64>,
-    /// See [`crate::codec::meta`].
-    pub(crate) first_indexed_block: Option<u64>,
+    pub(crate) observations: ObservationsState,
 }
 
 impl Store {
@@ -92,7 +89,7 @@ impl Store {
         Self {
             nodes: NodeCache::new(options.node_cache_bytes),
             heads: BlockNumberWatch::new(tip.head.number()),
-            observations: ObservationsState::new(markers.observed, markers.first_indexed_block),
+            observations: markers.observations,
             dir,
             options,
             genesis_hash: markers.genesis_hash,

@@ -120,6 +120,18 @@ pub enum StorageError {
         /// The first retained block after genesis.
         first: u64,
     },
+    /// A query of the observation index covers blocks that were pruned, or that precede the node's snapshot.
+    #[error(
+        "the requested history is pruned: this node has all observations from block {first} or from Unix time \
+         {first_time_ms} ms on; start there, pass fromBlock \"earliest\" for all that it retains, or query a node \
+         that has the full chain"
+    )]
+    ObservationsPruned {
+        /// The first block whose observations are retained.
+        first: u64,
+        /// The event time from which all observations are retained, in Unix milliseconds.
+        first_time_ms: u64,
+    },
     /// A part of a snapshot is missing or does not match the state root.
     #[error("state verification failed: {reason}")]
     InvalidSnapshot {

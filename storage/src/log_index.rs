@@ -14,6 +14,9 @@ use std::collections::BTreeSet;
 
 /// The maximum number of topics in a log.
 const TOPICS_MAX: usize = 4;
+/// The topics that share one key if they are equal. A thing is usually both source and subject of its `Observed` logs,
+/// so this halves the keys that a fleet adds.
+const PAIR: [u8; 2] = [1, 2];
 /// The maximum number of run lookups in one backward search. Without it, criteria that never occur in the same block
 /// would cause a scan of the whole chain.
 const LOOKUPS_MAX: usize = 1 << 18;
@@ -24,8 +27,11 @@ pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
     for log in receipts.iter().flat_map(|receipt| &receipt.logs) {
         keys.insert(LogKey::Any);
         keys.insert(LogKey::Address(log.address));
-        for (position, topic) in (0u8..).zip(log.data.topics().iter().take(TOPICS_MAX)) {
-            keys.insert(LogKey::Topic(position, *topic));
+        let topics = log.data.topics();
+        let is_pair = topics.get(1) == topics.get(2);
+        for (position, topic) in (0u8..).zip(topics.iter().take(TOPICS_MAX)) {
+            let in_pair = is_pair && PAIR.contains(&position);
+            keys.insert(if in_pair { LogKey::TopicPair(*topic) } else { LogKey::Topic(position, *topic) });
         }
     }
     keys
@@ -137,7 +143,10 @@ impl Storage {
 fn criteria(filter: &LogFilter) -> Vec<Vec<LogKey>> {
     let addresses = filter.addresses.iter().map(|address| LogKey::Address(*address)).collect();
     let topics = (0u8..).zip(filter.topics.iter().take(TOPICS_MAX));
-    let topics = topics.map(|(position, topics)| topics.iter().map(|topic| LogKey::Topic(position, *topic)).collect());
+    let topics = topics.map(|(position, topics)| {
+        let pairs = topics.iter().filter(|_| PAIR.contains(&position)).map(|topic| LogKey::TopicPair(*topic));
+        topics.iter().map(|topic| LogKey::Topic(position, *topic)).chain(pairs).collect()
+    });
     let mut criteria: Vec<Vec<LogKey>> = std::iter::once(addresses).chain(topics).collect();
     criteria.retain(|keys| !keys.is_empty());
     if criteria.is_empty() {

@@ -101,10 +101,10 @@ impl MemoryDisk {
         Some((key.clone(), value.clone()))
     }
 
-    /// Returns the last record at or before `key`.
-    pub(crate) fn last_to(&self, column: Column, key: &[u8]) -> Option<(Vec<u8>, Bytes)> {
+    /// Returns the last record up to `to`.
+    pub(crate) fn last_to(&self, column: Column, to: Bound<&[u8]>) -> Option<(Vec<u8>, Bytes)> {
         let state = self.state.lock();
-        let to = (Bound::Unbounded, Bound::Included(key));
+        let to = (Bound::Unbounded, to);
         let (key, value) = state.columns.get(column as usize)?.range::<[u8], _>(to).next_back()?;
         Some((key.clone(), value.clone()))
     }
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(seek(Bound::Included(&[3][..]), &[5]), Some(3));
         assert_eq!(seek(Bound::Excluded(&[3][..]), &[5]), None);
         assert_eq!(seek(Bound::Excluded(&[3][..]), &[6]), Some(5));
-        assert_eq!(disk.last_to(Column::Meta, &[4]).map(|(key, _)| key[0]), Some(3));
-        assert_eq!(disk.last_to(Column::Meta, &[0]), None);
+        assert_eq!(disk.last_to(Column::Meta, Bound::Included(&[4])).map(|(key, _)| key[0]), Some(3));
+        assert_eq!(disk.last_to(Column::Meta, Bound::Included(&[0])), None);
     }
 }

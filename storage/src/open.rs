@@ -18,6 +18,7 @@ use crate::{
     durable_head::{DurableHeadFile, DurableHeadMarker},
     genesis, manifest,
     memory_disk::MemoryDisk,
+    observations::ObservationsState,
     overlay::Tip,
     writer::WriteQueue,
 };
@@ -108,7 +109,7 @@ fn load(
 ) -> Result<Store, StorageError> {
     let (head, state, first_state) = read_markers(&database)?;
     let optional = |key| database.get(Column::Meta, key)?.map(|record| meta::decode_u64(&record)).transpose();
-    let (observed, first_indexed_block) = (optional(meta::OBSERVED)?, optional(meta::FIRST_OBSERVED)?);
+    let observations = ObservationsState::load(&database)?;
     let first_block = optional(meta::FIRST_BLOCK)?.unwrap_or_default();
     let is_writable_on_disk = !options.read_only && database.rocks().is_some();
     let head_marker = if is_writable_on_disk {
@@ -125,8 +126,7 @@ fn load(
     }
     let genesis_hash = spec.genesis_hash();
     let has_validators = spec.pervade().is_some();
-    let markers =
-        Markers { genesis_hash, has_validators, state, first_state, first_block, observed, first_indexed_block };
+    let markers = Markers { genesis_hash, has_validators, state, first_state, first_block, observations };
     let store = Store::new(dir.into(), options, database, markers, tip, head_marker);
     raise_first_state(&store, state);
     Ok(store)
@@ -213,13 +213,14 @@ fn read_genesis(database: &Database, dir: &Path) -> Result<Option<B256>, Storage
     record.map(|record| meta::decode_hash(&record)).transpose()
 }
 
-/// Upgrades an older format. Formats 2 and 3 only add columns, which opening has already created. The node builds the
-/// observation index itself.
+/// Upgrades an older format. Opening has already created the new columns. The observation index is marked as absent, so
+/// that the node builds it in the current layout.
 fn upgrade(database: &Database, dir: &Path, found: u32) -> Result<(), StorageError> {
     if database.is_read_only() {
         return Err(StorageError::OlderFormat { path: dir.into(), found, supported: FORMAT_VERSION });
     }
     let mut batch = database.batch();
+    batch.delete(Column::Meta, meta::OBSERVED)?;
     batch.put(Column::Meta, meta::FORMAT, &FORMAT_VERSION.to_be_bytes())?;
     database.write(batch, true)?;
     tracing::info!(from = found, to = FORMAT_VERSION, "upgraded the data directory format");

@@ -83,7 +83,20 @@ impl TxReceipt for Receipt {
         self.success()
     }
     fn bloom(&self) -> Bloom {
-        alloy_primitives::logs_bloom(&self.logs)
+        // The logs of a batch repeat their address and most topics, and each hash is needed only once.
+        let (mut bloom, mut previous) = (Bloom::ZERO, None::<&Log>);
+        for log in &self.logs {
+            if previous.is_none_or(|previous| previous.address != log.address) {
+                bloom.m3_2048(log.address.as_slice());
+            }
+            for topic in log.topics() {
+                if previous.is_none_or(|previous| !previous.topics().contains(topic)) {
+                    bloom.m3_2048(topic.as_slice());
+                }
+            }
+            previous = Some(log);
+        }
+        bloom
     }
     fn cumulative_gas_used(&self) -> u64 {
         self.cumulative_gas_used
@@ -166,6 +179,17 @@ mod tests {
     fn receipt(tx_type: TxType, status: Eip658Value) -> Receipt {
         let data = LogData::new_unchecked(vec![B256::repeat_byte(7)], vec![1, 2, 3].into());
         Receipt { tx_type, status, cumulative_gas_used: 21_000, logs: vec![Log { address: Address::ZERO, data }] }
+    }
+
+    #[test]
+    fn bloom_of_repetitive_logs_matches_alloy() {
+        let log = |(address, topics): (u8, &[u8])| {
+            let topics = topics.iter().copied().map(alloy_primitives::B256::repeat_byte).collect();
+            Log::new_unchecked(alloy_primitives::Address::repeat_byte(address), topics, Default::default())
+        };
+        let logs = [(1, &[1, 2][..]), (1, &[1, 3, 3]), (2, &[3, 4]), (2, &[]), (1, &[5, 1])].map(log).to_vec();
+        let expected = alloy_primitives::logs_bloom(&logs);
+        assert_eq!(Receipt { logs, ..receipt(TxType::Legacy, true.into()) }.bloom(), expected);
     }
 
     #[test]

@@ -58,7 +58,7 @@ impl RecordIterator<'_> {
     pub(crate) fn seek_for_prev(&mut self, key: impl AsRef<[u8]>) {
         match self {
             Self::Rocks(records) => records.seek_for_prev(key),
-            Self::Memory(records) => records.at = records.disk.last_to(records.column, key.as_ref()),
+            Self::Memory(records) => records.at = records.disk.last_to(records.column, Bound::Included(key.as_ref())),
         }
     }
 
@@ -69,6 +69,18 @@ impl RecordIterator<'_> {
             Self::Memory(records) => {
                 if let Some((key, _)) = records.at.take() {
                     records.seek(Bound::Excluded(&key));
+                }
+            }
+        }
+    }
+
+    /// Moves to the previous record.
+    pub(crate) fn prev(&mut self) {
+        match self {
+            Self::Rocks(records) => records.prev(),
+            Self::Memory(records) => {
+                if let Some((key, _)) = records.at.take() {
+                    records.at = records.disk.last_to(records.column, Bound::Excluded(&key));
                 }
             }
         }

@@ -32,7 +32,7 @@ const GROUP_BLOCKS_MAX: usize = 8;
 pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
 /// The time to wait for another block before writing a partial group. Chains with a shorter block period always write
 /// full groups.
-const GROUP_WAIT_MS: u64 = 500;
+const GROUP_WAIT_MS: u64 = 1_500;
 /// The number of blocks whose history is pruned per written block. It exceeds one so that pruning catches up with a
 /// shortened window.
 const PRUNED_BLOCKS_PER_BLOCK: usize = 4;

@@ -87,7 +87,7 @@ await step('displays new blocks within a second', async () => {
   await done(page);
 });
 
-const container = id('urn:dev:container-4711');
+const container = await call('pervade_resolveThing', 'urn:dev:container-4711');
 
 await step('displays the values, readings, positions, grants and triggers of a thing', async () => {
   const page = await open(`${url}/#/thing/${container}`);
@@ -241,7 +241,7 @@ await node.start();
 await step('escapes markup in descriptions, readings and names', async () => {
   const markup = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
   const devProvider = new JsonRpcProvider(node.url, undefined, { cacheTimeout: -1 });
-  const world = new World(Wallet.fromPhrase(MNEMONIC, devProvider), 1337);
+  const world = new World(Wallet.fromPhrase(MNEMONIC, devProvider));
   const device = await world.device('hostile', { note: { description: markup } }, markup);
   const model = { iri: 'urn:example:hostile', properties: [{ iri: 'urn:example:note', kind: 'Text' }] };
   const mapping = { observations: [{ property: model.properties[0].iri, value: '$.note' }] };

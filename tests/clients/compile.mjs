@@ -26,6 +26,7 @@ const outputs = {
   'Shipping.hex': hex(compile(target, 'Shipping.sol').bytecode),
   'Delivery.hex': hex(compile(target, 'Delivery.sol').bytecode),
   'Lockers.hex': hex(compile(target, 'Lockers.sol').bytecode),
+  'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'ColdChain.hex': hex(compile(library, 'examples/ColdChain.sol').bytecode),

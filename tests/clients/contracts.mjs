@@ -16,8 +16,7 @@ class WithMargin extends JsonRpcProvider {
 }
 const provider = new WithMargin(http, undefined, { cacheTimeout: -1, pollingInterval: 50 });
 const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/9").connect(provider);
-const { chainId } = await provider.getNetwork();
-const world = new World(owner, chainId);
+const world = new World(owner);
 const text = (bytes) => toUtf8String(bytes);
 const revertsWith = (name, contract = world.things) => (error) => {
   const data = error.data ?? error.info?.error?.data;
@@ -41,7 +40,7 @@ await step('all contracts compile without a warning', () => {
 await step('a contract reads a sensor and accepts only its gateway\'s response', async () => {
   const sensor = await world.device('thermometer', { temperature: { type: 'number' } });
   const [gateway] = await world.gateways(sensor, 1);
-  const contract = await world.deploy('examples/Thermometer.sol', [sensor.id]);
+  const contract = await world.deploy('examples/Thermometer.sol', [owner.address, sensor.id]);
   await assert.rejects(contract.ask({ value: parseEther('0.1') }), revertsWith('NotAuthorized'));
   await world.grant(sensor, contract, READ);
   const requestId = world.requested(await (await contract.ask({ value: parseEther('0.1') })).wait());
@@ -198,7 +197,7 @@ await step('encounter: requires a mutual nonce exchange and ignores one-sided, s
   for (const device of [courier, door]) await world.grant(device, contract, WATCH);
   await (await contract.arm({ value: parseEther('0.5') })).wait();
   const exchange = async (device, other, nonce, received, options = {}) => {
-    const message = await world.message(device, { nonce, from: other.id, received }, { mappingId, ...options });
+    const message = await world.message(device, { nonce, from: other.thing, received }, { mappingId, ...options });
     await world.publish(message);
     return message;
   };

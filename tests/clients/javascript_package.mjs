@@ -10,7 +10,7 @@ import {
 } from 'viem';
 import { generatePrivateKey, mnemonicToAccount, privateKeyToAccount } from 'viem/accounts';
 import {
-  Device, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, p256Key, pervadeActions, secp256k1Key, thingsAbi,
+  Device, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
 } from 'pervade-client';
 import { LightClient } from 'pervade-client/light';
 import { Outbox } from 'pervade-client/outbox';
@@ -23,6 +23,7 @@ const [account, payer] = [4, 5].map((addressIndex) => mnemonicToAccount(MNEMONIC
 const client = createWalletClient({ account, transport: httpTransport(http) }).extend(pervadeActions);
 const reader = createPublicClient({ transport: httpTransport(http), pollingInterval: 50, cacheTime: 0 });
 const chainId = await reader.getChainId();
+const domain = await client.getSigningDomain();
 const directory = mkdtempSync(join(tmpdir(), 'pervade-client-'));
 const DATABASE = '0x0000000000000000000000000000000000007102';
 const [TEMPERATURE, HUMIDITY] = ['Temperature', 'RelativeHumidity'].map((name) => `http://qudt.org/vocab/quantitykind/${name}`);
@@ -35,7 +36,7 @@ const climate = { mapping: file('json-sensor.mapping.json'), model: file('model.
 
 /// Registers a device with an ID that is unique across runs.
 async function registered(name, key = secp256k1Key()) {
-  const device = new Device({ id: `urn:example:javascript:${name}:${Date.now()}`, key, chainId });
+  const device = new Device({ owner: account.address, id: `urn:example:javascript:${name}:${Date.now()}`, key, domain });
   await client.registerThing({ device, description });
   return device;
 }
@@ -63,7 +64,7 @@ await step('signs the shared test vectors', async () => {
   const lines = readFileSync(new URL('../../sdk/vectors/messages.jsonl', import.meta.url), 'utf8').trim().split('\n');
   assert.deepEqual(lines.map((line) => JSON.parse(line).keyType), keyTypes);
   for (const line of lines) {
-    const { publicKey, generation, message, cose, ...file } = JSON.parse(line);
+    const { publicKey, generation, message, cose, request, response, ...file } = JSON.parse(line);
     const device = Device.fromJson(JSON.stringify(file), generation);
     assert.equal(device.key.publicKey, publicKey);
     const expected = messageFromJson(JSON.stringify(message));
@@ -74,15 +75,27 @@ await step('signs the shared test vectors', async () => {
     assert.deepEqual(messageFromJson(messageToJson(signed)), signed);
     const withCose = await Device.fromJson(line, generation, { cose: true }).sign(hexToBytes(payload), { mapping, sequence, observedAtMs });
     assert.deepEqual(withCose, messageFromJson(JSON.stringify(cose)));
+    const answer = JSON.parse(await device.signResponse(request, response));
+    assert.deepEqual(answer, { ...response, signature: response.signature.slice(0, 130) });
     const large = await device.sign('21.5', { sequence: 2n ** 64n - 1n });
     assert.deepEqual(messageFromJson(messageToJson(large)), large);
   }
 });
 
 await step('reads a file from `pervade device new`', () => {
-  const text = JSON.stringify({ id: 'urn:example:device:7', keyType: 'ed25519', key: `0x${'07'.repeat(32)}`, chainId: 1337 });
+  const text = JSON.stringify({ owner: account.address, id: 'urn:example:device:7', keyType: 'ed25519', key: `0x${'07'.repeat(32)}`, ...domain });
   const device = Device.fromJson(text);
-  assert.deepEqual([device.id, device.chainId, device.key.publicKey], ['urn:example:device:7', 1337, ed25519Key(`0x${'07'.repeat(32)}`).publicKey]);
+  assert.deepEqual([device.id, device.domain, device.key.publicKey], ['urn:example:device:7', domain, ed25519Key(`0x${'07'.repeat(32)}`).publicKey]);
+});
+
+await step('an unknown or ambiguous ID is an error', async () => {
+  const device = await registered('shared');
+  assert.equal(await client.resolveThing(device.id), device.thing);
+  await assert.rejects(client.getLatest({ thing: `${device.id}:unknown` }), /no thing with the ID/);
+  const other = createWalletClient({ account: payer, transport: httpTransport(http) }).extend(pervadeActions);
+  await other.registerThing({ device: new Device({ owner: payer.address, id: device.id, key: secp256k1Key(), domain }), description });
+  await assert.rejects(client.getLatest({ thing: device.id }), /several things/);
+  assert.equal(await other.resolveThing({ id: device.id, owner: account.address }), device.thing);
 });
 
 await step('publishes and reads values with each key type', async () => {
@@ -100,6 +113,8 @@ await step('publishes and reads values with each key type', async () => {
     const observations = await collect(client.getObservations({ thing: device, property: TEMPERATURE }));
     assert.deepEqual(observations.map(({ value }) => value), [21.5, -3.25]);
     assert.deepEqual([observations[1].transactionHash, observations[1].trustLevel, observations[1].time.getTime()], [late.transactionHash, 'device', yesterday]);
+    const { logs } = await reader.getTransactionReceipt({ hash: late.transactionHash });
+    assert.deepEqual(logs.flatMap(observationsOfLog), [{ ...observations[1], property: keccak256(stringToHex(TEMPERATURE)), possibleDuplicate: false }]);
     assert.deepEqual([latest[TEMPERATURE].timeSource, observations[1].timeSource], ['message', 'message']);
     assert.equal((await client.getObservations({ thing: device, newestFirst: true }).next()).value.value, -3.25);
   }
@@ -142,11 +157,28 @@ await step('watches observations', async () => {
 function intercepted(overrides) {
   const { request } = httpTransport(http)({ retryCount: 0 });
   const handle = ({ method, params }) => {
-    const forward = () => request({ method, params });
+    const forward = (changed = params) => request({ method, params: changed });
     return overrides[method] ? overrides[method](forward, params) : forward();
   };
   return createPublicClient({ transport: custom({ request: handle }, { retryCount: 0 }), pollingInterval: 20, cacheTime: 0 });
 }
+
+await step('queries a time range and combines pages of aggregates', async () => {
+  const mapping = await client.defineMapping(climate);
+  const thing = await registered('aggregated');
+  const HOUR = 3_600_000;
+  const start = Math.floor(Date.now() / HOUR) * HOUR - 3 * HOUR;
+  for (const [offset, temperature] of [[HOUR, 30], [2, -0.01], [0, 0.02], [1, 0.01]]) {
+    await client.publishMessage(await thing.sign({ temperature }, { mapping, observedAtMs: start + offset }));
+  }
+  const range = { from: new Date(start + 1), to: new Date(start + HOUR) };
+  assert.deepEqual((await collect(client.getObservations({ thing, ...range, orderBy: 'time' }))).map(({ value }) => value), [0.01, -0.01]);
+  const hours = await client.getAggregates({ thing, intervalMs: HOUR });
+  assert.deepEqual(hours.map(({ start, count, min, mean, max }) => [start.getTime(), count, min, mean, max]), [[start, 3, -0.01, 0.00666667, 0.02], [start + HOUR, 1, 30, 30, 30]]);
+  const twice = async (forward, [{ cursor }]) => (cursor ? forward([{ source: thing.thing, intervalMs: toHex(HOUR) }]) : { ...(await forward()), next: '0x00' });
+  const [merged] = await intercepted({ pervade_getAggregates: twice }).extend(pervadeActions).getAggregates({ thing, intervalMs: HOUR });
+  assert.deepEqual(merged, { ...hours[0], count: 6, exact: { min: -1n, max: 2n, sum: 4n, exponent: -2 } });
+});
 
 await step('does not repeat observations while the index lags', async () => {
   const mapping = await client.defineMapping(climate);
@@ -172,19 +204,20 @@ await step('waits for the result of a request', async () => {
   const { abi, bytecode } = compile(library, 'examples/Thermometer.sol');
   const device = await registered('asked');
   const gateway = privateKeyToAccount(generatePrivateKey());
-  const { contractAddress: address } = await reader.waitForTransactionReceipt({ hash: await client.deployContract({ abi, bytecode, args: [device.id], chain: null }) });
+  const { contractAddress: address } = await reader.waitForTransactionReceipt({ hash: await client.deployContract({ abi, bytecode, args: [account.address, device.id], chain: null }) });
   await client.grantThing({ thing: device, contract: address, operations: ['read'] });
   await call(THINGS_ADDRESS, thingsAbi, 'assignGateways', [device.thing, [gateway.address]]);
   const receipt = await call(address, abi, 'ask', [], parseEther('0.1'));
   const pendingResult = client.waitForResult({ receipt });
   const [[requestId]] = await reader.readContract({ address: THINGS_ADDRESS, abi: thingsAbi, functionName: 'pending', args: [device.thing, 0n, 1n] });
   const result = stringToHex('21.5');
-  const fields = { requestId, attempt: 1, code: 0, resultHash: keccak256(result), observedAtMs: BigInt(Date.now()) };
+  const [, requestHash] = await reader.readContract({ address: THINGS_ADDRESS, abi: thingsAbi, functionName: 'challengeOf', args: [requestId] });
+  const fields = { requestId, requestHash, attempt: 1, code: 0, resultHash: keccak256(result), observedAtMs: BigInt(Date.now()) };
   const signature = await gateway.signTypedData({
-    domain: { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS_ADDRESS }, primaryType: 'ThingResponse', message: fields,
+    domain: await reader.request({ method: 'pervade_signingDomain' }), primaryType: 'ThingResponse', message: fields,
     types: {
       ThingResponse: [
-        { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
+        { name: 'requestId', type: 'uint256' }, { name: 'requestHash', type: 'bytes32' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
         { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
       ],
     },
@@ -278,7 +311,7 @@ await step('the outbox delivers once and in order despite connection failures', 
 
 await step('the outbox reports permanent rejections', async () => {
   const [device, target] = [await registered('never'), await database()];
-  const forger = new Device({ id: device.id, key: secp256k1Key(), chainId });
+  const forger = new Device({ owner: account.address, id: device.id, key: secp256k1Key(), domain });
   const outbox = await Outbox.open(join(directory, 'never'));
   const repeated = await device.sign('2');
   for (const message of [await forger.sign('1'), repeated, repeated]) await outbox.put(message);
@@ -294,7 +327,7 @@ await step('the outbox reports permanent rejections', async () => {
 
 await step('the outbox reports the outcome of a message with an uppercase thing name', async () => {
   const { id } = await registered('upper');
-  const message = await new Device({ id, key: secp256k1Key(), chainId }).sign('1');
+  const message = await new Device({ owner: account.address, id, key: secp256k1Key(), domain }).sign('1');
   const outbox = await Outbox.open(join(directory, 'upper'));
   await outbox.put({ ...message, thing: `0x${message.thing.slice(2).toUpperCase()}` });
   assert.deepEqual((await collect(outbox.deliver({ client: reader, account }))).map(({ outcome }) => outcome), ['rejected']);
@@ -306,7 +339,7 @@ const outcomesOf = async (outbox, client = reader, by = account) =>
 
 await step('the outbox retries temporarily rejected messages', async () => {
   const device = await registered('temporary');
-  const late = new Device({ id: `urn:example:javascript:late:${Date.now()}`, key: ed25519Key(), chainId });
+  const late = new Device({ owner: account.address, id: `urn:example:javascript:late:${Date.now()}`, key: ed25519Key(), domain });
   const path = join(directory, 'temporary');
   let outbox = await Outbox.open(path);
   await outbox.put(await late.sign('1'));

@@ -34,7 +34,8 @@ call() { "$pervade" device call "$device" "$@"; }
 send() { "$pervade" device send "$device" "$@" --account "$keystore" | awk '$1 == "transaction" { print $2 }'; }
 
 "$pervade" testnet init --dir "$state" --validators 1 --block-period-ms 20 --empty-block-period-ms 200 > /dev/null || exit
-"$pervade" device new "$device" --id urn:example:door --from-genesis "$state/genesis.json" > /dev/null || exit
+owner=$("$python" -c 'import json, sys; print("0x" + json.load(sys.stdin)["address"])' < "$keystore")
+"$pervade" device new "$device" --id urn:example:door --owner "$owner" --from-genesis "$state/genesis.json" > /dev/null || exit
 start
 read -r owner public_key _ < <(call $governance 'validators()((address,bytes,uint64)[])' | tr -d '[(,)]')
 database=$(call $databases 'open(bytes32)(bytes32)' "$(word 0)" --from "$owner")

@@ -68,10 +68,10 @@ await step('creates internal calls, a failure and a request', async () => {
   failed = await provider.send('eth_sendTransaction', [
     { from: (await provider.listAccounts())[7].address, to: await traced.getAddress(), gas: '0x30d40', data: traced.interface.encodeFunctionData('fails', [5]) },
   ]);
-  const world = new World(owner, (await provider.getNetwork()).chainId);
+  const world = new World(owner);
   const sensor = await world.device('seismometer', { temperature: { type: 'number' } });
   const [gateway] = await world.gateways(sensor, 1);
-  const contract = await world.deploy('examples/Thermometer.sol', [sensor.id]);
+  const contract = await world.deploy('examples/Thermometer.sol', [owner.address, sensor.id]);
   await world.grant(sensor, contract, READ);
   request = await (await contract.ask({ value: parseEther('0.1') })).wait();
   const result = hexlify(toUtf8Bytes('21.5'));

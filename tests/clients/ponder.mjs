@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import { ContractFactory, HDNodeWallet, JsonRpcProvider, Mnemonic, id as hash } from 'ethers';
+import { Contract, ContractFactory, HDNodeWallet, JsonRpcProvider, Mnemonic, id as hash, toUtf8Bytes } from 'ethers';
 import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
 import { compile } from './solidity.mjs';
 import { library } from './world.mjs';
@@ -106,6 +106,32 @@ await step('Ponder follows new changes', async () => {
   const wanted = await rows();
   assert.deepEqual([Object.keys(wanted), wanted[4].status], [['1', '3', '4'], '10']);
   await until('the changes', async () => isDeepStrictEqual(await indexed(), wanted), SLOW_MS_MAX);
+}, SLOW_MS_MAX);
+
+await step('Ponder reads the values in Observed logs', async () => {
+  const semantics = new Contract('0x0000000000000000000000000000000000007103', [
+    'function defineModel(string, (bytes32, string, uint8, string, int8, int256, int256)[]) returns (bytes32)',
+    'function defineMapping(bytes32, uint8, bytes) returns (bytes32)',
+    'function record(bytes32, bytes32, bytes)',
+  ], owner);
+  const send = async (method, ...args) => {
+    const result = await method.staticCall(...args);
+    await (await method(...args)).wait();
+    return result;
+  };
+  const property = (iri, unit, exponent) => [hash(iri), iri, 0, unit, exponent, -100_000, 100_000];
+  const model = await send(semantics.defineModel, 'urn:example:indexed', [property('urn:t', 'Cel', -2), property('urn:h', '%', 0)]);
+  const program = { observations: [{ property: 'urn:t', value: '$.t' }, { property: 'urn:h', value: '$.h' }] };
+  const mapping = await send(semantics.defineMapping, model, 0, toUtf8Bytes(JSON.stringify(program)));
+  await send(semantics.record, mapping, hash('indexed'), toUtf8Bytes('{"t":-3.25,"h":40}'));
+  const query = `{ readings(where: { subject: "${hash('indexed')}" }) { items { property value unit } } }`;
+  const wanted = [{ property: hash('urn:t'), value: -3.25, unit: 'Cel' }, { property: hash('urn:h'), value: 40, unit: '%' }];
+  await until('the readings', async () => {
+    const response = await fetch(`${url}/graphql`, {
+      method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ query }),
+    });
+    return isDeepStrictEqual((await response.json()).data.readings.items, wanted);
+  }, SLOW_MS_MAX);
 }, SLOW_MS_MAX);
 
 ponder?.kill();

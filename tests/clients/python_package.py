@@ -9,6 +9,7 @@ import threading
 import time
 import traceback
 from dataclasses import replace
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from unittest.mock import patch
 
@@ -24,8 +25,8 @@ from requests.exceptions import ConnectionError as ConnectionFailure
 from web3 import HTTPProvider
 from web3.exceptions import Web3RPCError
 
-from pervade_client import Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect
-from pervade_client.device import digest
+from pervade_client import Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect, observations_of_log
+from pervade_client.device import DeviceRequest, SigningDomain, digest
 from pervade_client.keys import KEYS
 
 HTTP = sys.argv[1]
@@ -42,6 +43,7 @@ Account.enable_unaudited_hdwallet_features()
 owner = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/7")
 w3 = connect(HTTP, owner)
 chain_id = w3.eth.chain_id
+domain = w3.pervade.signing_domain()
 directory = pathlib.Path(tempfile.mkdtemp())
 steps = []
 
@@ -53,7 +55,7 @@ def step(body):
 
 def device(name, key=None):
     """Registers a device with an ID that is unique across runs."""
-    registered = Device(f"urn:example:python:{name}:{time.time_ns()}", key or Secp256k1Key(), chain_id)
+    registered = Device(owner.address, f"urn:example:python:{name}:{time.time_ns()}", key or Secp256k1Key(), domain)
     w3.pervade.register(registered, DESCRIPTION)
     return registered
 
@@ -74,18 +76,22 @@ def signs_the_shared_test_vectors():
     for line in map(json.loads, lines):
         key, expected = KEYS[line["keyType"]](bytes.fromhex(line["key"][2:])), Message.parse(json.dumps(line["message"]))
         assert "0x" + key.public_key.hex() == line["publicKey"]
-        signed = Device(line["id"], key, line["chainId"], line["generation"]).sign(
+        vector_domain = SigningDomain(line["chainId"], line["genesisHash"])
+        signer = Device(line["owner"], line["id"], key, vector_domain, line["generation"])
+        signed = signer.sign(
             expected.payload, expected.mapping_id, observed_at_ms=expected.observed_at_ms, sequence=expected.sequence)
         assert signed.thing == expected.thing
         if line["keyType"] == "p256":
             # P-256 signatures are randomized here, so verify the vector's signature against this SDK's digest instead.
             r, s = (int.from_bytes(part, "big") for part in (expected.signature[:32], expected.signature[32:]))
-            hashed = digest("DeviceMessage", line["chainId"], signed.thing, 1, 5, expected.observed_at_ms, bytes(32), keccak(expected.payload))
+            hashed = digest("DeviceMessage", vector_domain, signed.thing, 1, 5, expected.observed_at_ms, bytes(32), keccak(expected.payload))
             public_key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), key.public_key)
             public_key.verify(encode_dss_signature(r, s), hashed, ec.ECDSA(Prehashed(hashes.SHA256())))
         else:
             # The vectors may end with a recovery ID, which this SDK omits.
             assert expected.signature.startswith(signed.signature), line["keyType"]
+            answer = signer.sign_response(DeviceRequest(**line["request"]), b"ok", observed_at_ms=expected.observed_at_ms)
+            assert json.loads(answer) == {**line["response"], "signature": line["response"]["signature"][:130]}
         assert Message.parse(str(signed)) == signed
 
 
@@ -93,12 +99,12 @@ def signs_the_shared_test_vectors():
 def signs_with_cose_sign1():
     for line in map(json.loads, MESSAGE_VECTORS.read_text().splitlines()):
         key, expected = KEYS[line["keyType"]](bytes.fromhex(line["key"][2:])), Message.parse(json.dumps(line["cose"]))
-        signed = Device(line["id"], key, line["chainId"], cose=True).sign(
+        signed = Device(line["owner"], line["id"], key, SigningDomain(line["chainId"], line["genesisHash"]), cose=True).sign(
             expected.payload, observed_at_ms=expected.observed_at_ms, sequence=expected.sequence)
         # P-256 signatures are random here; the chain checks them below.
         end = -64 if line["keyType"] == "p256" else None
         assert signed.signature[:end] == expected.signature[:end], line["keyType"]
-        sensor = Device(f"urn:example:python:cose:{time.time_ns()}", key, chain_id, cose=True)
+        sensor = Device(owner.address, f"urn:example:python:cose:{time.time_ns()}", key, domain, cose=True)
         w3.pervade.register(sensor, DESCRIPTION)
         w3.pervade.publish(sensor.sign("21.5"))
 
@@ -108,9 +114,22 @@ def reads_a_device_file():
     file = directory / "device.json"
     file.write_text(json.dumps({
         "id": "urn:example:device:7", "keyType": "ed25519", "key": "0x" + "07" * 32, "chainId": 1337, "genesisHash": "0x" + "00" * 32,
-        "trusted": "0x" + "00" * 32}))
+        "trusted": "0x" + "00" * 32, "owner": owner.address}))
     found = Device.read(file)
-    assert (found.id, found.chain_id, found.key.public_key) == ("urn:example:device:7", 1337, Ed25519Key(bytes([7] * 32)).public_key)
+    assert (found.id, found.domain.chain_id, found.key.public_key) == ("urn:example:device:7", 1337, Ed25519Key(bytes([7] * 32)).public_key)
+
+
+@step
+def an_unknown_id_is_an_error():
+    sensor = device("named")
+    assert w3.pervade.resolve(sensor.id) == w3.pervade.resolve(sensor.id, owner.address) == sensor.thing
+    for body in (lambda: w3.pervade.latest(sensor.id + ":unknown"), lambda: w3.pervade.resolve(sensor.id, Account.create().address)):
+        try:
+            body()
+        except Web3RPCError as error:
+            assert "no thing with the ID" in str(error), error
+        else:
+            raise AssertionError("an unknown ID was resolved")
 
 
 @step
@@ -130,6 +149,8 @@ def publishes_and_reads_values_with_each_key_type():
         observations = list(w3.pervade.observations(sensor, property=TEMPERATURE))
         assert [item.value for item in observations] == [Decimal("21.5"), Decimal("-3.25")]
         assert (observations[1].transaction, observations[1].trust_level, observations[1].time.timestamp()) == (transaction, "device", yesterday)
+        logged = [item for log in w3.eth.get_transaction_receipt(transaction)["logs"] for item in observations_of_log(log)]
+        assert logged == [replace(observations[1], property=w3.to_hex(w3.keccak(text=TEMPERATURE)))]
         assert (latest[TEMPERATURE].time_source, observations[1].time_source) == ("message", "message")
         newest = next(w3.pervade.observations(sensor, newest_first=True))
         assert newest.value == Decimal("-3.25")
@@ -186,6 +207,28 @@ def intercepted(**overrides):
 
 
 @step
+def queries_a_time_range_and_combines_pages_of_aggregates():
+    mapping = w3.pervade.define(MODELS / "climate" / "json-sensor.mapping.json")
+    sensor, hour, second = device("aggregated"), timedelta(hours=1), timedelta(seconds=1)
+    start = datetime.now(timezone.utc).replace(minute=0, second=0, microsecond=0) - 3 * hour
+    for offset, degrees in (hour, 30), (2 * second, -0.01), (0 * second, 0.02), (second, 0.01):
+        w3.pervade.publish(sensor.sign({"temperature": degrees}, mapping, observed_at_ms=int((start + offset).timestamp()) * 1000))
+    found = w3.pervade.observations(sensor, start=start + second, end=start + hour, order_by="time")
+    assert [item.value for item in found] == [Decimal("0.01"), Decimal("-0.01")]
+    hours = w3.pervade.aggregates(sensor, interval=hour)
+    assert [(item.start, item.count, item.min, item.mean, item.max) for item in hours] == [
+        (start, 3, Decimal("-0.01"), Decimal("0.00666667"), Decimal("0.02")), (start + hour, 1, 30, 30, 30)]
+    pages = []
+
+    def twice(forward, _params):
+        pages.append(pages[0] if pages else forward())
+        return {**pages[0], "next": "0x00" if len(pages) == 1 else None}
+
+    merged, _ = intercepted(pervade_getAggregates=twice).pervade.aggregates(sensor, interval=hour)
+    assert merged == replace(hours[0], count=6, sum=Decimal("0.04"))
+
+
+@step
 def does_not_repeat_observations_while_the_index_lags():
     mapping = w3.pervade.define(MODELS / "climate" / "json-sensor.mapping.json")
     sensor = device("behind")
@@ -209,7 +252,7 @@ def waits_for_the_result_of_a_request():
         check=True, capture_output=True, cwd=pathlib.Path(__file__).parent).stdout
     abi, bytecode = (json.loads(compiled)[name] for name in ("abi", "bytecode"))
     sensor, gateway = device("asked"), Account.create()
-    deployment = w3.eth.contract(abi=abi, bytecode=bytecode).constructor(sensor.id).transact()
+    deployment = w3.eth.contract(abi=abi, bytecode=bytecode).constructor(owner.address, sensor.id).transact()
     thermometer = w3.eth.contract(w3.eth.wait_for_transaction_receipt(deployment)["contractAddress"], abi=abi)
     expect_revert("NotAuthorized", lambda: w3.pervade.send(thermometer.functions.ask(), 10**17))
     w3.pervade.grant(sensor, thermometer.address, ["read"])
@@ -217,7 +260,9 @@ def waits_for_the_result_of_a_request():
     receipt = w3.pervade.send(thermometer.functions.ask(), 10**17)
     (request,), _ = w3.pervade.things.functions.pending(sensor.thing, 0, 1).call()
     result, now_ms = b"21.5", int(time.time() * 1000)
-    signature = Account.unsafe_sign_hash(digest("ThingResponse", chain_id, request, 1, 0, keccak(result), now_ms), gateway.key).signature
+    _, request_hash = w3.pervade.things.functions.challengeOf(request).call()
+    signed = digest("ThingResponse", domain, request, request_hash, 1, 0, keccak(result), now_ms)
+    signature = Account.unsafe_sign_hash(signed, gateway.key).signature
     responses_type = "(uint32,uint16,bytes,bytes32,uint64,bytes)[]"
     proof = encode(["address", responses_type], [owner.address, [(1, 0, b"", keccak(result), now_ms, bytes(signature))]])
     w3.pervade.send(w3.pervade.things.functions.report(request, 0, result, proof))
@@ -307,7 +352,7 @@ def outbox_reports_permanent_rejections():
     sensor, (base, table) = device("never"), database()
     with_row = w3.pervade.database.encode_abi("add", [base, table, b"a row"])
     foreign = w3.pervade.database.encode_abi("add", [keccak(text="another's"), table, b"a row"])
-    forger = Device(sensor.id, Secp256k1Key(), chain_id)
+    forger = Device(owner.address, sensor.id, Secp256k1Key(), domain)
     outbox = Outbox(directory / "never")
     outbox.put(forger.sign("1"))
     repeated = sensor.sign("2")
@@ -331,7 +376,7 @@ def outbox_reports_permanent_rejections():
 @step
 def outbox_retries_temporarily_rejected_messages():
     sensor = device("temporary")
-    late = Device(f"urn:example:python:late:{time.time_ns()}", Ed25519Key(), chain_id)
+    late = Device(owner.address, f"urn:example:python:late:{time.time_ns()}", Ed25519Key(), domain)
     outbox, clock = Outbox(directory / "temporary"), time.time
     outbox.put(late.sign("1"))
     outbox.put(sensor.sign("2", observed_at_ms=int((clock() + 34) * 1000)))

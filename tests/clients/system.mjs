@@ -17,7 +17,7 @@ class WithMargin extends JsonRpcProvider {
 const provider = new WithMargin(http, undefined, { cacheTimeout: -1, pollingInterval: 50 });
 const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/3").connect(provider);
 const { chainId } = await provider.getNetwork();
-const world = new World(owner, chainId);
+const world = new World(owner);
 // The private key is public, because nodes reject user transactions from this account.
 const system = new Wallet(keccak256(toUtf8Bytes('pervade system account')));
 const READ = 1;
@@ -31,7 +31,7 @@ await step('a subscriber receives each status of a request', async () => {
   const updates = [];
   sensor = await world.device('barometer', { temperature: { type: 'number' } });
   const [gateway] = await world.gateways(sensor, 1);
-  contract = await world.deploy('examples/Thermometer.sol', [sensor.id]);
+  contract = await world.deploy('examples/Thermometer.sol', [owner.address, sensor.id]);
   await world.grant(sensor, contract, READ);
   socket.websocket.addEventListener('message', ({ data }) => {
     const message = JSON.parse(data);

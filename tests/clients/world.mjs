@@ -22,23 +22,23 @@ const STRUCTS = {
     { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
   ],
   ThingResponse: [
-    { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
+    { name: 'requestId', type: 'uint256' }, { name: 'requestHash', type: 'bytes32' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
     { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
   ],
 };
 
 /// The precompiles, connected to the account that owns the things.
 export class World {
-  constructor(owner, chainId) {
+  constructor(owner) {
     this.owner = owner;
-    this.domain = { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS };
     const at = (file, last) => new Contract(address(last), compile(library, file).abi, owner);
     this.things = at('IThings.sol', 1);
     this.database = at('IContractDatabase.sol', 2);
     this.semantics = at('ISemantics.sol', 3);
   }
 
-  sign(signer, struct, value) {
+  async sign(signer, struct, value) {
+    this.domain ??= await this.owner.provider.send('pervade_signingDomain', []);
     return signer.signTypedData(this.domain, { [struct]: STRUCTS[struct] }, value);
   }
 
@@ -53,7 +53,6 @@ export class World {
   async device(name, properties = {}, title = name) {
     const signer = new Wallet(id(name));
     const device = { id: `urn:example:${name}`, signer, sequence: 0n, properties };
-    device.thing = id(device.id);
     const form = (property) => [property, { ...properties[property], forms: [{ href: `https://example.com/${property}` }] }];
     const description = JSON.stringify({
       '@context': 'https://www.w3.org/2022/wot/td/v1.1', id: device.id, title,
@@ -63,6 +62,7 @@ export class World {
     const possession = await this.sign(signer, 'Register', { id: device.id, owner: this.owner.address });
     const key = signer.signingKey.compressedPublicKey;
     await (await this.things.register(device.id, 0, key, toUtf8Bytes(description), possession)).wait();
+    device.thing = await this.things.resolve(this.owner.address, device.id);
     return device;
   }
 
@@ -93,7 +93,8 @@ export class World {
 
   /// Signs a gateway's response to a request.
   async signResponse(gateway, requestId, code, result, observedAtMs = BigInt(Date.now())) {
-    const value = { requestId, attempt: 1, code, resultHash: keccak256(result), observedAtMs };
+    const { requestHash } = await this.things.challengeOf(requestId);
+    const value = { requestId, requestHash, attempt: 1, code, resultHash: keccak256(result), observedAtMs };
     return { ...value, result: '0x', signature: await this.sign(gateway, 'ThingResponse', value) };
   }
 

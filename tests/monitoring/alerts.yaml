@@ -118,6 +118,46 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{ labels: '{alertname="PervadeDiskFull", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a blocked journal
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_journal_blocked{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayJournalBlocked", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a filling journal
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_journal_usage_ratio{job="pervade", instance="a"}', values: '0.5x3 0.6x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayJournalFilling", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: an old backlog
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_journal_oldest_seconds{job="pervade", instance="a"}', values: '700+60x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayBacklogOld", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a gateway that holds back messages
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_messages_held_back{job="pervade", instance="a", reason="price"}', values: '0x3 7x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayHeldBack", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a gateway with new unconfirmed messages
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_messages_unconfirmed{job="pervade", instance="a"}', values: '0x3 7x37' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayUnconfirmed", job="pervade", instance="a"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [] }
+
   - name: an unfunded gateway
     interval: 1m
     input_series:

@@ -59,9 +59,9 @@ run_block() {
   [[ $hosts = '# on '* ]] || fail "a code block has no '# on HOST' line: $1"
   for host in ${hosts#'# on '}; do
     # Wait until this voter's node has the previous votes, as it would when people run the commands.
-    [[ $1 != *'pervade governance'* ]] || await "$host" ".cluster.height > $head"
+    [[ ! $1 =~ pervade\ (governance|member) ]] || await "$host" ".cluster.height > $head"
     on "$host" bash -euo pipefail -c "$1" > /tmp/output 2>&1 || fail "on $host"$'\n'"$1$(< /tmp/output)"
-    [[ $1 != *'pervade governance'* ]] || head=$(($(status "$host" .number)))
+    [[ ! $1 =~ pervade\ (governance|member) ]] || head=$(($(status "$host" .number)))
   done
 }
 
@@ -76,7 +76,7 @@ all_sign() {
 }
 
 key_of_b() {
-  status b '.cluster.validator as $own | .members[] | select(.account == $own) | .address'
+  status b '.cluster.validator as $own | .validatorSet[] | select(.account == $own) | .address'
 }
 
 check_step() {
@@ -85,6 +85,7 @@ check_step() {
     1.*) all_sign a b c d ;;
     2.*)
       all_sign a b c d e
+      on e pervade member list | grep epsilon > /dev/null || fail 'e is not a member'
       old_key=$(key_of_b)
       ;;
     3.*)

@@ -71,15 +71,18 @@ pub async fn bench_explorer(options: &ExplorerOptions) -> eyre::Result<()> {
     while let Some(result) = tasks.join_next().await {
         result??;
     }
-    let last = IThings::isPublishedCall { thing: device(0).id(), sequence: options.observations / 2 / BUSY_THINGS - 1 };
+    let last = IThings::isPublishedCall {
+        thing: device(&first, 0).id(),
+        sequence: options.observations / 2 / BUSY_THINGS - 1,
+    };
     ensure!(first.view(THINGS_ADDRESS, &last).await?, "not all readings were accepted");
     let (things, readings, seconds) = (options.things, options.observations, started.elapsed().as_secs());
     println!("loaded {things} things and {readings} readings on {} validators in {seconds} s", options.validators);
-    run_at(&url, &options.command, &[("THING", device(0).id().to_string())]).await
+    run_at(&url, &options.command, &[("THING", device(&first, 0).id().to_string())]).await
 }
 
-fn device(number: u64) -> SimulatedDevice {
-    SimulatedDevice::new(&format!("truck-{number}"))
+fn device(owner: &AccountClient, number: u64) -> SimulatedDevice {
+    SimulatedDevice::new(owner, &format!("truck-{number}"))
 }
 
 /// Registers an owner's things and publishes their readings, with timestamps that go back days or weeks.
@@ -90,8 +93,8 @@ async fn fill(
     readings: u64,
     mapping: B256,
 ) -> eyre::Result<()> {
-    let devices: BTreeMap<_, _> = things.into_iter().map(|number| (number, device(number))).collect();
-    let registrations = devices.values().map(|device| device.registration(&owner, &json!({})));
+    let devices: BTreeMap<_, _> = things.into_iter().map(|number| (number, device(&owner, number))).collect();
+    let registrations = devices.values().map(|device| device.registration(&json!({})));
     let registrations = registrations.collect::<eyre::Result<Vec<_>>>()?;
     for chunk in registrations.chunks(CALLS_AT_ONCE) {
         owner.call_all(THINGS_ADDRESS, chunk).await?;

@@ -7,11 +7,13 @@
 //! | [`crash`] | Checks that acknowledged transactions survive a crash. |
 //! | [`powerloss`] | Simulates lost disk writes, with a shim that is preloaded into the node. |
 //! | [`gateway`] | Runs contracts against devices while gateways, brokers and links fail. |
+//! | [`delivery`] | Checks that each message reaches the chain once and in order, despite faults. |
 //! | [`journey`] | Tests mappings, triggers and asset histories in process. |
 //! | [`sim`] | Simulates consensus deterministically in one thread. |
 //! | [`ef`] | Runs the Ethereum conformance tests in process. |
 //! | [`iot`] | Runs third-party test vectors for signatures, tokens and data formats in process. |
 //! | [`components`], [`load`], [`gas`], [`explorer`] | Benchmark components, whole nodes, precompiles and the explorer. |
+//! | [`fleet_cost`] | Measures the cost of a fleet's messages on four validators. |
 //!
 //! The tests in `tests/` and the programs in `src/bin/` use these modules. The demo in `examples/demo` reuses the
 //! process harness and the simulated devices.
@@ -22,8 +24,10 @@
 pub mod cluster;
 pub mod components;
 pub mod crash;
+pub mod delivery;
 pub mod ef;
 pub mod explorer;
+pub mod fleet_cost;
 pub mod gas;
 pub mod gateway;
 pub mod harness;

@@ -269,7 +269,7 @@ async fn slow_chain_time_that_stays_ahead_is_reported() {
 async fn slow_unfunded_gateway_raises_alert() {
     let directory = tempfile::tempdir().unwrap();
     let mut site = GatewayTestbed::start(directory.path(), BrokerProtocol::Mqtt).await.unwrap();
-    let device = SimulatedDevice::new("scale");
+    let device = SimulatedDevice::new(&site.owner, "scale");
     site.register(&[&device]).await.unwrap();
     let prometheus = Prometheus::start(directory.path(), &[site.gateway.metrics_port()]);
 

@@ -112,10 +112,9 @@ async fn governance_commands_cast_and_explain_votes() {
     // A block's state lists the validators that decided it, so the new set appears in the next block.
     until(cluster.node(0), "another block", |status| status["number"] != enacted["number"]).await;
     let rules = pervade(&["governance", "show", "--rpc", &rpc]);
-    assert!(
-        !rules.contains(&gone) && rules.contains("emptyBlockPeriodMs: 5 s (allowed range: 0 s to 1 day)"),
-        "{rules}"
-    );
+    let is_validator = |index: usize| rules.contains(&format!("validator  {}", accounts[index]));
+    assert!(is_validator(2) && !is_validator(3), "{rules}");
+    assert!(rules.contains("emptyBlockPeriodMs: 5 s (allowed range: 0 s to 1 day)"), "{rules}");
     let list = pervade(&["governance", "list", "--rpc", &rpc]);
     assert!(list.contains(&format!("2   remove validator {gone}\n    enacted")), "{list}");
 }
@@ -150,7 +149,7 @@ async fn rotates_validator_key_as_documented() {
     move_files(&next, &own, &["validator.json", "password.txt"]);
     cluster.start_with(&[0], &["--validator.unsigned"]).await.unwrap();
     let signed = |status: &Value| {
-        let own = status["members"].as_array().unwrap().iter().find(|member| member["account"] == json!(account));
+        let own = status["validatorSet"].as_array().unwrap().iter().find(|member| member["account"] == json!(account));
         own.unwrap()["signedBlocks"].as_u64() > Some(1)
     };
     let status = until(cluster.node(0), "signing", signed).await;
@@ -243,7 +242,11 @@ async fn a_node_prunes_old_blocks_and_backfills_them_across_kills() {
     let follower = RunningNode::start(&with(&[])).await.unwrap();
     let gone = follower.rpc.call("eth_getBlockByNumber", json!([receipt["blockNumber"], true])).await.unwrap_err();
     assert!(gone.to_string().contains("is pruned"), "{gone}");
+    let gone = run_failing(&["thing", "history", &hash.to_string(), "--rpc", follower.rpc.url()]);
+    assert!(gone.contains("the requested history is pruned") && gone.contains("--retained"), "{gone}");
     assert!(follower.rpc.call("eth_getTransactionReceipt", json!([hash])).await.unwrap().is_null());
+    let genesis = validator.rpc.call("eth_getBlockByNumber", json!(["0x0", false])).await.unwrap();
+    assert_eq!(json!(follower.rpc.signing_domain().await.unwrap().genesis_hash), genesis["hash"]);
     drop(follower);
 
     let error = RunningNode::start(&with(&["--backfill=0", "--history.chain=10"])).await.unwrap_err();
@@ -251,6 +254,11 @@ async fn a_node_prunes_old_blocks_and_backfills_them_across_kills() {
     for target in [number + 5, 1] {
         let mut follower = RunningNode::start(&with(&[&format!("--backfill={target}")])).await.unwrap();
         until_oldest(&follower, |oldest| oldest == target).await;
+        let (range, started) = (json!([{ "fromBlock": format!("{target:#x}") }]), Instant::now());
+        while let Err(error) = follower.rpc.call("pervade_getObservations", range.clone()).await {
+            assert!(started.elapsed() < WAIT, "the backfilled blocks were not indexed: {error}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
         follower.kill().unwrap();
     }
     cluster.kill(0).unwrap();

@@ -40,7 +40,7 @@ async fn wait_for_blocks(node: &RunningNode, blocks: u64) {
 
 /// Returns whether every validator has signed more than one of the recent blocks.
 fn all_sign(status: &Value) -> bool {
-    let members = status["members"].as_array().unwrap();
+    let members = status["validatorSet"].as_array().unwrap();
     members.iter().all(|member| member["signedBlocks"].as_u64() > Some(1))
 }
 

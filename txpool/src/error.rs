@@ -76,7 +76,9 @@ pub enum PoolError {
         sender: Address,
     },
     /// The sender lacks a permission that the chain requires.
-    #[error("invalid sender: {sender} may not {missing}; validators grant permissions by vote")]
+    #[error(
+        "invalid sender: {sender} may not {missing}; it lacks the permission, is revoked, or its member is expelled"
+    )]
     NotPermitted {
         /// The sender.
         sender: Address,

@@ -2,7 +2,7 @@
 use crate::{PoolConfig, PoolError, rules::NextBlockRules, sender::SenderAccount, state::AccountAt};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, hex};
-use pervade_chainspec::{ChainSpec, PermissionRule, params::PERMISSIONS_ALL};
+use pervade_chainspec::{ChainSpec, params::PERMISSIONS_ALL};
 use pervade_evm_ext::governance;
 use pervade_storage::{Account, StateReader, Storage};
 use std::{
@@ -75,7 +75,7 @@ impl PoolChain for StoredChain {
     }
 
     fn permissions(&self, address: &Address) -> Result<u8, PoolError> {
-        if self.spec.pervade().is_none_or(|chain| chain.permissions == PermissionRule::Off) {
+        if self.spec.pervade().is_none() {
             return Ok(PERMISSIONS_ALL);
         }
         let view = self.storage.latest_view();

@@ -53,8 +53,8 @@ pub struct PruneArgs {
     /// Number of recent blocks whose state to keep
     #[arg(long, value_name = "N", required_unless_present = "keep_blocks")]
     pub keep: Option<u64>,
-    /// Number of recent blocks to keep with their transactions and receipts. Blocks whose state is kept are never
-    /// deleted
+    /// Number of recent blocks to keep with their transactions, receipts and observations. Blocks whose state is kept
+    /// are never deleted
     #[arg(long, value_name = "N")]
     pub keep_blocks: Option<u64>,
 }

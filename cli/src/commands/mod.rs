@@ -1,5 +1,6 @@
 //! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
 pub mod admin;
+pub mod checkpoint;
 pub mod datadir;
 pub mod device;
 pub mod devnet;
@@ -106,6 +107,8 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Devnet(args) => devnet::run(&args),
         Command::Gateway(args) => gateway::run(&args),
         Command::Signer(args) => signer::run(&args),
+        Command::Checkpoint(args) => checkpoint::run(&args),
+        Command::Member(command) => governance::run_member(command),
         Command::Testnet(command) => testnet::run(command),
         Command::Status(args) => status::run(&args),
         Command::Verify(args) => verify::run(&args),

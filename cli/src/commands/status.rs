@@ -1,10 +1,12 @@
-//! `pervade status`: shows the status of a running node, its validators and the open proposals.
+//! `pervade status`: shows the status of a running node, its validators, the members and the open proposals.
 use super::governance;
 use crate::remote::Remote;
 use alloy_primitives::U256;
 use clap::Args;
+use pervade_chainspec::NodeId;
+use pervade_contracts::IGovernance::Member;
 use pervade_node::{NodeError, config::Period};
-use pervade_rpc_types::{ClusterStatus, JoinStatus, MemberStatus, NodeStatus};
+use pervade_rpc_types::{ClusterStatus, JoinStatus, NodeStatus, ValidatorStatus};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{
@@ -48,7 +50,7 @@ struct OpenProposal {
 /// Returns an error if the node does not respond or is not ready in time.
 pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
-    let (mut response, proposals) = super::block_on(async {
+    let (mut response, proposals, members) = super::block_on(async {
         if let Some(time) = args.wait {
             wait(&node, time.0).await?;
         }
@@ -56,7 +58,7 @@ pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
         // Ignore errors, because the chain may have no governance and the node may not serve `eth`.
         let pending = governance::pending(&node).await.unwrap_or_default();
         let proposals: Vec<_> = pending.into_iter().map(|(number, summary)| OpenProposal { number, summary }).collect();
-        Ok::<_, NodeError>((response, proposals))
+        Ok::<_, NodeError>((response, proposals, governance::all_members(&node).await.unwrap_or_default()))
     })??;
     let status = NodeStatus::deserialize(&response).map_err(|error| node.error(format!("invalid status: {error}")))?;
     if args.json {
@@ -65,7 +67,7 @@ pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
         println!("{response:#}");
     } else {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-        print!("{}", describe(&status, &proposals, now));
+        print!("{}", describe(&status, &proposals, &members, now));
     }
     Ok(())
 }
@@ -107,7 +109,7 @@ fn not_ready_reason(status: &NodeStatus) -> Option<&'static str> {
 }
 
 /// Formats the status for display. `now` is in Unix seconds.
-fn describe(status: &NodeStatus, proposals: &[OpenProposal], now: u64) -> String {
+fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member], now: u64) -> String {
     let mut lines = vec![
         ("node", status.client_version.clone()),
         ("chain", format!("{}, genesis {}", status.chain_id, status.genesis_hash)),
@@ -132,11 +134,16 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], now: u64) -> String
         None => lines.push(("network", "none".to_owned())),
     }
     let mut out = align(&lines);
-    let power: u64 = status.members.iter().map(|member| member.power).sum();
+    let power: u64 = status.validator_set.iter().map(|validator| validator.power).sum();
     // Writing to a string cannot fail.
     let _ = writeln!(out, "validators {}, total power {power}; a quorum is more than two thirds", status.validators);
-    for member in &status.members {
-        let _ = writeln!(out, "  {}", describe_member(member, cluster));
+    for validator in &status.validator_set {
+        let name = name_of(members, |member| member.accounts.contains(&validator.account));
+        let _ = writeln!(out, "  {}{name}", describe_validator(validator, cluster));
+    }
+    let names: Vec<_> = members.iter().filter(|member| !member.expelled).map(|member| member.name.as_str()).collect();
+    if !names.is_empty() {
+        let _ = writeln!(out, "members    {}", names.join(", "));
     }
     if !proposals.is_empty() {
         let _ =
@@ -151,9 +158,16 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], now: u64) -> String
     }
     for peer in peers {
         let ping = peer.ping_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
-        let _ = writeln!(out, "  {}  block {}{ping}", peer.peer_id, peer.head);
+        let node = peer.peer_id.parse::<NodeId>();
+        let name = name_of(members, |member| node.as_ref().is_ok_and(|node| member.nodes.contains(&node.0)));
+        let _ = writeln!(out, "  {}  block {}{ping}{name}", peer.peer_id, peer.head);
     }
     out
+}
+
+/// Returns the names of the matching members in parentheses, or an empty string.
+fn name_of(members: &[Member], matches: impl Fn(&Member) -> bool) -> String {
+    members.iter().filter(|member| matches(member)).map(|member| format!(" ({})", member.name)).collect()
 }
 
 /// Formats labels and values as two columns.
@@ -210,11 +224,11 @@ fn describe_snapshot(snapshot: JoinStatus) -> String {
 }
 
 /// Formats a validator as one line, with its signatures and missed proposals.
-fn describe_member(member: &MemberStatus, cluster: Option<&ClusterStatus>) -> String {
-    let (signed, last, missed) = (member.signed_blocks, member.last_blocks, member.missed_slots);
+fn describe_validator(validator: &ValidatorStatus, cluster: Option<&ClusterStatus>) -> String {
+    let (signed, last, missed) = (validator.signed_blocks, validator.last_blocks, validator.missed_slots);
     let stall = cluster.and_then(|cluster| cluster.stall.as_ref());
-    let is_inactive = stall.is_some_and(|stall| stall.missing.contains(&member.account));
-    let mut notes = vec![format!("power {}", member.power)];
+    let is_inactive = stall.is_some_and(|stall| stall.missing.contains(&validator.account));
+    let mut notes = vec![format!("power {}", validator.power)];
     match (signed, last) {
         _ if is_inactive => notes.push("MISSING: not active in this height".to_owned()),
         (_, 0) => {}
@@ -224,10 +238,10 @@ fn describe_member(member: &MemberStatus, cluster: Option<&ClusterStatus>) -> St
     if missed > 0 {
         notes.push(format!("missed {missed} proposals"));
     }
-    if cluster.is_some_and(|cluster| cluster.validator == Some(member.account)) {
+    if cluster.is_some_and(|cluster| cluster.validator == Some(validator.account)) {
         notes.push("this node".to_owned());
     }
-    format!("{:#x}  {}", member.account, notes.join(", "))
+    format!("{:#x}  {}", validator.account, notes.join(", "))
 }
 
 #[cfg(test)]
@@ -240,9 +254,9 @@ mod tests {
         serde_json::from_value(status).unwrap()
     }
 
-    fn member(account: u8, address: u8, power: u64, signed_blocks: u64, missed_slots: u64) -> MemberStatus {
+    fn validator(account: u8, address: u8, power: u64, signed_blocks: u64, missed_slots: u64) -> ValidatorStatus {
         let (account, address) = (Address::repeat_byte(account), Address::repeat_byte(address));
-        MemberStatus { account, address, power, signed_blocks, last_blocks: 32, last_seen_block: 0, missed_slots }
+        ValidatorStatus { account, address, power, signed_blocks, last_blocks: 32, last_seen_block: 0, missed_slots }
     }
 
     #[test]
@@ -251,9 +265,9 @@ mod tests {
             "clientVersion": "pervade/v1", "chainId": "0x539", "genesisHash": B256::repeat_byte(0xaa),
             "number": "0x10", "hash": B256::repeat_byte(0xbb),
             "timestamp": "0x64", "highest": "0x12", "lag": "0x2", "validators": 4,
-            "members": [
-                member(0xcc, 0x1c, 1, 30, 0), member(0xdd, 0x1d, 2, 0, 5),
-                member(0xee, 0x1a, 1, 9, 0), member(0xff, 0x1f, 1, 0, 0),
+            "validatorSet": [
+                validator(0xcc, 0x1c, 1, 30, 0), validator(0xdd, 0x1d, 2, 0, 5),
+                validator(0xee, 0x1a, 1, 9, 0), validator(0xff, 0x1f, 1, 0, 0),
             ],
             "cluster": {
                 "role": "validator", "validator": Address::repeat_byte(0xcc), "missedBlocks": 3,
@@ -267,7 +281,7 @@ mod tests {
             }
         }));
         let proposal = OpenProposal { number: U256::from(3), summary: "gasLimit becomes 60,000,000 gas".to_owned() };
-        let mut text = describe(&status, &[proposal], 107);
+        let mut text = describe(&status, &[proposal], &[], 107);
         // Abbreviate each hash and address to its repeated byte.
         for byte in ["aa", "bb", "cc", "dd", "ee", "ff", "1b"] {
             text = text.replace(&byte.repeat(32), byte).replace(&byte.repeat(20), byte);
@@ -297,7 +311,7 @@ mod tests {
     #[test]
     fn reports_chain_time_that_is_ahead() {
         let ahead = ChainTimeAhead::measure(86_500, 100);
-        let text = describe(&parse(json!({ "timestamp": "0x151e4", "chainTimeAhead": ahead })), &[], 100);
+        let text = describe(&parse(json!({ "timestamp": "0x151e4", "chainTimeAhead": ahead })), &[], &[], 100);
         for part in ["86400 s in the future", "chain time is 86400 s ahead", "block time stands still"] {
             assert!(text.contains(part), "{part} is missing from\n{text}");
         }
@@ -307,7 +321,7 @@ mod tests {
     fn formats_snapshot_progress() {
         let status = |number, pieces| {
             let snapshot = json!({ "number": number, "pieces": pieces, "done": 3, "peers": 2 });
-            describe(&parse(json!({ "chainId": "0x539", "snapshot": snapshot })), &[], 0)
+            describe(&parse(json!({ "chainId": "0x539", "snapshot": snapshot })), &[], &[], 0)
         };
         assert!(status(256, 7).contains("snapshot   state after block 256: 3 of 7 pieces, from 2 peers\n"));
         assert!(status(0, 0).contains("waiting for a peer"));
@@ -332,6 +346,6 @@ mod tests {
 
     #[test]
     fn formats_node_without_network() {
-        assert!(describe(&parse(json!({ "number": "0x0" })), &[], 0).contains("network    none"));
+        assert!(describe(&parse(json!({ "number": "0x0" })), &[], &[], 0).contains("network    none"));
     }
 }

@@ -1,7 +1,8 @@
 //! `pervade testnet`: generates the files for a network of validators.
+use super::genesis::{BASE_FEE_DEFAULT, base_fee};
 use crate::testnet::{CONFIG_FILE, GENESIS_FILE, Testnet, TestnetPlan};
 use clap::{Args, Subcommand};
-use pervade_chainspec::params;
+use pervade_chainspec::{BaseFeeRule, params};
 use pervade_node::NodeError;
 use pervade_p2p::PORT_DEFAULT;
 use std::{
@@ -30,8 +31,8 @@ pub struct InitArgs {
     /// Output directory, which must not contain a network yet
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order. Such a network is
-    /// closed and needs --chain-id [default: all on this machine, on consecutive ports]
+    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order. Such a network
+    /// needs --chain-id [default: all on this machine, on consecutive ports]
     #[arg(long = "host", value_name = "HOST")]
     pub hosts: Vec<String>,
     /// The parameters of the network.
@@ -48,6 +49,13 @@ pub struct NetworkArgs {
     /// Number of validators
     #[arg(long, value_name = "N", default_value_t = 4)]
     pub validators: usize,
+    /// Name of the member that runs a validator of a new network; repeat for each validator, in order [default: member0,
+    /// member1, ...]
+    #[arg(long = "member", value_name = "NAME")]
+    pub members: Vec<String>,
+    /// Let any peer connect to a new network, instead of only the members' nodes
+    #[arg(long)]
+    pub open: bool,
     /// Chain ID (EIP-155) of a new network. The default is only for networks on one machine
     #[arg(long, value_name = "ID", default_value_t = params::DEV_CHAIN_ID)]
     pub chain_id: u64,
@@ -60,6 +68,9 @@ pub struct NetworkArgs {
     /// Block gas limit of a new network
     #[arg(long, value_name = "GAS", default_value_t = params::GAS_LIMIT_DEFAULT)]
     pub gas_limit: u64,
+    /// Base fee rule of a new network, in wei per gas: dynamic, dynamic:MINIMUM, fixed:VALUE or zero
+    #[arg(long, value_name = "RULE", default_value = BASE_FEE_DEFAULT, value_parser = base_fee)]
+    pub base_fee: BaseFeeRule,
     /// Peer-to-peer port of the first node in a new network
     #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
     pub port: u16,
@@ -74,9 +85,11 @@ impl NetworkArgs {
             block_period_ms: self.block_period_ms,
             empty_block_period_ms: self.empty_block_period_ms,
             gas_limit: self.gas_limit,
+            base_fee: self.base_fee,
             balance_ether: BALANCE_ETHER,
             public_accounts: hosts.is_empty(),
-            closed: !hosts.is_empty(),
+            members: self.members.clone(),
+            closed: !self.open,
             hosts,
             port: self.port,
             http_port,

@@ -14,9 +14,9 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::ChainSpec;
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange};
-use pervade_node::NodeError;
+use pervade_node::{NodeError, checkpoint::Checkpoint};
 use serde_json::json;
-use std::{path::PathBuf, str::FromStr};
+use std::path::PathBuf;
 
 /// The maximum number of pages of validator set changes to read. That is several hundred thousand changes, more than
 /// any real network has.
@@ -37,29 +37,9 @@ pub struct VerifyArgs {
     /// Genesis file of the chain, used as the root of trust
     #[arg(long, value_name = "FILE")]
     pub from_genesis: PathBuf,
-    /// Trusted block of this chain to start from instead of genesis
+    /// Trusted block of this chain to start from instead of genesis, as printed by `pervade checkpoint`
     #[arg(long, value_name = "NUMBER:HASH")]
     pub checkpoint: Option<Checkpoint>,
-}
-
-/// A trusted block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Checkpoint {
-    /// The block number.
-    pub number: u64,
-    /// The block hash.
-    pub hash: B256,
-}
-
-impl FromStr for Checkpoint {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (number, hash) = text.split_once(':').ok_or("expected NUMBER:HASH")?;
-        Ok(Self {
-            number: number.parse().map_err(|_| format!("`{number}` is not a block number"))?,
-            hash: hash.parse().map_err(|_| format!("`{hash}` is not a block hash"))?,
-        })
-    }
 }
 
 /// A verified head block.

@@ -5,7 +5,7 @@ use super::{
 };
 use alloy_primitives::{Address, U256, hex};
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params};
+use pervade_chainspec::{ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ValidatorConfig, params};
 use pervade_node::{
     NodeError,
     dev::mnemonic_accounts,
@@ -85,7 +85,12 @@ impl Testnet {
             public_key: compressed_public_key(signer),
             power: params::POWER_DEFAULT,
         });
-        let (spec, genesis) = genesis(plan, validators.collect(), now)?;
+        let members = keys.iter().enumerate().map(|(index, (signer, peer_id))| {
+            let name = plan.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"));
+            let node = peer_id.parse().map_err(|reason| NodeError::Setting { setting: "nodekey", reason })?;
+            Ok(MemberConfig { nodes: vec![node], ..MemberConfig::new(name, signer.address()) })
+        });
+        let (spec, genesis) = genesis(plan, validators.collect(), members.collect::<Result<_, NodeError>>()?, now)?;
         let addresses: Vec<String> =
             keys.iter().enumerate().map(|(index, (_, peer_id))| plan.endpoints(index).multiaddress(peer_id)).collect();
         let mut dirs = Vec::with_capacity(keys.len());
@@ -131,7 +136,12 @@ impl Testnet {
     }
 }
 
-fn genesis(plan: &TestnetPlan, validators: Vec<ValidatorConfig>, now: u64) -> Result<(ChainSpec, Vec<u8>), NodeError> {
+fn genesis(
+    plan: &TestnetPlan,
+    validators: Vec<ValidatorConfig>,
+    members: Vec<MemberConfig>,
+    now: u64,
+) -> Result<(ChainSpec, Vec<u8>), NodeError> {
     let balance = U256::from(10).pow(U256::from(18)).saturating_mul(U256::from(plan.balance_ether));
     let mut funded: Vec<_> = validators.iter().map(|validator| validator.account).collect();
     if plan.public_accounts {
@@ -139,8 +149,10 @@ fn genesis(plan: &TestnetPlan, validators: Vec<ValidatorConfig>, now: u64) -> Re
     }
     let network = NetworkParams {
         timestamp: now,
+        members,
         funded: funded.into_iter().map(|account| (account, balance)).collect(),
         gas_limit: plan.gas_limit,
+        base_fee: plan.base_fee,
         block_period_ms: plan.block_period_ms,
         empty_block_period_ms: plan.empty_block_period_ms,
         precompiles: PrecompileActivations::all_from_genesis(),

@@ -1,7 +1,7 @@
 //! Generates everything that a network of validators needs before its first start.
 //!
 //! ```text
-//! DIR/genesis.json       the chain, with funded validators; a local network also funds ten well-known accounts
+//! DIR/genesis.json       the chain, with a member per validator; a local network also funds ten well-known accounts
 //! DIR/compose.yaml       runs the whole network on one machine with Docker
 //! DIR/node0/             everything that validator 0 needs; copy it to its host unchanged
 //!     node.toml          settings, with paths relative to this directory

@@ -1,5 +1,6 @@
 //! The plan of a new network, and the templates for its configuration files.
 use super::{DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE};
+use pervade_chainspec::BaseFeeRule;
 use pervade_node::NodeError;
 use std::net::IpAddr;
 
@@ -16,12 +17,16 @@ pub struct TestnetPlan {
     pub empty_block_period_ms: u64,
     /// The block gas limit.
     pub gas_limit: u64,
+    /// The rule that determines the base fee.
+    pub base_fee: BaseFeeRule,
     /// The balance of each validator's account in ether.
     pub balance_ether: u64,
     /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
     /// networks.
     pub public_accounts: bool,
-    /// Whether the validators accept only their configured peers.
+    /// The name of each validator's member. If empty, they are `member0`, `member1` and so on.
+    pub members: Vec<String>,
+    /// Whether the validators accept only the members' nodes and their configured peers.
     pub closed: bool,
     /// The host name or IP address of each validator. If empty, all validators run on this machine on consecutive
     /// ports.
@@ -50,7 +55,7 @@ pub struct NodeEndpoints {
 }
 
 impl TestnetPlan {
-    /// Validates the hosts and ports.
+    /// Validates the hosts, the number of members and the ports.
     ///
     /// # Errors
     /// Returns an error if a host is invalid or repeated, or if there are not enough ports.
@@ -61,6 +66,11 @@ impl TestnetPlan {
             if self.hosts.iter().take(index).any(|other| other == host) {
                 return invalid("host", format!("{host} is specified twice: each host runs one validator"));
             }
+        }
+        if !self.members.is_empty() && self.members.len() != self.validators {
+            let reason =
+                format!("{} names for {} validators: specify one per validator", self.members.len(), self.validators);
+            return invalid("member", reason);
         }
         // On a shared machine, each node needs its own ports.
         let more = if self.hosts.is_empty() { self.validators.saturating_sub(1) } else { 0 };
@@ -145,7 +155,7 @@ port = {port}
 nodekey = \"{NODE_KEY_FILE}\"
 trusted-peers = [
 {peers}]
-# A closed node accepts only its trusted peers and the peer IDs in allowed-peers, such as those of followers.
+# A closed node accepts only the members' nodes (`pervade member list`), its trusted peers and allowed-peers.
 closed = {closed}
 allowed-peers = [
 ]

@@ -1,4 +1,4 @@
-//! Tests who can use a running node: API keys and closed networks, from the settings file to a reload.
+//! Tests who can use a running node: API keys, closed networks and members.
 use std::{
     fs::{self, File, Permissions},
     io::{Read, Write},
@@ -137,4 +137,143 @@ fn follower_gets_blocks_from_closed_network_only_while_it_is_allowed() {
     follower.wait_until("it has blocks", || follower.is_zero("eth_blockNumber") == Some(false));
     validator.reload(&settings);
     follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
+}
+
+/// A closed network of the member `founder`, which runs the only validator, and a node that is not admitted yet.
+struct Consortium {
+    dir: tempfile::TempDir,
+    port: u16,
+    metrics: u16,
+    validator_http: u16,
+    follower_http: u16,
+    /// The peer ID of the other node.
+    follower: String,
+}
+
+impl Consortium {
+    fn new(empty_block_period_ms: u64) -> Self {
+        let (dir, [port, metrics, validator_http, follower_http]) = (tempfile::tempdir().unwrap(), free_ports());
+        let periods = format!("--block-period-ms 0 --empty-block-period-ms {empty_block_period_ms}");
+        succeed(dir.path(), &format!("testnet init --dir . --validators 1 --member founder {periods}"));
+        let address = succeed(dir.path(), "keys node nodekey --host 127.0.0.1");
+        let follower = address.trim().rsplit('/').next().unwrap().to_owned();
+        Self { dir, port, metrics, validator_http, follower_http, follower }
+    }
+
+    fn start_validator(&self) -> RunningNode {
+        let arguments = format!("--config node.toml --port {} --metrics 127.0.0.1:{}", self.port, self.metrics);
+        let node = RunningNode::start(&self.dir.path().join("node0"), self.validator_http, &arguments);
+        node.wait_for_block(1);
+        node
+    }
+
+    fn start_follower(&self, more: &str) -> RunningNode {
+        let peer = succeed(self.dir.path(), &format!("keys node node0/nodekey --host 127.0.0.1 --port {}", self.port));
+        let arguments = "--chain genesis.json --datadir data --nodekey nodekey --closed --addr 127.0.0.1 --port 0";
+        RunningNode::start(
+            self.dir.path(),
+            self.follower_http,
+            &format!("{arguments} --trusted-peers {}{more}", peer.trim()),
+        )
+    }
+
+    /// Runs a command against the validator's node.
+    fn ask(&self, command: &str) -> String {
+        succeed(self.dir.path(), &format!("{command} --rpc http://127.0.0.1:{}", self.validator_http))
+    }
+
+    fn as_founder(&self, command: &str) -> String {
+        self.ask(&format!("{command} --key node0/validator.json --password node0/password.txt"))
+    }
+
+    fn admit_follower(&self) {
+        self.as_founder(&format!("member admit acme 0x{} --node {}", "ac".repeat(20), self.follower));
+    }
+}
+
+impl RunningNode {
+    fn height(&self) -> Option<u64> {
+        let response = http(self.http_port, "POST /", r#"{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}"#);
+        u64::from_str_radix(response.split_once(r#""result":"0x"#)?.1.split('"').next()?, 16).ok()
+    }
+
+    /// Waits for a block, for as long as the node makes progress.
+    fn wait_for_block(&self, number: u64) {
+        loop {
+            let before = self.height();
+            if before >= Some(number) {
+                return;
+            }
+            self.wait_until("it has another block", || self.height() > before);
+        }
+    }
+}
+
+#[test]
+fn closed_network_follows_admission_and_expulsion_across_a_full_stop() {
+    let network = Consortium::new(100);
+    let validator = network.start_validator();
+    let follower = network.start_follower("");
+    validator.wait_until("it rejects the outsider", || {
+        http(network.metrics, "GET /metrics", "").contains(r#"reason="closed""#)
+    });
+    follower.wait_until("it serves an empty chain", || follower.height() == Some(0));
+
+    network.admit_follower();
+    follower.wait_for_block(validator.height().unwrap() + 2);
+    let status = network.ask("status");
+    assert!(status.contains("members    founder, acme") && status.contains("(founder)"), "{status}");
+    assert!(network.ask("member list").contains(&network.follower));
+
+    drop(follower);
+    validator.wait_for_block(validator.height().unwrap() + 3);
+    let checkpoint = network.ask("checkpoint");
+    drop(validator);
+    let follower = network.start_follower(&format!(" --checkpoint {}", checkpoint.trim()));
+    let validator = network.start_validator();
+    follower.wait_for_block(validator.height().unwrap() + 2);
+    assert!(follower.log().contains("downloading the headers that lead to the checkpoint"));
+
+    network.as_founder("member expel acme");
+    let expelled_by = validator.height().unwrap();
+    follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
+    validator.wait_for_block(expelled_by + 20);
+    assert!(follower.height().unwrap() <= expelled_by + 1, "it still receives blocks");
+}
+
+#[test]
+fn admin_manages_accounts_and_nodes_without_a_vote() {
+    let network = Consortium::new(100);
+    let _validator = network.start_validator();
+    succeed(network.dir.path(), "keys new --password node0/password.txt other.json");
+    let consent = network.ask("member consent founder --key other.json --password node0/password.txt");
+    let account = consent.split(' ').next().unwrap();
+    assert!(network.as_founder(&format!("member add-account {}", consent.trim())).contains(account));
+    assert!(!network.as_founder(&format!("member revoke-account {account}")).contains(account));
+    assert!(network.as_founder(&format!("member add-node {}", network.follower)).contains(&network.follower));
+}
+
+#[test]
+fn slow_closed_network_admits_a_node_that_was_away_for_10_000_blocks() {
+    let network = Consortium::new(1);
+    let validator = network.start_validator();
+    network.admit_follower();
+    let follower = network.start_follower("");
+    follower.wait_for_block(1);
+    drop(follower);
+    validator.wait_for_block(validator.height().unwrap() + 10_000);
+    // Slow the chain down, so that the follower does not compete with it for the CPU.
+    network.as_founder("governance propose parameter emptyBlockPeriodMs 1s");
+    let follower = network.start_follower(&format!(" --checkpoint {}", network.ask("checkpoint").trim()));
+    follower.wait_for_block(validator.height().unwrap() + 1);
+}
+
+#[test]
+fn idle_chain_lists_a_member_as_soon_as_the_vote_has_passed() {
+    let (dir, [port]) = (tempfile::tempdir().unwrap(), free_ports());
+    let node = RunningNode::start(dir.path(), port, "--dev");
+    node.wait_for_block(0);
+    let ask = |command: &str| succeed(dir.path(), &format!("member {command} --rpc http://127.0.0.1:{port}"));
+    ask(&format!("admit acme 0x{}", "ac".repeat(20)));
+    assert!(ask("list").contains("acme, may send"));
 }

@@ -50,6 +50,12 @@ fn every_node_flag_has_a_configuration_key() {
         "l",
         "--rpc.keys",
         "k",
+        "--rpc.jwks",
+        "j",
+        "--rpc.jwt-issuer",
+        "i",
+        "--rpc.jwt-audience",
+        "a",
         "--ipcpath",
         "i",
         "--rpc.tls-cert",
@@ -59,7 +65,8 @@ fn every_node_flag_has_a_configuration_key() {
         "--history.chain",
         "1",
     ];
-    let network = ["--nodekey", "n", "--nat", "extip:192.0.2.1", "--chain", "g"];
+    let checkpoint = format!("1:0x{}", "ab".repeat(32));
+    let network = ["--nodekey", "n", "--nat", "extip:192.0.2.1", "--chain", "g", "--checkpoint", &checkpoint];
     let gateway = ["--gateway", "c", "--gateway.key", "k", "--gateway.password", "p"];
     let table = dump(dir.path(), &[&optional[..], &network, &gateway].concat(), &[]).unwrap();
     // These flags conflict with --validator.key and --history.chain, so they need a second run.
@@ -101,6 +108,7 @@ fn errors_name_the_invalid_setting() {
         ("", &["--dev", "--rpc.evmtimeout", "0"], "rpc.evmtimeout"),
         ("", &["--datadir", "d", "--validator.signer-cert", "a.pem"], "--validator.signer:"),
         ("", &["--dev", "--rpc.auth"], "--rpc.keys"),
+        ("", &["--dev", "--rpc.jwks", "keys.json"], "--rpc.jwt-issuer"),
         ("", &["--dev", "--allowed-peers", "x"], "--closed"),
         ("", &["--dev", "--closed", "--allowed-peers", "x"], "not a peer ID"),
         ("", &["--dev", "--http.port", "65536"], "http.port"),

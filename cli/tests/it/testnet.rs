@@ -21,9 +21,11 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         block_period_ms: 200,
         empty_block_period_ms: 10_000,
         gas_limit: 200_000_000,
+        base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 7,
         public_accounts: hosts.is_empty(),
-        closed: !hosts.is_empty(),
+        members: Vec::new(),
+        closed: true,
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
         port: 30_303,
         http_port: 8545,
@@ -135,7 +137,7 @@ fn init_prints_summary_and_writes_files() {
 }
 
 #[test]
-fn network_on_real_hosts_is_closed_and_needs_its_own_chain_id() {
+fn network_is_closed_by_default_and_needs_its_own_chain_id_on_real_hosts() {
     let dir = tempfile::tempdir().unwrap();
     let init = |more: &[&str]| run(dir.path(), &[&["testnet", "init", "--validators", "1"][..], more].concat());
     let is_closed = |name: &str| {
@@ -148,7 +150,8 @@ fn network_on_real_hosts_is_closed_and_needs_its_own_chain_id() {
         assert!(printed.contains("--chain-id") && !dir.path().join("hosted").exists(), "{printed}");
     }
     assert!(init(&[&hosted[..], &["--chain-id", "4242"]].concat()).status.success() && is_closed("hosted"));
-    assert!(init(&["--dir", "local"]).status.success() && !is_closed("local"));
+    assert!(init(&["--dir", "local"]).status.success() && is_closed("local"));
+    assert!(init(&["--dir", "open", "--open"]).status.success() && !is_closed("open"));
 }
 
 #[test]

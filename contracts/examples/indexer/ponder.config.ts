@@ -23,5 +23,13 @@ export default createConfig({
         { event: 'Removed', args },
       ],
     },
+    Semantics: {
+      chain: 'pervade',
+      address: '0x0000000000000000000000000000000000007103',
+      abi: parseAbi([
+        'struct Value { bytes32 property; uint8 kind; int256 number; int8 exponent; bytes32 unit; }',
+        'event Observed(bytes32 indexed source, bytes32 indexed subject, bytes32 indexed mappingId, uint64 timeMs, uint8 timeSource, uint8 trustLevel, bool possibleDuplicate, Value[] values, bytes[] data)',
+      ]),
+    },
   },
 });

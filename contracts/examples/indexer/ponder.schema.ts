@@ -13,3 +13,15 @@ export const shipment = onchainTable('shipment', (t) => ({
   destination: t.hex().notNull(),
   documents: t.hex().notNull(),
 }));
+
+export const reading = onchainTable('reading', (t) => ({
+  id: t.text().primaryKey(),
+  source: t.hex().notNull(),
+  subject: t.hex().notNull(),
+  property: t.hex().notNull(),
+  value: t.doublePrecision().notNull(),
+  unit: t.text().notNull(),
+  timeMs: t.bigint().notNull(),
+  trustLevel: t.integer().notNull(),
+  possibleDuplicate: t.boolean().notNull(),
+}));

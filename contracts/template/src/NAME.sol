@@ -16,10 +16,11 @@ contract NAME is PervasiveContract {
 
     event Read(bytes32 indexed sensor, string value);
 
-    constructor(Services services_, string memory name, PervasiveContract previous, string memory sensorId)
+    /// @param sensorOwner The account that owns the sensor, as `pervade thing list` shows it.
+    constructor(Services services_, string memory name, PervasiveContract previous, address sensorOwner, string memory sensorId)
         PervasiveContract(services_, name, previous, 0)
     {
-        sensor = keccak256(bytes(sensorId));
+        sensor = THINGS.resolve(sensorOwner, sensorId);
     }
 
     function version() external pure override returns (string memory) {

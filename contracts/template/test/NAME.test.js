@@ -11,7 +11,7 @@ before(async () => {
   chain = await start();
   services = await deploy('src/pervade/Services.sol', [], chain.account(0));
   sensor = await Thing.register(SENSOR, ['temperature'], chain.account(0));
-  contract = await deploy('src/NAME.sol', [await services.getAddress(), 'NAME', ZeroAddress, SENSOR], chain.account(1));
+  contract = await deploy('src/NAME.sol', [await services.getAddress(), 'NAME', ZeroAddress, sensor.owner.address, SENSOR], chain.account(1));
   await sensor.allow(contract);
 });
 after(() => chain.stop());
@@ -38,7 +38,7 @@ test('withdraws unused funds', async () => {
 
 test('the next version inherits the data and the name', async () => {
   const first = await contract.getAddress();
-  const next = await deploy('src/NAME.sol', [await services.getAddress(), '', first, SENSOR], chain.account(1));
+  const next = await deploy('src/NAME.sol', [await services.getAddress(), '', first, sensor.owner.address, SENSOR], chain.account(1));
   await (await contract.handOver(await next.getAddress())).wait();
   assert.equal((await next.latest()).value, '21.5');
   assert.equal(await services.find('NAME'), await next.getAddress());

@@ -47,7 +47,7 @@ impl<'a, I> CallRunner<'a, I> {
         header.number = block_overrides.number.map_or(header.number, |number| number.saturating_to());
         header.timestamp = block_overrides.time.unwrap_or(header.timestamp);
         let forks = spec.forks_at(header.number, header.timestamp, merged);
-        let mut environment = environment(spec.chain_id(), &forks, &header);
+        let mut environment = environment(spec, &forks, &header);
         let (cfg, block) = (&mut environment.cfg, &mut environment.block);
         block.number = block_overrides.number.unwrap_or(block.number);
         block.difficulty = block_overrides.difficulty.unwrap_or(block.difficulty);
@@ -68,7 +68,8 @@ impl<'a, I> CallRunner<'a, I> {
         let forks = spec.forks_at(header.number, latest, merged);
         let mut precompiles = Precompiles::new(cfg.spec, PrecompileSet::active(spec, &forks, &mut state)?);
         apply_overrides(&mut state, &mut precompiles, state_overrides)?;
-        let control = Control::until(Instant::now().checked_add(*time_max).unwrap_or_else(Instant::now));
+        let mut control = Control::until(Instant::now().checked_add(*time_max).unwrap_or_else(Instant::now));
+        control.head_hash = Some(call_environment.header.hash_slow());
         let evm = build(state, environment, precompiles, inspector, control);
         let limit_ms = u64::try_from(time_max.as_millis()).unwrap_or(u64::MAX);
         let (has_system_account, has_free_gas) = (spec.pervade().is_some(), spec.has_free_gas());

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  block, receipts ──► for each transaction: its calldata, then its logs in order
-//!                        0x…7103: Observed ─────────────────► copied unchanged
+//!                        0x…7103: Observed ─────────────────► one record per value
 //!                                 EventBound, CallBound ────► update the bindings for later logs and calls
 //!                        other contracts, if bound ─────────► decoded by the mapping, within the budget
 //! ```
@@ -174,8 +174,9 @@ impl BlockDecoder<'_> {
             if let Some(change) = binding_change(log, position) {
                 self.bound.insert((change.contract, change.key), change.mapping_id);
                 self.out.records.bindings.push(change);
-            } else if let Some(record) = recorded(log, position, position_in_block.index) {
-                observed.push((items.len(), record));
+            } else if let Some(event) = ISemantics::Observed::from_log(log) {
+                observed
+                    .extend(recorded(&event, position, position_in_block.index).map(|record| (items.len(), record)));
             } else {
                 items.extend(self.event(log, position)?);
             }
@@ -329,28 +330,26 @@ fn binding_change(log: &Log, position: u32) -> Option<BindingChange> {
     None
 }
 
-/// Returns the observation in a log, if it is an `Observed` event of the precompile.
-fn recorded(log: &Log, position: u32, transaction: u32) -> Option<ObservationRecord> {
-    if log.address != SEMANTICS_ADDRESS || log.topics().first() != Some(&ISemantics::Observed::SIGNATURE_HASH) {
-        return None;
-    }
-    let event = ISemantics::Observed::decode_log(log).ok()?;
-    let observation = &event.observation;
-    Some(ObservationRecord {
+/// Returns the observations in the `Observed` log at `position`.
+fn recorded(event: &ISemantics::Observed, position: u32, transaction: u32) -> impl Iterator<Item = ObservationRecord> {
+    event.observations().into_iter().map(move |observation| ObservationRecord {
         origin: ObservationOrigin::Observed,
         transaction,
         log: Some(position),
         source: event.source,
+        fleet: None,
         mapping_id: event.mappingId,
-        subject: event.subject,
-        property: event.property,
+        subject: observation.subject,
+        property: observation.property,
         kind: observation.kind as u8,
         number: observation.number.into_raw(),
         exponent: observation.exponent,
         time_ms: observation.timeMs,
         time_source: observation.timeSource as u8,
-        unit: observation.unit.clone(),
-        data: observation.data.clone(),
+        trust_level: event.trustLevel as u8,
+        possible_duplicate: event.possibleDuplicate,
+        unit: observation.unit,
+        data: observation.data,
     })
 }
 
@@ -368,6 +367,7 @@ fn canonical_record(
         transaction,
         log,
         source,
+        fleet: None,
         mapping_id,
         subject: observation.subject,
         property: observation.property,
@@ -376,6 +376,8 @@ fn canonical_record(
         exponent: observation.exponent,
         time_ms: observation.time_ms,
         time_source: observation.time_source as u8,
+        trust_level: ISemantics::TrustLevel::None as u8,
+        possible_duplicate: false,
         unit: observation.unit,
         data: observation.data.into(),
     }

@@ -128,23 +128,23 @@ fn bound(contract: Address, mapping_id: B256) -> Log {
 #[test]
 fn decodes_calls_logs_and_observations_in_order() {
     let mut context = context();
+    let value = |number: i64| ISemantics::Value {
+        property: keccak256("urn:t"),
+        kind: ISemantics::ValueKind::Number,
+        number: I256::try_from(number).unwrap(),
+        exponent: -2,
+        unit: B256::right_padding_from(b"Cel"),
+    };
     let observed = ISemantics::Observed {
         source: SENDER.into_word(),
         subject: BOX,
-        property: keccak256("urn:t"),
         mappingId: JSON,
-        observation: ISemantics::Observation {
-            subject: BOX,
-            property: keccak256("urn:t"),
-            kind: ISemantics::ValueKind::Number,
-            number: I256::try_from(7).unwrap(),
-            exponent: -2,
-            data: Bytes::new(),
-            unit: "Cel".into(),
-            timeMs: 5,
-            timeSource: ISemantics::TimeSource::Fallback,
-        },
-        payloadHash: B256::ZERO,
+        timeMs: 5,
+        timeSource: ISemantics::TimeSource::Fallback,
+        trustLevel: ISemantics::TrustLevel::Quorum,
+        possibleDuplicate: true,
+        values: [7, 8].map(value).to_vec(),
+        data: Vec::new(),
     };
     let input = sealCall { item: BOX, temperature: 300 }.abi_encode();
     let logs = vec![sealed(CARRIER, 280), log(SEMANTICS_ADDRESS, &observed), sealed(CARRIER, 290)];
@@ -155,6 +155,7 @@ fn decodes_calls_logs_and_observations_in_order() {
             (ObservationOrigin::Call, None, CARRIER, 2_685),
             (ObservationOrigin::Event, Some(1), CARRIER, 685),
             (ObservationOrigin::Observed, Some(2), SENDER, 7),
+            (ObservationOrigin::Observed, Some(2), SENDER, 8),
             (ObservationOrigin::Event, Some(3), CARRIER, 1_685),
         ]
     );
@@ -162,7 +163,12 @@ fn decodes_calls_logs_and_observations_in_order() {
     let first = &block.records.observations[0];
     assert_eq!((first.transaction, first.subject, first.property), (1, BOX, keccak256("urn:t")));
     assert_eq!((first.time_ms, first.unit.as_str(), first.mapping_id), (TIME * 1_000, "Cel", CALLED));
-    assert_eq!(block.records.observations[2].time_ms, 5);
+    let logged = &block.records.observations[3];
+    assert_eq!(
+        (logged.time_ms, logged.unit.as_str(), logged.trust_level, logged.possible_duplicate),
+        (5, "Cel", 2, true)
+    );
+    assert_eq!((first.trust_level, first.possible_duplicate), (0, false));
     assert_eq!((first.time_source, block.records.observations[2].time_source), (1, 2));
 }
 

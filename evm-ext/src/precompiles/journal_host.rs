@@ -57,6 +57,14 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         self.gas.remaining()
     }
 
+    fn gas_spent(&self) -> u64 {
+        self.gas.total_gas_spent().saturating_sub(self.gas.refunded().try_into().unwrap_or_default())
+    }
+
+    fn is_top_level(&self) -> bool {
+        self.is_top_level
+    }
+
     fn detach_gas(&mut self) -> bool {
         if self.is_top_level && self.detached_from.is_none() {
             self.detached_from = Some(std::mem::replace(&mut self.gas, Gas::new(u64::MAX)));

@@ -7,6 +7,7 @@ use crate::{
 };
 use alloy_primitives::{Address, Bytes};
 use pervade_chainspec::{BlockForks, ChainSpec, PervadeConfig};
+use pervade_contracts::SigningDomain;
 use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, PrecompileError};
 use pervade_storage::StateReader;
 use revm::{
@@ -107,6 +108,11 @@ impl Precompiles {
         if self.ethereum.contains(&address) || (has_code && self.own.get(address).is_some()) {
             self.moved.push((address, None));
         }
+    }
+
+    /// Returns the chain's configuration, or `None` if this is not a Pervade chain.
+    pub(crate) fn chain(&self) -> Option<Arc<PervadeConfig>> {
+        self.own.chain.clone()
     }
 
     /// Returns whether a Pervade precompile is active at this address.
@@ -234,7 +240,8 @@ fn precompile_call<'a, R: StateReader>(
     input: &'a [u8],
 ) -> PrecompileCall<'a> {
     PrecompileCall {
-        chain_id: context.cfg.chain_id,
+        domain: SigningDomain { chain_id: context.cfg.chain_id, genesis_hash: context.chain.genesis_hash },
+        head_hash: context.chain.head_hash,
         origin: context.tx.caller,
         block_number: context.block.number().saturating_to(),
         block_timestamp: context.block.timestamp().saturating_to(),
@@ -296,7 +303,7 @@ mod tests {
         let cfg = CfgEnv::new_with_spec(SpecId::OSAKA);
         let mut evm = build(
             state,
-            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false },
+            Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
             precompiles,
             (),
             Control::default(),

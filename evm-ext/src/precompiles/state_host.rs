@@ -36,6 +36,8 @@ pub(crate) struct StepBlock {
     pub(crate) base_fee: u64,
     /// The account that receives the block's fees.
     pub(crate) beneficiary: Address,
+    /// The block's hash, if the block is complete and the query needs it.
+    pub(crate) hash: Option<B256>,
 }
 
 impl StepBlock {
@@ -59,8 +61,9 @@ pub(crate) fn protocol_step<R: StateReader, T>(
     let corrupt = |reason: String| StateError(StorageError::Corrupt { column: "slots", reason });
     let chain = spec.pervade().ok_or_else(|| corrupt("the chain has no precompiles".to_owned()))?;
     let call = PrecompileCall {
-        chain_id: spec.chain_id(),
+        domain: spec.signing_domain(),
         block_number: block.number,
+        head_hash: block.hash,
         block_timestamp: block.timestamp,
         base_fee: block.base_fee,
         beneficiary: block.beneficiary,
@@ -79,6 +82,14 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
 
     fn gas_left(&self) -> u64 {
         u64::MAX
+    }
+
+    fn gas_spent(&self) -> u64 {
+        0
+    }
+
+    fn is_top_level(&self) -> bool {
+        true
     }
 
     fn detach_gas(&mut self) -> bool {

@@ -6,14 +6,15 @@ use crate::{
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::{
-    Activation, ChainSpec, PervadeConfig, ValidatorConfig,
+    Activation, ChainSpec, NodeId, PervadeConfig, ValidatorConfig,
     params::{GOVERNANCE_ADDRESS, PERMISSION_DEPLOY, PERMISSION_SEND, PERMISSIONS_ALL, TRANSACTION_GAS_MAX},
 };
 use pervade_precompiles::{
     Frame, PrecompileError,
-    governance::{fork_time, gateways_at, invitation_of, permissions_at, set_at, settings_at},
+    governance::{fork_time, gateways_at, invitation_of, member_nodes, permissions_at, set_at, settings_at},
 };
 use pervade_storage::{StateReader, StorageError, Transaction};
+use std::collections::BTreeSet;
 
 /// Returns the validator set that decides block `number`, sorted by account, or an empty set if this is not a Pervade
 /// chain. `state` must be the state after block `number - 2` or a later one.
@@ -57,6 +58,14 @@ pub fn transaction_gas_limit(spec: &ChainSpec, state: impl StateReader, number: 
 /// Returns an error if the state cannot be read.
 pub fn gateways(spec: &ChainSpec, state: impl StateReader, number: u64) -> Result<Vec<Address>, StorageError> {
     Ok(query(spec, &mut BlockState::new(state), number, gateways_at)?.unwrap_or_default())
+}
+
+/// Returns the nodes of all members that are not expelled.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn nodes(spec: &ChainSpec, state: impl StateReader) -> Result<BTreeSet<NodeId>, StorageError> {
+    Ok(query(spec, &mut BlockState::new(state), 0, |frame, _| member_nodes(frame))?.unwrap_or_default())
 }
 
 /// Returns the ID and expiry (Unix seconds) of the open proposal that is waiting for the vote of a new consensus key.

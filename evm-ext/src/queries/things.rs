@@ -5,6 +5,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
+use pervade_contracts::batch::Stream;
 use pervade_precompiles::{Frame, PrecompileError, things};
 use pervade_storage::{StateReader, StorageError};
 
@@ -22,6 +23,46 @@ pub fn thing(
     id: B256,
 ) -> Result<Option<ThingRecord>, StorageError> {
     query(spec, state, StepBlock::at(number), |frame| things::thing(frame, id))
+}
+
+/// Returns the things with this ID that `owner` owns. There is at most one, unless the ID is ambiguous.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn things_with_id(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    owner: Address,
+    id: &str,
+) -> Result<Vec<B256>, StorageError> {
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::with_id(frame, owner, id))?.unwrap_or_default())
+}
+
+/// Returns the stream of a thing or fleet, or `None` if it is not registered or does not accept unsigned messages.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn stream(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: B256,
+) -> Result<Option<Stream>, StorageError> {
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::stream(frame, id))?.flatten())
+}
+
+/// Returns the fleet of an instance. See [`things::fleet_of`].
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn fleet_of(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: B256,
+) -> Result<Option<B256>, StorageError> {
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::fleet_of(frame, id))?.flatten())
 }
 
 /// Returns the thing whose description is referenced by a storage slot. See [`things::described_at`].
@@ -47,7 +88,8 @@ pub fn request(
     number: u64,
     id: U256,
 ) -> Result<Option<RequestRecord>, StorageError> {
-    query(spec, state, StepBlock::at(number), |frame| things::request(frame, id))
+    let block = StepBlock { hash: state.block_hash(number)?, ..StepBlock::at(number) };
+    query(spec, state, block, |frame| things::request(frame, id))
 }
 
 /// Returns a page of a thing's open requests and the cursor of the next page. See [`things::requests`].

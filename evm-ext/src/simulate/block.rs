@@ -195,7 +195,7 @@ impl<'a> Simulator<'_, 'a> {
         let logs = executor.evm_mut().inspector.take();
         let real = result.logs().to_vec();
         let evaluation = if spec.pervade().is_some() { evaluation_gas(&real) } else { 0 };
-        executor.include(&transaction, result.is_success(), result.tx_gas_used(), real, changes);
+        executor.include(&transaction, result.is_success(), result.tx_gas_used(), real, changes)?;
         self.gas_left = self.gas_left.saturating_sub(result.tx_gas_used()).saturating_sub(evaluation);
         let mut result = CallResult::new(result, &executor.evm_mut().ctx.chain);
         if gas_limit < requested

@@ -2,6 +2,7 @@
 use super::MemoryState;
 use crate::{
     context::Control,
+    creation,
     environment::Environment,
     evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles, StateHost, run_as_protocol},
@@ -9,10 +10,10 @@ use crate::{
     system::SystemWork,
     system_handler::SystemHandler,
 };
-use alloy_primitives::{Address, Bytes, Log, TxKind, U256, hex};
+use alloy_primitives::{Address, B256, Bytes, Log, TxKind, U256, hex};
 use alloy_sol_types::{SolCall, SolError, SolEvent};
 use pervade_chainspec::{PervadeConfig, ValidatorConfig, params};
-use pervade_contracts::{ISemantics, explain_revert};
+use pervade_contracts::{ISemantics, SigningDomain, explain_revert};
 use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, PrecompileError, things};
 use pervade_storage::StateChanges;
 use revm::{
@@ -26,6 +27,11 @@ use std::sync::Arc;
 
 /// The chain ID of the test chain.
 pub const CHAIN_ID: u64 = 77;
+/// The domain of signatures on the test chain.
+pub const DOMAIN: SigningDomain = SigningDomain { chain_id: CHAIN_ID, genesis_hash: B256::repeat_byte(0x77) };
+/// The hash of every block of the test chain. Like `eth_call`, transactions see their block as complete, so a request
+/// can be answered at once.
+const BLOCK_HASH: B256 = B256::repeat_byte(0xb1);
 /// The timestamp of the first block, in Unix seconds.
 pub const START: u64 = 1_700_000_000;
 /// The initial balance of every funded account, in wei.
@@ -112,8 +118,9 @@ impl Harness {
             beneficiary: Address::repeat_byte(0xbe),
             ..BlockEnv::default()
         };
-        let environment = Environment { cfg, block, net_gas_metering: false };
-        let evm = build(BlockState::new(state), environment, precompiles, (), Control::default());
+        let environment = Environment { cfg, block, net_gas_metering: false, genesis_hash: DOMAIN.genesis_hash };
+        let mut evm = build(BlockState::new(state), environment, precompiles, (), Control::default());
+        evm.ctx.chain.head_hash = Some(BLOCK_HASH);
         Self { evm, chain, logs: Vec::new(), gas_used: 0, gas_limit: 1 << 40, system_gas: 1 << 40 }
     }
 
@@ -136,7 +143,7 @@ impl Harness {
             ..TxEnv::default()
         };
         let output = self.evm.transact(transaction).unwrap();
-        self.evm.ctx.journaled_state.database.commit(output.state);
+        creation::commit(&mut self.evm.ctx, output.state).unwrap();
         self.gas_used = output.result.tx_gas_used();
         self.logs = output.result.logs().to_vec();
         assert_no_free_text(to, &output.result);
@@ -192,7 +199,7 @@ impl Harness {
             let result = SystemHandler::new(self.chain.clone(), work).run(&mut self.evm).unwrap();
             assert!(result.is_success(), "the system transaction for {call:?} failed: {result:?}");
             let changes = self.evm.finalize();
-            self.evm.ctx.journaled_state.database.commit(changes);
+            creation::commit(&mut self.evm.ctx, changes).unwrap();
             logs.extend(result.into_logs());
         }
         logs
@@ -229,7 +236,7 @@ impl Harness {
     ) -> Result<T, PrecompileError> {
         let (block_number, block_timestamp) = self.block();
         let (base_fee, beneficiary) = (self.evm.ctx.block.basefee, self.evm.ctx.block.beneficiary);
-        let call = PrecompileCall::new(&self.chain, address, &[]);
+        let call = PrecompileCall { head_hash: Some(BLOCK_HASH), ..PrecompileCall::new(&self.chain, address, &[]) };
         let call = PrecompileCall { block_number, block_timestamp, base_fee, beneficiary, ..call };
         let mut host = StateHost::new(&mut self.evm.ctx.journaled_state.database);
         host.drop_logs = drop_logs;
@@ -258,12 +265,23 @@ impl Harness {
     pub fn call_free<C: SolCall>(&mut self, from: Address, to: Address, call: &C) {
         let (input, chain) = (call.abi_encode(), self.chain.clone());
         let (block_number, block_timestamp) = self.block();
-        let call =
-            PrecompileCall { caller: from, block_number, block_timestamp, ..PrecompileCall::new(&chain, to, &input) };
+        let call = PrecompileCall {
+            domain: DOMAIN,
+            caller: from,
+            block_number,
+            block_timestamp,
+            ..PrecompileCall::new(&chain, to, &input)
+        };
         let (_, precompile) = IMPLEMENTED.iter().find(|(address, _)| *address == to).unwrap();
         let mut host = StateHost::new(&mut self.evm.ctx.journaled_state.database);
         host.drop_logs = true;
         precompile.call(&mut Frame::new(call, &mut host)).unwrap();
+    }
+
+    /// Returns the hash that binds signatures to a request, or zero if the request does not exist.
+    pub fn request_hash(&mut self, id: U256) -> B256 {
+        let request = self.as_protocol(params::THINGS_ADDRESS, |frame| things::request(frame, id));
+        request.map(|request| request.request_hash).unwrap_or_default()
     }
 
     /// Returns the state changes of all transactions so far.

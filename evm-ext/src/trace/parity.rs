@@ -6,7 +6,7 @@ use super::{
     decode::PrecompileAbi,
     replay::{StateBefore, TracedRun, replay},
 };
-use crate::{CallEnvironment, CallRequest, call::CallRunner, evm::PervadeEvm};
+use crate::{CallEnvironment, CallRequest, call::CallRunner, creation, evm::PervadeEvm};
 use alloy_primitives::{Bytes, map::HashSet};
 use alloy_rpc_types_eth::TransactionInfo;
 use alloy_rpc_types_trace::{
@@ -15,7 +15,7 @@ use alloy_rpc_types_trace::{
 };
 use pervade_storage::RecoveredBlock;
 use revm::{
-    Context, DatabaseCommit, DatabaseRef,
+    DatabaseRef,
     context::{Evm, result::ResultAndState},
 };
 use revm_inspectors::{
@@ -128,10 +128,9 @@ pub fn call_traces(
         gas_left = gas_left.saturating_sub(outcome.result.tx_gas_used());
         bytes_left = bytes_left.saturating_sub(runner.inspector_mut().bytes());
         let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = runner.evm_mut();
-        let Context { journaled_state, .. } = ctx;
-        let before = StateBefore(RefCell::new(&mut journaled_state.database));
+        let before = StateBefore(RefCell::new(&mut ctx.journaled_state.database));
         let traces = results(&mut inspector.inner, &outcome, types, before)?;
-        journaled_state.database.commit(outcome.state);
+        creation::commit(ctx, outcome.state)?;
         Ok(traces)
     };
     calls.iter().map(&mut trace).collect()

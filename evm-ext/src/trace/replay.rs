@@ -141,8 +141,7 @@ where
         let Self { executor, transaction, sender, is_system, outcome, .. } = self;
         let done = match outcome {
             Some(ResultAndState { result, state }) => {
-                executor.include_result(transaction, result, state);
-                Ok(())
+                executor.include_result(transaction, result, state).map_err(TransactionError::from)
             }
             None if is_system => executor.transact_system(transaction),
             None => executor.transact(transaction, sender),

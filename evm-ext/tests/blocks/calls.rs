@@ -2,10 +2,12 @@
 use crate::network::{ETHER, GWEI, Network, PROPOSER, alice, bob, creation};
 use alloy_primitives::{Address, B256, Bytes, U256, hex};
 use alloy_rpc_types_trace::parity::TraceType;
+use alloy_sol_types::SolCall;
 use pervade_chainspec::{
-    BaseFeeRule,
-    params::{SYSTEM_ACCOUNT, THINGS_ADDRESS},
+    Activation, BaseFeeRule, MemberConfig,
+    params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
+use pervade_contracts::IGovernance;
 use pervade_evm_ext::{
     AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, ExecutionError, StateOverrides, call,
     call_traces, create_access_list, estimate_gas, revert_reason,
@@ -112,6 +114,25 @@ fn infinite_loop_stops_at_gas_or_time_limit() {
     let error = call(&environment, &fixture.to(2)).unwrap_err();
     assert!(matches!(error, ExecutionError::Timeout { limit_ms: 50 }), "{error}");
     assert!(started.elapsed() < Duration::from_secs(10));
+}
+
+#[test]
+fn traced_calls_see_the_creators_of_earlier_contracts() {
+    let sender = alice().address();
+    let network = Network::with(|params| {
+        params.members = vec![MemberConfig::new("acme", sender)];
+        params.precompiles.governance = Activation::Block(0);
+    });
+    let (head, view) = (network.storage.head(), network.storage.latest_view());
+    let fixture = Fixture { network, head, view, contracts: Vec::new() };
+    let input = IGovernance::memberOfCall { account: sender.create(0) }.abi_encode().into();
+    let calls = [
+        CallRequest { from: Some(sender), input: Bytes::from_static(&[0]), ..CallRequest::default() },
+        CallRequest { to: Some(GOVERNANCE_ADDRESS), input, ..CallRequest::default() },
+    ];
+    let calls = calls.map(|call| (call, std::iter::once(TraceType::Trace).collect()));
+    let traces = call_traces(&fixture.environment(), &calls).unwrap();
+    assert_eq!(IGovernance::memberOfCall::abi_decode_returns(&traces[1].output).unwrap().memberId, 1);
 }
 
 #[test]

@@ -63,6 +63,8 @@ fn evaluation_gas_counts_against_the_space_left_in_a_block() {
     let receipts = &alone.executed.receipts;
     let evaluation = evaluation_gas(&receipts[1].logs);
     assert!(evaluation > 256 * 20_000, "{evaluation}");
+    let header_gas = alone.executed.block.header().gas_used;
+    assert_eq!(header_gas, receipts.last().unwrap().cumulative_gas_used + evaluation, "it must raise the base fee");
     let left = alone.executed.block.header().gas_limit - receipts[1].cumulative_gas_used - evaluation;
 
     let transfer = |gas| transaction(&bob(), 3, TxKind::Call(Address::ZERO), U256::ZERO, gas, vec![]);

@@ -1,10 +1,10 @@
 //! Tests that governance votes change headers and permissions two blocks later.
-use crate::network::{Network, PROPOSER, alice, bob, transaction};
+use crate::network::{Network, PROPOSER, alice, bob, creation, transaction};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
-    Activation, PermissionRule, ValidatorConfig,
+    Activation, MemberConfig, PermissionRule, ValidatorConfig,
     params::{GAS_LIMIT_MIN, GOVERNANCE_ADDRESS, TRANSACTION_GAS_MAX},
     validator_set_hash,
 };
@@ -125,4 +125,29 @@ fn sending_and_deploying_require_permission() {
     let view = network.storage.latest_view();
     assert_eq!(permissions(&network.spec, &view, bob().address(), 3).unwrap(), 3);
     assert_eq!(permissions(&network.spec, &view, validator().address(), 3).unwrap(), 15);
+}
+
+#[test]
+fn expelled_member_cannot_send_and_its_contract_loses_its_permissions() {
+    for rule in [PermissionRule::On, PermissionRule::Off] {
+        let network = Network::with(|params| {
+            params.validators[0].account = validator().address();
+            params.funded.push((validator().address(), U256::from(crate::network::ETHER)));
+            params.members =
+                vec![MemberConfig::new("acme", alice().address()), MemberConfig::new("other", bob().address())];
+            (params.precompiles.governance, params.permissions) = (Activation::Block(0), rule);
+        });
+        let of_contract = |number| {
+            permissions(&network.spec, network.storage.latest_view(), alice().address().create(0), number).unwrap()
+        };
+        let transfer = |key, nonce| transaction(key, nonce, TxKind::Call(PROPOSER), U256::ZERO, 21_000, vec![]);
+        let (alice, bob) = (alice(), bob());
+        let expel = propose(0, Action::ExpelMember, ("acme".to_owned(),).abi_encode_params());
+        produce(&network, [creation(&alice, 0, &[0]), expel]);
+        assert_eq!(produce(&network, [transfer(&alice, 1)]).receipts.len(), 1);
+        assert_eq!([of_contract(2), of_contract(3)], [15, 0]);
+        let (proposal, _) = network.propose([transfer(&alice, 2), transfer(&bob, 0)]);
+        assert_eq!(proposal.executed.block.senders, [bob.address()]);
+        assert!(proposal.rejected[0].1.contains("may not send transactions"), "{:?}", proposal.rejected);
+    }
 }

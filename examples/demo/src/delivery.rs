@@ -16,7 +16,7 @@ const PRICE: u64 = 5;
 const OUTAGE_BLOCKS: u64 = 8;
 
 pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
-    let dock = SimulatedDevice::new(DOCK);
+    let dock = SimulatedDevice::new(&network.owner, DOCK);
     let about = json!({ "title": "Dock 7", "description": "A loading dock that confirms deliveries." });
     network.register(&dock, DOCK, about).await?;
     // Once this message is on chain, a gateway has subscribed to the dock's topic.

@@ -82,9 +82,15 @@ async fn start(network: &mut DemoNetwork) -> eyre::Result<ProductionLine> {
     let href = |scheme: &str, host: &str, port: u16| json!({ "href": format!("{scheme}://{host}.example:{port}/now") });
     let machine = async |network: &mut DemoNetwork, name: &str, format, value: &str, mut description: Value| {
         let mapping = network.owner.define_mapping(model, format, &rule(value)).await?;
-        let device = SimulatedDevice::new(name);
+        let device = SimulatedDevice::new(&network.owner, name);
         description["title"] = json!(format!("{}{}", name[..1].to_uppercase(), &name[1..]));
+        // A machine that is read on request does not sign. Its owner chooses the mapping and trusts the gateways.
+        let property = description.pointer_mut("/properties/temperature");
+        let is_read = property.map(|property| property["pervade:mapping"] = json!(mapping)).is_some();
         network.register_as(&device, &description).await?;
+        if is_read {
+            device.trust_gateways(&mut network.owner).await?;
+        }
         eyre::Ok(Machine { device, mapping })
     };
     let description = json!({

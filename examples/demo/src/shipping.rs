@@ -14,7 +14,7 @@ const FALLBACK: u64 = 999;
 const NO_QUORUM: u16 = 6;
 
 pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
-    let carrier = SimulatedDevice::new("carrier");
+    let carrier = SimulatedDevice::new(&network.owner, "carrier");
     let port = network.carriers[0].address.port();
     let description = json!({
         "title": "Carrier North", "description": "The carrier's web service for shipping prices.",

@@ -5,11 +5,12 @@
 //! ```text
 //! cargo run -p pervade-examples --example publish_reading [URL]
 //! ```
-use alloy_primitives::{B256, U64, b256};
+use alloy_primitives::{B256, b256};
 use pervade_client::{
     Account, Call, Device, Ed25519Key, HttpRpcClient, MessageNumber, PricingPolicy, RpcClient, Secp256k1Key,
-    TransactionSender,
+    SigningDomain, TransactionSender,
     contracts::{IThings, addresses::THINGS_ADDRESS},
+    rpc_types::TypedDataDomain,
 };
 use serde_json::json;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -23,12 +24,15 @@ const DEVICE_KEY: B256 = B256::repeat_byte(7);
 async fn main() -> eyre::Result<()> {
     let url = std::env::args().nth(1).unwrap_or_else(|| "http://127.0.0.1:8545".to_owned());
     let client = HttpRpcClient::new(&url)?.with_timeout(Duration::from_secs(60));
-    let chain_id = serde_json::from_value::<U64>(client.call("eth_chainId", Vec::new()).await?)?.to();
-    let owner = Account::new(Secp256k1Key::new(&OWNER_KEY)?, chain_id)?;
+    // Signatures are valid on one network only. Firmware stores these values instead of asking a node.
+    let domain: TypedDataDomain = serde_json::from_value(client.call("pervade_signingDomain", Vec::new()).await?)?;
+    let domain = SigningDomain { chain_id: domain.chain_id, genesis_hash: domain.salt };
+    let owner = Account::new(Secp256k1Key::new(&OWNER_KEY)?, domain.chain_id)?;
 
-    // An ID can be registered only once, so each run uses a new one.
+    // An account can register an ID only once, so each run uses a new one.
     let now_ms = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
-    let device = Device::new(&format!("urn:example:thermometer:{now_ms}"), Ed25519Key::new(&DEVICE_KEY), chain_id);
+    let id = format!("urn:example:thermometer:{now_ms}");
+    let device = Device::new(owner.address(), &id, Ed25519Key::new(&DEVICE_KEY), domain);
 
     // The device signs its consent to this owner, and the owner pays for the registration.
     let description = json!({
@@ -39,7 +43,7 @@ async fn main() -> eyre::Result<()> {
         "security": "nosec",
     })
     .to_string();
-    let registration = device.registration(owner.address(), description.as_bytes())?;
+    let registration = device.registration(description.as_bytes())?;
     execute(&client, &owner, Call::function(THINGS_ADDRESS, &registration, 0)).await?;
     println!("registered {} as {}", device.id(), device.thing());
 

@@ -11,7 +11,7 @@ interface ChartProps {
   unit: string;
   /** The description of the chart for screen readers. */
   label: string;
-  /** Called with the first and last block of the range that the user selected. */
+  /** Called with the times of the first and last point that the user selected, in Unix milliseconds. */
   onRange: (first: number, last: number) => void;
 }
 
@@ -39,8 +39,8 @@ export function Chart({ points, unit, label, onRange }: ChartProps) {
       const { left, width } = chart.select;
       if (width < 4) return;
       const [from, to] = [chart.posToVal(left, "x") * 1000, chart.posToVal(left + width, "x") * 1000];
-      const blocks = currentPoints.current.filter(([time]) => time >= from && time <= to).map(([, , block]) => block);
-      if (blocks.length > 1) zoom.current(Math.min(...blocks), Math.max(...blocks));
+      const times = currentPoints.current.map(([time]) => time).filter((time) => time >= from && time <= to);
+      if (times.length > 1) zoom.current(Math.min(...times), Math.max(...times));
     };
     draw();
     const sizes = new ResizeObserver(() => plot.current?.setSize({ width: host.clientWidth, height: HEIGHT }));

@@ -71,7 +71,7 @@ function describeError(error: Error): string {
     case -32601:
       return `${error.message}. Start the node with --http.api eth,net,web3,txpool,pervade.`;
     case 4444:
-      return `The node has pruned this data (${error.message}). Use an archive node.`;
+      return `The node has pruned this data (${error.message}). Use a node that keeps more history.`;
     case -32005:
       return `The node is overloaded (${error.message}). Try again in a moment.`;
     default:

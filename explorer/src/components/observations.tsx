@@ -1,17 +1,28 @@
 /** Components that display observations. */
-import { observed, propertyName, observedAt } from "../format";
+import { count, observed, propertyName, observedAt } from "../format";
 import { link } from "../router";
-import type { ObservationEntry } from "../types";
+import type { ObservationEntry, RetainedHistory } from "../types";
 import { RelativeTime } from "./layout";
 import { Account, Source, Thing } from "./names";
 
-/** Shows the time of an observation, and marks a time that replaces the device's own. */
+/** Shows the time of an observation, and marks a time that replaces the device's own and a possible duplicate. */
 export function ObservationTime({ entry }: { entry: ObservationEntry }) {
   return (
     <>
       <RelativeTime ms={observedAt(entry)} />
       {entry.observation.timeSource === "fallback" && <small title="The device's time is missing or implausible."> (arrival time)</small>}
+      {entry.possibleDuplicate && <small title="After a fault, the gateway could not rule out that this message had already been published."> (possible duplicate)</small>}
     </>
+  );
+}
+
+/** Warns that a view lacks the observations that the node has pruned. */
+export function PrunedHistory({ retained }: { retained: RetainedHistory | null }) {
+  if (!retained) return null;
+  return (
+    <p class="problem" role="alert">
+      This node has pruned the history before block {count(Number(retained.fromBlock))}, so earlier observations are missing here. Use a node that has the full chain.
+    </p>
   );
 }
 

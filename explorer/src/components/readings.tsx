@@ -3,13 +3,13 @@ import { useState } from "preact/hooks";
 import { count, dateTime, isDate, observed, plural, propertyName } from "../format";
 import { useQuery } from "../live";
 import { call } from "../rpc";
-import type { Hex, ObservationEntry } from "../types";
+import type { Hex, ObservationEntry, RetainedHistory } from "../types";
 import { Chart, type Point } from "./chart";
 import { Empty, Panel, QueryView } from "./layout";
+import { PrunedHistory } from "./observations";
 
 interface Series {
-  fromBlock: Hex;
-  toBlock: Hex;
+  retained: RetainedHistory | null;
   isComplete: boolean;
   points: [timeMs: number, value: number, block: number][];
 }
@@ -45,23 +45,25 @@ export function Readings({ source, latest }: { source: Hex; latest: ObservationE
 
 function SeriesChart({ source, entry, range, setRange }: { source: Hex; entry: ObservationEntry; range?: [number, number]; setRange: (range: [number, number]) => void }) {
   const { subject, property, iri, unit } = entry.observation;
-  const bounds = range && { fromBlock: `0x${range[0].toString(16)}`, toBlock: `0x${range[1].toString(16)}` };
-  const filter = { source, subject, property, points: `0x${POINTS_MAX.toString(16)}`, ...bounds };
+  const bounds = range && { fromTimeMs: `0x${range[0].toString(16)}`, toTimeMs: `0x${(range[1] + 1).toString(16)}` };
+  const filter = { source, subject, property, fromBlock: "earliest", points: `0x${POINTS_MAX.toString(16)}`, ...bounds };
   const query = useQuery(`series ${JSON.stringify(filter)}`, () => call<Series>("pervade_getSeries", [filter]), !range);
   const name = propertyName(iri, property);
   return (
     <QueryView query={query}>
-      {({ points, isComplete }) => {
-        const sorted = points.filter(([time]) => isDate(time)).sort((left, right) => left[0] - right[0]);
+      {({ points, isComplete, retained }) => {
+        const pruned = retained && (range?.[0] ?? 0) < Number(retained.fromTimeMs) ? retained : null;
+        const sorted = points.filter(([time]) => isDate(time));
         const [first, last] = [sorted[0], sorted.at(-1)];
-        if (!first || !last || sorted.length < 2) return <Empty>Only one reading so far: {observed(entry.observation)}.</Empty>;
+        if (!first || !last || sorted.length < 2) return pruned ? <PrunedHistory retained={pruned} /> : <Empty>Only one reading so far: {observed(entry.observation)}.</Empty>;
         const values = sorted.map(([, value]) => value);
         const text = `${name}: ${plural(sorted.length, "reading")} from ${dateTime(first[0])} to ${dateTime(last[0])}, between ${count(Math.min(...values))} and ${count(Math.max(...values))} ${unit}`;
         return (
           <>
+            <PrunedHistory retained={pruned} />
             <Chart points={sorted} unit={unit} label={text} onRange={(from, to) => setRange([from, to])} />
             <p class="note">
-              {isComplete ? `All ${plural(sorted.length, "reading")}.` : `${plural(sorted.length, "reading")}, evenly sampled.`} Drag over the chart to zoom in.
+              {isComplete ? `All ${plural(sorted.length, pruned ? "retained reading" : "reading")}.` : `${plural(sorted.length, "reading")}, evenly sampled.`} Drag over the chart to zoom in.
             </p>
             <Table points={sorted} unit={unit} name={name} />
           </>

@@ -16,7 +16,7 @@ export function Track({ source, latest }: { source: Hex; latest: ObservationEntr
 }
 
 function Positions({ source, property }: { source: Hex; property: Hex }) {
-  const { value } = useQuery(`positions ${source}`, () => newestObservations({ source, property }, POSITIONS_MAX), true);
+  const { value } = useQuery(`positions ${source}`, () => newestObservations({ source, property, orderBy: "time" }, POSITIONS_MAX), true);
   if (!value || value.length === 0) return null;
   const markers = value.toReversed().map((entry) => ({
     ...position(entry.observation.value),

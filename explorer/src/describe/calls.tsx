@@ -24,7 +24,9 @@ const THINGS_CALLS: CallDescriptions = {
   register: ({ id }) => <>Registers the thing <q>{id}</q></>,
   update: ({ thing }) => <>Updates the description of <Thing id={thing} /></>,
   rotateKey: ({ thing }) => <>Rotates the key of <Thing id={thing} /></>,
-  transferThing: ({ thing, owner }) => <>Transfers <Thing id={thing} /> to <Account address={owner} /></>,
+  offerTransfer: ({ thing, to }) =>
+    BigInt(to) === 0n ? <>Withdraws the offer of <Thing id={thing} /></> : <>Offers <Thing id={thing} /> to <Account address={to} /></>,
+  acceptTransfer: ({ thing }) => <>Accepts the transfer of <Thing id={thing} /></>,
   retire: ({ thing }) => <>Retires <Thing id={thing} /></>,
   assignGateways: ({ thing, gateways }) =>
     gateways.length > 0 ? <>Assigns {plural(gateways.length, "gateway")} to <Thing id={thing} /></> : <>Assigns the default gateways to <Thing id={thing} /></>,
@@ -36,6 +38,8 @@ const THINGS_CALLS: CallDescriptions = {
     code === 0 ? <>Reports the result of <RequestNumber id={requestId} /></> : <>Reports that <RequestNumber id={requestId} /> failed: {REQUEST_FAILURES[code] ?? `code ${code}`}</>,
   retryCallback: ({ requestId }) => <>Retries the callback of <RequestNumber id={requestId} /></>,
   publish: ({ message }) => <>Publishes a message from <Thing id={message.thing} /></>,
+  ingest: () => <>Publishes a batch of attested messages</>,
+  setAllowance: ({ gateway }) => <>Sets the allowance of gateway <Account address={gateway} /></>,
   publishBatch: ({ messages }) => {
     const things = [...new Set<Hex>(messages.map((message: { thing: Hex }) => message.thing))];
     return <>Publishes {plural(messages.length, "message")} from {things[0] && things.length === 1 ? <Thing id={things[0]} /> : plural(things.length, "thing")}</>;
@@ -86,6 +90,11 @@ const GOVERNANCE_CALLS: CallDescriptions = {
   propose: ({ action, arguments: encodedArguments }) => <>Proposes: {proposal(action, encodedArguments)}</>,
   vote: ({ proposalId, support }) => <>Votes {support ? "for" : "against"} proposal {String(proposalId)}</>,
   join: ({ proposalId }) => <>Joins the validator set under proposal {String(proposalId)}</>,
+  addAccount: ({ account }) => <>Adds <Account address={account} /> to its member</>,
+  revokeAccount: ({ account }) => <>Revokes <Account address={account} /></>,
+  addNode: () => <>Adds a node to its member</>,
+  removeNode: () => <>Removes a node from its member</>,
+  setAdmin: ({ admin }) => <>Makes <Account address={admin} /> the admin of its member</>,
 };
 
 const TOKEN_CALLS: CallDescriptions = {

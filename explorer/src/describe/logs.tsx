@@ -1,6 +1,6 @@
 /** One-sentence descriptions of logs. */
 import type { ComponentChildren } from "preact";
-import { decodeErrorResult } from "viem/utils";
+import { decodeErrorResult, hexToString } from "viem/utils";
 import { formatError } from "../../../sdk/javascript/src/error-format";
 import { PRECOMPILES, decodeLog } from "../chain";
 import { REQUEST_FAILURES, MESSAGE_REJECTIONS, count, ether, plural, shorten } from "../format";
@@ -32,6 +32,15 @@ export function fromEvent({ subject, property, kind, number, exponent, data, uni
   return { subject, property, iri: null, kind: kindName, value, unit, number: word, exponent, data, ...time };
 }
 
+/** Returns the observations in the arguments of an `Observed` log. */
+export function observationsOf({ subject, timeMs, timeSource, values, data }: Arguments): Observation[] {
+  return values.map((value: Arguments) => {
+    const hasData = KINDS[value.kind] === "text" || KINDS[value.kind] === "bytes";
+    const content = hasData ? { number: 0n, data: data[Number(value.number)] } : { data: "0x" };
+    return fromEvent({ ...value, ...content, subject, timeMs, timeSource, unit: hexToString(value.unit).replace(/\0/g, "") });
+  });
+}
+
 /** Decodes revert data into a message, or abbreviates the data if the error is unknown. */
 function revertReason(output: Hex): string {
   if (output === "0x") return "out of gas, or reverted without a reason";
@@ -49,6 +58,8 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   EnrollmentQuotaSet: ({ fleet, quota }) => <>Gateways may enroll {plural(Number(quota), "device")} in <Thing id={fleet} /></>,
   PresenceChanged: ({ thing, offline }) => <><Thing id={thing} /> is {offline ? "offline" : "back online"}</>,
   ThingUpdated: ({ thing }) => <>The description of <Thing id={thing} /> was updated</>,
+  TransferOffered: ({ thing, to }) =>
+    BigInt(to) === 0n ? <>The offer of <Thing id={thing} /> was withdrawn</> : <><Thing id={thing} /> was offered to <Account address={to} /></>,
   ThingTransferred: ({ thing, owner }) => <><Thing id={thing} /> was transferred to <Account address={owner} /></>,
   KeyRotated: ({ thing }) => <>The key of <Thing id={thing} /> was rotated</>,
   ThingRetired: ({ thing }) => <><Thing id={thing} /> was retired</>,
@@ -57,12 +68,16 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   Requested: ({ requestId, thing, requester }) => <><Account address={requester} /> sent <RequestNumber id={requestId} /> to <Thing id={thing} /></>,
   StatusChanged: ({ requestId, status, code }) => <><RequestNumber id={requestId} /> {STATUSES[status]}{code > 0 && <>: {REQUEST_FAILURES[code] ?? `code ${code}`}</>}</>,
   Published: ({ thing, sequence }) => <><Thing id={thing} /> published message {String(sequence)}</>,
-  MessageRejected: ({ thing, sequence, code }) => <>Message {String(sequence)} from <Thing id={thing} /> was rejected: {MESSAGE_REJECTIONS[code] ?? `code ${code}`}</>,
+  MessageRejected: ({ thing, sequence, code }) => <>{sequence ? `Message ${sequence}` : "A message"} from <Thing id={thing} /> was rejected: {MESSAGE_REJECTIONS[code] ?? `code ${code}`}</>,
   TriggerCreated: ({ triggerId, owner }) => <><Account address={owner} /> created <TriggerNumber id={triggerId} /></>,
   Triggered: ({ triggerId, firing, succeeded }) => <><TriggerNumber id={triggerId} /> {describeFiring(firing)}, and {succeeded ? "its action succeeded" : "its action failed"}</>,
   ActionFailed: ({ triggerId, output }) => <>The action of <TriggerNumber id={triggerId} /> failed: {revertReason(output)}</>,
   CallbackFailed: ({ requestId, output }) => <>The callback of <RequestNumber id={requestId} /> failed: {revertReason(output)}</>,
-  GatewayAttested: ({ thing, gateway }) => <><Account address={gateway} /> attested a message from <Thing id={thing} /></>,
+  MessageAttested: ({ thing, possibleDuplicate }) => <>A message from <Thing id={thing} /> was attested{possibleDuplicate && " (possible duplicate)"}</>,
+  BatchIngested: ({ gateway, stream, position, accepted }) => <><Account address={gateway} /> published {plural(accepted.toString(2).replaceAll("0", "").length, "message")} as batch {String(position)} of stream {shorten(stream)}</>,
+  BatchStale: ({ gateway, stream }) => <>The batch of <Account address={gateway} /> was ignored, because stream {shorten(stream)} has another head</>,
+  AllowanceSet: ({ owner, gateway, value }) => <><Account address={owner} /> allowed gateway <Account address={gateway} /> to charge up to {ether(value)}</>,
+  GatewayRefunded: ({ owner, gateway, value }) => <><Account address={owner} /> paid gateway <Account address={gateway} /> {ether(value)} for its messages</>,
   MinTrustLevelSet: ({ thing, minimum }) => <>The minimum trust level of <Thing id={thing} /> was set to {["None", "Gateway", "Quorum", "Device"][minimum]}</>,
   TriggerSuspended: ({ triggerId, reason }) => <><TriggerNumber id={triggerId} /> was suspended: {suspensionReason(reason)}</>,
   TriggerResumed: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was resumed</>,
@@ -91,10 +106,19 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   EventBound: ({ emitter }) => <>An event binding of <Account address={emitter} /> changed</>,
   CallBound: ({ target }) => <>A call binding of <Account address={target} /> changed</>,
   ValueRejected: ({ source, reason }) => <>A value from <Source word={source} /> was rejected: {revertReason(reason)}</>,
-  Observed: ({ source, observation, mappingId }) => <><Source word={source} /> reported <Reading observation={fromEvent(observation)} mapping={mappingId} /></>,
+  Observed: (args) => (
+    <>
+      <Source word={args.source} /> reported{" "}
+      {observationsOf(args).map((observation, index) => <span key={index}>{index > 0 && ", "}<Reading observation={observation} mapping={args.mappingId} /></span>)}
+      {args.possibleDuplicate && " (possibly a duplicate)"}
+    </>
+  ),
   Proposed: ({ proposalId, proposer, action, arguments: encodedArguments }) => <><Account address={proposer} /> created proposal {String(proposalId)}: {proposal(action, encodedArguments)}</>,
   Voted: ({ proposalId, account, support }) => <><Account address={account} /> voted {support ? "for" : "against"} proposal {String(proposalId)}</>,
   Enacted: ({ proposalId, effectiveBlock }) => <>Proposal {String(proposalId)} was enacted and takes effect at block {String(effectiveBlock)}</>,
+  MemberAccountSet: ({ memberId, account, enabled }) => <>Member {String(memberId)} {enabled ? "added" : "revoked"} <Account address={account} /></>,
+  MemberNodeSet: ({ memberId, enabled }) => <>Member {String(memberId)} {enabled ? "added" : "removed"} a node</>,
+  MemberAdminSet: ({ memberId, admin, effectiveBlock }) => <><Account address={admin} /> becomes the admin of member {String(memberId)} at block {String(effectiveBlock)}</>,
 };
 
 const TOKEN_EVENTS: Record<string, (args: Arguments) => ComponentChildren> = {

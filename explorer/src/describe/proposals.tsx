@@ -9,6 +9,18 @@ const PERMISSIONS = ["send transactions", "create contracts", "register things",
 
 const parameters = (...types: string[]) => types.map((type) => ({ type }));
 
+/** Lists what a permission mask allows. */
+export const permissionList = (bits: number): string => PERMISSIONS.filter((_, bit) => bits & (1 << bit)).join(", ") || "none";
+
+const BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
+
+/** Formats a node's Ed25519 key as a libp2p peer ID, which is the Base58 encoding of a fixed prefix and the key. */
+export function peerId(key: Hex): string {
+  let text = "";
+  for (let rest = BigInt(`0x2408011220${key.slice(2)}`); rest > 0n; rest /= 58n) text = BASE58.charAt(Number(rest % 58n)) + text;
+  return `1${text}`;
+}
+
 /** Decodes a parameter name, such as `gasLimit`, from zero-padded ASCII. */
 export const parameterName = (word: Hex): string => hexToString(word, { size: 32 });
 
@@ -30,12 +42,19 @@ export function proposal(action: number, encodedArguments: Hex): ComponentChildr
       }
       case 3: {
         const [account, bits] = decodeAbiParameters(parameters("address", "uint8"), encodedArguments) as unknown as [Hex, number];
-        const permissions = PERMISSIONS.filter((_, bit) => bits & (1 << bit));
-        return <>Set the permissions of <Account address={account} /> to: {permissions.join(", ") || "none"}</>;
+        return <>Set the permissions of <Account address={account} /> to: {permissionList(bits)}</>;
       }
       case 4: {
         const [name, time] = decodeAbiParameters(parameters("string", "uint64"), encodedArguments) as unknown as [string, bigint];
         return <>Activate fork <q>{name}</q> on {dateTime(Number(time) * 1000)}</>;
+      }
+      case 5: {
+        const [name, admin, bits, nodes] = decodeAbiParameters(parameters("string", "address", "uint8", "bytes32[]"), encodedArguments) as unknown as [string, Hex, number, Hex[]];
+        return <>Admit member <q>{name}</q> with admin <Account address={admin} />. Permissions: {permissionList(bits)}. Nodes: {nodes.map(peerId).join(", ") || "none"}</>;
+      }
+      case 6: {
+        const [name] = decodeAbiParameters(parameters("string"), encodedArguments) as unknown as [string];
+        return <>Expel member <q>{name}</q></>;
       }
     }
   } catch {

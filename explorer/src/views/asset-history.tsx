@@ -9,7 +9,7 @@ import { call } from "../rpc";
 import { Empty, Panel, ErrorMessage, QueryView, Badge } from "../components/layout";
 import { WorldMap } from "../components/map";
 import { BlockNumber, Source, Thing, TransactionHash } from "../components/names";
-import { ObservationTime, ObservationValue, TrustLevel } from "../components/observations";
+import { ObservationTime, ObservationValue, PrunedHistory, TrustLevel } from "../components/observations";
 import { link } from "../router";
 import type { Hex, ObservationEntry, ObservationPage } from "../types";
 import { type Chain, verifyObservation, isObserved } from "../verify";
@@ -56,7 +56,7 @@ function steps(entries: ObservationEntry[]): Step[] {
   const found: Step[] = [];
   for (const entry of entries) {
     const last = found.at(-1);
-    if (last && last.first.transactionHash === entry.transactionHash && last.first.source === entry.source) last.entries.push(entry);
+    if (last && last.first.transactionHash === entry.transactionHash && last.first.source === entry.source && last.first.possibleDuplicate === entry.possibleDuplicate) last.entries.push(entry);
     else found.push({ entries: [entry], first: entry });
   }
   return found;
@@ -65,18 +65,19 @@ function steps(entries: ObservationEntry[]): Step[] {
 function Timeline({ subject }: { subject: Hex }) {
   const { status } = useLive();
   const [cursor, setCursor] = useState<Hex>();
-  const query = useQuery(`history ${subject} ${cursor}`, () => call<ObservationPage>("pervade_getAssetHistory", [subject, { ...(cursor && { cursor }) }]), true);
+  const query = useQuery(`history ${subject} ${cursor}`, () => call<ObservationPage>("pervade_getAssetHistory", [subject, { fromBlock: "earliest", cursor }]), true);
   const chain = status && { chainId: Number(status.chainId), genesisHash: status.genesisHash };
   return (
     <>
       <h1>History of <Thing id={subject} /></h1>
       <QueryView query={query}>
-        {({ observations, next }) => {
-          if (observations.length === 0) return <Empty>This asset has no observations yet.</Empty>;
+        {({ observations, next, retained }) => {
+          if (observations.length === 0 && !next && !cursor) return retained ? <PrunedHistory retained={retained} /> : <Empty>This asset has no observations yet.</Empty>;
           const positions = observations.filter(({ observation }) => observation.kind === "position");
           const all = steps(observations);
           return (
             <>
+              <PrunedHistory retained={retained} />
               {positions.length > 0 && (
                 <Panel title="Map">
                   <WorldMap joined label={`${positions.length} positions`} markers={positions.map((entry) => ({ ...position(entry.observation.value), title: dateTime(observedAt(entry)), href: link("transaction", entry.transactionHash) }))} />

@@ -1,15 +1,15 @@
-/** The governance view: proposals, validators, gateways and parameters. */
+/** The governance view: proposals, members, validators, gateways and parameters. */
 import { useState } from "preact/hooks";
 import { encodeFunctionData, stringToHex } from "viem/utils";
 import { GOVERNANCE, PRECOMPILES, readPrecompile } from "../chain";
-import { count, span } from "../format";
+import { count, shorten, span } from "../format";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
 import { Empty, Panel, ErrorMessage, QueryView, Badge, type Tone, RelativeTime } from "../components/layout";
 import { Account, TransactionHash } from "../components/names";
 import type { Hex, Validator } from "../types";
 import { send, wallet } from "../wallet";
-import { proposal } from "../describe/proposals";
+import { peerId, permissionList, proposal } from "../describe/proposals";
 
 /** The number of proposals per call. */
 const PAGE_SIZE = 50n;
@@ -24,8 +24,9 @@ export const Governance = () => (
   <>
     <h1>Governance</h1>
     <Proposals />
+    <Members />
     <div class="columns">
-      <Members />
+      <Validators />
       <Parameters />
     </div>
   </>
@@ -66,7 +67,7 @@ function Proposal({ id, record: [proposer, action, encodedArguments, expiry, pow
     <li>
       <span>
         {count(id)}: {proposal(action, encodedArguments)}
-        <small> proposed by <Account address={proposer} />{status === OPEN && <>, voting ends <RelativeTime ms={Number(expiry) * 1000} /></>}</small>
+        <small> proposed by <MemberAccount address={proposer} />{status === OPEN && <>, voting ends <RelativeTime ms={Number(expiry) * 1000} /></>}</small>
       </span>
       <span>
         <Badge tone={tone}>{name}</Badge> <small>{count(powerFor)} for, {count(powerAgainst)} against</small>
@@ -97,8 +98,51 @@ function Vote({ id }: { id: bigint }) {
   );
 }
 
+/** The result of `member`. */
+type Member = { id: number; name: string; admin: Hex; permissions: number; expelled: boolean; accounts: readonly Hex[]; nodes: readonly Hex[] };
+
+async function members(): Promise<Member[]> {
+  const length = await readPrecompile<number>(GOVERNANCE, "memberCount");
+  return Promise.all(Array.from({ length }, (_, index) => readPrecompile<Member>(GOVERNANCE, "member", [index + 1])));
+}
+
+/** An account, followed by the name of its member if it has one. */
+function MemberAccount({ address }: { address: Hex }) {
+  const { value } = useQuery(`member of ${address}`, async () => {
+    const [id, active] = await readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [address]);
+    return active ? (await readPrecompile<Member>(GOVERNANCE, "member", [id])).name : "";
+  });
+  return <><Account address={address} />{value && <small> {value}</small>}</>;
+}
+
 function Members() {
-  const query = useQuery("members", async () => ({ ...(await call<{ validators: Validator[] }>("pervade_getValidators")), gateways: await readPrecompile<readonly Hex[]>(GOVERNANCE, "gateways") }), true);
+  const query = useQuery("members", members, true);
+  return (
+    <Panel title="Members">
+      <QueryView query={query}>
+        {(found) =>
+          found.length === 0 ? <Empty>No members yet. Validators admit them with <code>pervade member admit</code>.</Empty> : (
+            <ul class="rows">
+              {found.map(({ id, name, admin, permissions, expelled, accounts, nodes }) => (
+                <li key={id}>
+                  <span>
+                    {name} <small>admin <Account address={admin} />, accounts: {count(accounts.length)}, nodes: {nodes.map((node) => shorten(peerId(node), 8)).join(", ") || "none"}</small>
+                  </span>
+                  <span title={`Permissions: ${permissionList(permissions)}`}>
+                    <Badge tone={expelled ? "bad" : "good"}>{expelled ? "expelled" : "active"}</Badge>
+                  </span>
+                </li>
+              ))}
+            </ul>
+          )
+        }
+      </QueryView>
+    </Panel>
+  );
+}
+
+function Validators() {
+  const query = useQuery("validators and gateways", async () => ({ ...(await call<{ validators: Validator[] }>("pervade_getValidators")), gateways: await readPrecompile<readonly Hex[]>(GOVERNANCE, "gateways") }), true);
   return (
     <QueryView query={query}>
       {({ validators, gateways }) => {
@@ -116,7 +160,7 @@ function Members() {
                 <tbody>
                   {validators.map(({ account, power }) => (
                     <tr key={account}>
-                      <td><Account address={account} /></td>
+                      <td><MemberAccount address={account} /></td>
                       <td class="number">{count(Math.round(Number((1000n * BigInt(power)) / totalPower)) / 10)}%</td>
                     </tr>
                   ))}
@@ -124,7 +168,7 @@ function Members() {
               </table>
             </Panel>
             <Panel title="Default gateways">
-              {gateways.length === 0 ? <Empty>None. Each thing must be assigned its own gateways.</Empty> : <ul class="plain">{gateways.map((gateway) => <li key={gateway}><Account address={gateway} /></li>)}</ul>}
+              {gateways.length === 0 ? <Empty>None. Each thing must be assigned its own gateways.</Empty> : <ul class="plain">{gateways.map((gateway) => <li key={gateway}><MemberAccount address={gateway} /></li>)}</ul>}
             </Panel>
           </div>
         );
@@ -141,7 +185,7 @@ const PARAMETERS: [name: string, label: string, format: (value: bigint) => strin
   ["systemGasSharePercent", "Gas share for scheduled calls", (value) => `${value}%`],
   ["fetchFee", "Request fee", (value) => (value === 0n ? "none" : `${count(value)} wei`)],
   ["parkedSeconds", "Retention of parked requests", (value) => span(Number(value))],
-  ["quotaGas", "Callback quota per payer if gas is free", (value) => `${count(value)} gas per hour`],
+  ["quotaGas", "Callback quota per member if gas is free", (value) => `${count(value)} gas per hour`],
 ];
 
 function Parameters() {

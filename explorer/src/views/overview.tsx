@@ -120,7 +120,7 @@ function LatestObservations() {
       const { entries, block } = known.current;
       const last = head();
       // Fetch only the blocks that were added since the previous run.
-      const fresh = last > block ? await newestObservations({ fromBlock: toHex(block + 1) }, OBSERVATIONS_FETCHED) : [];
+      const fresh = last > block ? await newestObservations(block < 0 ? {} : { fromBlock: toHex(block + 1) }, OBSERVATIONS_FETCHED) : [];
       known.current = { entries: uniqueBy([...fresh, ...entries], ({ source, observation }) => source + observation.property).slice(0, OBSERVATIONS_LISTED), block: last };
       return known.current.entries;
     },

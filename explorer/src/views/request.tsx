@@ -1,11 +1,11 @@
 /** The request list and the request view, which displays the lifecycle of one request. */
 import { decodeAbiParameters, encodeFunctionData, hexToString, keccak256, toHex } from "viem/utils";
 import type { ComponentChildren } from "preact";
-import { type SignedResponse, signersOf, decodeGossipedResponses } from "../responses";
+import { type Binding, type SignedResponse, signersOf, decodeGossipedResponses } from "../responses";
 import { THINGS, readPrecompile, decodeCall, decodeLog, topic } from "../chain";
 import { REQUEST_FAILURES, count, dateTime, ether, plural, shorten, time } from "../format";
 import { newestLogs } from "../queries";
-import { useQuery, useLive } from "../live";
+import { useQuery } from "../live";
 import { call, NodeError } from "../rpc";
 import { Empty, DetailList, Panel, QueryView, RelativeTime } from "../components/layout";
 import { Account, Thing, TransactionHash } from "../components/names";
@@ -49,30 +49,32 @@ interface RequestLifecycle {
   callbackError?: string;
 }
 
-async function loadLifecycle(id: bigint, chainId: number): Promise<RequestLifecycle> {
+async function loadLifecycle(id: bigint): Promise<RequestLifecycle> {
   const request = await call<RequestRecord | null>("pervade_getRequest", [toHex(id)]);
   if (!request) return { request, steps: [], unreported: [] };
   const events = [topic(THINGS, "Requested"), topic(THINGS, "StatusChanged")];
-  const [{ logs }, stored, result, messages] = await Promise.all([
+  const [{ logs }, stored, result, messages, domain] = await Promise.all([
     newestLogs({ address: THINGS, topics: [events, toHex(id, { size: 32 })] }, 16),
     readPrecompile<[Hex, CallbackSettings, bigint]>(THINGS, "requestOf", [id]),
     readPrecompile<Hex>(THINGS, "resultOf", [id]).catch(() => undefined),
     call<Hex[]>("pervade_getResponses", [[toHex(id)]]).catch(() => []),
+    call<Binding["domain"]>("pervade_signingDomain", []),
   ]);
-  const steps = await Promise.all(logs.toReversed().map((log) => step(log, id, chainId)));
+  const binding = { domain, requestId: id, requestHash: request.requestHash };
+  const steps = await Promise.all(logs.toReversed().map((log) => step(log, binding)));
   const isOpen = request.status === "pending" || request.status === "queued";
-  const unreported = isOpen ? await decodeGossipedResponses(chainId, id, messages, keccak256) : [];
+  const unreported = isOpen ? await decodeGossipedResponses(binding, messages, keccak256) : [];
   const callbackError = request.status === "parked" && result ? await simulateCallback(request, stored[1], id, result) : undefined;
   return { request, callback: stored[1], steps, unreported, result, callbackError };
 }
 
-async function step(log: Log, id: bigint, chainId: number): Promise<Step> {
+async function step(log: Log, binding: Binding): Promise<Step> {
   const [transaction, receipt] = await Promise.all([
     call<Transaction>("eth_getTransactionByHash", [log.transactionHash]),
     call<Receipt>("eth_getTransactionReceipt", [log.transactionHash]),
   ]);
   const decoded = decodeCall(transaction.to, transaction.input);
-  const signers = decoded?.name === "report" ? await signersOf(chainId, id, decoded.args.proof).catch(() => []) : [];
+  const signers = decoded?.name === "report" ? await signersOf(binding, decoded.args.proof).catch(() => []) : [];
   return { log, transaction, receipt, signers };
 }
 
@@ -90,8 +92,7 @@ async function simulateCallback({ requester }: RequestRecord, { onResult, callba
 }
 
 export function RequestView({ id }: { id: bigint }) {
-  const chainId = Number(useLive().status?.chainId ?? 0);
-  const query = useQuery(`request ${id} ${chainId}`, () => loadLifecycle(id, chainId), true);
+  const query = useQuery(`request ${id}`, () => loadLifecycle(id), true);
   return (
     <>
       <h1>Request {count(id)}</h1>

@@ -15,10 +15,12 @@ export async function find(text: string): Promise<string | undefined> {
   if (/^0x[0-9a-f]{40}$/i.test(term)) return link("account", term.toLowerCase());
   if (/^0x[0-9a-f]{64}$/i.test(term)) return byHash(term.toLowerCase() as Hex);
   if (!term) return undefined;
-  const thing = keccak256(stringToHex(term));
-  if (await call("pervade_getThing", [thing])) return link("thing", thing);
-  const subject = await call<ObservationPage>("pervade_getAssetHistory", [thing, { limit: "0x1" }]);
-  if (subject.observations.length > 0) return link("history", thing);
+  // An unknown or ambiguous ID is an error, and then falls through to the list of all matches.
+  const thing = await call<Hex>("pervade_resolveThing", [term]).catch(() => undefined);
+  if (thing) return link("thing", thing);
+  const asset = keccak256(stringToHex(term));
+  const subject = await call<ObservationPage>("pervade_getAssetHistory", [asset, { fromBlock: "earliest", limit: "0x1" }]);
+  if (subject.observations.length > 0) return link("history", asset);
   const { things } = await call<{ things: { thing: Hex }[] }>("pervade_getThings", [{ text: term, limit: "0x2" }]);
   if (things.length === 0) return undefined;
   return things[0] && things.length === 1 ? link("thing", things[0].thing) : link("things", term);
@@ -29,7 +31,7 @@ async function byHash(hash: Hex): Promise<string | undefined> {
     call("eth_getTransactionByHash", [hash]),
     call("eth_getBlockByHash", [hash, false]),
     call("pervade_getThing", [hash]),
-    call<ObservationPage>("pervade_getAssetHistory", [hash, { limit: "0x1" }]),
+    call<ObservationPage>("pervade_getAssetHistory", [hash, { fromBlock: "earliest", limit: "0x1" }]),
   ]);
   if (transaction) return link("transaction", hash);
   if (block) return link("block", hash);

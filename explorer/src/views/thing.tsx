@@ -2,17 +2,17 @@
 import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
 import { type Affordance, readDescription } from "../description";
 import { MESSAGE_REJECTIONS, plural } from "../format";
-import { uniqueBy, newestLogs, newestObservations } from "../queries";
+import { newestLogs, newestObservations } from "../queries";
 import { useQuery } from "../live";
 import { call } from "../rpc";
-import { Empty, DetailList, Panel, QueryView, Badge } from "../components/layout";
+import { Empty, ErrorMessage, DetailList, Panel, QueryView, Badge } from "../components/layout";
 import { Account, BlockNumber, TransactionHash } from "../components/names";
 import { Readings } from "../components/readings";
 import { Requests } from "../components/requests";
 import { ObservationList, ObservationTime, ObservationValue } from "../components/observations";
 import { Track } from "../components/track";
 import { link } from "../router";
-import type { Hex, Log, ObservationEntry, ThingRecord } from "../types";
+import type { Hex, Log, ObservationEntry, ObservationPage, ThingRecord } from "../types";
 import { describeOperations, until } from "../describe/calls";
 import type { Trigger } from "../describe/triggers";
 import { TriggerRows } from "./trigger";
@@ -37,14 +37,14 @@ function NotFound({ id }: { id: Hex }) {
 }
 
 function ThingDetails({ thing }: { thing: ThingRecord }) {
-  const recent = useQuery(`observations by ${thing.thing}`, () => newestObservations({ source: thing.thing }, 64), true);
+  const query = useQuery(`latest values of ${thing.thing}`, () => call<ObservationPage>("pervade_getLatestValues", [{ source: thing.thing, limit: "0x40" }]), true);
   const { title, text, manufacturer, affordances } = readDescription(thing.description);
-  const latest = uniqueBy(recent.value ?? [], ({ observation }) => `${observation.subject} ${observation.property}`);
+  const latest = query.value?.observations ?? [];
   return (
     <>
       <h1>{title || thing.id}</h1>
       {text && <p class="lead">{text}</p>}
-      <LatestValues entries={latest} thing={thing} />
+      {query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : <LatestValues entries={latest} thing={thing} />}
       <Readings source={thing.thing} latest={latest} />
       <Track latest={latest} source={thing.thing} />
       <div class="columns">
@@ -134,8 +134,13 @@ function Grants({ thing }: { thing: Hex }) {
     `grants ${thing}`,
     async () => {
       const { logs } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "Granted"), thing] }, 64);
-      const grants = logs.map((log) => decodeLog(log)?.args as { consumer: Hex; operations: number; expiry: bigint });
-      return uniqueBy(grants, ({ consumer }) => consumer).filter(({ operations }) => operations > 0);
+      const consumers = new Set(logs.map((log) => (decodeLog(log)?.args as { consumer: Hex }).consumer));
+      // The logs name the consumers, but only the state shows whether a transfer or a new registration ended their grants.
+      const grants = await Promise.all([...consumers].map(async (consumer) => {
+        const [operations, expiry] = await readPrecompile<[number, bigint]>(THINGS, "grantOf", [thing, consumer]);
+        return { consumer, operations, expiry };
+      }));
+      return grants.filter(({ operations }) => operations > 0);
     },
     true,
   );
@@ -195,7 +200,7 @@ function RejectedMessage({ log }: { log: Log }) {
   const { sequence, code } = decodeLog(log)?.args ?? {};
   return (
     <li>
-      Message {String(sequence)}: {MESSAGE_REJECTIONS[code] ?? `code ${code}`} <small><BlockNumber number={log.blockNumber} /> <TransactionHash hash={log.transactionHash} /></small>
+      {sequence ? `Message ${sequence}` : "A message"}: {MESSAGE_REJECTIONS[code] ?? `code ${code}`} <small><BlockNumber number={log.blockNumber} /> <TransactionHash hash={log.transactionHash} /></small>
     </li>
   );
 }

@@ -17,6 +17,7 @@ mod stream;
 use crate::{
     error::{Failure, FailureCode},
     exchange::{BindingContext, BindingResponse, Exchange},
+    identity::{Identity, MessageId, StreamPosition, fingerprint},
     limits,
     policy::Admitted,
     subscription::{
@@ -37,7 +38,7 @@ use lapin::{
         BasicAckOptions, BasicConsumeOptions, BasicNackOptions, BasicPublishOptions, BasicQosOptions,
         ConfirmSelectOptions, QueueBindOptions, QueueDeclareOptions,
     },
-    types::{FieldTable, ShortString},
+    types::{AMQPValue, FieldTable, ShortString},
     uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
 };
 use meter::{MemoryMeter, MessageTooLarge};
@@ -51,6 +52,8 @@ const HEARTBEAT_SECONDS: u16 = 30;
 /// The largest message that a subscription reads. A message up to this size that is too large for the chain is
 /// dead-lettered. A larger one is not read at all and blocks the queue until an operator removes it.
 const READ_BYTES_MAX: usize = limits::UNSETTLED_BYTES_MAX / 2;
+/// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
+const STREAM_OFFSET: &str = "x-stream-offset";
 /// The delivery mode of messages that survive a broker restart.
 const PERSISTENT: u8 = 2;
 
@@ -68,7 +71,7 @@ pub(crate) async fn perform(
     let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
     let mut channel = client.channel().await?;
     if let AmqpDestination { queue: Some(queue), .. } = &destination {
-        channel = declare(&client, channel, queue).await?;
+        (channel, _) = declare(&client, channel, queue).await?;
     }
     channel.confirm_select(ConfirmSelectOptions::default()).await.map_err(failure)?;
     let is_read = exchange.operation == Operation::ReadProperty;
@@ -138,18 +141,22 @@ pub(crate) async fn run_subscription(
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure> {
     let meter = MemoryMeter::new(READ_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+    let endpoint = sink.connection.endpoint;
+    let position = sink.position.filter(|position| position.endpoint == endpoint);
     let opening = async {
         let destination = AmqpDestination::from_target(admitted)?;
         let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
         let channel = client.channel().await?;
-        let (channel, consumer) = consume(&client, channel, &destination, session).await?;
-        Ok::<_, Failure>((client, channel, consumer))
+        let (channel, queue) = bind(&client, channel, &destination, session).await?;
+        let (channel, consumer) = consume(&client, channel, &queue.name, position).await?;
+        Ok::<_, Failure>((client, channel, consumer, queue.existed))
     };
     let limit = context.policy.config().attempt_timeout;
     let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
     // Dropping the connection or the channel would close it.
-    let (_client, _channel, mut consumer) = opened?;
-    sink.established = true;
+    let (_client, _channel, mut consumer, existed) = opened?;
+    sink.connection.is_resumed = existed;
+    sink.set_established(true);
     let sender = sink.sender();
     let mut window = AckWindow::new();
     let mut ackers = BTreeMap::new();
@@ -161,7 +168,7 @@ pub(crate) async fn run_subscription(
                 let delivery = match delivery {
                     Err(failure) if failure.code == FailureCode::TooLarge => {
                         // Retries fail until an operator removes the message, so keep increasing the backoff.
-                        sink.established = false;
+                        sink.set_established(false);
                         return Err(Failure { transient: true, ..failure });
                     }
                     other => other?,
@@ -169,9 +176,15 @@ pub(crate) async fn run_subscription(
                 if delivery.data.len() > limits::UPLINK_BYTES_MAX {
                     // The chain cannot accept this message. Dead-letter it to prevent endless redelivery.
                     let options = BasicNackOptions { requeue: false, ..Default::default() };
-                    delivery.acker.nack(options).await.map_err(failure)?;
+                    match message_id(&delivery) {
+                        // A stream closes the connection of a consumer that rejects a message.
+                        MessageId::Offset(_) => delivery.acker.ack(BasicAckOptions::default()).await,
+                        _ => delivery.acker.nack(options).await,
+                    }
+                    .map_err(failure)?;
                     meter.release(delivery.data.len());
-                    sink.report_error(Failure { transient: true, ..Failure::too_large_for(limits::UPLINK_BYTES_MAX) });
+                    let failure = Failure::too_large_for(limits::UPLINK_BYTES_MAX);
+                    sink.report_error(failure.of_message(delivery.routing_key.as_str(), Vec::new()));
                 } else {
                     waiting = Some(delivery);
                 }
@@ -181,15 +194,22 @@ pub(crate) async fn run_subscription(
                 if let Some(delivery) = waiting.take() {
                     let content_type = content_type(&delivery);
                     let kind = if delivery.redelivered { Redelivered } else { First };
-                    ackers.insert(next_number, delivery.acker);
+                    let id = message_id(&delivery);
+                    let identity = Identity { connection: sink.connection, id, is_redelivered: delivery.redelivered };
+                    ackers.insert(next_number, (delivery.acker, id));
                     next_number = next_number.saturating_add(1);
-                    permit.send(Ok(InboundMessage { delivery: kind, ..window.put(delivery.data.into(), content_type) }));
+                    let topic = delivery.routing_key.as_str().to_owned();
+                    let message = window.put(delivery.data.into(), content_type);
+                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, ..message }));
                 }
             }
             settlement = window.settled() => {
                 meter.release(settlement.bytes);
-                let Some(acker) = ackers.remove(&settlement.number) else { continue };
+                let Some((acker, id)) = ackers.remove(&settlement.number) else { continue };
                 if settlement.accepted {
+                    if let MessageId::Offset(offset) = id {
+                        sink.position = Some(StreamPosition { endpoint, offset });
+                    }
                     acker.ack(BasicAckOptions::default()).await.map_err(failure)?;
                 } else {
                     let options = BasicNackOptions { requeue: true, ..Default::default() };
@@ -293,43 +313,83 @@ impl AmqpConnection {
     }
 }
 
-/// Declares `queue` as durable unless it already exists. Returns an open channel.
-async fn declare(client: &AmqpConnection, channel: Channel, queue: &str) -> Result<Channel, Failure> {
+/// Declares `queue` as durable unless it already exists. Returns an open channel and whether it existed.
+async fn declare(client: &AmqpConnection, channel: Channel, queue: &str) -> Result<(Channel, bool), Failure> {
     let name = short_string(queue)?;
     let passive = QueueDeclareOptions::durable().passive();
     match channel.queue_declare(name.clone(), passive, FieldTable::default()).await {
-        Ok(_) => Ok(channel),
+        Ok(_) => Ok((channel, true)),
         // The broker closes the channel when a passive declaration fails.
         Err(error) if reply_code(&error) == Some(NOT_FOUND) => {
             let channel = client.channel().await?;
             let declared = channel.queue_declare(name, QueueDeclareOptions::durable(), FieldTable::default()).await;
             declared.map_err(failure)?;
-            Ok(channel)
+            Ok((channel, false))
         }
         Err(error) => Err(failure(error)),
     }
 }
 
-async fn consume(
+/// The queue of a subscription.
+struct BoundQueue {
+    name: ShortString,
+    /// Whether the queue existed before this connection, and may therefore have a backlog.
+    existed: bool,
+}
+
+/// Declares the queue of a subscription and binds it to the exchange, if there is one.
+async fn bind(
     client: &AmqpConnection,
     channel: Channel,
     destination: &AmqpDestination,
     session: &str,
-) -> Result<(Channel, Consumer), Failure> {
+) -> Result<(Channel, BoundQueue), Failure> {
     let queue = destination.queue.as_deref().unwrap_or(session);
-    let channel = declare(client, channel, queue).await?;
+    let (channel, existed) = declare(client, channel, queue).await?;
     let name = short_string(queue)?;
     if destination.queue.is_none() {
         let (exchange, key) = destination.exchange_and_key()?;
         let bound = channel.queue_bind(name.clone(), exchange, key, QueueBindOptions::default(), FieldTable::default());
         bound.await.map_err(failure)?;
     }
-    let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
-    channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
-    let options = BasicConsumeOptions::default();
-    let consumer =
-        channel.basic_consume(name, short_string("")?, options, FieldTable::default()).await.map_err(failure)?;
-    Ok((channel, consumer))
+    Ok((channel, BoundQueue { name, existed }))
+}
+
+/// Starts a consumer. A stream continues after `position`.
+async fn consume(
+    client: &AmqpConnection,
+    mut channel: Channel,
+    queue: &ShortString,
+    mut position: Option<StreamPosition>,
+) -> Result<(Channel, Consumer), Failure> {
+    loop {
+        let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
+        channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
+        let mut arguments = FieldTable::default();
+        if let Some(StreamPosition { offset, .. }) = position {
+            let next = i64::try_from(offset.saturating_add(1)).unwrap_or(i64::MAX);
+            arguments.insert(short_string(STREAM_OFFSET)?, AMQPValue::LongLongInt(next));
+        }
+        match channel.basic_consume(queue.clone(), short_string("")?, BasicConsumeOptions::default(), arguments).await {
+            Ok(consumer) => return Ok((channel, consumer)),
+            // The queue is not a stream, although it once was or one of its messages had the header.
+            Err(error) if reply_code(&error) == Some(PRECONDITION_FAILED) && position.take().is_some() => {
+                channel = client.channel().await?;
+            }
+            Err(error) => return Err(failure(error)),
+        }
+    }
+}
+
+fn message_id(delivery: &Delivery) -> MessageId {
+    let header = delivery.properties.headers().as_ref().and_then(|headers| headers.inner().get(STREAM_OFFSET));
+    match header.and_then(AMQPValue::as_long_long_int).and_then(|offset| u64::try_from(offset).ok()) {
+        Some(offset) => MessageId::Offset(offset),
+        None => {
+            let id = delivery.properties.message_id().as_ref().map(ShortString::as_str);
+            MessageId::Queued(id.filter(|id| !id.is_empty()).map(|id| fingerprint([id.as_bytes()])))
+        }
+    }
 }
 
 /// Declares an exclusive reply queue that is deleted when the connection closes.
@@ -360,6 +420,7 @@ fn short_string(text: &str) -> Result<ShortString, Failure> {
 /// The reply codes (AMQP 0-9-1, section 1.2) that indicate a broker shutdown or exhausted resources.
 const TRANSIENT_CODES: [u16; 4] = [311, 320, 506, 541];
 const NOT_FOUND: u16 = 404;
+const PRECONDITION_FAILED: u16 = 406;
 
 /// Returns the broker's reply code if `error` is a protocol error.
 fn reply_code(error: &lapin::Error) -> Option<u16> {

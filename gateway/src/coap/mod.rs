@@ -149,8 +149,8 @@ fn check_code(response: &Packet) -> Result<(), Failure> {
     match code {
         0x41..=0x5f => Ok(()),
         // 5.02, 5.03 and 5.04 indicate a temporary upstream failure.
-        0xa2 | 0xa3 => Err(Failure { code: FailureCode::Unreachable, reason, transient: true }),
-        0xa4 => Err(Failure { code: FailureCode::Timeout, reason, transient: true }),
+        0xa2 | 0xa3 => Err(Failure::new(FailureCode::Unreachable, reason)),
+        0xa4 => Err(Failure::new(FailureCode::Timeout, reason)),
         0x80.. => Err(Failure::new(FailureCode::RejectedByThing, reason)),
         _ => Err(Failure::malformed(reason)),
     }

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     error::Failure,
     exchange::{BindingResponse, Exchange},
+    identity::Identity,
     limits,
     policy::Admitted,
     subscription::{AckWindow, Delivery, InboundMessage, SubscriptionSink},
@@ -57,9 +58,9 @@ pub(crate) async fn run_subscription(
             state = observer.next(), if waiting.is_none() && !window.is_full() => {
                 let (response, confirmable) = state?;
                 // An event resource may be empty until the first event occurs.
-                let is_last_event = !sink.established && !observer.is_property;
+                let is_last_event = !sink.is_established() && !observer.is_property;
                 let is_empty = is_last_event && response.body.is_empty();
-                sink.established = true;
+                sink.set_established(true);
                 if is_empty {
                     if let Some(packet) = confirmable {
                         observer.acknowledge(&packet).await?;
@@ -67,7 +68,7 @@ pub(crate) async fn run_subscription(
                 } else {
                     // The response to a registration repeats the last event, which may have been received before a
                     // restart.
-                    let delivery = if is_last_event { Delivery::Redelivered } else { Delivery::First };
+                    let delivery = if is_last_event { Delivery::Retained } else { Delivery::First };
                     waiting = Some((response, confirmable, delivery));
                 }
             }
@@ -76,7 +77,9 @@ pub(crate) async fn run_subscription(
                 if let Some((response, confirmable, delivery)) = waiting.take() {
                     unsettled.insert(next_number, confirmable);
                     next_number = next_number.saturating_add(1);
-                    permit.send(Ok(InboundMessage { delivery, ..window.put(response.body, response.content_type) }));
+                    let identity = Identity { connection: sink.connection, ..Identity::default() };
+                    let message = window.put(response.body, response.content_type);
+                    permit.send(Ok(InboundMessage { delivery, identity, ..message }));
                 }
             }
             settlement = window.settled() => {

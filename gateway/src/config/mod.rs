@@ -4,6 +4,10 @@
 //! ca = ["consortium-ca.pem"]        # additional trusted certificate authorities
 //! attempt_ms = 10000                # timeout of one attempt, at most 10,000
 //!
+//! [fees]                            # optional; in wei per gas
+//! tip = 0                           # the priority fee
+//! max_per_gas = 1000000000          # nothing is sent while the base fee and the tip exceed this
+//!
 //! [[allow]]                         # everything else is denied
 //! scheme = "https"
 //! host = "*.carrier.example"        # a host name, an IP address or a subdomain wildcard
@@ -15,6 +19,10 @@
 //! [[alias]]                         # required to reach a non-public address
 //! host = "plc-7.plant.example"
 //! address = "10.20.0.7"
+//!
+//! [[broker]]                        # optional; for a broker that ties permissions to the MQTT client ID
+//! host = "broker.plant.example"
+//! client_id_prefix = "plant-"
 //!
 //! [[credential]]
 //! host = "api.carrier.example"
@@ -61,12 +69,22 @@ pub struct GatewayConfig {
     pub(crate) authorities: Vec<Vec<u8>>,
     pub(crate) allow: Vec<AllowRule>,
     pub(crate) aliases: Vec<(TargetHost, IpAddr)>,
+    pub(crate) brokers: Vec<BrokerSettings>,
     pub(crate) credentials: Vec<CredentialEntry>,
     pub(crate) ipfs: Vec<Target>,
     pub(crate) keys: Vec<Arc<KeyFile>>,
     pub(crate) tenants: Vec<RawTenant>,
     /// Whether a tenant without its own gas budget gets the default one. Otherwise its gas is unlimited.
     pub(crate) has_default_budget: bool,
+    pub(crate) fees: FeeSettings,
+}
+
+/// The prices that the gateway offers, in wei per gas.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct FeeSettings {
+    pub(crate) tip: u64,
+    pub(crate) max_per_gas: Option<u64>,
 }
 
 /// An entry of the allow list.
@@ -77,6 +95,15 @@ pub(crate) struct AllowRule {
     pub(crate) port: u16,
     pub(crate) path: String,
     pub(crate) audience: Audience,
+}
+
+/// The settings for one MQTT broker.
+#[derive(Debug, Clone)]
+pub(crate) struct BrokerSettings {
+    pub(crate) host: TargetHost,
+    /// The port, or `None` for every port of the host.
+    pub(crate) port: Option<u16>,
+    pub(crate) client_id_prefix: String,
 }
 
 /// An exact host, or all subdomains of a domain.
@@ -93,9 +120,13 @@ struct RawConfig {
     ca: Vec<PathBuf>,
     attempt_ms: Option<u64>,
     #[serde(default)]
+    fees: FeeSettings,
+    #[serde(default)]
     allow: Vec<RawAllowRule>,
     #[serde(default)]
     alias: Vec<RawAlias>,
+    #[serde(default)]
+    broker: Vec<RawBroker>,
     #[serde(default)]
     credential: Vec<RawCredential>,
     #[serde(default)]
@@ -128,6 +159,14 @@ struct RawAlias {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+struct RawBroker {
+    host: String,
+    port: Option<u16>,
+    client_id_prefix: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct RawIpfsGateway {
     url: String,
 }
@@ -139,11 +178,13 @@ impl Default for GatewayConfig {
             authorities: Vec::new(),
             allow: Vec::new(),
             aliases: Vec::new(),
+            brokers: Vec::new(),
             credentials: Vec::new(),
             ipfs: Vec::new(),
             keys: Vec::new(),
             tenants: Vec::new(),
             has_default_budget: true,
+            fees: FeeSettings::default(),
         }
     }
 }
@@ -200,6 +241,7 @@ impl GatewayConfig {
             ("ca", parsed.ca.len()),
             ("allow", parsed.allow.len()),
             ("alias", parsed.alias.len()),
+            ("broker", parsed.broker.len()),
             ("credential", parsed.credential.len()),
             ("keys", parsed.keys.len()),
         ];
@@ -218,10 +260,14 @@ impl GatewayConfig {
                 "must be between 1 and 10,000 milliseconds",
             ));
         }
+        if let Some(max_per_gas) = parsed.fees.max_per_gas.filter(|max_per_gas| *max_per_gas < parsed.fees.tip) {
+            return Err(invalid_field("fees.max_per_gas".to_owned(), max_per_gas, "must not be less than fees.tip"));
+        }
         let enumerate = |field: &'static str| move |index: usize, part: &str| format!("{field}[{index}].{part}");
         Ok(Self {
             attempt_timeout: Duration::from_millis(attempt_ms),
             tenants: parsed.tenant,
+            fees: parsed.fees,
             has_default_budget: true,
             authorities: parsed
                 .ca
@@ -240,6 +286,12 @@ impl GatewayConfig {
                 .into_iter()
                 .enumerate()
                 .map(|(i, alias)| alias.check(i, &enumerate("alias")))
+                .collect::<Result<_, _>>()?,
+            brokers: parsed
+                .broker
+                .into_iter()
+                .enumerate()
+                .map(|(i, broker)| broker.check(i, &enumerate("broker")))
                 .collect::<Result<_, _>>()?,
             credentials: parsed
                 .credential
@@ -307,6 +359,18 @@ impl RawAlias {
             return Err(invalid_field(field(index, "address"), address, "an IP address can only alias itself"));
         }
         Ok((alias_host, address))
+    }
+}
+
+impl RawBroker {
+    fn check(self, index: usize, field: &impl Fn(usize, &str) -> String) -> Result<BrokerSettings, GatewayError> {
+        let Self { host: name, port, client_id_prefix } = self;
+        let is_printable = client_id_prefix.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_printable || client_id_prefix.len() > limits::CLIENT_ID_PREFIX_BYTES_MAX {
+            let problem = "must have at most 100 ASCII letters, digits or punctuation marks";
+            return Err(invalid_field(field(index, "client_id_prefix"), client_id_prefix, problem));
+        }
+        Ok(BrokerSettings { host: host(field(index, "host"), &name)?, port, client_id_prefix })
     }
 }
 

@@ -3,8 +3,9 @@
 use crate::{
     error::{Failure, FailureCode},
     exchange::{BindingResponse, Exchange},
+    identity::Identity,
     limits,
-    subscription::{AckWindow, SubscriptionSink},
+    subscription::{AckWindow, Delivery, InboundMessage, SubscriptionSink},
 };
 use std::{convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -36,7 +37,7 @@ where
             Ok(Err(failure)) if failure.code != FailureCode::Timeout => return Err(failure),
             _ => None,
         };
-        sink.established = true;
+        sink.set_established(true);
         // If the form does not specify `longpoll`, the server may always respond immediately with the current value.
         let is_polled = exchange.form.subprotocol.is_none() && started.elapsed() < IDLE_PERIOD_MIN;
         let is_repeated = |response: &BindingResponse| is_polled && last.as_ref() == Some(&response.body);
@@ -47,8 +48,12 @@ where
         if response.body.len() > limits::UPLINK_BYTES_MAX {
             return Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX));
         }
+        // The first poll returns the current value, which an earlier connection may have delivered.
+        let delivery = if is_polled && last.is_none() { Delivery::Retained } else { Delivery::First };
+        let identity = Identity { connection: sink.connection, ..Identity::default() };
         last = Some(response.body.clone());
-        sender.reserve().await?.send(Ok(window.put(response.body, response.content_type)));
+        let message = InboundMessage { delivery, identity, ..window.put(response.body, response.content_type) };
+        sender.reserve().await?.send(Ok(message));
         sleep_until(started + PERIOD_MIN).await;
     }
 }

@@ -247,8 +247,8 @@ fn check_status(status: StatusCode) -> Result<(), Failure> {
     }
     let reason = format!("device responded with HTTP {}", status.as_u16());
     Err(match status.as_u16() {
-        408 | 504 => Failure { code: FailureCode::Timeout, reason, transient: true },
-        429 | 502 | 503 => Failure { code: FailureCode::Unreachable, reason, transient: true },
+        408 | 504 => Failure::new(FailureCode::Timeout, reason),
+        429 | 502 | 503 => Failure::new(FailureCode::Unreachable, reason),
         // A redirect could bypass the allow list. The description must contain the final URL.
         300..=399 => Failure::new(FailureCode::RejectedByThing, format!("{reason}: redirects are not followed")),
         _ => Failure::new(FailureCode::RejectedByThing, reason),

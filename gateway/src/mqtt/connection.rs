@@ -104,7 +104,7 @@ impl MqttConnection {
     pub(super) async fn next(&mut self) -> Result<Incoming, Failure> {
         match self.packet().await? {
             None => Err(Failure::unreachable("broker closed the connection")),
-            Some(RawPacket::TooLarge { id }) => Ok(Incoming::TooLarge { id }),
+            Some(RawPacket::TooLarge { id, topic }) => Ok(Incoming::TooLarge { id, topic }),
             Some(RawPacket::Complete(bytes)) => packets::read(self.version, bytes),
         }
     }
@@ -143,10 +143,11 @@ impl MqttConnection {
         if first >> 4 != 3 {
             return Err(Failure::malformed("broker sent an oversized packet"));
         }
-        // This is a PUBLISH packet. Skip its topic to read the packet ID.
+        // This is a PUBLISH packet. Its topic precedes the packet ID.
         let after = self.received.get(head..).unwrap_or_default();
         let Some((length, rest)) = after.split_first_chunk() else { return Ok(None) };
-        let Some(rest) = rest.get(usize::from(u16::from_be_bytes(*length))..) else { return Ok(None) };
+        let Some((topic, rest)) = rest.split_at_checked(u16::from_be_bytes(*length).into()) else { return Ok(None) };
+        let topic = String::from_utf8_lossy(topic).into_owned();
         let id = if first & 0b110 == 0 {
             0
         } else {
@@ -154,7 +155,7 @@ impl MqttConnection {
             u16::from_be_bytes(*id)
         };
         self.discard_bytes = whole;
-        Ok(Some(RawPacket::TooLarge { id }))
+        Ok(Some(RawPacket::TooLarge { id, topic }))
     }
 
     async fn send(&mut self, bytes: &[u8]) -> Result<(), Failure> {
@@ -173,7 +174,7 @@ impl MqttConnection {
 
 enum RawPacket {
     Complete(BytesMut),
-    TooLarge { id: u16 },
+    TooLarge { id: u16, topic: String },
 }
 
 /// Returns the lengths of a packet's fixed header and of its remainder, or `None` if more bytes are needed.
@@ -237,7 +238,7 @@ mod tests {
         let receive = async {
             let Incoming::MqttMessage(first) = connection.next().await.unwrap() else { panic!() };
             assert_eq!((first.id, first.topic.as_str(), first.payload.len()), (1, "t", 1_000 - 8));
-            assert!(matches!(connection.next().await.unwrap(), Incoming::TooLarge { id: 2 }));
+            assert!(matches!(connection.next().await.unwrap(), Incoming::TooLarge { id: 2, .. }));
             let Incoming::MqttMessage(third) = connection.next().await.unwrap() else { panic!() };
             assert_eq!((third.id, third.payload.len()), (3, 20 - 7));
         };

@@ -45,7 +45,7 @@ pub(crate) async fn perform(
     let topic = topic(admitted)?;
     let response_topic = response_topic(&context.policy, admitted, exchange)?;
     let options = ConnectOptions {
-        client_id: format!("pv{:020x}", rand::rng().random::<u64>()),
+        client_id: client_id(context, admitted, &format!("pv{:020x}", rand::rng().random::<u64>())),
         login: context.policy.login(admitted.target(), &exchange.form.security)?,
         keeps_session: false,
         payload_bytes_max: limits::RESPONSE_BYTES_MAX,
@@ -148,13 +148,14 @@ pub(crate) async fn run_subscription(
 ) -> Result<Infallible, Failure> {
     let route = Route::new(&context.policy, admitted.target(), &exchange.form, sink)?;
     let options = ConnectOptions {
-        client_id: route.session(session),
+        client_id: client_id(context, admitted, &route.session(session)),
         login: context.policy.login(admitted.target(), &exchange.form.security)?,
         keeps_session: true,
         payload_bytes_max: route.payload_bytes_max(),
     };
     let opening = async {
         let (mut connection, session_present) = open(context, admitted, &options).await?;
+        sink.connection.is_resumed = session_present;
         if std::mem::replace(&mut sink.had_session, true) && !session_present {
             sink.loss = Some(SESSION_LOST_WARNING);
         }
@@ -165,6 +166,16 @@ pub(crate) async fn run_subscription(
     let limit = context.policy.config().attempt_timeout;
     let connection = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())??;
     subscriber::run(connection, route, sink).await
+}
+
+/// Returns the client ID for a session name, with the prefix that the operator has configured for the broker.
+fn client_id(context: &BindingContext, admitted: &Admitted, name: &str) -> String {
+    let (target, brokers) = (admitted.target(), &context.policy.config().brokers);
+    match brokers.iter().find(|broker| broker.host == target.host && broker.port.is_none_or(|port| port == target.port))
+    {
+        Some(broker) => format!("{}{name}", broker.client_id_prefix),
+        None => name.to_owned(),
+    }
 }
 
 /// Connects with the newest protocol version that the broker supports.

@@ -64,6 +64,7 @@ pub(super) enum Incoming {
     /// An oversized message, whose payload was discarded.
     TooLarge {
         id: u16,
+        topic: String,
     },
     /// The broker acknowledged a published message.
     Published {

@@ -2,10 +2,10 @@
 use super::{connection::MqttConnection, packets::MqttMessage, will::Will};
 use crate::{
     error::Failure,
-    filter::{TopicFilter, Variables},
+    filter::{NameRules, TopicFilter, Variables},
     limits,
     policy::Policy,
-    sparkplug::{SparkplugEvent, SparkplugHost},
+    sparkplug::{self, SEQUENCE_TERM, SparkplugEvent, SparkplugHost, TopicScope},
     subscription::{Delivery, Presence, SubscriptionSink},
     target::Target,
     thing::Form,
@@ -20,6 +20,7 @@ pub(super) struct RoutedMessage {
     pub(super) body: Bytes,
     pub(super) content_type: Option<String>,
     pub(super) delivery: Delivery,
+    pub(super) topic: String,
     pub(super) variables: Variables,
     pub(super) presence: Option<Presence>,
 }
@@ -29,6 +30,7 @@ pub(super) struct Route<'a> {
     policy: &'a Policy,
     target: &'a Target,
     filter: TopicFilter,
+    names: NameRules,
     /// The topic filters that are sent to the broker.
     topics: Vec<String>,
     is_sparkplug: bool,
@@ -47,25 +49,41 @@ impl<'a> Route<'a> {
         sink: &mut SubscriptionSink,
     ) -> Result<Self, Failure> {
         let topic = target.names()?.join("/");
-        let will = Will::of(form)?;
+        let (will, names) = (Will::of(form)?, NameRules::of(form)?);
         let filter = form.filter.clone().map_or_else(|| TopicFilter::parse(&topic), Ok)?;
         sink.sparkplug =
             sink.sparkplug.take().filter(|host| host.has_topic(&topic)).or_else(|| SparkplugHost::new(&topic));
-        // The will comes last, so that a retained will is delivered after the retained data that it outdates.
-        let will_topic = will.topic.as_ref().map(|will| will.subscription.clone()).filter(|will| *will != topic);
-        let topics = match &sink.sparkplug {
-            Some(host) => host.topics().into_iter().chain([topic]).collect(),
-            None => std::iter::once(topic).chain(will_topic).collect(),
+        let allow = |topic: &String| allow(policy, target, topic);
+        let topics = match &mut sink.sparkplug {
+            Some(host) => {
+                let is_wanted = form.terms.get(SEQUENCE_TERM).is_none_or(|term| *term != false);
+                let mut sequenced = host.topics(TopicScope::EdgeNode).into_iter();
+                host.checks_sequence = is_wanted && sequenced.all(|topic| allow(&topic).is_ok());
+                host.topics(if host.checks_sequence { TopicScope::EdgeNode } else { TopicScope::Own })
+            }
+            None => {
+                let mut topics = if form.filter.is_some() { names.subscriptions(&filter) } else { vec![topic] };
+                // The will comes last, so that a retained will is delivered after the retained data that it outdates.
+                for will_topic in will.topic.iter().flat_map(|will| names.subscriptions(will)) {
+                    if !topics.iter().any(|topic| covers(topic, &will_topic)) {
+                        topics.push(will_topic);
+                    }
+                }
+                topics
+            }
         };
-        let route = Self { policy, target, filter, topics, is_sparkplug: sink.sparkplug.is_some(), will };
-        route.topics.iter().try_for_each(|topic| route.allow(topic))?;
-        Ok(route)
+        topics.iter().try_for_each(allow)?;
+        Ok(Self { policy, target, filter, names, topics, is_sparkplug: sink.sparkplug.is_some(), will })
     }
 
-    fn allow(&self, topic: &str) -> Result<(), Failure> {
-        let mut target = self.target.clone();
-        target.set_filter(&TopicFilter::parse(topic)?)?;
-        self.policy.check_allow_list(&target)
+    /// Reports a problem with one message, unless its topic belongs to none of the route's devices.
+    pub(super) fn report(&self, topic: &str, failure: Failure, sink: &SubscriptionSink) {
+        let data_topic = sparkplug::data_topic(topic).filter(|_| self.is_sparkplug);
+        let variables = self.names.captures(&self.filter, data_topic.as_deref().unwrap_or(topic));
+        // Sparkplug messages of the edge node itself concern all of its devices.
+        if variables.is_some() || sink.sparkplug.as_ref().is_some_and(|host| host.is_concerned(topic)) {
+            sink.report_error(failure.of_message(topic, variables.unwrap_or_default()));
+        }
     }
 
     fn is_one_topic(&self) -> bool {
@@ -79,8 +97,13 @@ impl<'a> Route<'a> {
     pub(super) fn session(&self, name: &str) -> String {
         match self.is_one_topic() {
             true => name.to_owned(),
-            false => format!("pv{:.20}", hex::encode(keccak256(format!("{name}{}", self.target.path)))),
+            false => format!("pv{:.20}", hex::encode(keccak256(format!("{name}{}", self.session_topics())))),
         }
+    }
+
+    /// Returns the topics that identify the session. The two sets of Sparkplug topics overlap, so each has its own.
+    fn session_topics(&self) -> String {
+        if self.is_sparkplug { self.topics.join(" ") } else { self.target.path.clone() }
     }
 
     /// Returns the maximum payload size. It is higher for Sparkplug because birth certificates are large.
@@ -117,18 +140,22 @@ impl<'a> Route<'a> {
         };
         if let Some(host) = &mut sink.sparkplug {
             let events = host.handle_message(&message.topic, &message.payload, Instant::now());
-            let events = events.map_err(|failure| sink.report_error(failure)).unwrap_or_default();
+            let events = events.map_err(|failure| self.report(&message.topic, failure, sink)).unwrap_or_default();
             let messages = self.handle_events(connection, events, sink).await?;
             return Ok(messages.into_iter().map(|routed| RoutedMessage { delivery, ..routed }).collect());
         }
-        let will_variables = self.will.topic.as_ref().and_then(|will| will.filter.captures(&message.topic));
-        let (variables, presence) = match (self.filter.captures(&message.topic), will_variables) {
+        let will_variables = self.will.topic.as_ref().and_then(|will| self.names.captures(will, &message.topic));
+        let (variables, presence) = match (self.names.captures(&self.filter, &message.topic), will_variables) {
+            // A name that spans several levels must not swallow the suffix of a will's topic.
+            (Some(variables), Some(will)) if variables != will && self.filter.captures(&message.topic).is_none() => {
+                (will, self.will.presence(&message.payload))
+            }
             (Some(variables), will) if self.will.is_among_data(&message.payload, will.is_some()) => {
                 (variables, Some(Presence::Offline))
             }
             (Some(variables), _) => {
-                let (body, content_type) = (message.payload, message.content_type);
-                return Ok(vec![RoutedMessage { body, content_type, delivery, variables, presence: None }]);
+                let MqttMessage { topic, payload: body, content_type, .. } = message;
+                return Ok(vec![RoutedMessage { body, content_type, delivery, topic, variables, presence: None }]);
             }
             (None, Some(variables)) => (variables, self.will.presence(&message.payload)),
             (None, None) => {
@@ -139,7 +166,7 @@ impl<'a> Route<'a> {
                 return Ok(Vec::new());
             }
         };
-        let routed = RoutedMessage { delivery, variables, presence, ..RoutedMessage::default() };
+        let routed = RoutedMessage { delivery, topic: message.topic, variables, presence, ..RoutedMessage::default() };
         Ok(Vec::from_iter(presence.map(|_| routed)))
     }
 
@@ -158,28 +185,53 @@ impl<'a> Route<'a> {
                 SparkplugEvent::Death { topic } => {
                     (topic, RoutedMessage { presence: Some(Presence::Offline), ..RoutedMessage::default() })
                 }
+                SparkplugEvent::Gap { topic, missing } => {
+                    let reason = format!(
+                        "{missing} of the edge node's messages were lost before this one, as its sequence numbers \
+                         show; changed values stay outdated until its next birth, which the gateway requests"
+                    );
+                    let data_topic = sparkplug::data_topic(&topic).unwrap_or_default();
+                    let variables = self.filter.captures(&data_topic).unwrap_or_default();
+                    sink.report_error(Failure::malformed(reason).of_message(topic, variables));
+                    continue;
+                }
                 SparkplugEvent::Rebirth { topic, payload, is_repeated } => {
                     if is_repeated {
                         sink.report_error(Failure::malformed(format!(
                             "dropping data: no birth after a rebirth request to {topic}; restart the edge node"
                         )));
                     }
-                    match self.allow(&topic) {
+                    match allow(self.policy, self.target, &topic) {
                         Ok(()) => {
                             connection
                                 .publish_qos0(MqttMessage { topic, payload: payload.into(), ..MqttMessage::default() })
                                 .await?
                         }
                         Err(failure) => sink.report_error(Failure::not_allowed(format!(
-                            "cannot request a rebirth, so the edge node is ignored until its next birth: {}",
+                            "cannot request a rebirth, so values are missing until the edge node's next birth: {}",
                             failure.reason
                         ))),
                     }
                     continue;
                 }
             };
-            messages.extend(self.filter.captures(&topic).map(|variables| RoutedMessage { variables, ..routed }));
+            messages.extend(self.filter.captures(&topic).map(|variables| RoutedMessage { topic, variables, ..routed }));
         }
         Ok(messages)
     }
+}
+
+/// Checks that the allow list covers a topic or filter at the broker of `target`.
+fn allow(policy: &Policy, target: &Target, topic: &str) -> Result<(), Failure> {
+    let mut target = target.clone();
+    target.set_filter(&TopicFilter::parse(topic)?)?;
+    policy.check_allow_list(&target)
+}
+
+/// Returns whether `filter` matches every topic that `other` matches. A broker may deliver a message once for each
+/// matching filter.
+fn covers(filter: &str, other: &str) -> bool {
+    let (levels, others) = (filter.split('/'), other.split('/'));
+    levels.clone().count() == others.clone().count()
+        && levels.zip(others).all(|(own, other)| own == "+" || own == other)
 }

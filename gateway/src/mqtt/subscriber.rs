@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     error::Failure,
+    identity::{Identity, MessageId},
     limits,
     subscription::{AckWindow, InboundMessage, SubscriptionSink},
 };
@@ -35,6 +36,8 @@ pub(super) async fn run(
     let mut pings = interval_at(Instant::now() + ping_interval, ping_interval);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut last_received, mut missed_pings, mut queued) = (Instant::now(), 0_u32, 0_usize);
+    // The identity of the next waiting message.
+    let mut identity = Identity::default();
     loop {
         let can_read = waiting.is_empty() && !window.is_full();
         tokio::select! {
@@ -42,32 +45,41 @@ pub(super) async fn run(
                 (last_received, missed_pings) = (Instant::now(), 0);
                 match incoming? {
                     Incoming::MqttMessage(message) => {
-                        if !sink.established {
+                        if !sink.is_established() {
                             queued = queued.saturating_add(1);
                             sink.loss = sink.loss.or((queued == DEFAULT_QUEUE_LENGTH).then_some(QUEUE_FULL_WARNING));
                         }
+                        let id = match message.id {
+                            0 => MessageId::AtMostOnce,
+                            id => MessageId::Packet { id, is_continued: false },
+                        };
+                        identity = Identity { connection: sink.connection, id, is_redelivered: message.dup };
                         waiting = route_message(&mut connection, &route, message, sink).await?;
                     }
                     // The chain cannot accept this message. Acknowledge it to prevent endless redelivery.
-                    Incoming::TooLarge { id } => {
-                        sink.report_error(Failure::too_large_for(route.payload_bytes_max()));
+                    Incoming::TooLarge { id, topic } => {
+                        route.report(&topic, Failure::too_large_for(route.payload_bytes_max()), sink);
                         connection.acknowledge(&[id]).await?;
                     }
-                    Incoming::Subscribed => sink.established = true,
+                    Incoming::Subscribed => sink.set_established(true),
                     Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
                     _ => {}
                 }
             }
             permit = sender.reserve(), if !waiting.is_empty() && !window.is_full() => {
                 let permit = permit?;
-                if let Some((RoutedMessage { body, content_type, delivery, variables, presence }, id)) = waiting.pop_front() {
+                if let Some((RoutedMessage { body, content_type, delivery, topic, variables, presence }, id)) = waiting.pop_front() {
                     unsettled.0.push_back((id, false));
                     let loss = sink.loss.take();
-                    permit.send(Ok(InboundMessage { delivery, variables, presence, loss, ..window.put(body, content_type) }));
+                    let message = window.put(body, content_type);
+                    permit.send(Ok(InboundMessage { delivery, identity, topic, variables, presence, loss, ..message }));
+                    if let MessageId::Packet { is_continued, .. } = &mut identity.id {
+                        *is_continued = true;
+                    }
                 }
             }
             first = window.settled() => {
-                // One block settles many messages, so acknowledge them in a single write.
+                // One commit settles many messages, so acknowledge them in a single write.
                 let (mut next, mut ids) = (Some(first), Vec::new());
                 while let Some(settlement) = next.filter(|settlement| settlement.accepted) {
                     ids.extend(unsettled.settle(settlement.number));
@@ -99,7 +111,7 @@ async fn route_message(
     let (id, mut messages) = (message.id, VecDeque::new());
     for routed in route.handle_message(connection, message, sink).await? {
         match routed.body.len() > limits::UPLINK_BYTES_MAX {
-            true => sink.report_error(Failure::too_large_for(limits::UPLINK_BYTES_MAX)),
+            true => route.report(&routed.topic, Failure::too_large_for(limits::UPLINK_BYTES_MAX), sink),
             false => messages.push_back((routed, 0)),
         }
     }

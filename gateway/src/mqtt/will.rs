@@ -18,17 +18,9 @@ const WILL_BYTES_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub(super) struct Will {
     /// The will's topic, if the form names one.
-    pub(super) topic: Option<WillTopic>,
+    pub(super) topic: Option<TopicFilter>,
     payload: Option<String>,
     field: Option<String>,
-}
-
-/// The topic of a last will.
-#[derive(Debug)]
-pub(super) struct WillTopic {
-    pub(super) filter: TopicFilter,
-    /// The filter to send to the broker, with `+` for each placeholder.
-    pub(super) subscription: String,
 }
 
 impl Will {
@@ -46,11 +38,7 @@ impl Will {
         if form.filter.is_none() && filter.iter().flat_map(TopicFilter::levels).any(|level| level.is_none()) {
             return Err(Failure::malformed(format!("{WILL_TOPIC_TERM} may have wildcards only in a fleet")));
         }
-        let topic = filter.map(|filter| {
-            let subscription = filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>().join("/");
-            WillTopic { filter, subscription }
-        });
-        Ok(Self { topic, payload: term(WILL_PAYLOAD_TERM)?, field: term(WILL_FIELD_TERM)? })
+        Ok(Self { topic: filter, payload: term(WILL_PAYLOAD_TERM)?, field: term(WILL_FIELD_TERM)? })
     }
 
     /// Interprets a message on a topic that carries only the device's presence. Returns `None` if it is neither a will

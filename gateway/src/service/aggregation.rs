@@ -251,9 +251,10 @@ mod tests {
             let result = Bytes::copy_from_slice(result);
             let response = GatewayResponse::sign(
                 &key,
-                1,
+                Default::default(),
                 ResponseBody {
                     request: U256::from(9),
+                    request_hash: B256::ZERO,
                     attempt: 1,
                     code: *code,
                     result,

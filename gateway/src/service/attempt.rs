@@ -9,10 +9,10 @@ use super::{
 use crate::{
     BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayError, Input, Principal, Thing,
 };
-use alloy_primitives::{B256, Bytes, I256, U256, hex::encode_prefixed, keccak256};
+use alloy_primitives::{B256, Bytes, I256, hex::encode_prefixed};
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::REQUEST_RESULT_BYTES_MAX;
-use pervade_contracts::{Fetch, digest};
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, REQUEST_RESULT_BYTES_MAX};
+use pervade_contracts::{Fetch, SigningDomain, digest};
 use pervade_semantics::{number::Decimal, to_i256};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
@@ -23,6 +23,10 @@ const MAPPING_FAILED: u16 = 8;
 const DEVICE_FAILURE_CODES: RangeInclusive<u16> = FailureCode::Timeout as u16..=FailureCode::TooLarge as u16;
 /// The URI template variable that holds the request ID.
 const REQUEST_VARIABLE: &str = "requestId";
+/// The URI template variable that holds the request's challenge, which a device needs to sign its response.
+const CHALLENGE_VARIABLE: &str = "challenge";
+/// The URI template variable that holds the exact text of the request's input, which the device's signature covers.
+const INPUT_VARIABLE: &str = "requestInput";
 /// The URI template variable that holds the attestation token nonce, for requests that a data provider must prove.
 const NONCE_VARIABLE: &str = "nonce";
 
@@ -104,7 +108,7 @@ pub(crate) async fn attempt(
     if let Some(range) = &request.content {
         return Ok(content(bindings, served.principal, range).await.unwrap_or_else(AttemptOutcome::from));
     }
-    let response = match perform(bindings, request, served, cached.as_ref(), chain.id).await {
+    let response = match perform(bindings, request, served, cached.as_ref(), chain.domain).await {
         Ok(response) => response,
         Err(failure) => return Ok(failure.into()),
     };
@@ -132,7 +136,7 @@ async fn perform(
     request: &ThingRequest,
     served: &ServedRequest,
     cached: Option<&CachedMessage>,
-    chain_id: u64,
+    domain: SigningDomain,
 ) -> Result<BindingResponse, Failure> {
     let thing = Thing::parse(served.description.as_bytes())?.with_origin(DescriptionOrigin::Owner(served.principal));
     if let Some(cached) = cached {
@@ -145,28 +149,14 @@ async fn perform(
     }
     let mut input = Input::parse(&request.input)?;
     input.set_variable(REQUEST_VARIABLE, encode_prefixed(request.request_id.to_be_bytes::<32>()).into());
-    if let Some(nonce) = nonce(request, chain_id) {
+    input.set_variable(CHALLENGE_VARIABLE, encode_prefixed(request.challenge).into());
+    input.set_variable(INPUT_VARIABLE, String::from_utf8_lossy(&request.input).into());
+    if request.provider.is_some() {
+        let nonce = digest(&Fetch { requestHash: request.request_hash }, domain);
         input.set_variable(NONCE_VARIABLE, encode_prefixed(nonce).into());
     }
-    let key = idempotency_key(request.aggregation, request.request_id, chain_id, request.created.to());
-    bindings.perform(&thing, request.operation.into(), &request.affordance, &input, key).await
-}
-
-/// Returns the idempotency key of a request.
-///
-/// Every chain numbers its requests from 1, and devices may remember keys for longer than a chain exists, so the key
-/// includes the chain ID and the creation time. A device that signs its response gets the plain request ID instead,
-/// because it must sign that ID.
-fn idempotency_key(aggregation: Aggregation, id: U256, chain_id: u64, created: u64) -> [u8; 32] {
-    match aggregation.is_device_signed() {
-        true => id.to_be_bytes::<32>(),
-        false => keccak256((U256::from(chain_id), U256::from(created), id).abi_encode_params()).0,
-    }
-}
-
-/// Returns the nonce that the chain expects in a provider's attestation token.
-fn nonce(request: &ThingRequest, chain_id: u64) -> Option<B256> {
-    request.provider.map(|_| digest(&Fetch { requestId: request.request_id }, chain_id))
+    // The challenge is unique across requests and chains, so it is also the idempotency key.
+    bindings.perform(&thing, request.operation.into(), &request.affordance, &input, request.challenge.0).await
 }
 
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.
@@ -186,7 +176,7 @@ async fn to_result(
     response: &BindingResponse,
 ) -> Result<AttemptOutcome, GatewayError> {
     let outcome = match request.aggregation {
-        Aggregation::Device | Aggregation::Attested => parse_signed_response(&response.body),
+        Aggregation::Device | Aggregation::Attested => parse_signed_response(&response.body, request.created.to()),
         Aggregation::Median if request.mapping_id.is_zero() => number(&response.body),
         // The chain decodes a provider's response itself, after verifying it.
         _ if request.mapping_id.is_zero() || request.provider.is_some() => {
@@ -202,8 +192,14 @@ async fn to_result(
     Ok(outcome)
 }
 
-fn parse_signed_response(body: &[u8]) -> AttemptOutcome {
+/// Parses a device's signed response to a request that was created at `created`, in Unix seconds.
+fn parse_signed_response(body: &[u8], created: u64) -> AttemptOutcome {
+    let earliest_ms = created.saturating_mul(1_000).saturating_sub(OBSERVED_AHEAD_MS_MAX);
     match serde_json::from_slice::<DeviceResponse>(body) {
+        Ok(DeviceResponse { observed_at_ms, .. }) if observed_at_ms < earliest_ms => AttemptOutcome::failed(
+            FailureCode::Malformed as u16,
+            format!("observedAtMs is {observed_at_ms}, before the request at {created} s; set the device's clock"),
+        ),
         Ok(DeviceResponse { code, result, observed_at_ms, signature }) => {
             let self_proof = Some(SelfProof::SignedByThing { observed_at_ms, signature });
             match code {
@@ -273,8 +269,8 @@ mod tests {
     #[async_trait]
     impl NodeRpc for MockNode {
         async fn call(&self, method: &'static str, _: Value) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
-            if method == "eth_chainId" {
-                return Ok(to_raw_value("0x1").unwrap());
+            if method == "pervade_signingDomain" {
+                return Ok(to_raw_value(&pervade_rpc_types::TypedDataDomain::default()).unwrap());
             }
             let error_code = self.0.lock().unwrap().pop();
             match error_code {
@@ -300,16 +296,11 @@ mod tests {
     }
 
     #[test]
-    fn idempotency_key_is_chain_specific_unless_device_signs() {
-        let id = U256::from(1);
-        let key = |chain_id, created| idempotency_key(Aggregation::Gateway, id, chain_id, created);
-        assert_eq!(key(1, 1_000), key(1, 1_000));
-        assert_ne!(key(1, 1_000), key(2, 1_000), "different chain");
-        assert_ne!(key(1, 1_000), key(1, 1_001), "same chain ID after a reset");
-        assert_ne!(key(1, 1_000), idempotency_key(Aggregation::Gateway, U256::from(2), 1, 1_000));
-        for aggregation in [Aggregation::Device, Aggregation::Attested] {
-            assert_eq!(idempotency_key(aggregation, id, 1, 1_000), id.to_be_bytes::<32>());
-        }
+    fn signed_response_must_not_predate_its_request() {
+        let code = |time_ms: u64| {
+            parse_signed_response(format!(r#"{{"observedAtMs": {time_ms}, "signature": "0x01"}}"#).as_bytes(), 100).code
+        };
+        assert_eq!((code(100_000 - OBSERVED_AHEAD_MS_MAX), code(99_999 - OBSERVED_AHEAD_MS_MAX)), (0, 4));
     }
 
     #[test]
@@ -328,7 +319,7 @@ mod tests {
 
     #[test]
     fn signed_response_requires_exact_fields() {
-        let outcome = parse_signed_response(br#"{"result": "0x2a", "observedAtMs": 7, "signature": "0x0102"}"#);
+        let outcome = parse_signed_response(br#"{"result": "0x2a", "observedAtMs": 7, "signature": "0x0102"}"#, 0);
         assert_eq!((outcome.code, &outcome.result[..]), (0, &[0x2a][..]));
         assert_eq!(
             outcome.self_proof,
@@ -337,21 +328,21 @@ mod tests {
         for invalid in
             ["42", r#"{"result": "0x2a"}"#, r#"{"result": "0x", "observedAtMs": 7, "signature": "0x", "x": 1}"#]
         {
-            let outcome = parse_signed_response(invalid.as_bytes());
+            let outcome = parse_signed_response(invalid.as_bytes(), 0);
             assert_eq!((outcome.code, outcome.self_proof), (4, None), "{invalid}");
         }
     }
 
     #[test]
     fn device_may_sign_only_device_failure_codes() {
-        let outcome = parse_signed_response(br#"{"code": 3, "observedAtMs": 7, "signature": "0x0102"}"#);
+        let outcome = parse_signed_response(br#"{"code": 3, "observedAtMs": 7, "signature": "0x0102"}"#, 0);
         assert_eq!((outcome.code, outcome.result.len(), outcome.self_proof.is_some()), (3, 0, true));
         for invalid in [
             r#"{"code": 6, "observedAtMs": 7, "signature": "0x0102"}"#,
             r#"{"code": 10, "observedAtMs": 7, "signature": "0x0102"}"#,
             r#"{"code": 3, "result": "0x2a", "observedAtMs": 7, "signature": "0x0102"}"#,
         ] {
-            let outcome = parse_signed_response(invalid.as_bytes());
+            let outcome = parse_signed_response(invalid.as_bytes(), 0);
             assert_eq!((outcome.code, outcome.self_proof), (4, None), "{invalid}");
         }
     }

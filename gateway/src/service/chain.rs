@@ -4,11 +4,11 @@ use crate::{GatewayError, Operation};
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{IContractDatabase, ISemantics, IThings};
+use pervade_contracts::{IContractDatabase, ISemantics, IThings, SigningDomain};
 pub(crate) use pervade_rpc_types::{
     Aggregation, ContentRange, RegisteredThing, RequestOperation, RequestStatus, ThingRequest, TrustLevel,
 };
-use pervade_rpc_types::{Capabilities, RequestPage, ThingPage};
+use pervade_rpc_types::{Capabilities, RequestPage, ThingPage, TypedDataDomain};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
@@ -61,18 +61,19 @@ pub(crate) enum PayloadComparison {
 #[derive(Clone)]
 pub(crate) struct Chain {
     node: Arc<dyn NodeRpc>,
-    /// The chain ID.
-    pub(crate) id: u64,
+    /// The chain ID and genesis hash, to which signatures are bound.
+    pub(crate) domain: SigningDomain,
 }
 
 impl Chain {
-    /// Creates a client and fetches the chain ID.
+    /// Creates a client and fetches the signing domain.
     ///
     /// # Errors
     /// Returns an error if the call to the node fails.
     pub(crate) async fn open(node: Arc<dyn NodeRpc>) -> Result<Self, GatewayError> {
-        let mut chain = Self { node, id: 0 };
-        chain.id = chain.rpc::<U64>("eth_chainId", json!([])).await?.to();
+        let mut chain = Self { node, domain: SigningDomain::default() };
+        let domain: TypedDataDomain = chain.rpc("pervade_signingDomain", json!([])).await?;
+        chain.domain = SigningDomain { chain_id: domain.chain_id, genesis_hash: domain.salt };
         Ok(chain)
     }
 
@@ -81,7 +82,11 @@ impl Chain {
         self.node.wait_for_activity().await;
     }
 
-    async fn rpc<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, GatewayError> {
+    pub(super) async fn rpc<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        params: Value,
+    ) -> Result<T, GatewayError> {
         let response = self.node.call(method, params).await?;
         serde_json::from_str(response.get())
             .map_err(|error| GatewayError::Node { method, reason: format!("unexpected response: {error}") })
@@ -131,55 +136,33 @@ impl Chain {
         self.rpc("eth_getLogs", json!([filter])).await
     }
 
-    /// Returns the logs in blocks `from` to `to` by which one of `owners` registered or received a thing.
-    pub(crate) async fn acquisition_logs(
-        &self,
-        from: u64,
-        to: u64,
-        owners: &[B256],
-    ) -> Result<Vec<ThingsLog>, GatewayError> {
-        let kinds = [IThings::ThingRegistered::SIGNATURE_HASH, IThings::ThingTransferred::SIGNATURE_HASH];
-        let filter = json!({
-            "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
-            "topics": [kinds, null, owners],
-        });
-        self.rpc("eth_getLogs", json!([filter])).await
-    }
-
     /// Returns the oldest block whose logs the node has.
     pub(crate) async fn oldest_log_block(&self) -> Result<u64, GatewayError> {
         Ok(self.rpc::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block.to())
     }
 
-    /// Returns the gas that a transaction used, or `None` if the node has no receipt for it.
-    pub(crate) async fn gas_used(&self, hash: B256) -> Result<Option<u64>, GatewayError> {
+    /// Returns the gas that a transaction used and that no owner refunded, or `None` if the node has no receipt for it.
+    pub(crate) async fn unrefunded_gas(&self, hash: B256) -> Result<Option<u64>, GatewayError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Receipt {
-            gas_used: U64,
+            gas_used: U256,
+            #[serde(default)]
+            effective_gas_price: U256,
+            #[serde(default)]
+            logs: Vec<alloy_primitives::Log>,
         }
         let receipt: Option<Receipt> =
             unless_reverted(self.rpc("eth_getTransactionReceipt", json!([hash])).await)?.flatten();
-        Ok(receipt.map(|receipt| receipt.gas_used.to()))
-    }
-
-    /// Returns the `GatewayAttested` logs of a thing in blocks `from` to `to`, optionally filtered by payload hash and
-    /// gateway.
-    pub(crate) async fn attestation_logs(
-        &self,
-        from: u64,
-        to: u64,
-        thing: B256,
-        payload: Option<B256>,
-        gateway: Option<Address>,
-    ) -> Result<Vec<ThingsLog>, GatewayError> {
-        // A node that started from a snapshot or prunes blocks has no logs before its oldest block.
-        let first = self.oldest_log_block().await?;
-        let filter = json!({
-            "fromBlock": U64::from(from.max(first)), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
-            "topics": [IThings::GatewayAttested::SIGNATURE_HASH, thing, payload, gateway.map(|gateway| gateway.into_word())],
-        });
-        self.rpc("eth_getLogs", json!([filter])).await
+        Ok(receipt.map(|receipt| {
+            let logs = receipt.logs.iter().filter(|log| log.address == THINGS_ADDRESS);
+            let refunds = logs.filter_map(|log| IThings::GatewayRefunded::decode_log(log).ok());
+            let wei = refunds.fold(U256::ZERO, |sum, refund| sum.saturating_add(refund.value));
+            receipt
+                .gas_used
+                .saturating_sub(wei.checked_div(receipt.effective_gas_price).unwrap_or_default())
+                .saturating_to()
+        }))
     }
 
     /// Returns the encoded gateway responses to the given requests.
@@ -270,7 +253,12 @@ impl Chain {
         self.call_contract(CONTRACT_DATABASE_ADDRESS, &call, json!({})).await
     }
 
-    async fn call_contract<C: SolCall>(&self, to: Address, call: &C, block: Value) -> Result<C::Return, GatewayError> {
+    pub(super) async fn call_contract<C: SolCall>(
+        &self,
+        to: Address,
+        call: &C,
+        block: Value,
+    ) -> Result<C::Return, GatewayError> {
         let params = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest", {}, block]);
         let response: Bytes = self.rpc("eth_call", params).await?;
         C::abi_decode_returns(&response)

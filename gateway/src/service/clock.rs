@@ -14,14 +14,12 @@ pub(super) struct ChainClock {
     /// The instant at which the first block with that timestamp was seen.
     seen: Instant,
     last_reading_ms: u64,
-    /// Whether the chain has rejected an arrival time as too early, so that the host's clock is not to be trusted.
-    is_host_fast: bool,
 }
 
 impl ChainClock {
     /// Creates a clock that starts at the later of the block time and the host time, both in Unix seconds.
     pub(super) fn new(block: u64, host: u64, now: Instant) -> Self {
-        Self { timestamp: block.max(host), seen: now, last_reading_ms: 0, is_host_fast: false }
+        Self { timestamp: block.max(host), seen: now, last_reading_ms: 0 }
     }
 
     /// Updates the clock with a new block. Returns `true` if the clock was far ahead and has been set back.
@@ -49,22 +47,6 @@ impl ChainClock {
         let elapsed = u64::try_from(now.saturating_duration_since(self.seen).as_millis()).unwrap_or(u64::MAX);
         self.last_reading_ms = self.last_reading_ms.max(self.timestamp.saturating_mul(1_000).saturating_add(elapsed));
         self.last_reading_ms
-    }
-
-    /// Returns the time for a message that arrives now, in Unix milliseconds.
-    ///
-    /// The blocks of a node that is catching up are old, and would backdate the message. The host's clock is therefore
-    /// used if it is far ahead, until the chain shows that it is wrong.
-    pub(super) fn arrival_milliseconds(&mut self, now: Instant, host_ms: u64) -> u64 {
-        let chain_ms = self.milliseconds(now);
-        let is_lagging = !self.is_host_fast && host_ms > chain_ms.saturating_add(OBSERVED_AHEAD_MS_MAX);
-        if is_lagging { host_ms } else { chain_ms }
-    }
-
-    /// Records that the latest block rejected an arrival time as too early. Returns the time to use instead.
-    pub(super) fn correct_arrival(&mut self, now: Instant) -> u64 {
-        self.is_host_fast = true;
-        self.milliseconds(now).min(self.timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX))
     }
 }
 
@@ -113,18 +95,6 @@ mod tests {
         assert!(clock.see(101, start));
         assert_eq!((clock.seconds(start), clock.milliseconds(start)), (101, 101_000));
         assert!(!clock.see(102, start));
-    }
-
-    #[test]
-    fn old_blocks_do_not_backdate_arrivals_unless_host_is_proven_fast() {
-        let start = Instant::now();
-        let mut clock = ChainClock::new(100, 5_000, start);
-        clock.see(101, start);
-        assert_eq!(clock.arrival_milliseconds(start, 5_000_000), 5_000_000);
-        assert_eq!([131_000, 131_001].map(|host_ms| clock.arrival_milliseconds(start, host_ms)), [101_000, 131_001]);
-        assert_eq!(clock.correct_arrival(start), 101_000);
-        assert_eq!(clock.arrival_milliseconds(start, 5_000_000), 101_000);
-        assert_eq!(clock.correct_arrival(start + Duration::from_secs(600)), 131_000, "chain time stands still");
     }
 
     #[test]

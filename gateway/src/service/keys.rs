@@ -7,13 +7,15 @@ use super::{
 use alloy_primitives::{B256, keccak256};
 use futures_util::future::join_all;
 use pervade_attestation::{CountingMeter, KeyType, PublicKey};
-use pervade_contracts::{DeviceMessage, IThings, digest};
+use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
 use pervade_rpc_types::KeyType as RegisteredKeyType;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The registered key of a thing and the generation that it signs for.
 struct DeviceKey {
     generation: u64,
+    /// The fleet of an instance, whose transfer or retirement invalidates the key.
+    fleet: Option<B256>,
     key: PublicKey,
 }
 
@@ -27,12 +29,12 @@ impl DeviceKey {
             RegisteredKeyType::None => return None,
         };
         let key = PublicKey::from_raw(kind, &registered.key).ok()?;
-        Some(Self { generation: registered.generation.to(), key })
+        Some(Self { generation: registered.generation.to(), fleet: registered.fleet, key })
     }
 
-    fn has_signed(&self, message: &IThings::Message, chain_id: u64) -> bool {
+    fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
         let signed = DeviceMessage::of(message, self.generation, keccak256(&message.payload));
-        self.key.verify_device(&digest(&signed, chain_id).0, &message.signature, &mut CountingMeter::default()).is_ok()
+        self.key.verify_device(&digest(&signed, domain).0, &message.signature, &mut CountingMeter::default()).is_ok()
     }
 }
 
@@ -44,9 +46,10 @@ pub(super) struct KeyCache {
 }
 
 impl KeyCache {
-    /// Invalidates the entries of things that have changed.
+    /// Invalidates the entries of things that have changed, and of the instances of such fleets.
     pub(super) fn forget(&mut self, things: &BTreeSet<B256>) {
-        self.known.retain(|thing, _| !things.contains(thing));
+        let has_changed_fleet = |key: &DeviceKey| key.fleet.is_some_and(|fleet| things.contains(&fleet));
+        self.known.retain(|thing, key| !things.contains(thing) && !key.as_ref().is_some_and(has_changed_fleet));
     }
 
     /// Returns whether the cache has an entry for a thing.
@@ -55,9 +58,9 @@ impl KeyCache {
     }
 
     /// Returns whether a message is signed with the cached key of its thing.
-    pub(super) fn verify(&self, message: &IThings::Message, chain_id: u64) -> bool {
+    pub(super) fn verify(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
         let signer = self.known.get(&message.thing).and_then(Option::as_ref);
-        signer.is_some_and(|signer| signer.has_signed(message, chain_id))
+        signer.is_some_and(|signer| signer.has_signed(message, domain))
     }
 
     /// Loads the keys of `things` concurrently. Returns the things whose lookup failed.

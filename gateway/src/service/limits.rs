@@ -45,17 +45,27 @@ pub const NODE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of blocks whose logs are read at once. A gateway that is further behind lists the open requests
 /// instead.
 pub const LOG_BLOCKS_MAX: u64 = 1_000;
-/// The maximum number of blocks that are searched for earlier gateway attestations.
-pub const ATTESTATION_SEARCH_BLOCKS_MAX: u64 = 100_000;
 /// The delay after which a pending transaction is resubmitted.
 pub const RESUBMIT_AFTER: Duration = Duration::from_secs(5);
 /// The delay after which a pending transaction is replaced with a higher fee.
 pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
-/// The maximum number of device messages that are held until they are on chain.
+/// The number of blocks that must have passed over a transaction before it is replaced.
+pub const REPLACE_AFTER_BLOCKS: u64 = 3;
+/// The longest wait for an event while unsigned messages are pending.
+pub const STREAM_POLL: Duration = Duration::from_millis(25);
+/// The number of batches on chain after which the gateway leaves further blocks to the next iteration.
+pub const STREAM_BATCHES_MAX: usize = 16;
+/// The maximum number of things whose streams are looked up in one iteration.
+pub const STREAM_LOOKUPS_MAX: usize = 32;
+/// The maximum number of streams that are remembered as not concerning this gateway.
+pub const FOREIGN_STREAMS_MAX: u32 = 16_384;
+/// The age at which a message of another gateway is ignored. Those that still matter are repeated before that.
+pub const PEER_MESSAGE_AGE_MAX: Duration = Duration::from_secs(10);
+/// The interval at which the same reason for holding back messages is logged again.
+pub const HELD_BACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The maximum number of signed messages in memory, which the tenants share equally. A message counts once more for each
+/// KiB of its size. Further messages wait in the journal.
 pub const MAILBOX_MAX: usize = 32_768;
-/// The maximum number of conflicting messages that are held for one sequence number. At most one of them is genuine.
-/// Further ones are left to the broker to redeliver.
-pub const CONFLICTS_MAX: usize = 8;
 /// The maximum number of cached device keys, at about 250 bytes each.
 pub const KEYS_MAX: usize = 16_384;
 /// The maximum number of keys loaded per iteration. Thousands of devices may start publishing at once.
@@ -67,20 +77,19 @@ pub const CHECK_TIME: Duration = Duration::from_millis(200);
 /// The maximum number of messages with an unverified signature that wait for a later block. Further ones are submitted
 /// for the chain to verify.
 pub const UNVERIFIED_MAX: usize = 4_096;
-/// The time after which an unverified message is submitted anyway if no block arrives, because a broker stops
-/// delivering when too many messages are unacknowledged. This is twice the usual interval between empty blocks.
+/// The time after which an unverified message is submitted anyway if no block arrives, because some chains make no
+/// empty blocks. This is twice the usual interval between them.
 pub const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum amount by which the gateway's clock may lag behind a validator's.
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
-/// The capacity of the channel for incoming messages of all subscriptions, and the maximum processed per iteration.
+/// The number of signed messages that are loaded from the journal at once.
 pub const INCOMING_MAX: usize = 1_024;
 /// The maximum size of the encoded messages in one transaction, which keeps it below the pool limit of 128 KiB.
 pub const BATCH_BYTES_MAX: usize = 96 * 1024;
 /// The time for which messages wait for their batch to fill while transactions are pending. A small batch costs the
 /// node several times as much per message.
 pub const LINGER: Duration = Duration::from_millis(75);
-/// The time budget for publishing messages in one iteration. After an outage, every message needs a duplicate check,
-/// which must not starve requests.
+/// The time budget for publishing signed messages in one iteration, so that a backlog does not starve requests.
 pub const PUBLISH_TIME: Duration = Duration::from_secs(1);
 /// The initial delay before resending a message with a future timestamp. It doubles each time because every retry costs
 /// gas.
@@ -94,30 +103,22 @@ pub const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 /// The number of rejections after which a message is dropped. Retries can help because the cause, such as a low
 /// transaction gas limit, may go away.
 pub const REJECTIONS_MAX: u32 = 4;
-/// The period after startup in which messages are checked for having been published by an earlier process or another
-/// gateway.
-pub const DEDUP_AFTER_START: Duration = Duration::from_secs(60);
-/// The period after a broker connection failure in which messages are checked for duplicates: one minute to reconnect
-/// and one to drain the backlog.
-pub const DEDUP_AFTER_OUTAGE: Duration = Duration::from_secs(2 * 60);
-/// The number of blocks within which a published message is assumed to be acknowledged to the broker. An identical
-/// payload that arrives later counts as a new message. With fast blocks, this is a few seconds.
-pub const UNACKNOWLEDGED_BLOCKS: u64 = 64;
 /// The maximum number of rejection reasons and of subscription errors in the status. The oldest entry is dropped first.
 pub const REJECTIONS_SHOWN_MAX: usize = 64;
 /// The maximum size of the cache of last messages in bytes.
 pub const MESSAGE_CACHE_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of fleet devices whose enrollment state is cached, at about 200 bytes each.
 pub const INSTANCES_MAX: u32 = 262_144;
-/// The time for which the messages of a new device wait for its enrollment.
-pub const ENROLL_TIME: Duration = Duration::from_secs(20);
 /// The maximum number of devices that the status lists as waiting for enrollment. New entries replace existing ones.
 pub const WAITING_SHOWN_MAX: usize = 1_024;
-/// The maximum number of messages in a batch that need a quorum of gateways.
-pub const QUORUM_MESSAGES_MAX: usize = 32;
-/// The extra gas for each message that needs a quorum. The gateway that completes the quorum pays for decoding and
-/// storing the message, which an estimate cannot predict.
-pub const QUORUM_MESSAGE_GAS: u64 = 1_000_000;
+/// The maximum number of journal entries that are checked against the chain in one iteration.
+pub const ENTRIES_CHECKED_MAX: usize = 4_096;
+/// The interval at which an idle subscription notes that it is still running and connected.
+pub const INTAKE_TICK: Duration = Duration::from_secs(1);
+/// The delay before a subscription retries a failed read of the journal.
+pub const JOURNAL_RETRY: Duration = Duration::from_secs(5);
+/// The interval at which a full or failing journal is logged again.
+pub const JOURNAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of subscriptions. Each one holds a connection.
 pub const SUBSCRIPTIONS_MAX: usize = 1_024;
 /// The maximum number of tenants, so that each can have an attempt running.
@@ -126,10 +127,10 @@ pub const TENANTS_MAX: usize = ATTEMPTS_RUNNING_MAX;
 pub const BUDGET_GAS: u64 = 100_000_000;
 /// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
 pub const BUDGET_PERIOD: Duration = Duration::from_secs(60);
+/// The interval at which the allowances of the tenants that must pay are read.
+pub const ALLOWANCE_CHECK_PERIOD: Duration = Duration::from_secs(2);
 /// The maximum period of a gas budget.
 pub const BUDGET_PERIOD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// The maximum number of blocks in one query for registrations and transfers.
-pub const OWNERSHIP_PAGE_BLOCKS: u64 = 100_000;
 /// The delays between retries of a failed thing lookup, in case the node is busy or restarting. After the last retry,
 /// the thing is skipped.
 pub const LOOKUP_RETRY_DELAYS: [Duration; 4] =
@@ -157,5 +158,4 @@ const _: () = {
     assert!(WINDOW_SECONDS > WINDOW_SECONDS_LEFT_MIN);
     assert!(WINDOW_SECONDS_LEFT_MIN >= crate::limits::ATTEMPT_TIMEOUT.as_secs());
     assert!(WINDOW_SECONDS_MAX >= WINDOW_SECONDS);
-    assert!(DEDUP_AFTER_OUTAGE.as_secs() > crate::limits::RECONNECT_DELAY_MAX.as_secs());
 };

@@ -9,34 +9,39 @@
 //!   │                                │       └──► signed response ───────────────┘
 //!   │ report, custody                ▼ aggregation
 //!   ├──────────────────────── transactions
-//!   │ publishBatch                   ▲
-//!   └────────────────────────────────┴──────────┐
-//!  device ──► broker ──► subscriptions ──► mailbox ──► acknowledged once on chain
+//!   │ ingest, publishBatch           ▲
+//!   └────────────────────────────────┴──────────────────────┐
+//!  device ──► broker ──► intake ──► journal ──► publisher (unsigned), mailbox (signed)
 //! ```
 //!
 //! # Invariants
-//! - Nothing is stored on disk. After every start, the open requests, sent transactions and published messages are read
+//! - Only device messages are stored on disk. After every start, the open requests and sent transactions are read
 //!   from the chain. Idempotency keys let devices ignore repeated commands.
 //! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
 //!   does not depend on it, because the chain verifies only the proof.
 //! - Every connection and transaction is made for one tenant, within its budget and share. Other owners cost no gas.
-//! - A message that is submitted to the chain is acknowledged only after it was included or permanently rejected.
+//! - A message is acknowledged once it is synced to the journal, whatever the state of the node. It leaves the journal
+//!   once it is on chain or permanently rejected.
 mod admission;
 mod aggregation;
 mod attempt;
+mod backlog;
 mod chain;
 mod clock;
+mod diagnosis;
 mod envelope;
+mod fees;
 mod funds;
+mod intake;
 mod job;
 mod keys;
 pub mod limits;
 mod mailbox;
 mod message_cache;
 mod node;
-mod outages;
 mod ownership;
 mod provider;
+mod publisher;
 mod rejections;
 mod response;
 mod rotation;
@@ -46,37 +51,45 @@ mod subscriptions;
 mod transactions;
 mod usage;
 
+pub use diagnosis::{compile_mapping, with_advice};
 pub use node::{NodeRpc, decode_response, http_node};
 pub use rejections::rejection_reason;
 pub use response::GatewayResponse;
 pub use status::{
-    AttemptFailure, GatewayStatus, MessageRejection, StatusBoard, SubscriptionError, TenantStatus, WaitingDevice,
-    describe_metrics,
+    AttemptFailure, GatewayStatus, JournalStatus, MessageRejection, StatusBoard, SubscriptionError, TenantStatus,
+    WaitingDevice, describe_metrics,
 };
 
-use crate::Bindings;
+use crate::{Bindings, Journal};
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use limits::NODE_RETRY;
 use session::{ServiceState, Session};
 use std::sync::Arc;
 
-/// A gateway, consisting of protocol bindings, an account and a connection to a node.
+/// A gateway, consisting of protocol bindings, an account, a journal and a connection to a node.
 pub struct Gateway {
     node: Arc<dyn NodeRpc>,
     bindings: Arc<Bindings>,
     key: PrivateKeySigner,
+    journal: Journal,
     status: StatusBoard,
 }
 
 impl Gateway {
     /// Creates a gateway. The account of `key` identifies it in requests and things, and pays for its transactions.
-    pub fn new(node: Arc<dyn NodeRpc>, bindings: Bindings, key: PrivateKeySigner, status: StatusBoard) -> Self {
+    pub fn new(
+        node: Arc<dyn NodeRpc>,
+        bindings: Bindings,
+        key: PrivateKeySigner,
+        journal: Journal,
+        status: StatusBoard,
+    ) -> Self {
         if bindings.tenants().is_empty() {
             tracing::warn!("gateway serves nobody; add an [[allow]] section with tenants");
         }
         status.update(|status| status.account = key.address());
-        Self { node, bindings: Arc::new(bindings), key, status }
+        Self { node, bindings: Arc::new(bindings), key, journal, status }
     }
 
     /// Returns the gateway's account address.
@@ -86,7 +99,12 @@ impl Gateway {
 
     /// Runs the gateway until the future is dropped, retrying after node errors.
     pub async fn run(self) {
-        let mut state = ServiceState::new(self.bindings, self.key.address(), self.status.clone());
+        let (journal, status) = (self.journal.clone(), self.status.clone());
+        tokio::join!(backlog::report(&journal, &status), Box::pin(self.serve()));
+    }
+
+    async fn serve(self) {
+        let mut state = ServiceState::new(self.bindings, self.key.address(), self.journal, self.status.clone());
         self.status.set_tenants(state.tenant_statuses());
         let mut last_logged = None;
         loop {

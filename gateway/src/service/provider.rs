@@ -18,7 +18,7 @@ pub(super) async fn proof_error(
     let Some(provider) = request.provider else { return Ok(None) };
     let provider = chain.provider(provider).await?;
     let now_s = chain.head().await?.timestamp.to();
-    let nonce = digest(&Fetch { requestId: request.request_id }, chain.id);
+    let nonce = digest(&Fetch { requestHash: request.request_hash }, chain.domain);
     let keys: Result<Vec<_>, AttestationError> = provider.keys.iter().map(|key| PublicKey::from_cose(key)).collect();
     let mut meter = CountingMeter::default();
     let proved = match provider.kind {
@@ -63,7 +63,9 @@ mod tests {
                 policy: Bytes::new(),
             };
             let response = match method {
-                "eth_chainId" => json!("0x1"),
+                "pervade_signingDomain" => {
+                    json!(pervade_rpc_types::TypedDataDomain::default())
+                }
                 "eth_call" => json!(Bytes::from(IContractDatabase::providerOfCall::abi_encode_returns(&provider))),
                 _ => json!({ "number": "0x1", "timestamp": "0x1" }),
             };

@@ -1,35 +1,90 @@
-//! Counts rejected device messages by thing and reason, and rate-limits their logging.
+//! Counts rejected device messages by device, topic and reason, and limits their logging.
 use super::{
     limits::{REJECTIONS_SHOWN_MAX, REPEAT_LOG_INTERVAL},
     status::{MessageRejection, StatusBoard},
+    subscriptions::Feed,
 };
+use crate::{Variables, limits::NAME_BYTES_MAX};
 use alloy_primitives::B256;
-use std::{collections::VecDeque, time::Instant};
+use pervade_contracts::fleet;
+use std::{collections::BTreeMap, time::UNIX_EPOCH};
 
-/// The rejection counters, most recent first, each with the time at which it was last logged.
-#[derive(Debug, Default)]
-pub(crate) struct RejectionLog(VecDeque<(MessageRejection, Instant)>);
+/// The maximum number of entries for one device. Reasons may quote values, so a device can have any number of them.
+const DEVICE_ENTRIES_MAX: usize = 8;
+/// The number of recent entries of a thing or fleet at which its further rejections are no longer logged.
+const LOGGED_ENTRIES_MAX: usize = DEVICE_ENTRIES_MAX - 1;
 
-impl RejectionLog {
-    /// Counts a rejected message and updates the status. Returns whether the rejection was logged.
-    pub(crate) fn count(&mut self, thing: B256, reason: &str, board: &StatusBoard, now: Instant) -> bool {
-        let known = self.0.iter().position(|(known, _)| known.thing == thing && known.reason == reason);
-        let known = known.and_then(|index| self.0.remove(index));
-        let is_new = known
-            .as_ref()
-            .is_none_or(|(_, logged_at)| now.saturating_duration_since(*logged_at) >= REPEAT_LOG_INTERVAL);
-        let (mut rejection, logged_at) =
-            known.unwrap_or_else(|| (MessageRejection { thing, reason: reason.to_owned(), messages: 0 }, now));
-        rejection.messages = rejection.messages.saturating_add(1);
-        if is_new {
-            tracing::warn!(%thing, reason, messages = rejection.messages, "rejected device messages");
-        }
-        self.0.push_front((rejection, if is_new { now } else { logged_at }));
-        self.0.truncate(REJECTIONS_SHOWN_MAX);
-        let entries = self.0.iter().map(|(rejection, _)| rejection.clone()).collect();
-        board.update(|status| status.rejections = entries);
-        is_new
+/// The sender of a rejected message, as far as it is known.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// The thing or fleet that the subscription belongs to.
+    pub(crate) source: B256,
+    /// The URI of the device.
+    pub(crate) device: String,
+    pub(crate) topic: String,
+}
+
+impl Origin {
+    /// Returns the origin of a message from a subscription. If the topic does not identify a valid device of a fleet,
+    /// the origin has only the topic.
+    pub(crate) fn of(feed: &Feed, variables: &Variables, topic: &str) -> Self {
+        let device = fleet::instance_id(&feed.id, variables).unwrap_or_default();
+        Self { source: feed.source, device, topic: topic.to_owned() }
     }
+}
+
+impl From<B256> for Origin {
+    fn from(source: B256) -> Self {
+        Self { source, ..Self::default() }
+    }
+}
+
+impl StatusBoard {
+    /// Counts a rejected message in the status, and logs it unless that would flood the log.
+    pub(crate) fn reject(&self, origin: impl Into<Origin>, reason: &str) {
+        let (origin, now) = (origin.into(), UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+        let mut logged = None;
+        self.update(|status| logged = count(&mut status.rejections, origin, reason, now));
+        if let Some(MessageRejection { thing, device, topic, messages, .. }) = logged {
+            tracing::warn!(%thing, device, topic, reason, messages, "rejected device messages");
+        }
+    }
+}
+
+/// Adds a rejection to a list whose most recent entry is first. Returns the entry if it should be logged.
+fn count(entries: &mut Vec<MessageRejection>, origin: Origin, reason: &str, now: u64) -> Option<MessageRejection> {
+    let Origin { source, device, topic } = origin;
+    // Anyone who can publish chooses the topic, and operators read it in a terminal.
+    let topic: String = topic.chars().filter(|character| !character.is_control()).take(NAME_BYTES_MAX).collect();
+    let is_same_device =
+        |known: &MessageRejection| known.thing == source && known.device == device && known.topic == topic;
+    let is_recent = |known: &MessageRejection| now.saturating_sub(known.last_at) < REPEAT_LOG_INTERVAL.as_secs();
+    let known = entries.iter().position(|known| is_same_device(known) && known.reason == reason);
+    let known = known.map(|index| entries.remove(index));
+    if entries.iter().filter(|known| is_same_device(known)).count() >= DEVICE_ENTRIES_MAX
+        && let Some(oldest) = entries.iter().rposition(is_same_device)
+    {
+        entries.remove(oldest);
+    }
+    let others = entries.iter().filter(|known| known.thing == source && is_recent(known)).count();
+    let messages = known.as_ref().map_or(0, |known| known.messages).saturating_add(1);
+    // Log the first message, the tenth, the hundredth and so on, and the first one after a pause.
+    let is_due = 10u64.pow(messages.ilog10()) == messages || known.is_some_and(|known| !is_recent(&known));
+    let entry = MessageRejection { thing: source, device, topic, reason: reason.to_owned(), messages, last_at: now };
+    let logged = (is_due && others < LOGGED_ENTRIES_MAX).then(|| entry.clone());
+    entries.insert(0, entry);
+    if entries.len() > REJECTIONS_SHOWN_MAX {
+        // Evict from the thing with the most entries, so that one broken fleet cannot hide the others.
+        let mut counts = BTreeMap::<B256, usize>::new();
+        for known in entries.iter() {
+            let count = counts.entry(known.thing).or_default();
+            *count = count.saturating_add(1);
+        }
+        if let Some((oldest, _)) = entries.iter().enumerate().max_by_key(|(_, known)| counts.get(&known.thing)) {
+            entries.remove(oldest);
+        }
+    }
+    logged
 }
 
 /// Returns a description of a `publishBatch` rejection code.
@@ -47,27 +102,40 @@ pub fn rejection_reason(code: u16) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
-    #[test]
-    fn counts_every_rejection_but_logs_once() {
-        let (mut rejections, board, start) = (RejectionLog::default(), StatusBoard::default(), Instant::now());
-        let (one, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
-        assert!(rejections.count(one, "unsigned", &board, start));
-        assert!(rejections.count(other, "unsigned", &board, start));
-        assert!(!rejections.count(one, "unsigned", &board, start + REPEAT_LOG_INTERVAL - Duration::from_millis(1)));
-        assert!(rejections.count(one, "unsigned", &board, start + REPEAT_LOG_INTERVAL));
-        let entries = board.get().rejections;
-        assert_eq!(entries.iter().map(|one| (one.thing, one.messages)).collect::<Vec<_>>(), [(one, 3), (other, 1)]);
+    fn device(fleet: u8, number: usize) -> Origin {
+        Origin {
+            source: B256::repeat_byte(fleet),
+            device: format!("urn:x:{number}"),
+            topic: format!("x/\u{1b}{number}"),
+        }
     }
 
     #[test]
-    fn keeps_most_recent_reasons_up_to_limit() {
-        let (mut rejections, board) = (RejectionLog::default(), StatusBoard::default());
-        for number in 0..=REJECTIONS_SHOWN_MAX {
-            rejections.count(B256::ZERO, &number.to_string(), &board, Instant::now());
+    fn counts_every_rejection_but_logs_few() {
+        let mut entries = Vec::new();
+        let logged = (0..150).filter_map(|_| count(&mut entries, device(1, 7), "unsigned", 0));
+        assert_eq!(logged.map(|entry| entry.messages).collect::<Vec<_>>(), [1, 10, 100]);
+        let later = count(&mut entries, device(1, 7), "unsigned", REPEAT_LOG_INTERVAL.as_secs()).unwrap();
+        assert_eq!((later.device.as_str(), later.topic.as_str(), later.messages), ("urn:x:7", "x/7", 151));
+    }
+
+    #[test]
+    fn ever_new_reasons_of_one_device_flood_neither_the_list_nor_the_log() {
+        let mut entries = Vec::new();
+        let logged = (0..100).filter_map(|number| count(&mut entries, device(1, 1), &number.to_string(), 0)).count();
+        assert_eq!((logged, entries.len(), entries[0].reason.as_str()), (LOGGED_ENTRIES_MAX, DEVICE_ENTRIES_MAX, "99"));
+    }
+
+    #[test]
+    fn one_fleet_cannot_evict_the_entries_of_another() {
+        let mut entries = Vec::new();
+        count(&mut entries, device(1, 0), "rare", 0);
+        for number in 0..REJECTIONS_SHOWN_MAX {
+            count(&mut entries, device(2, number), "common", 0);
         }
-        let entries = board.get().rejections;
-        assert_eq!((entries.len(), entries[REJECTIONS_SHOWN_MAX - 1].reason.as_str()), (REJECTIONS_SHOWN_MAX, "1"));
+        let oldest: Vec<_> = entries.iter().rev().take(2).map(|entry| entry.device.as_str()).collect();
+        assert_eq!((entries.len(), oldest), (REJECTIONS_SHOWN_MAX, vec!["urn:x:0", "urn:x:1"]));
+        assert_eq!(entries[REJECTIONS_SHOWN_MAX - 1].reason, "rare");
     }
 }

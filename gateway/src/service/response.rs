@@ -4,11 +4,12 @@
 //! offset  bytes
 //! 0       1      version, 1
 //! 1       32     request ID
-//! 33      4      attempt
-//! 37      2      failure code, or 0 for success
-//! 39      8      observation time in Unix milliseconds
-//! 47      65     signature of the EIP-712 struct ThingResponse: r, s, v (27 or 28)
-//! 112     n      result; for Median, abi.encode(int256, int8)
+//! 33      32     request hash
+//! 65      4      attempt
+//! 69      2      failure code, or 0 for success
+//! 71      8      observation time in Unix milliseconds
+//! 79      65     signature of the EIP-712 struct ThingResponse: r, s, v (27 or 28)
+//! 144     n      result; for Median, abi.encode(int256, int8)
 //! ```
 //!
 //! Integers are big-endian. The signer is recovered from the signature.
@@ -17,7 +18,7 @@ use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX};
-use pervade_contracts::{SignedResponse, ThingResponse, digest};
+use pervade_contracts::{SignedResponse, SigningDomain, ThingResponse, digest};
 
 /// The failure code for a request whose gateways cannot reach a quorum.
 pub(crate) const NO_QUORUM: u16 = 6;
@@ -26,12 +27,13 @@ const SIGNATURE_BYTES: usize = 65;
 /// The highest defined failure code.
 const CODE_MAX: u16 = FailureCode::UnsupportedForm as u16;
 /// The length of all fields before the result.
-const HEAD_BYTES: usize = 1 + 32 + 4 + 2 + 8 + SIGNATURE_BYTES;
+const HEAD_BYTES: usize = 1 + 32 + 32 + 4 + 2 + 8 + SIGNATURE_BYTES;
 
 /// The fields of a [`GatewayResponse`] before it is signed.
 #[derive(Debug)]
 pub(crate) struct ResponseBody {
     pub(crate) request: U256,
+    pub(crate) request_hash: B256,
     pub(crate) attempt: u32,
     pub(crate) code: u16,
     pub(crate) result: Bytes,
@@ -43,6 +45,8 @@ pub(crate) struct ResponseBody {
 pub struct GatewayResponse {
     /// The request ID.
     pub request: U256,
+    /// The hash of the request's content and challenge.
+    pub request_hash: B256,
     /// The number of the attempt that produced the response, starting at 1.
     pub attempt: u32,
     /// The failure code, or 0 for success.
@@ -57,10 +61,11 @@ pub struct GatewayResponse {
 
 impl GatewayResponse {
     /// Signs a response. Returns `None` if signing fails, which does not happen with an in-memory key.
-    pub(crate) fn sign(key: &PrivateKeySigner, chain_id: u64, body: ResponseBody) -> Option<Self> {
-        let ResponseBody { request, attempt, code, result, observed_at_ms } = body;
-        let mut response = Self { request, attempt, code, result, observed_at_ms, signature: Bytes::new() };
-        let signature = key.sign_hash_sync(&response.digest(chain_id)).ok()?;
+    pub(crate) fn sign(key: &PrivateKeySigner, domain: SigningDomain, body: ResponseBody) -> Option<Self> {
+        let ResponseBody { request, request_hash, attempt, code, result, observed_at_ms } = body;
+        let mut response =
+            Self { request, request_hash, attempt, code, result, observed_at_ms, signature: Bytes::new() };
+        let signature = key.sign_hash_sync(&response.digest(domain)).ok()?;
         response.signature = signature.as_bytes().to_vec().into();
         Some(response)
     }
@@ -80,13 +85,14 @@ impl GatewayResponse {
             return None;
         }
         let request = U256::from_be_slice(take(32)?);
+        let request_hash = B256::from_slice(take(32)?);
         let attempt = u32::from_be_bytes(take(4)?.try_into().ok()?);
         let code = u16::from_be_bytes(take(2)?.try_into().ok()?);
         let observed_at_ms = u64::from_be_bytes(take(8)?.try_into().ok()?);
         let signature = Bytes::copy_from_slice(take(SIGNATURE_BYTES)?);
         let result = Bytes::copy_from_slice(rest);
         let is_valid = code == 0 || result.is_empty();
-        is_valid.then_some(Self { request, attempt, code, result, observed_at_ms, signature })
+        is_valid.then_some(Self { request, request_hash, attempt, code, result, observed_at_ms, signature })
     }
 
     /// Encodes the response in its wire format.
@@ -94,6 +100,7 @@ impl GatewayResponse {
         let mut message = Vec::with_capacity(HEAD_BYTES.saturating_add(self.result.len()));
         message.push(VERSION);
         message.extend_from_slice(&self.request.to_be_bytes::<32>());
+        message.extend_from_slice(self.request_hash.as_slice());
         message.extend_from_slice(&self.attempt.to_be_bytes());
         message.extend_from_slice(&self.code.to_be_bytes());
         message.extend_from_slice(&self.observed_at_ms.to_be_bytes());
@@ -103,15 +110,16 @@ impl GatewayResponse {
     }
 
     /// Returns the EIP-712 digest that is signed for the given chain.
-    pub fn digest(&self, chain_id: u64) -> B256 {
+    pub fn digest(&self, domain: SigningDomain) -> B256 {
         let signed = ThingResponse {
             requestId: self.request,
+            requestHash: self.request_hash,
             attempt: self.attempt,
             code: self.code,
             resultHash: self.result_hash(),
             observedAtMs: self.observed_at_ms,
         };
-        digest(&signed, chain_id)
+        digest(&signed, domain)
     }
 
     /// Returns the Keccak-256 hash of the result.
@@ -121,12 +129,12 @@ impl GatewayResponse {
 
     /// Recovers the signer for the given chain. Returns `None` if the signature is invalid or has a high `s` value
     /// (EIP-2).
-    pub fn signer(&self, chain_id: u64) -> Option<Address> {
+    pub fn signer(&self, domain: SigningDomain) -> Option<Address> {
         let signature = Signature::from_raw(&self.signature).ok()?;
         if signature.normalize_s().is_some() {
             return None;
         }
-        signature.recover_address_from_prehash(&self.digest(chain_id)).ok()
+        signature.recover_address_from_prehash(&self.digest(domain)).ok()
     }
 
     /// Returns whether the chain would accept the response at `now_ms`, in Unix milliseconds. One unacceptable response
@@ -158,6 +166,8 @@ mod tests {
     use super::*;
     use alloy_primitives::hex;
 
+    const DOMAIN: SigningDomain = SigningDomain { chain_id: 1337, genesis_hash: B256::repeat_byte(1) };
+
     fn key() -> PrivateKeySigner {
         PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap()
     }
@@ -165,9 +175,10 @@ mod tests {
     fn response(result: &[u8]) -> GatewayResponse {
         GatewayResponse::sign(
             &key(),
-            1337,
+            DOMAIN,
             ResponseBody {
                 request: U256::from(5),
+                request_hash: B256::repeat_byte(0xab),
                 attempt: 2,
                 code: 0,
                 result: Bytes::copy_from_slice(result),
@@ -182,12 +193,13 @@ mod tests {
         let message = response(b"42").encode();
         let head = "01\
             0000000000000000000000000000000000000000000000000000000000000005\
+            abababababababababababababababababababababababababababababababab\
             00000002\
             0000\
             0000018bcfe5687b";
-        assert_eq!(hex::encode(&message[..47]), head);
-        assert_eq!(&message[112..], b"42");
-        assert!(matches!(message[111], 27 | 28));
+        assert_eq!(hex::encode(&message[..79]), head);
+        assert_eq!(&message[144..], b"42");
+        assert!(matches!(message[143], 27 | 28));
     }
 
     #[test]
@@ -195,10 +207,16 @@ mod tests {
         let response = response(b"42");
         let read = GatewayResponse::decode(&response.encode()).unwrap();
         assert_eq!(read, response);
-        assert_eq!(read.signer(1337), Some(key().address()));
-        assert_ne!(read.signer(1338), Some(key().address()));
-        let other = GatewayResponse { attempt: 3, ..read };
-        assert_ne!(other.signer(1337), Some(key().address()));
+        assert_eq!(read.signer(DOMAIN), Some(key().address()));
+        for other in [SigningDomain { chain_id: 1338, ..DOMAIN }, SigningDomain { genesis_hash: B256::ZERO, ..DOMAIN }]
+        {
+            assert_ne!(read.signer(other), Some(key().address()));
+        }
+        for other in
+            [GatewayResponse { attempt: 3, ..read.clone() }, GatewayResponse { request_hash: B256::ZERO, ..read }]
+        {
+            assert_ne!(other.signer(DOMAIN), Some(key().address()));
+        }
     }
 
     #[test]
@@ -226,7 +244,7 @@ mod tests {
             assert!(GatewayResponse::decode(&message[..end]).is_none(), "{end} bytes");
         }
         let mut failed_with_result = message.to_vec();
-        failed_with_result[38] = 1;
+        failed_with_result[70] = 1;
         assert!(GatewayResponse::decode(&failed_with_result).is_none());
         let mut other_version = message.to_vec();
         other_version[0] = 2;

@@ -5,7 +5,7 @@ use alloy_primitives::B256;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 pub use pervade_rpc_types::{
-    AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice,
+    AttemptFailure, GatewayStatus, JournalStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice,
 };
 use std::sync::Arc;
 
@@ -17,11 +17,6 @@ impl StatusBoard {
     /// Returns a snapshot of the status.
     pub fn get(&self) -> GatewayStatus {
         self.0.lock().clone()
-    }
-
-    /// Returns the number of the last processed block.
-    pub(crate) fn head(&self) -> u64 {
-        self.0.lock().head
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut GatewayStatus)) {
@@ -117,6 +112,14 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_tenant_attempts", "The tenant's running attempts");
     describe_gauge!("pervade_gateway_tenant_attempts_max", "The tenant's share of the concurrent attempts");
     describe_gauge!("pervade_gateway_tenant_messages", "The tenant's messages that are not on chain yet");
+    describe_gauge!("pervade_gateway_journal_bytes", "Size of the messages in the journal");
+    describe_gauge!("pervade_gateway_journal_usage_ratio", "Largest fraction of its journal share that a tenant uses");
+    describe_gauge!("pervade_gateway_journal_oldest_seconds", "Age of the oldest message in the journal");
+    describe_gauge!("pervade_gateway_journal_blocked", "1 if the journal is full for a tenant or failing, else 0");
+    describe_counter!("pervade_gateway_journal_errors_total", "Storage errors of the journal");
+    describe_gauge!("pervade_gateway_messages_held_back", "Unsigned messages that are held back, by reason");
+    describe_gauge!("pervade_gateway_messages_unconfirmed", "Messages that too few gateways have confirmed");
+    describe_gauge!("pervade_gateway_streams_led", "Streams in which this gateway is the leader");
     describe_counter!("pervade_gateway_attempts_total", "Request attempts, by failure code (0 is success)");
     describe_counter!("pervade_gateway_reports_total", "Gateway transactions, by outcome");
     describe_counter!("pervade_gateway_messages_total", "Device messages, by outcome");

@@ -2,25 +2,26 @@
 //!
 //! Nothing is stored on disk. The node's transaction pool is durable, so it reports which nonces are in use after a
 //! restart. A stuck transaction is resubmitted and eventually replaced with a higher fee, even if an earlier process
-//! sent it.
+//! sent it. If that fee is out of reach for its gas limit, it is canceled, so that its work can be done in smaller parts.
 use super::{
     chain::{Chain, ChainHead},
-    limits::{IN_FLIGHT_MAX, REPLACE_AFTER, RESUBMIT_AFTER},
+    fees::{PRICING, Prices},
+    limits::{IN_FLIGHT_MAX, REPLACE_AFTER, REPLACE_AFTER_BLOCKS, RESUBMIT_AFTER},
+    publisher::Hold,
 };
-use crate::GatewayError;
+use crate::{GatewayError, config::FeeSettings};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_client::{Account, Fees, KeyError, PricingPolicy, Secp256k1Key, SignedTransaction};
+use pervade_client::{Account, Fees, KeyError, Secp256k1Key, SignedTransaction};
 use std::{collections::BTreeMap, time::Instant};
 
 /// The gas of a plain transfer, which is used to fill a stuck nonce.
 const TRANSFER_GAS: u64 = 21_000;
+/// The number of times that a transaction is corrected: for its nonce, the node's minimum tip and its fee cap.
+const CORRECTIONS_MAX: u8 = 3;
 /// The maximum gas of a transaction (EIP-7825).
 pub(crate) const GAS_MAX: u64 = pervade_contracts::limits::TRANSACTION_GAS_MAX;
-/// The fee and gas margins. The base fee may quadruple before a transaction is included, and state changes may make the
-/// call more expensive than its estimate.
-const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 4, gas_margin_divisor: 4, gas_margin: 60_000 };
 
 /// A contract call to send as a transaction.
 #[derive(Debug)]
@@ -50,8 +51,21 @@ struct PendingTransaction<P> {
     call: pervade_client::Call,
     fees: Fees,
     signed: SignedTransaction,
-    first_sent: Instant,
     last_sent: Instant,
+}
+
+/// The time and the block since which no transaction has been included or replaced.
+#[derive(Debug, Clone, Copy)]
+struct Stall {
+    since: Instant,
+    block: u64,
+}
+
+/// The hashes of a transaction and of the one that has taken its nonce.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Replacement {
+    pub(crate) replaced: B256,
+    pub(crate) replacement: B256,
 }
 
 /// The transaction sender for the gateway's account. Each transaction is tagged with a purpose `P`.
@@ -61,7 +75,11 @@ pub(crate) struct Transactions<P> {
     next: u64,
     included: u64,
     in_flight: BTreeMap<u64, PendingTransaction<P>>,
-    stuck_since: Option<Instant>,
+    stall: Option<Stall>,
+    prices: Prices,
+    /// The account's balance in wei, if it is known.
+    balance: Option<u128>,
+    replacements: Vec<Replacement>,
 }
 
 impl<P> Transactions<P> {
@@ -69,12 +87,27 @@ impl<P> Transactions<P> {
     ///
     /// # Errors
     /// Returns an error if a call to the node fails.
-    pub(crate) async fn open(chain: &Chain, head: &ChainHead, key: PrivateKeySigner) -> Result<Self, GatewayError> {
+    pub(crate) async fn open(
+        chain: &Chain,
+        head: &ChainHead,
+        key: PrivateKeySigner,
+        fees: FeeSettings,
+    ) -> Result<Self, GatewayError> {
         let included = chain.nonce_at(key.address(), head.number).await?;
         let next = chain.nonce_pending(key.address()).await?.max(included);
-        let account =
-            Secp256k1Key::new(&key.to_bytes()).and_then(|key| Account::new(key, chain.id)).map_err(signing_error)?;
-        Ok(Self { account, next, included, in_flight: BTreeMap::new(), stuck_since: None })
+        let account = Secp256k1Key::new(&key.to_bytes())
+            .and_then(|key| Account::new(key, chain.domain.chain_id))
+            .map_err(signing_error)?;
+        Ok(Self {
+            account,
+            next,
+            included,
+            in_flight: BTreeMap::new(),
+            stall: None,
+            prices: Prices::new(fees),
+            balance: None,
+            replacements: Vec::new(),
+        })
     }
 
     /// Returns the account's address.
@@ -104,7 +137,51 @@ impl<P> Transactions<P> {
 
     /// Returns whether another transaction may be sent.
     pub(crate) fn has_capacity(&self) -> bool {
-        self.waiting() < u64::try_from(IN_FLIGHT_MAX).unwrap_or(u64::MAX)
+        self.capacity() > 0
+    }
+
+    /// Returns the number of transactions that may be sent.
+    pub(crate) fn capacity(&self) -> usize {
+        IN_FLIGHT_MAX.saturating_sub(usize::try_from(self.waiting()).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the nonce of the next transaction.
+    pub(crate) fn next_nonce(&self) -> u64 {
+        self.next
+    }
+
+    /// Returns whether all transactions before a nonce have been included.
+    pub(crate) fn has_reached(&self, nonce: u64) -> bool {
+        self.included >= nonce || self.waiting() == 0
+    }
+
+    pub(crate) fn set_balance(&mut self, balance: U256) {
+        self.balance = Some(balance.saturating_to());
+    }
+
+    /// Returns the balance that the pending transactions, except for the one with the nonce `except`, cannot use.
+    fn funds(&self, except: u64) -> u128 {
+        let others = self.in_flight.iter().filter(|(nonce, _)| **nonce != except);
+        let costs = others.map(|(_, sent)| sent.fees.max_fee_per_gas.saturating_mul(sent.call.gas_limit.into()));
+        self.balance.map_or(u128::MAX, |balance| costs.fold(balance, u128::saturating_sub))
+    }
+
+    /// Returns the highest gas limit that the next transaction can have under the fee caps and the balance.
+    pub(crate) fn gas_max(&self, head: &ChainHead) -> u64 {
+        self.prices.gas_max(base_fee(head), self.funds(self.next))
+    }
+
+    /// Returns the reason why [`Self::gas_max`] is reduced or a pending transaction is priced out, if there is one.
+    pub(crate) fn constraint(&self, head: &ChainHead) -> Option<Hold> {
+        let base_fee = base_fee(head);
+        let is_priced_out = self.in_flight.values().any(|sent| sent.fees.max_fee_per_gas < base_fee);
+        let constraint = self.prices.constraint(base_fee, self.funds(self.next), self.account());
+        constraint.or_else(|| is_priced_out.then(|| Prices::priced_out(base_fee)))
+    }
+
+    /// Returns the replacements that were made since the last call.
+    pub(crate) fn take_replacements(&mut self) -> Vec<Replacement> {
+        std::mem::take(&mut self.replacements)
     }
 
     /// Counts the pending transactions of this process whose purpose satisfies `predicate`.
@@ -129,29 +206,28 @@ impl<P> Transactions<P> {
             None => gas_limit(chain.estimate_gas(self.account(), to, &input).await?),
         };
         let call = pervade_client::Call { to: TxKind::Call(to), value: U256::ZERO, input, gas_limit: gas.min(GAS_MAX) };
-        let fees = PRICING.fees(base_fee(head), chain.tip().await?);
-        let mut nonce = self.next;
-        let mut signed = self.account.sign(&call, nonce, fees).map_err(signing_error)?;
-        match chain.send(&signed.raw).await {
-            Ok(_) => {}
-            Err(error) if is_already_known(&error) => {}
-            // Another sender is using the account, or the pool lost transactions. Resynchronize the nonce with the
-            // node.
-            Err(error) if is_nonce_conflict(&error) => {
-                nonce = chain.nonce_pending(self.account()).await?;
-                signed = self.account.sign(&call, nonce, fees).map_err(signing_error)?;
-                chain.send(&signed.raw).await?;
+        let (mut nonce, mut corrections) = (self.next, 0..CORRECTIONS_MAX);
+        loop {
+            let fees = self.prices.offer(base_fee(head), call.gas_limit, self.funds(nonce))?;
+            let signed = self.account.sign(&call, nonce, fees).map_err(signing_error)?;
+            match chain.send(&signed.raw).await {
+                Ok(_) => {}
+                Err(error) if is_already_known(&error) => {}
+                // Another sender is using the account, or the pool lost transactions. Resynchronize the nonce with the
+                // node.
+                Err(error) if is_nonce_conflict(&error) && corrections.next().is_some() => {
+                    nonce = chain.nonce_pending(self.account()).await?;
+                    continue;
+                }
+                Err(error) if self.prices.learn(&error) && corrections.next().is_some() => continue,
+                Err(error) => return Err(error),
             }
-            Err(error) => return Err(error),
+            let hash = signed.hash;
+            self.next = nonce.saturating_add(1);
+            let sent = PendingTransaction { purpose: Some(purpose), call, fees, signed, last_sent: Instant::now() };
+            self.in_flight.insert(nonce, sent);
+            return Ok(hash);
         }
-        let now = Instant::now();
-        let hash = signed.hash;
-        self.next = nonce.saturating_add(1);
-        self.in_flight.insert(
-            nonce,
-            PendingTransaction { purpose: Some(purpose), call, fees, signed, first_sent: now, last_sent: now },
-        );
-        Ok(hash)
     }
 
     /// Returns the purposes of newly included transactions and resubmits a stuck one.
@@ -170,7 +246,12 @@ impl<P> Transactions<P> {
         let waiting = self.in_flight.split_off(&self.included);
         let done = std::mem::replace(&mut self.in_flight, waiting);
         if self.included > before || self.waiting() == 0 {
-            self.stuck_since = None;
+            self.stall = None;
+        }
+        let is_priced_out = |sent: &PendingTransaction<P>| sent.fees.max_fee_per_gas < base_fee(head);
+        let priced_out = self.in_flight.iter().filter(|(_, sent)| is_priced_out(sent)).map(|(nonce, _)| *nonce);
+        for nonce in priced_out.collect::<Vec<_>>() {
+            self.replace(chain, head, nonce, None).await?;
         }
         self.resubmit_oldest(chain, head).await?;
         Ok(done.into_values().filter_map(|sent| sent.purpose).collect())
@@ -181,43 +262,73 @@ impl<P> Transactions<P> {
         if self.waiting() == 0 {
             return Ok(());
         }
-        let now = Instant::now();
-        let first = self.included;
-        let since = *self.stuck_since.get_or_insert(now);
-        let is_stuck = now.saturating_duration_since(since) >= REPLACE_AFTER;
-        if !self.in_flight.contains_key(&first) && is_stuck {
-            // An earlier process sent this nonce, and the transaction is underpriced or lost. Replace it with a
-            // transfer. Its work is rediscovered from the chain.
-            let to = TxKind::Call(self.account());
-            let sent = PendingTransaction {
-                purpose: None,
-                call: pervade_client::Call { to, value: U256::ZERO, input: Bytes::new(), gas_limit: TRANSFER_GAS },
-                fees: Fees { max_fee_per_gas: 0, max_priority_fee_per_gas: 0 },
-                signed: SignedTransaction { hash: B256::ZERO, raw: Bytes::new() },
-                first_sent: since,
-                last_sent: since,
-            };
-            self.in_flight.insert(first, sent);
+        let (now, first, block) = (Instant::now(), self.included, head.number.to::<u64>());
+        let stall = *self.stall.get_or_insert(Stall { since: now, block });
+        // A higher fee does not help while no blocks are being made.
+        if now.saturating_duration_since(stall.since) >= REPLACE_AFTER && block >= stall.block + REPLACE_AFTER_BLOCKS {
+            self.stall = None;
+            let tip = chain.tip().await?;
+            return self.replace(chain, head, first, Some(tip)).await;
         }
         let Some(sent) = self.in_flight.get_mut(&first) else { return Ok(()) };
-        if now.saturating_duration_since(sent.last_sent) < RESUBMIT_AFTER {
-            return Ok(());
+        if now.saturating_duration_since(sent.last_sent) >= RESUBMIT_AFTER {
+            sent.last_sent = now;
+            resubmit(chain, &sent.signed).await?;
         }
-        sent.last_sent = now;
-        if now.saturating_duration_since(sent.first_sent) >= REPLACE_AFTER {
-            sent.first_sent = now;
-            sent.fees = PRICING.replacement_fees(sent.fees, base_fee(head), chain.tip().await?);
-            sent.signed = self.account.sign(&sent.call, first, sent.fees).map_err(signing_error)?;
+        Ok(())
+    }
+
+    /// Replaces a pending transaction with one that offers more. `market_tip` is given if it must outbid others.
+    async fn replace(
+        &mut self,
+        chain: &Chain,
+        head: &ChainHead,
+        nonce: u64,
+        market_tip: Option<u128>,
+    ) -> Result<(), GatewayError> {
+        let to = TxKind::Call(self.account());
+        let transfer = pervade_client::Call { to, value: U256::ZERO, input: Bytes::new(), gas_limit: TRANSFER_GAS };
+        // If an earlier process sent this nonce, its fees are unknown and its work is rediscovered from the chain.
+        let (pending, funds) = (self.in_flight.get(&nonce), self.funds(nonce));
+        let unknown = Fees { max_fee_per_gas: 0, max_priority_fee_per_gas: 0 };
+        let previous = pending.map_or(unknown, |sent| sent.fees);
+        let price = |call: &pervade_client::Call| {
+            Some((call.clone(), self.prices.outbid(previous, base_fee(head), market_tip, call.gas_limit, funds)?))
+        };
+        let mut replacement = pending.and_then(|sent| price(&sent.call));
+        if pending.is_none() || previous.max_fee_per_gas < base_fee(head) {
+            replacement = replacement.or_else(|| price(&transfer));
         }
-        match chain.send(&sent.signed.raw).await {
-            Ok(_) => Ok(()),
-            // The transaction is already pooled, included or replaced. The next iteration finds out which.
-            Err(error @ GatewayError::Rpc { .. }) => {
-                tracing::debug!(nonce = first, %error, "node rejected a resubmitted transaction");
-                Ok(())
+        let Some((call, fees)) = replacement else { return Ok(()) };
+        let (signed, is_own) = (self.account.sign(&call, nonce, fees).map_err(signing_error)?, pending.is_some());
+        match resubmit(chain, &signed).await? {
+            // Keep the offer, so that the next one is higher.
+            Some(error) if !is_own || is_underpriced(&error) => {}
+            Some(error) => {
+                self.prices.learn(&error);
+                return Ok(());
             }
-            Err(error) => Err(error),
+            None => {}
         }
+        let purpose = self.in_flight.remove(&nonce).and_then(|sent| {
+            self.replacements.push(Replacement { replaced: sent.signed.hash, replacement: signed.hash });
+            sent.purpose
+        });
+        self.in_flight.insert(nonce, PendingTransaction { purpose, call, fees, signed, last_sent: Instant::now() });
+        Ok(())
+    }
+}
+
+/// Sends a transaction for a nonce that is in use. Returns the node's error if it rejects it, which usually means that
+/// the transaction is already pooled, included or replaced. The next block shows which.
+async fn resubmit(chain: &Chain, signed: &SignedTransaction) -> Result<Option<GatewayError>, GatewayError> {
+    match chain.send(&signed.raw).await {
+        Ok(_) => Ok(None),
+        Err(error @ GatewayError::Rpc { .. }) => {
+            tracing::debug!(hash = %signed.hash, %error, "node rejected a resubmitted transaction");
+            Ok(Some(error))
+        }
+        Err(error) => Err(error),
     }
 }
 
@@ -234,6 +345,93 @@ fn is_already_known(error: &GatewayError) -> bool {
 }
 
 fn is_nonce_conflict(error: &GatewayError) -> bool {
-    matches!(error, GatewayError::Rpc { message, .. }
-        if message.starts_with("nonce too low") || message.contains("replacement transaction underpriced"))
+    is_underpriced(error) || matches!(error, GatewayError::Rpc { message, .. } if message.starts_with("nonce too low"))
+}
+
+fn is_underpriced(error: &GatewayError) -> bool {
+    matches!(error, GatewayError::Rpc { message, .. } if message.contains("replacement transaction underpriced"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::NodeRpc;
+    use alloy_primitives::U64;
+    use pervade_rpc_types::{HoldReason, TypedDataDomain};
+    use serde_json::{
+        Value, json,
+        value::{RawValue, to_raw_value},
+    };
+    use std::sync::Arc;
+
+    /// A node that accepts every transaction and includes none.
+    struct IdleNode;
+
+    #[async_trait::async_trait]
+    impl NodeRpc for IdleNode {
+        async fn call(&self, method: &'static str, _: Value) -> Result<Box<RawValue>, GatewayError> {
+            let response = match method {
+                "pervade_signingDomain" => {
+                    json!(TypedDataDomain { chain_id: 1, ..Default::default() })
+                }
+                "eth_sendRawTransaction" => json!(B256::ZERO),
+                "eth_maxPriorityFeePerGas" => json!("0x5"),
+                _ => json!("0x0"),
+            };
+            Ok(to_raw_value(&response).unwrap())
+        }
+
+        async fn wait_for_activity(&self) {}
+    }
+
+    fn head(number: u64, base_fee: u64) -> ChainHead {
+        ChainHead { number: U64::from(number), timestamp: U64::ZERO, base_fee_per_gas: Some(U256::from(base_fee)) }
+    }
+
+    /// Returns a sender with two pending transactions of a million gas at a base fee of 10 wei.
+    async fn pending(balance: u64) -> (Chain, Transactions<()>) {
+        let chain = Chain::open(Arc::new(IdleNode)).await.unwrap();
+        let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap();
+        let mut transactions = Transactions::open(&chain, &head(0, 10), key, FeeSettings::default()).await.unwrap();
+        transactions.set_balance(U256::from(balance));
+        for _ in 0..2 {
+            transactions.send(&chain, &head(0, 10), Call::things(Bytes::new(), Some(1_000_000)), ()).await.unwrap();
+        }
+        (chain, transactions)
+    }
+
+    /// Returns the gas limit, maximum fee and tip of each pending transaction.
+    fn offers(transactions: &Transactions<()>) -> Vec<(u64, u128, u128)> {
+        let sent = transactions.in_flight.values();
+        sent.map(|sent| (sent.call.gas_limit, sent.fees.max_fee_per_gas, sent.fees.max_priority_fee_per_gas)).collect()
+    }
+
+    #[tokio::test]
+    async fn replaces_all_transactions_that_are_priced_out() {
+        let (chain, mut transactions) = pending(u64::MAX).await;
+        for (base_fee, offer, replacements) in [(40, (1_000_000, 40, 0), 0), (41, (1_000_000, 165, 1), 2)] {
+            transactions.advance(&chain, &head(1, base_fee)).await.unwrap();
+            assert_eq!((offers(&transactions), transactions.take_replacements().len()), (vec![offer; 2], replacements));
+        }
+    }
+
+    #[tokio::test]
+    async fn cancels_transaction_whose_replacement_is_unaffordable() {
+        let (chain, mut transactions) = pending(80_000_000).await;
+        assert_eq!(transactions.constraint(&head(1, 100)).unwrap().reason, HoldReason::Funds);
+        transactions.advance(&chain, &head(1, 100)).await.unwrap();
+        assert_eq!((offers(&transactions), transactions.count(|()| true)), (vec![(TRANSFER_GAS, 401, 1); 2], 2));
+    }
+
+    #[tokio::test]
+    async fn outbids_others_only_if_blocks_pass_the_transaction_over() {
+        let (chain, mut transactions) = pending(u64::MAX).await;
+        transactions.stall = Some(Stall { since: Instant::now().checked_sub(REPLACE_AFTER).unwrap(), block: 0 });
+        for (block, first) in
+            [(REPLACE_AFTER_BLOCKS - 1, (1_000_000, 40, 0)), (REPLACE_AFTER_BLOCKS, (1_000_000, 80, 5))]
+        {
+            transactions.advance(&chain, &head(block, 10)).await.unwrap();
+            assert_eq!(offers(&transactions), [first, (1_000_000, 40, 0)]);
+        }
+    }
 }

@@ -2,10 +2,10 @@
 //!
 //! A pending transaction reserves its gas limit, and an included one is charged the gas that it used. A tenant may
 //! send while it has any budget left, so its last transaction can exceed the budget. The excess counts toward the
-//! following periods.
-use super::status::TenantStatus;
+//! following periods. Gas that the tenant refunds on chain does not count.
+use super::{limits::ALLOWANCE_CHECK_PERIOD, status::TenantStatus};
 use crate::{Tenant, Tenants, tenant::TenantLimits};
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -29,6 +29,8 @@ struct TenantUsage {
     period_start: Instant,
     spent: u64,
     reserved: u64,
+    /// Whether the tenant must pay for its messages but has no funded allowance.
+    is_unpaid: bool,
     attempts: Arc<Semaphore>,
     /// The slots for retries, which are half of those for attempts.
     retries: Arc<Semaphore>,
@@ -44,9 +46,20 @@ impl TenantUsage {
         let gas = self.limits.gas.filter(|gas| self.spent >= *gas)?;
         Some(format!(
             "tenant {tenant} has used its budget of {gas} gas per {} s, so its requests and messages wait; the \
-             operator can raise gas in its [[tenant]] section",
+             operator can raise gas in its [[tenant]] section, or the tenant can pay for its messages with `pervade \
+             gateway allowance`",
             self.limits.period.as_secs()
         ))
+    }
+
+    /// Returns the reason why the tenant's messages wait for payment, if they do.
+    fn payment_problem(&self, tenant: Tenant) -> Option<String> {
+        self.is_unpaid.then(|| {
+            format!(
+                "tenant {tenant} must pay for its messages but has no funded allowance, so they wait; it can grant one \
+                 with `pervade gateway allowance`"
+            )
+        })
     }
 }
 
@@ -56,6 +69,7 @@ pub(crate) struct Usage {
     tenants: BTreeMap<Tenant, TenantUsage>,
     /// The reservations by transaction hash.
     pending: BTreeMap<B256, Reservation>,
+    next_allowance_check: Instant,
 }
 
 impl Usage {
@@ -65,11 +79,12 @@ impl Usage {
             period_start: now,
             spent: 0,
             reserved: 0,
+            is_unpaid: limits.must_pay,
             attempts: Arc::new(Semaphore::new(limits.attempts)),
             retries: Arc::new(Semaphore::new(limits.attempts.div_ceil(2))),
         };
         let tenants = tenants.limits().iter().map(|(tenant, limits)| (*tenant, usage(*limits))).collect();
-        Self { tenants, pending: BTreeMap::new() }
+        Self { tenants, pending: BTreeMap::new(), next_allowance_check: now }
     }
 
     /// Credits each tenant with the budgets of the periods that have started. Unused gas does not accumulate.
@@ -85,6 +100,31 @@ impl Usage {
     /// Returns whether the gateway may send a transaction for a tenant.
     pub(crate) fn has_budget(&self, tenant: Tenant) -> bool {
         self.tenants.get(&tenant).is_some_and(TenantUsage::has_budget)
+    }
+
+    /// Returns whether the gateway may send a batch of a tenant's messages.
+    pub(crate) fn may_publish(&self, tenant: Tenant) -> bool {
+        self.tenants.get(&tenant).is_some_and(|usage| usage.has_budget() && !usage.is_unpaid)
+    }
+
+    /// Returns the accounts whose allowances are due to be read.
+    pub(crate) fn allowances_to_check(&mut self, now: Instant) -> Vec<Address> {
+        if now < self.next_allowance_check {
+            return Vec::new();
+        }
+        self.next_allowance_check = now.checked_add(ALLOWANCE_CHECK_PERIOD).unwrap_or(now);
+        let payer = |(tenant, usage): (&Tenant, &TenantUsage)| match tenant {
+            Tenant::Account(account) if usage.limits.must_pay => Some(*account),
+            _ => None,
+        };
+        self.tenants.iter().filter_map(payer).collect()
+    }
+
+    /// Records the wei that an account's allowance and balance make available to this gateway.
+    pub(crate) fn set_allowance(&mut self, account: Address, available: u128) {
+        if let Some(usage) = self.tenants.get_mut(&Tenant::Account(account)) {
+            usage.is_unpaid = usage.limits.must_pay && available == 0;
+        }
     }
 
     /// Returns the reason why a tenant is held back until a later period, if it is.
@@ -115,6 +155,20 @@ impl Usage {
         {
             usage.reserved = usage.reserved.saturating_add(reservation.gas);
         }
+    }
+
+    /// Moves a reservation to the transaction that has replaced its own.
+    pub(crate) fn replace(&mut self, replaced: B256, replacement: B256) {
+        if let Some(reservation) = self.pending.remove(&replaced) {
+            self.pending.insert(replacement, reservation);
+        }
+    }
+
+    /// Returns the tenants whose messages must wait, each with the reason. That is `None` while it is only because
+    /// pending transactions have reserved the rest of the budget.
+    pub(crate) fn held_back(&self) -> impl Iterator<Item = (Tenant, Option<String>)> {
+        let held = self.tenants.iter().filter(|(tenant, _)| !self.may_publish(**tenant));
+        held.map(|(tenant, usage)| (*tenant, usage.problem(*tenant).or_else(|| usage.payment_problem(*tenant))))
     }
 
     /// Returns the hashes of the transactions that have a reservation.
@@ -148,8 +202,7 @@ impl Usage {
                 attempts: usage.limits.attempts.saturating_sub(usage.attempts.available_permits()),
                 attempts_max: usage.limits.attempts,
                 subscriptions_max: usage.limits.subscriptions,
-                messages_max: usage.limits.messages,
-                problem: usage.problem(*tenant).unwrap_or_default(),
+                problem: usage.problem(*tenant).or_else(|| usage.payment_problem(*tenant)).unwrap_or_default(),
                 ..TenantStatus::default()
             };
             (*tenant, status)
@@ -185,6 +238,22 @@ mod tests {
         assert!(!usage.has_budget(LIMITED) && !usage.may_attempt(LIMITED, 1));
         assert!(usage.problem(LIMITED).unwrap().contains(&LIMITED.to_string()));
         assert!(usage.may_attempt(Tenant::Anyone, 1) && !usage.has_budget(Tenant::Account(Address::ZERO)));
+    }
+
+    #[test]
+    fn tenant_that_must_pay_publishes_only_with_an_allowance() {
+        let mut config = GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\nmust_pay = true"));
+        config.allow_url("mqtt://localhost", &[LIMITED, Tenant::Anyone]).unwrap();
+        let (now, account) = (Instant::now(), Address::repeat_byte(1));
+        let mut usage = Usage::new(&Tenants::new(&config).unwrap(), now);
+        assert_eq!(usage.allowances_to_check(now), [account]);
+        assert!(usage.allowances_to_check(now + ALLOWANCE_CHECK_PERIOD / 2).is_empty());
+        assert!(!usage.may_publish(LIMITED) && usage.may_attempt(LIMITED, 1) && usage.may_publish(Tenant::Anyone));
+        for available in [1, 0] {
+            usage.set_allowance(account, available);
+            assert_eq!(usage.may_publish(LIMITED), available > 0);
+            assert_eq!(usage.statuses().all(|(_, status)| status.problem.is_empty()), available > 0);
+        }
     }
 
     #[test]

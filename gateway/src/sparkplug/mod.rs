@@ -5,12 +5,14 @@
 //!  NBIRTH, DBIRTH   name, alias and type of each metric ──► stored; initial values are forwarded
 //!  NDATA, DDATA     alias and value ──────────────────────► name, type and value
 //!  NDEATH, DDEATH   ──────────────────────────────────────► birth removed; death of the node and its devices
+//!  a gap in `seq`   ──────────────────────────────────────► reported; rebirth requested
 //! ```
 //!
 //! An on-chain mapping sees one message at a time, so it needs the names and types in each message. A birth is only
 //! valid for one broker connection: Sparkplug uses QoS 0, so a birth with different aliases may have been missed. The
 //! gateway adds no data of its own to a payload, which ensures that all gateways produce identical bytes.
 mod payload;
+mod sequence;
 #[cfg(test)]
 mod tests;
 
@@ -22,11 +24,14 @@ use payload::{Metric, Payload};
 use pervade_chainspec::params::PAYLOAD_BYTES_MAX;
 use prost::Message;
 use schnellru::{ByLength, LruMap};
+use sequence::Sequence;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant, SystemTime},
 };
 
+/// The form term that turns the check of sequence numbers off if it is `false`.
+pub(crate) const SEQUENCE_TERM: &str = "pervade:checkSequence";
 /// The topic namespace of Sparkplug B.
 const NAMESPACE: &str = "spBv1.0";
 /// The maximum number of tracked edge nodes. The least recently active one is evicted first.
@@ -51,8 +56,24 @@ pub(crate) enum SparkplugEvent {
     Data { topic: String, payload: Vec<u8> },
     /// The edge node or device with this data topic is offline.
     Death { topic: String },
-    /// A rebirth request that the caller must publish because a birth is missing.
+    /// Messages of the edge node were lost before the one on this topic.
+    Gap { topic: String, missing: u8 },
+    /// A rebirth request that the caller must publish because a birth or a change is missing.
     Rebirth { topic: String, payload: Vec<u8>, is_repeated: bool },
+}
+
+/// The topics that a host subscribes to.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum TopicScope {
+    /// Those of its own devices, and the births and deaths of their edge nodes.
+    Own,
+    /// All topics that share the sequence numbers of its edge nodes.
+    EdgeNode,
+}
+
+/// Returns the data topic of the edge node or device that published on `topic`.
+pub(crate) fn data_topic(topic: &str) -> Option<String> {
+    SparkplugTopic::parse(topic).map(|topic| topic.with_kind("DATA"))
 }
 
 /// A parsed Sparkplug topic. `device` is empty for an edge node's own topics.
@@ -96,6 +117,8 @@ impl<'a> SparkplugTopic<'a> {
 pub(crate) struct SparkplugHost {
     /// The subscribed data topic, which may contain `+` wildcards.
     data_topic: String,
+    /// Whether the host receives all messages of its edge nodes, so that it can detect gaps.
+    pub(crate) checks_sequence: bool,
     nodes: LruMap<String, EdgeNode>,
     bytes: usize,
 }
@@ -108,15 +131,16 @@ struct EdgeNode {
     births: BTreeMap<String, Birth>,
     rebirth_requested_at: Option<Instant>,
     awaits_birth: bool,
+    sequence: Sequence,
 }
 
 #[derive(Default)]
 struct Birth {
     /// Whether the aliases may have changed. The birth is kept so that the edge node's death still covers this device.
     is_outdated: bool,
-    names: BTreeMap<u64, String>,
+    names: BTreeMap<u64, Vec<u8>>,
     /// The data type and properties of each metric. The properties include the unit.
-    metrics: BTreeMap<String, (Option<u32>, Option<Vec<u8>>)>,
+    metrics: BTreeMap<Vec<u8>, (Option<u32>, Option<Vec<u8>>)>,
     bytes: usize,
 }
 
@@ -125,22 +149,36 @@ impl SparkplugHost {
     pub(crate) fn new(topic: &str) -> Option<Self> {
         matches!(SparkplugTopic::parse(topic)?.kind, "NDATA" | "DDATA").then(|| Self {
             data_topic: topic.to_owned(),
+            checks_sequence: false,
             nodes: LruMap::new(ByLength::new(u32::MAX)),
             bytes: 0,
         })
     }
 
-    /// Returns the birth and death topics that must be subscribed to in addition to the data topic.
-    pub(crate) fn topics(&self) -> Vec<String> {
+    /// Returns the topics to subscribe to. Births come before data, so that retained ones are delivered first.
+    pub(crate) fn topics(&self, scope: TopicScope) -> Vec<String> {
         let Some(own) = SparkplugTopic::parse(&self.data_topic) else { return Vec::new() };
-        let mut topics = vec![
-            own.with_kind("BIRTH"),
-            own.edge_node().with_kind("BIRTH"),
-            own.with_kind("DEATH"),
-            own.edge_node().with_kind("DEATH"),
-        ];
+        let (node, devices) = (own.edge_node(), SparkplugTopic { device: "+", ..own });
+        let mut topics = Vec::new();
+        for kind in ["BIRTH", "DEATH", "DATA"] {
+            let sources = match scope {
+                TopicScope::EdgeNode => [node, devices],
+                TopicScope::Own if kind == "DATA" => [own, own],
+                TopicScope::Own => [node, own],
+            };
+            topics.extend(sources.map(|source| source.with_kind(kind)));
+        }
         topics.dedup();
         topics
+    }
+
+    /// Returns whether the messages on a topic matter for more than their sequence numbers.
+    pub(crate) fn is_concerned(&self, topic: &str) -> bool {
+        let Some((own, topic)) = SparkplugTopic::parse(&self.data_topic).zip(SparkplugTopic::parse(topic)) else {
+            return false;
+        };
+        let is_covered = own.device == topic.device || (own.device == "+" && !topic.device.is_empty());
+        is_covered || matches!(topic.kind, "NBIRTH" | "NDEATH")
     }
 
     /// Handles a new connection by requesting a rebirth from every known edge node. Edge nodes only report changes, so
@@ -150,6 +188,7 @@ impl SparkplugHost {
         for (topic, node) in self.nodes.iter_mut() {
             node.births.values_mut().for_each(|birth| birth.is_outdated = true);
             node.rebirth_requested_at = None;
+            node.sequence.restart();
             known.extend((!node.births.is_empty()).then(|| topic.clone()));
         }
         let named = known
@@ -178,8 +217,33 @@ impl SparkplugHost {
             return Err(Failure::malformed(format!("topic exceeds {NAME_BYTES_MAX} bytes")));
         }
         let Some(topic) = SparkplugTopic::parse(name) else { return Ok(Vec::new()) };
-        let malformed = |error| Failure::malformed(format!("{name}: invalid Sparkplug B payload: {error}"));
-        let mut message = Payload::read(payload, RESPONSE_BYTES_MAX).map_err(malformed)?;
+        let malformed = |error| Failure::malformed(format!("invalid Sparkplug B payload: {error}"));
+        let message = Payload::read(payload, RESPONSE_BYTES_MAX).map_err(malformed)?;
+        let number = message.seq;
+        let mut events = if self.is_concerned(name) { self.process(name, topic, message, now)? } else { Vec::new() };
+        let key = topic.edge_node().with_kind("CMD");
+        let Some(node) = self.nodes.get(&key).filter(|_| self.checks_sequence) else { return Ok(events) };
+        if matches!(topic.kind, "NBIRTH" | "NDEATH") {
+            node.sequence.restart();
+        }
+        // A death certificate is prepared when the edge node connects, so it has no place in the sequence.
+        if let Some(missing @ 1..) = number.filter(|_| topic.kind != "NDEATH").map(|seq| node.sequence.advance(seq)) {
+            events.push(SparkplugEvent::Gap { topic: name.to_owned(), missing });
+        }
+        let is_requested = events.iter().any(|event| matches!(event, SparkplugEvent::Rebirth { .. }));
+        if node.sequence.take_rebirth(REBIRTH_INTERVAL, now) && !is_requested {
+            events.push(rebirth(key, false));
+        }
+        Ok(events)
+    }
+
+    fn process(
+        &mut self,
+        name: &str,
+        topic: SparkplugTopic<'_>,
+        mut message: Payload,
+        now: Instant,
+    ) -> Result<Vec<SparkplugEvent>, Failure> {
         let key = topic.edge_node().with_kind("CMD");
         match topic.kind {
             "NBIRTH" | "DBIRTH" => {
@@ -262,11 +326,16 @@ impl SparkplugHost {
         node.rebirth_requested_at = Some(now);
         let is_repeated = std::mem::replace(&mut node.awaits_birth, true);
         self.evict();
-        let timestamp = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
-        let (name, datatype) = (Some(REBIRTH.to_owned()), Some(BOOLEAN));
-        let metrics = vec![Metric { name, timestamp, datatype, boolean_value: Some(true), ..Metric::default() }];
-        Some(SparkplugEvent::Rebirth { topic, payload: Payload { timestamp, metrics }.encode_to_vec(), is_repeated })
+        Some(rebirth(topic, is_repeated))
     }
+}
+
+/// Builds the rebirth request for an edge node's command topic.
+fn rebirth(topic: String, is_repeated: bool) -> SparkplugEvent {
+    let timestamp = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
+    let (name, datatype) = (Some(REBIRTH.into()), Some(BOOLEAN));
+    let metrics = vec![Metric { name, timestamp, datatype, boolean_value: Some(true), ..Metric::default() }];
+    SparkplugEvent::Rebirth { topic, payload: Payload { timestamp, metrics, seq: None }.encode_to_vec(), is_repeated }
 }
 
 /// Returns the birth properties that apply to later data. The quality in a birth describes only the birth's own value,
@@ -326,7 +395,7 @@ fn data_events(topic: SparkplugTopic<'_>, message: Payload) -> Vec<SparkplugEven
             Some(part) => part.metrics.push(metric),
             None => {
                 bytes = length;
-                parts.push(Payload { timestamp: message.timestamp, metrics: vec![metric] });
+                parts.push(Payload { timestamp: message.timestamp, metrics: vec![metric], seq: None });
             }
         }
     }

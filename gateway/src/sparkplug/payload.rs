@@ -1,5 +1,5 @@
 //! The subset of `sparkplug_b.proto` that mappings read. Nested messages that the gateway does not inspect are declared
-//! as bytes, which have the same wire format.
+//! as bytes, which have the same wire format. So are strings, because one byte that is not UTF-8 must not fail a message.
 use flate2::read::{GzDecoder, ZlibDecoder};
 use prost::Message;
 use std::io::{self, Read};
@@ -13,6 +13,8 @@ pub(super) struct Payload {
     pub(super) timestamp: Option<u64>,
     #[prost(message, repeated, tag = "2")]
     pub(super) metrics: Vec<Metric>,
+    #[prost(uint64, optional, tag = "3")]
+    pub(super) seq: Option<u64>,
 }
 
 /// The fields of a payload that are used for compression.
@@ -44,15 +46,15 @@ impl Payload {
 
     /// Returns the `bdSeq` number, which a birth shares with its death certificate.
     pub(super) fn session(&self) -> Option<u64> {
-        let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some("bdSeq"))?;
+        let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some(b"bdSeq".as_slice()))?;
         metric.long_value.or(metric.int_value.map(u64::from))
     }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Metric {
-    #[prost(string, optional, tag = "1")]
-    pub(super) name: Option<String>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub(super) name: Option<Vec<u8>>,
     #[prost(uint64, optional, tag = "2")]
     pub(super) alias: Option<u64>,
     #[prost(uint64, optional, tag = "3")]
@@ -79,8 +81,8 @@ pub(super) struct Metric {
     pub(super) double_value: Option<f64>,
     #[prost(bool, optional, tag = "14")]
     pub(super) boolean_value: Option<bool>,
-    #[prost(string, optional, tag = "15")]
-    pub(super) string_value: Option<String>,
+    #[prost(bytes = "vec", optional, tag = "15")]
+    pub(super) string_value: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "16")]
     pub(super) bytes_value: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "17")]

@@ -19,7 +19,7 @@ fn handle_message(host: &mut SparkplugHost, topic: &str, payload: &[u8]) -> Vec<
 }
 
 fn encoded(metrics: Vec<Metric>) -> Vec<u8> {
-    Payload { metrics, timestamp: Some(u64::MAX) }.encode_to_vec()
+    Payload { metrics, timestamp: Some(u64::MAX), seq: None }.encode_to_vec()
 }
 
 fn death(session: u64) -> Vec<u8> {
@@ -63,8 +63,49 @@ fn rate_limits_rebirth_requests() {
     let [SparkplugEvent::Rebirth { topic, payload, is_repeated: false }] = &events[..] else { panic!("{events:?}") };
     assert_eq!(topic, "spBv1.0/plant/NCMD/line-1");
     let metric = Payload::decode(&payload[..]).unwrap().metrics.remove(0);
-    assert_eq!((metric.name.as_deref(), metric.boolean_value), (Some(REBIRTH), Some(true)));
+    assert_eq!((metric.name.as_deref(), metric.boolean_value), (Some(REBIRTH.as_bytes()), Some(true)));
     assert_eq!((at(REBIRTH_INTERVAL - Duration::from_millis(1)).len(), at(REBIRTH_INTERVAL).len()), (0, 1));
+}
+
+fn numbered(payload: &[u8], seq: u64) -> Vec<u8> {
+    Payload { seq: Some(seq), ..Payload::decode(payload).unwrap() }.encode_to_vec()
+}
+
+#[test]
+fn gap_in_the_shared_sequence_is_reported_and_triggers_a_rebirth() {
+    let mut host = SparkplugHost { checks_sequence: true, ..host("DDATA/line-1/mill") };
+    let mut send = |topic: &str, payload: &[u8], seq| handle_message(&mut host, topic, &numbered(payload, seq));
+    send("NBIRTH/line-1", BIRTH, 0);
+    send("DBIRTH/line-1/mill", BIRTH, 1);
+    assert_eq!(send("DDATA/line-1/lathe", DATA, 2), [], "another device only advances the sequence");
+    assert_eq!(send("NDATA/line-1", DATA, 3), []);
+    assert_eq!(temperature(&send("DDATA/line-1/mill", DATA, 4)), -6);
+    let events = send("DDATA/line-1/mill", DATA, 8);
+    assert_eq!(temperature(&events[..1]), -6, "the message itself still counts");
+    let [_, SparkplugEvent::Gap { missing: 3, .. }, SparkplugEvent::Rebirth { topic, .. }] = &events[..] else {
+        panic!("{events:?}")
+    };
+    assert_eq!(topic, "spBv1.0/plant/NCMD/line-1");
+    assert!(matches!(send("NDATA/line-1", DATA, 10)[..], [SparkplugEvent::Gap { missing: 1, .. }]));
+    send("NBIRTH/line-1", BIRTH, 0);
+    assert_eq!(temperature(&send("DBIRTH/line-1/mill", BIRTH, 1)), -5);
+}
+
+#[test]
+fn sequence_is_only_checked_with_all_topics_of_the_edge_node() {
+    let mut host = host("DDATA/line-1/mill");
+    let kinds = |scope| host.topics(scope).join(" ").replace("spBv1.0/plant/", "").replace("/line-1", "");
+    assert_eq!(kinds(TopicScope::Own), "NBIRTH DBIRTH/mill NDEATH DDEATH/mill DDATA/mill");
+    assert_eq!(kinds(TopicScope::EdgeNode), "NBIRTH DBIRTH/+ NDEATH DDEATH/+ NDATA DDATA/+");
+    handle_message(&mut host, "DBIRTH/line-1/mill", BIRTH);
+    assert_eq!(temperature(&handle_message(&mut host, "DDATA/line-1/mill", &numbered(DATA, 40))), -6);
+}
+
+#[test]
+fn string_that_is_not_utf8_does_not_fail_the_message() {
+    let mut birth = Payload::decode(BIRTH).unwrap();
+    (birth.metrics[2].name, birth.metrics[2].string_value) = (Some(b"K\xfchler".into()), Some(b"\xb5S".into()));
+    assert_eq!(temperature(&handle_message(&mut host("NDATA/a"), "NBIRTH/a", &birth.encode_to_vec())), -5);
 }
 
 #[test]
@@ -89,7 +130,8 @@ fn edge_node_death_covers_devices_unless_outdated() {
 #[test]
 fn splits_large_birth_and_bounds_alias_expansion() {
     let mut host = host("NDATA/a");
-    let named = |alias: u64| Metric { name: Some(format!("{alias:01019}")), alias: Some(alias), ..Metric::default() };
+    let named =
+        |alias: u64| Metric { name: Some(format!("{alias:01019}").into()), alias: Some(alias), ..Metric::default() };
     let parts = handle_message(&mut host, "NBIRTH/a", &encoded((0..100).map(named).collect()));
     let metrics = |part: &SparkplugEvent| match part {
         SparkplugEvent::Data { payload, .. } if payload.len() <= PAYLOAD_BYTES_MAX => {
@@ -112,7 +154,7 @@ fn evicts_births_beyond_limits() {
         handle_message(&mut host, &format!("NBIRTH/{node}"), &[]);
     }
     assert_eq!(host.nodes.len(), NODES_MAX as usize);
-    let large = encoded(vec![Metric { name: Some("n".repeat(BIRTHS_BYTES_MAX / 2)), ..Metric::default() }]);
+    let large = encoded(vec![Metric { name: Some(vec![b'n'; BIRTHS_BYTES_MAX / 2]), ..Metric::default() }]);
     handle_message(&mut host, "NBIRTH/a", &large);
     handle_message(&mut host, "NBIRTH/b", &large);
     assert_eq!(host.nodes.len(), 1);

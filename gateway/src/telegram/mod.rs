@@ -128,10 +128,3 @@ impl Decryptor {
         self.files.iter().find_map(|file| file.get_keys(meter))
     }
 }
-
-impl Failure {
-    /// Returns whether a subscription is reporting a rejected telegram. The connection stays open after such a failure.
-    pub fn is_rejected_telegram(&self) -> bool {
-        self.code == FailureCode::NotAllowed && self.transient
-    }
-}

@@ -6,7 +6,7 @@ use crate::{
         ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_PERIOD, BUDGET_PERIOD_MAX, MAILBOX_MAX, SUBSCRIPTIONS_MAX, TENANTS_MAX,
     },
 };
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,10 +20,10 @@ pub(crate) struct RawTenant {
     account: Tenant,
     gas: Option<u64>,
     period_seconds: Option<u64>,
+    #[serde(default)]
+    must_pay: bool,
     subscriptions: Option<usize>,
     attempts: Option<usize>,
-    #[serde(default)]
-    accepts: BTreeSet<B256>,
 }
 
 /// A tenant's budget and its shares of the gateway.
@@ -32,10 +32,12 @@ pub(crate) struct TenantLimits {
     /// The gas that the gateway spends for the tenant in each period, or `None` for no limit.
     pub(crate) gas: Option<u64>,
     pub(crate) period: Duration,
+    /// Whether the tenant's messages are only published while it has an allowance for this gateway.
+    pub(crate) must_pay: bool,
     pub(crate) subscriptions: usize,
     /// The number of concurrent attempts.
     pub(crate) attempts: usize,
-    /// The number of device messages that are held until they are on chain.
+    /// The number of slots for signed messages in memory.
     pub(crate) messages: usize,
 }
 
@@ -43,8 +45,6 @@ pub(crate) struct TenantLimits {
 #[derive(Debug)]
 pub struct Tenants {
     limits: BTreeMap<Tenant, TenantLimits>,
-    /// The things and fleets that each tenant has accepted although it did not register them.
-    accepted: BTreeMap<Tenant, BTreeSet<B256>>,
 }
 
 impl Tenants {
@@ -69,6 +69,9 @@ impl Tenants {
             }
             if sections.insert(section.account, section).is_some() {
                 return Err(invalid(field("account"), section.account, "this account already has a section"));
+            }
+            if section.must_pay && section.account == Tenant::Anyone {
+                return Err(invalid(field("must_pay"), true, "only an account can be required to pay; name it"));
             }
             if section.gas == Some(0) {
                 return Err(invalid(field("gas"), 0, "must be at least 1"));
@@ -96,14 +99,14 @@ impl Tenants {
             let limits = TenantLimits {
                 gas: section.and_then(|section| section.gas).or(config.has_default_budget.then_some(BUDGET_GAS)),
                 period: section.and_then(|section| section.period_seconds).map_or(BUDGET_PERIOD, Duration::from_secs),
+                must_pay: section.is_some_and(|section| section.must_pay),
                 subscriptions: section.and_then(|section| section.subscriptions).unwrap_or(subscriptions),
                 attempts: section.and_then(|section| section.attempts).unwrap_or(attempts),
                 messages: MAILBOX_MAX.checked_div(named.len()).unwrap_or_default(),
             };
             (*tenant, limits)
         });
-        let accepted = sections.iter().map(|(tenant, section)| (*tenant, section.accepts.clone())).collect();
-        Ok(Self { limits: limits.collect(), accepted })
+        Ok(Self { limits: limits.collect() })
     }
 
     /// Returns whether the gateway serves nobody.
@@ -111,13 +114,13 @@ impl Tenants {
         self.limits.is_empty()
     }
 
-    /// Returns the principal for a thing that `owner` registered itself.
+    /// Returns the principal for a thing of `owner`.
     ///
     /// # Errors
     /// Returns a `NotAllowed` failure if the gateway does not serve the account.
     pub fn principal(&self, owner: Address) -> Result<Principal, Failure> {
         let tenant = [Tenant::Account(owner), Tenant::Anyone].into_iter().find(|known| self.limits.contains_key(known));
-        tenant.map(|tenant| Principal { owner, tenant, is_withheld: false }).ok_or_else(|| Self::not_a_tenant(owner))
+        tenant.map(|tenant| Principal { owner, tenant }).ok_or_else(|| Self::not_a_tenant(owner))
     }
 
     /// Returns the failure for an owner whom a gateway does not serve.
@@ -128,36 +131,9 @@ impl Tenants {
         ))
     }
 
-    /// Returns the principal for a thing or fleet that `owner`, a tenant, is not known to have registered.
-    ///
-    /// # Errors
-    /// Returns a `NotAllowed` failure unless the tenant has accepted the thing or the gateway serves anyone.
-    pub(crate) fn principal_of_transferred(&self, owner: Address, thing: B256) -> Result<Principal, Failure> {
-        if self.accepted.get(&Tenant::Account(owner)).is_some_and(|accepted| accepted.contains(&thing)) {
-            return self.principal(owner);
-        }
-        match self.limits.contains_key(&Tenant::Anyone) {
-            true => Ok(Principal { owner, tenant: Tenant::Anyone, is_withheld: true }),
-            false => Err(Failure::not_allowed(withheld(owner))),
-        }
-    }
-
-    /// Returns whether the configuration names an account.
-    pub(crate) fn is_named(&self, account: Address) -> bool {
-        self.limits.contains_key(&Tenant::Account(account))
-    }
-
     pub(crate) fn limits(&self) -> &BTreeMap<Tenant, TenantLimits> {
         &self.limits
     }
-}
-
-/// Explains why a thing does not get the access of its owner.
-pub(super) fn withheld(owner: Address) -> String {
-    format!(
-        "owner {owner} is not known to have registered this thing; retire it and register it again, or have the \
-         operator list it in [[tenant]] accepts"
-    )
 }
 
 fn invalid(field: String, value: impl ToString, problem: &'static str) -> GatewayError {

@@ -65,8 +65,6 @@ impl fmt::Display for Tenant {
 pub struct Principal {
     pub(crate) owner: Address,
     pub(crate) tenant: Tenant,
-    /// Whether the owner is a tenant whose access is withheld, because it may not have consented to own the thing.
-    is_withheld: bool,
 }
 
 /// An operation that a section of the configuration can allow.
@@ -199,9 +197,6 @@ impl Scope {
             false => format!("\"{}\" and \"{}\"", self.operation.name(), self.effect.name()),
         };
         Failure::not_allowed(match self.origin {
-            Some(DescriptionOrigin::Owner(Principal { owner, is_withheld: true, .. })) => {
-                format!("{problem} for anyone, and {}", directory::withheld(owner))
-            }
             Some(DescriptionOrigin::Owner(Principal { owner, .. })) => format!(
                 "{problem} for owner {owner}; the operator must list this account and {operations} in a matching \
                  {section} section"

@@ -3,7 +3,6 @@ use crate::{
     GatewayConfig,
     service::limits::{ATTEMPTS_RUNNING_MAX, BUDGET_GAS, MAILBOX_MAX, SUBSCRIPTIONS_MAX, TENANTS_MAX},
 };
-use alloy_primitives::B256;
 
 const A: Address = Address::repeat_byte(0xa);
 const B: Address = Address::repeat_byte(0xb);
@@ -50,15 +49,10 @@ fn enforces_limits_of_tenant_sections() {
 }
 
 #[test]
-fn serves_other_accounts_and_transferred_things_only_as_anyone() {
-    let (accepted, pushed) = (B256::repeat_byte(1), B256::repeat_byte(2));
-    let section = format!("[[tenant]]\naccount = '{A}'\naccepts = ['{accepted}']");
-    let closed = tenants(&[Tenant::Account(A)], &section).unwrap();
+fn serves_other_accounts_only_as_anyone() {
+    let closed = tenants(&[Tenant::Account(A)], "").unwrap();
     assert_eq!(closed.principal(A).unwrap().tenant, Tenant::Account(A));
-    assert_eq!(closed.principal_of_transferred(A, accepted).unwrap().tenant, Tenant::Account(A));
     assert!(closed.principal(B).unwrap_err().reason.contains(&B.to_string()));
-    assert!(closed.principal_of_transferred(A, pushed).unwrap_err().reason.contains("register it again"));
-    let open = tenants(&[Tenant::Account(A), Tenant::Anyone], &section).unwrap();
+    let open = tenants(&[Tenant::Account(A), Tenant::Anyone], "").unwrap();
     assert_eq!(open.principal(B).unwrap().tenant, Tenant::Anyone);
-    assert_eq!(open.principal_of_transferred(A, pushed).unwrap().tenant, Tenant::Anyone);
 }

@@ -376,3 +376,14 @@ async fn fleet_subscription_requires_all_topics_to_be_allowed() {
         assert_eq!(gateway.subscribe(&model, Operation::SubscribeEvent, "e", "g").await.is_ok(), is_allowed, "{path}");
     }
 }
+
+#[tokio::test]
+async fn uses_configured_client_id_prefix() {
+    let broker = Broker::new("allow_anonymous true\nclientid_prefixes plant-");
+    let section = |port| format!("[[broker]]\nhost = '{HOST}'\nport = {port}\nclient_id_prefix = 'plant-'\n");
+    let (named, door) = (gateway(broker.port, &section(broker.port)), at(broker.port, "door", RETAIN));
+    with_retries(|| write(&named, &door, "1")).await.unwrap();
+    assert_eq!(message(&mut subscribe(&named, &door).await).await.body[..], *b"1");
+    let failure = read(&gateway(broker.port, &section(1)), &door).await.unwrap_err();
+    assert_eq!(failure.code, FailureCode::RejectedByThing, "{failure}");
+}

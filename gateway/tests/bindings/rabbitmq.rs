@@ -13,10 +13,10 @@ use lapin::{
         BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, ExchangeDeclareOptions, QueueDeclareOptions,
         QueuePurgeOptions,
     },
-    types::FieldTable,
+    types::{AMQPValue, FieldTable},
 };
 use pervade_gateway::{
-    Bindings, FailureCode, Thing,
+    Bindings, FailureCode, MessageId, Operation, StreamPosition, Thing,
     limits::{UNSETTLED_BYTES_MAX, UPLINK_BYTES_MAX},
 };
 use std::{fs, process::Command, time::Duration};
@@ -364,4 +364,57 @@ async fn slow_rabbitmq_mqtt_supports_topics_with_dots() {
     message_with_body(&mut messages, "1").await.ack_handle.accept();
     write(&gateway, &line, "2").await.unwrap();
     message_with_body(&mut messages, "2").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_rabbitmq_redelivers_in_order_and_resumes_streams() {
+    let broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    let up = queue(broker.port, "up", "");
+    with_retries(|| invoke(&gateway, &up, "{}")).await.unwrap();
+    let device = broker.device().await;
+    for kind in ["classic", "quorum", "stream"] {
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
+        device.queue_declare(kind.into(), QueueDeclareOptions::durable(), arguments).await.unwrap();
+        let door = queue(broker.port, kind, "");
+        let resume =
+            async |position| gateway.resume(&door, Operation::SubscribeEvent, "e", "g", position).await.unwrap();
+        let send = async |data: u64| invoke(&gateway, &door, &format!(r#"{{"data": {data}}}"#)).await.unwrap();
+        // A stream starts with the messages that follow the subscription.
+        let mut events = resume(None).await;
+        let first = loop {
+            send(0).await;
+            if let Ok(message) = timeout(Duration::from_secs(1), message(&mut events)).await {
+                break message;
+            }
+        };
+        let (endpoint, mut last) = (first.identity.connection.endpoint, first.identity.id);
+        first.ack_handle.accept();
+        let mut held = Vec::new();
+        for data in 1..=3 {
+            send(data).await;
+            held.push(message_with_body(&mut events, &data.to_string()).await);
+        }
+        if let MessageId::Offset(offset) = held[0].identity.id {
+            last = MessageId::Offset(offset - 1);
+        }
+        drop(events);
+        // Wait until the broker has noticed that the consumer is gone.
+        let passive = QueueDeclareOptions { passive: true, ..Default::default() };
+        while device.queue_declare(kind.into(), passive, FieldTable::default()).await.unwrap().consumer_count() > 0 {}
+        send(4).await;
+        assert_eq!(matches!(last, MessageId::Offset(_)), kind == "stream");
+        // A queue must ignore the position of a stream that it has replaced.
+        let offset = if let MessageId::Offset(offset) = last { offset } else { 1_000 };
+        let mut events = resume(Some(StreamPosition { endpoint, offset })).await;
+        let mut again = vec![message_with_body(&mut events, "1").await];
+        for _ in 2..=4 {
+            again.push(message(&mut events).await);
+        }
+        assert!(again.iter().map(|message| &message.body[..]).eq([b"1", b"2", b"3", b"4"]), "{kind}: {again:?}");
+        assert!(held.iter().zip(&again).all(|(first, again)| first.identity.id == again.identity.id), "{kind}");
+        let flags = again.iter().map(|message| message.identity.is_redelivered);
+        assert!(flags.eq((1..=4).map(|data| data < 4 && kind != "stream")), "{kind}: {again:?}");
+    }
 }

@@ -42,7 +42,10 @@ async fn decrypts_telegrams_and_survives_rejected_ones() {
     let other_meter = TELEGRAM.replace("9987", "0087").into_bytes();
     for (body, reason) in [(PLAIN.to_vec(), "not encrypted"), (other_meter, "no key for meter KAM76348700")] {
         let failure = send(body).await.unwrap_err();
-        assert!(failure.is_rejected_telegram() && failure.reason.contains(reason), "{failure}");
+        assert!(
+            failure.message.as_ref().is_some_and(|origin| origin.topic == "meter") && failure.reason.contains(reason),
+            "{failure}"
+        );
     }
     assert_eq!(send(hex::decode(TELEGRAM).unwrap()).await.unwrap().body, PLAIN);
 }

@@ -13,6 +13,7 @@ mod status_server;
 
 use crate::{
     NodeError,
+    checkpoint::Ancestry,
     config::{GcMode, NodeConfig, SyncMode},
     datadir::DataDir,
     pacing::unix_seconds,
@@ -20,6 +21,7 @@ use crate::{
     snapshot::SnapshotJoin,
 };
 use pervade_chainspec::ChainSpec;
+use pervade_p2p::{MemberPeers, NetworkConfig};
 use pervade_storage::{Restore, RestoreStatus};
 use std::{sync::Arc, time::Duration};
 
@@ -56,9 +58,11 @@ pub async fn prepare(
     let restore_status = Restore::status(&datadir.database(), &options)?;
     let Some(plan) = plan(config, datadir, spec, restore_status) else { return Ok(()) };
     datadir.prepare_for_snapshot(spec, config.chain.chain.as_deref(), restore_status)?;
-    let network = config.network_config(datadir.root())?;
+    let network = NetworkConfig { members: MemberPeers::at_genesis(spec), ..config.network_config(datadir.root())? };
+    let ancestry = config.network.checkpoint.map(|checkpoint| Ancestry::new(checkpoint, datadir)).transpose()?;
     let mut join =
-        SnapshotJoin::start(spec.clone(), datadir.clone(), options, restore_status, network, shutdown.clone())?;
+        SnapshotJoin::start(spec.clone(), datadir.clone(), options, restore_status, network, shutdown.clone())?
+            .with_ancestry(ancestry);
     let downloaded = download_snapshot(config, spec, plan, restore_status, &mut join).await;
     join.stop().await;
     if downloaded?.is_none() && !shutdown.is_triggered() {

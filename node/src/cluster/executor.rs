@@ -93,14 +93,19 @@ impl Executor {
         Ok(NextHeight { start, pacing, due_s })
     }
 
-    /// Builds a block. Returns `None` if the round is already over or this node is not a validator.
+    /// Builds a block. Returns `None` if the round is already over, this node is not a validator, or the checkpoint
+    /// shows that the height is decided.
     fn build(&mut self, height: u64, round: u32, budget_ms: u64) -> Result<Option<JobOutcome>, NodeError> {
         // Requests pile up while blocks take longer than a round. Building them would only delay the current one.
         if self.view.has_left_round(height, round) {
             return Ok(None);
         }
         let head = self.ledger.ledger().head();
-        let Some(proposer) = self.account.filter(|_| self.is_next(height)) else { return Ok(None) };
+        let Some(proposer) =
+            self.account.filter(|_| self.is_next(height) && !self.ledger.ledger().is_below_checkpoint())
+        else {
+            return Ok(None);
+        };
         let attributes = ProposalAttributes {
             timestamp: unix_seconds().max(head.header().timestamp),
             proposer,
@@ -134,7 +139,7 @@ impl Executor {
         let verdict = match verdict {
             Verdict::Valid { timestamp_s, paid } => BlockVerdict::Valid { timestamp_s, paid },
             Verdict::Mismatch { reason } => {
-                tracing::warn!(height, %block_hash, reason, "block body does not match its hash");
+                tracing::warn!(height, %block_hash, reason, "block does not match the expected hash");
                 BlockVerdict::Mismatch
             }
             Verdict::Invalid { reason } => {
@@ -163,6 +168,8 @@ impl Executor {
         let head = self.ledger.ledger().head();
         let earliest = self.view.earliest(self.ledger.ledger().storage().first_block());
         self.network.update_head(head_of(&head, earliest));
+        self.network
+            .update_members(members::member_peers(self.ledger.ledger().spec(), self.ledger.ledger().storage())?);
         let transactions = head.senders.len();
         Ok(JobOutcome::Committed { transactions, next: self.next_height()? })
     }

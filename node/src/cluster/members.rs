@@ -1,6 +1,14 @@
-//! Logs changes to the validator set.
+//! Reads the members' nodes, and logs changes to the validator set.
 use alloy_primitives::Address;
-use pervade_chainspec::ValidatorConfig;
+use pervade_chainspec::{ChainSpec, ValidatorConfig};
+use pervade_evm_ext::governance;
+use pervade_p2p::MemberPeers;
+use pervade_storage::{Storage, StorageError};
+
+/// Returns the peers that the last committed state admits to a closed network.
+pub(crate) fn member_peers(spec: &ChainSpec, storage: &Storage) -> Result<MemberPeers, StorageError> {
+    Ok(MemberPeers::new(spec, governance::nodes(spec, storage.latest_view())?))
+}
 
 /// The difference between two validator sets, by account.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -35,5 +35,6 @@ mod view;
 mod work;
 
 pub(crate) use executor::head_of;
+pub(crate) use members::member_peers;
 pub use start::{Cluster, ClusterSettings};
 pub use view::{BEHIND_BLOCKS, LocalView};

@@ -13,6 +13,7 @@ use crate::{
     NodeError,
     ledger::{ClusterLedger, Ledger, validators},
     metrics,
+    relay::StreamRelay,
     responses::ResponsePool,
     shutdown::Shutdown,
     signer::{SignerClient, SignerSettings},
@@ -58,6 +59,8 @@ pub struct ClusterSettings {
     pub backfill: Option<u64>,
     /// The collector of signed gateway responses.
     pub responses: Arc<ResponsePool>,
+    /// The relay for messages between the gateways of a stream.
+    pub relay: Arc<StreamRelay>,
 }
 
 /// Handles to the running components of a networked node.
@@ -123,6 +126,7 @@ impl Cluster {
             runtime.clone(),
         )?;
         settings.responses.join(network.clone(), events.take_topic(Topic::Gateway));
+        settings.relay.join(network.clone(), events.take_topic(Topic::Streams));
         tokio::spawn(transactions::broadcast(broadcast_receiver, network.clone(), pool.clone(), shutdown.clone()));
         tokio::spawn(list_peers(network.clone(), view.clone(), shutdown.clone()));
 

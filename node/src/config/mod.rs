@@ -12,19 +12,20 @@ use crate::{
     NodeError,
     datadir::DataDir,
     files,
-    keys::read_api_keys,
+    keys::{read_api_keys, read_token_issuer},
     signer::{SignerSettings, TlsFiles},
     tls,
 };
 use alloy_primitives::U256;
 use clap::Args;
 use pervade_chainspec::params;
-use pervade_p2p::{Admission, Multiaddr, NetworkConfig};
+use pervade_p2p::{Admission, Multiaddr, NetworkConfig, PeerId};
 use pervade_rpc::{RpcConfig, RpcLimits};
 use pervade_storage::{HistoryMode, StorageOptions};
 use pervade_txpool::PoolConfig;
 use serde::Serialize;
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, SocketAddr},
     path::Path,
 };
@@ -195,7 +196,10 @@ impl NetworkSettings {
             let reason = format!("`{text}` is not a peer ID; use the part of the peer's address after /p2p/");
             text.parse().map_err(|_| NodeError::Setting { setting: "allowed-peers", reason })
         };
-        let allowed = self.allowed_peers.0.iter().map(parse).collect::<Result<_, _>>()?;
+        let mut allowed = self.allowed_peers.0.iter().map(parse).collect::<Result<BTreeSet<PeerId>, _>>()?;
+        // A node with an old state may know none of the current members' nodes.
+        allowed
+            .extend(self.bootnodes.0.iter().filter_map(|address| address.rsplit('/').next()?.parse::<PeerId>().ok()));
         Ok(if self.closed { Admission::Closed(allowed) } else { Admission::Open })
     }
 }
@@ -258,8 +262,12 @@ impl NodeConfig {
         if self.rpc.tls_key.is_some() && self.rpc.tls_cert.is_none() {
             return invalid("rpc.tls-key", "requires --rpc.tls-cert".into());
         }
-        if self.rpc.auth && self.rpc.keys.is_none() {
-            return invalid("rpc.auth", "requires --rpc.keys: name the file with the API keys".into());
+        if self.rpc.auth && self.rpc.keys.is_none() && self.rpc.jwks.is_none() {
+            return invalid("rpc.auth", "requires --rpc.keys or --rpc.jwks: name the file with the keys".into());
+        }
+        let token_settings = [self.rpc.jwks.is_some(), self.rpc.jwt_issuer.is_some(), self.rpc.jwt_audience.is_some()];
+        if token_settings.contains(&true) && token_settings.contains(&false) {
+            return invalid("rpc.jwks", "set --rpc.jwks, --rpc.jwt-issuer and --rpc.jwt-audience together".into());
         }
         if !self.network.closed && !self.network.allowed_peers.0.is_empty() {
             return invalid("allowed-peers", "requires --closed; without it, every peer is allowed".into());
@@ -315,13 +323,18 @@ impl NodeConfig {
     /// Returns the configuration of the JSON-RPC servers.
     ///
     /// # Errors
-    /// Returns an error if a proxy address, the API key file or the TLS certificate is invalid.
+    /// Returns an error if a proxy address, a key file or the TLS certificate is invalid.
     pub fn rpc_config(&self) -> Result<RpcConfig, NodeError> {
         let keys = self.rpc.keys.as_deref().map(read_api_keys).transpose()?;
         let key = |certificate| self.rpc.tls_key.as_deref().unwrap_or(certificate);
         let tls = self.rpc.tls_cert.as_deref().map(|certificate| tls::server(certificate, key(certificate)));
+        let tokens = match (&self.rpc.jwks, &self.rpc.jwt_issuer, &self.rpc.jwt_audience) {
+            (Some(file), Some(issuer), Some(audience)) => Some(read_token_issuer(file, issuer, audience)?),
+            _ => None,
+        };
         Ok(RpcConfig {
             keys: keys.unwrap_or_default(),
+            tokens,
             requires_key: self.rpc.auth,
             proxies: self.proxies()?,
             tls: tls.transpose()?,

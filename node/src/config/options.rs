@@ -7,6 +7,7 @@ use super::{
     values::{ExternalAddress, GcMode, List, LogFormat, Period, SyncMode},
 };
 use crate::signer::SignerAddress;
+use pervade_gateway::JOURNAL_MEGABYTES_DEFAULT;
 use pervade_p2p::{PEERS_MAX_DEFAULT, PORT_DEFAULT};
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -60,7 +61,7 @@ section! {
     }
     optional {
         /// Number of recent blocks to keep with --gcmode full. Older blocks are pruned with their transactions,
-        /// receipts and logs. If unset, all blocks are kept
+        /// receipts, logs and observations. If unset, all blocks are kept
         chain: u64 ["history.chain", "PERVADE_HISTORY_CHAIN", "N"];
     }
 }
@@ -90,6 +91,9 @@ section! {
         allow: List ["gateway.allow", "PERVADE_GATEWAY_ALLOW", "URLS"] = List::default();
         /// Accounts whose things may use the URLs of --gateway.allow, or * for anyone [default: none; * with --dev]
         tenants: List ["gateway.tenants", "PERVADE_GATEWAY_TENANTS", "ACCOUNTS"] = List::default();
+        /// Megabytes of device messages that the gateway keeps in the data directory until they are on chain [default:
+        /// 4096]
+        journal_size: u64 ["gateway.journal-size", "PERVADE_GATEWAY_JOURNAL_SIZE", "MB"] = JOURNAL_MEGABYTES_DEFAULT;
     }
     optional {
         /// Run an embedded gateway with this TOML file, which lists its allowed URLs and credentials
@@ -105,7 +109,7 @@ section! {
     /// The peer-to-peer network. Only chains with validators use it, and `--dev` does not.
     NetworkOptions => NetworkSettings (dev)
     switches {
-        /// Accept only --trusted-peers and --allowed-peers, and send nothing to any other peer [default: false]
+        /// Accept only the members' nodes and the configured peers, and send nothing to any other peer [default: false]
         closed ["closed", "PERVADE_CLOSED"] = false;
         /// Exchange peer addresses with other nodes [default: true]
         discovery ["discovery", "PERVADE_DISCOVERY"] = true;
@@ -126,8 +130,8 @@ section! {
         bootnodes: List ["bootnodes", "PERVADE_BOOTNODES", "ADDRESSES"] = List::default();
         /// Peers that stay connected and take priority over all others, typically the other validators [default: none]
         trusted_peers: List ["trusted-peers", "PERVADE_TRUSTED_PEERS", "ADDRESSES"] = List::default();
-        /// Peer IDs that may connect with --closed in addition to the trusted peers, typically followers [default:
-        /// none]
+        /// Peer IDs that may connect with --closed in addition to the members' nodes, the trusted peers and the boot
+        /// nodes [default: none]
         allowed_peers: List ["allowed-peers", "PERVADE_ALLOWED_PEERS", "IDS"] = List::default();
         /// Maximum number of untrusted peers [default: 50]
         max_peers: usize ["max-peers", "PERVADE_MAX_PEERS", "N"] = PEERS_MAX_DEFAULT;
@@ -136,6 +140,8 @@ section! {
         /// Download the blocks, receipts and commit certificates that precede the snapshot, back to this block; 0 for
         /// all
         backfill: u64 ["backfill", "PERVADE_BACKFILL", "BLOCK"];
+        /// Trusted block, as printed by `pervade checkpoint`. The node accepts only a chain that leads through it
+        checkpoint: crate::checkpoint::Checkpoint ["checkpoint", "PERVADE_CHECKPOINT", "NUMBER:HASH"];
         /// Private key file for the node's peer ID, created if missing [default: nodekey in the data directory]
         nodekey: PathBuf ["nodekey", "PERVADE_NODEKEY", "FILE"];
         /// Public address to advertise when the node is behind NAT
@@ -215,8 +221,8 @@ section! {
     /// The JSON-RPC limits, client identification and TLS settings.
     RpcOptions => RpcSettings (dev)
     switches {
-        /// Require an API key from --rpc.keys for HTTP, WebSocket and the explorer. Health probes stay open [default:
-        /// false]
+        /// Require an API key from --rpc.keys or a token for HTTP, WebSocket and the explorer. Health probes stay open
+        /// [default: false]
         auth ["rpc.auth", "PERVADE_RPC_AUTH"] = false;
         /// Accept transactions without a chain ID (EIP-155), which are valid on every chain. Multicall3 and CreateX are
         /// deployed with such transactions [default: false; true with --dev]
@@ -237,6 +243,12 @@ section! {
         /// File with one API key per line, followed by its roles: KEY read,send,debug. Each key has its own rate limits,
         /// regardless of the client's address
         keys: PathBuf ["rpc.keys", "PERVADE_RPC_KEYS", "FILE"];
+        /// File with the JSON Web Key Set of an identity provider, whose access tokens then work like API keys
+        jwks: PathBuf ["rpc.jwks", "PERVADE_RPC_JWKS", "FILE"];
+        /// The iss claim that a token must have
+        jwt_issuer: String ["rpc.jwt-issuer", "PERVADE_RPC_JWT_ISSUER", "URL"];
+        /// The name of this node in the aud claim of a token
+        jwt_audience: String ["rpc.jwt-audience", "PERVADE_RPC_JWT_AUDIENCE", "NAME"];
         /// PEM certificate file. Enables TLS on the HTTP and WebSocket servers
         tls_cert: PathBuf ["rpc.tls-cert", "PERVADE_RPC_TLS_CERT", "FILE"];
         /// PEM file with the certificate's private key [default: the certificate file]

@@ -9,7 +9,7 @@ mod secret;
 pub use keystore::{read_keystore, stored_address, write_keystore};
 pub use password::{read_new_password, read_password};
 pub(crate) use secret::check_mode;
-pub use secret::read_api_keys;
+pub use secret::{read_api_keys, read_token_issuer};
 
 use alloy_primitives::{Address, Bytes};
 use alloy_signer_local::PrivateKeySigner;

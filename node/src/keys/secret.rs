@@ -1,6 +1,6 @@
 //! Reads files that contain secrets. Only the owner and the group may have read access to them.
 use crate::NodeError;
-use pervade_rpc::ApiKey;
+use pervade_rpc::{ApiKey, TokenIssuer};
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 /// The forbidden permission bits: any access by others, and write access by the group.
@@ -50,6 +50,15 @@ pub fn read_api_keys(file: &Path) -> Result<Vec<ApiKey>, NodeError> {
         keys.push(key.map_err(|reason| invalid(file, "rpc.keys", format!("line {number}: {reason}")))?);
     }
     Ok(keys)
+}
+
+/// Reads the JSON Web Key Set of an identity provider. The keys are public, so any user may read the file.
+///
+/// # Errors
+/// Returns an error if the file is unreadable or malformed, or has no usable key.
+pub fn read_token_issuer(file: &Path, issuer: &str, audience: &str) -> Result<TokenIssuer, NodeError> {
+    let key_set = fs::read_to_string(file).map_err(NodeError::file("read", file))?;
+    TokenIssuer::new(issuer, audience, &key_set).map_err(|error| invalid(file, "rpc.jwks", error.to_string()))
 }
 
 fn parse_api_key(line: &str, earlier: &[ApiKey]) -> Result<ApiKey, String> {

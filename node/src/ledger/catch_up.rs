@@ -61,6 +61,9 @@ impl ClusterLedger {
                     break;
                 }
                 let certified = (certificate.height, certificate.block_hash);
+                if !ledger.fits_checkpoint(certificate.height, certificate.block_hash)? {
+                    break;
+                }
                 let executed = decode(body)
                     .ok()
                     .filter(|block| (block.header.number, block.header.hash_slow()) == certified)
@@ -72,7 +75,9 @@ impl ClusterLedger {
                 difficulty = executed.total_difficulty;
                 staged.push(executed, certificate.encoded().into())?;
             }
-            Ok(staged.commit()?)
+            let committed = staged.commit()?;
+            ledger.note_checkpoint();
+            Ok(committed)
         })
     }
 }

@@ -52,7 +52,8 @@ pub enum Verdict {
         paid: Option<Address>,
     },
     /// The bytes do not match the hash: they are not a block, the header has another hash, or the body does not match
-    /// the header.
+    /// the header. A block that contradicts the trusted checkpoint has this verdict too, because it does not match the
+    /// hash that is known for its height.
     Mismatch {
         /// The description of the mismatch.
         reason: String,
@@ -100,6 +101,9 @@ impl ClusterLedger {
     /// Returns an error only for local failures, such as unreadable state. Problems with the block are reported in the
     /// verdict.
     pub fn validate(&mut self, hash: B256, bytes: &[u8], known: KnownSenders<'_>) -> Result<Verdict, NodeError> {
+        if !self.ledger.fits_checkpoint(self.ledger.head().number().saturating_add(1), hash)? {
+            return Ok(Verdict::Mismatch { reason: "the block does not lead to the checkpoint".to_owned() });
+        }
         if let Some(cached) = self.candidates.get(&hash) {
             return Ok(self.valid(cached.block.header()));
         }
@@ -143,6 +147,7 @@ impl ClusterLedger {
     ) -> Result<ExecutedBlock, NodeError> {
         let executed = self.take_decided(hash, bytes, known)?;
         self.ledger.storage().commit_certified(executed.clone(), &certificate)?;
+        self.ledger.note_checkpoint();
         Ok(executed)
     }
 

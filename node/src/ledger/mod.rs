@@ -23,9 +23,9 @@ pub use proof::Certificates;
 pub use recovery::replay_lost_state;
 pub use validators::validators;
 
-use crate::NodeError;
+use crate::{NodeError, checkpoint::Ancestry};
 use alloy_consensus::Header;
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{B256, Bytes, U256};
 use pervade_chainspec::{BeneficiaryRule, ChainSpec};
 use pervade_evm_ext::{
     BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
@@ -39,6 +39,8 @@ use std::sync::Arc;
 pub struct Ledger {
     spec: Arc<ChainSpec>,
     storage: Storage,
+    /// The blocks that lead to the trusted checkpoint, if the head was below it at startup.
+    ancestry: Option<Arc<Ancestry>>,
 }
 
 impl Ledger {
@@ -50,9 +52,31 @@ impl Ledger {
     /// validator sets.
     pub fn open(spec: Arc<ChainSpec>, storage: Storage) -> Result<Self, NodeError> {
         replay_lost_state(&spec, &storage)?;
-        let ledger = Self { spec, storage };
+        let ledger = Self { spec, storage, ancestry: None };
         ledger.check_validators()?;
         Ok(ledger)
+    }
+
+    /// Restricts the blocks that consensus and block sync may add to those that lead to a checkpoint.
+    pub(crate) fn with_ancestry(self, ancestry: Ancestry) -> Self {
+        Self { ancestry: Some(Arc::new(ancestry)), ..self }
+    }
+
+    /// Returns whether the head is below the trusted checkpoint, so that the next block is already decided.
+    pub fn is_below_checkpoint(&self) -> bool {
+        self.ancestry.as_ref().is_some_and(|ancestry| self.head().number() < ancestry.checkpoint().number)
+    }
+
+    /// Returns whether a block is compatible with the trusted checkpoint, if there is one.
+    fn fits_checkpoint(&self, number: u64, hash: B256) -> Result<bool, NodeError> {
+        self.ancestry.as_ref().map_or(Ok(true), |ancestry| ancestry.allows(number, hash))
+    }
+
+    /// Records the trusted checkpoint as verified if the head has just reached it.
+    fn note_checkpoint(&self) {
+        if let Some(ancestry) = &self.ancestry {
+            ancestry.on_head(self.head().number());
+        }
     }
 
     /// Returns the chain specification.

@@ -3,27 +3,37 @@
 //! ```text
 //!   commit ──► heads ┄┄► observer ──► interpret (evm-ext) ──► index (storage) ──► subscribers
 //!                          │
-//!                          └─ on startup: resumes at the end of the index, or builds a new one
+//!                          ├─ on startup: resumes at the end of the index, or builds a new one
+//!                          └─ while idle: indexes the blocks that were backfilled after a snapshot
 //! ```
 //!
-//! The observer runs on its own thread and never delays block processing. The index depends only on the blocks, so it
-//! is identical on all nodes that keep the same history, regardless of interruptions.
+//! The observer runs on its own thread and never delays block processing. The results depend only on the blocks, so they
+//! are identical on all nodes that keep the whole chain, regardless of interruptions. Only a node that lacks early
+//! blocks consults the state for the bindings and enrollments that they contained.
 mod thread;
 
 pub use thread::ObserverThread;
 
 use crate::NodeError;
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::{ChainSpec, params::SEMANTICS_ADDRESS};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::{
+    ChainSpec,
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_contracts::IThings;
 use pervade_evm_ext::{
     StoredMapping, binding,
     canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block},
-    mapping,
+    mapping, things,
 };
 use pervade_rpc::ObservedBlock;
-use pervade_storage::{LogFilter, Storage, StorageError};
-use std::{collections::BTreeMap, sync::Arc};
+use pervade_storage::{BlockObservations, Enrollment, LogFilter, ObservationOrigin, Receipt, Storage, StorageError};
+use schnellru::{ByLength, LruMap};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
+/// The number of sources whose fleet is cached, at about 80 bytes each. Beyond it, a message can cost one more read.
+const FLEET_CACHE_MAX: u32 = 1 << 18;
 /// The maximum number of cached mappings. The cache is cleared when it is full. A consortium typically has a few
 /// hundred mappings.
 const MAPPING_CACHE_MAX: usize = 1_024;
@@ -37,12 +47,22 @@ pub struct Observer {
     spec: Arc<ChainSpec>,
     storage: Storage,
     mappings: BTreeMap<B256, StoredMapping>,
+    /// The fleet of each source. It cannot change once the source has reported something.
+    fleets: LruMap<B256, Option<B256>>,
+    /// The blocks whose binding changes [`Self::scan_bindings`] has stored.
+    bindings_scanned: Range<u64>,
 }
 
 impl Observer {
     /// Creates an observer. Crash recovery must have completed on `storage`.
     pub fn new(spec: Arc<ChainSpec>, storage: Storage) -> Self {
-        Self { spec, storage, mappings: BTreeMap::new() }
+        Self {
+            spec,
+            storage,
+            mappings: BTreeMap::new(),
+            fleets: LruMap::new(ByLength::new(FLEET_CACHE_MAX)),
+            bindings_scanned: 0..0,
+        }
     }
 
     /// Returns whether blocks of this chain can contain observations.
@@ -50,53 +70,22 @@ impl Observer {
         spec.pervade().is_some()
     }
 
-    /// Creates the index if it does not exist. A new index starts at the oldest available state and includes the
-    /// bindings from all earlier blocks.
+    /// Creates the index if it does not exist. A new index starts at the first retained block.
     ///
     /// # Errors
-    /// Returns an error if a block cannot be read or a write fails.
+    /// Returns an error if a write fails.
     pub fn prepare(&mut self) -> Result<(), NodeError> {
-        if self.storage.next_unindexed_block().is_some() {
-            return Ok(());
+        if self.storage.next_unindexed_block().is_none() {
+            self.start_index()?;
         }
-        self.storage.clear_observations()?;
-        // Pruning advances during the long first scan. The short second scan catches up, so that the index starts at a
-        // block that is still available.
-        let mut first = 1;
-        for _ in 0..2 {
-            // A snapshot's block has no parent state from which its bindings could be read.
-            let oldest = self.storage.first_state().max(self.storage.first_block().saturating_add(1));
-            self.bindings_between(first, oldest)?;
-            first = oldest;
-        }
-        self.storage.start_observation_index(first)?;
-        tracing::info!(first, "building new observation index");
         Ok(())
     }
 
-    fn bindings_between(&self, mut next: u64, end: u64) -> Result<(), NodeError> {
-        let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![binding_topics().to_vec()] };
-        while next < end {
-            let blocks = match self.storage.blocks_with_logs(&filter, next, end - 1, BINDING_BLOCKS) {
-                // Bindings from pruned blocks are looked up in the state instead.
-                Err(StorageError::BlockPruned { first, .. }) => {
-                    next = first;
-                    continue;
-                }
-                blocks => blocks?,
-            };
-            for number in &blocks {
-                match self.storage.receipts(*number) {
-                    Ok(Some(receipts)) => self.storage.put_bindings(*number, &bindings_of(&receipts))?,
-                    Ok(None) | Err(StorageError::BlockPruned { .. }) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            match blocks.last() {
-                Some(last) if blocks.len() == BINDING_BLOCKS => next = last + 1,
-                _ => break,
-            }
-        }
+    fn start_index(&mut self) -> Result<(), StorageError> {
+        self.storage.clear_observations()?;
+        self.bindings_scanned = 0..0;
+        self.storage.start_observation_index(self.storage.first_block())?;
+        tracing::info!(first = self.storage.first_indexed_block(), "building new observation index");
         Ok(())
     }
 
@@ -105,14 +94,42 @@ impl Observer {
     /// # Errors
     /// Returns an error if a block cannot be read or a write fails.
     pub fn advance(&mut self) -> Result<Option<ObservedBlock>, NodeError> {
-        let Some(number) = self.storage.next_unindexed_block() else { return Ok(None) };
-        if number > self.storage.head().number() {
-            return Ok(None);
+        loop {
+            let next = self.storage.next_unindexed_block();
+            let Some(number) = next.filter(|number| *number <= self.storage.head().number()) else { return Ok(None) };
+            let records = match self.decode(number) {
+                // Pruning waits for the index, but may have passed its first block just before it was created.
+                Err(StorageError::BlockPruned { .. }) if number < self.storage.first_block() => {
+                    self.start_index()?;
+                    continue;
+                }
+                records => records?,
+            };
+            self.storage.put_observations(number, &records)?;
+            return Ok(Some(ObservedBlock { number, observations: records.observations }));
         }
+    }
+
+    /// Indexes the next block that was backfilled after a snapshot, and returns whether there was one. Call this once
+    /// the backfill has ended.
+    ///
+    /// # Errors
+    /// Returns an error if a block cannot be read or a write fails.
+    pub fn advance_backfill(&mut self) -> Result<bool, NodeError> {
+        let Some(number) = self.storage.next_backfilled_block() else { return Ok(false) };
+        let records = self.decode(number)?;
+        self.storage.put_backfilled_observations(number, &records)?;
+        if self.storage.next_backfilled_block().is_none() {
+            tracing::info!(blocks = number, "added the backfilled blocks to the observation index");
+        }
+        Ok(true)
+    }
+
+    /// Returns the observations of a block with their fleets, and records its enrollments.
+    fn decode(&mut self, number: u64) -> Result<BlockObservations, StorageError> {
         let block = self.storage.block(number)?.ok_or(StorageError::UnknownBlock { number })?;
         let receipts = self.storage.receipts(number)?.ok_or(StorageError::UnknownBlock { number })?;
-        let mut context = ObserverContext { observer: self, number };
-        let canonical = interpret_block(&block, &receipts, &mut context)?;
+        let mut canonical = interpret_block(&block, &receipts, &mut ObserverContext { observer: self, number })?;
         for failure in &canonical.failures {
             tracing::debug!(
                 height = number,
@@ -123,11 +140,87 @@ impl Observer {
                 "mapping failed to decode bound data"
             );
         }
-        self.storage.put_observations(number, &canonical.records)?;
+        self.storage.put_enrollments(&enrollments_of(&receipts))?;
+        for record in canonical.records.observations.iter_mut().filter(|at| at.origin == ObservationOrigin::Observed) {
+            record.fleet = self.fleet_of(record.source, number)?;
+        }
         metrics::counter!("pervade_observations_total").increment(canonical.records.observations.len() as u64);
         metrics::counter!("pervade_observations_undecodable_total").increment(canonical.failures.len() as u64);
-        Ok(Some(ObservedBlock { number, observations: canonical.records.observations }))
+        Ok(canonical.records)
     }
+
+    /// Returns whether the index may lack the bindings and enrollments of some blocks before `number`.
+    fn follows_gap(&self, number: u64) -> bool {
+        self.storage.first_block() > 1 || (2..=number).contains(&self.storage.first_indexed_block())
+    }
+
+    fn fleet_of(&mut self, source: B256, number: u64) -> Result<Option<B256>, StorageError> {
+        if let Some(known) = self.fleets.get(&source) {
+            return Ok(*known);
+        }
+        let mut fleet = self.storage.fleet_of(&source)?;
+        if fleet.is_none() && self.follows_gap(number) {
+            // The state forgets a fleet when it is retired, so use the earliest state that has the instance.
+            fleet = retry_if_pruned(|| {
+                let state = number.max(self.storage.first_state());
+                things::fleet_of(&self.spec, self.storage.view_at(state)?, state, source)
+            })?;
+            // If it is already forgotten, a backfill can still bring the enrollment.
+            if fleet.is_none() && self.storage.first_state() > number {
+                return Ok(None);
+            }
+        }
+        self.fleets.insert(source, fleet);
+        Ok(fleet)
+    }
+
+    /// Stores the binding changes of the blocks from `first` to `last`, ahead of their observations.
+    fn scan_bindings(&mut self, first: u64, last: u64) -> Result<(), StorageError> {
+        let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![binding_topics().to_vec()] };
+        if first <= last && !self.bindings_scanned.contains(&first) {
+            self.bindings_scanned = first..first;
+        }
+        while first <= last && self.bindings_scanned.end <= last {
+            let blocks = self.storage.blocks_with_logs(&filter, self.bindings_scanned.end, last, BINDING_BLOCKS)?;
+            for number in &blocks {
+                let receipts = self.storage.receipts(*number)?.ok_or(StorageError::UnknownBlock { number: *number })?;
+                self.storage.put_bindings(*number, &bindings_of(&receipts))?;
+            }
+            self.bindings_scanned.end = blocks.get(BINDING_BLOCKS - 1).unwrap_or(&last) + 1;
+        }
+        Ok(())
+    }
+
+    /// Returns a binding that was made before the first indexed block and is still in effect at block `number`.
+    ///
+    /// It is read from the oldest state that can show it. If a later block replaced it before that state, it is lost,
+    /// and the logs and calls until then remain undecoded.
+    fn earlier_binding(&mut self, contract: &Address, key: &B256, number: u64) -> Result<Option<B256>, StorageError> {
+        let (state, found) = retry_if_pruned(|| {
+            let state = number.saturating_sub(1).max(self.storage.first_state());
+            Ok((state, binding(&self.spec, self.storage.view_at(state)?, *contract, *key)?))
+        })?;
+        if found.is_none() {
+            return Ok(None);
+        }
+        self.scan_bindings(number, state)?;
+        let is_replaced = self.storage.binding_at(contract, key, state, u32::MAX)?.is_some();
+        Ok(found.filter(|_| !is_replaced))
+    }
+
+    /// Reads a mapping. Mappings are immutable, so the latest state is sufficient.
+    fn stored_mapping(&self, id: B256) -> Result<Option<StoredMapping>, StorageError> {
+        retry_if_pruned(|| mapping(&self.spec, self.storage.latest_view(), id))
+    }
+}
+
+fn enrollments_of(receipts: &[Receipt]) -> Vec<Enrollment> {
+    let logs = receipts.iter().flat_map(|receipt| &receipt.logs).filter(|log| log.address == THINGS_ADDRESS);
+    logs.filter_map(|log| match *log.topics() {
+        [kind, instance, fleet] if kind == IThings::Enrolled::SIGNATURE_HASH => Some(Enrollment { instance, fleet }),
+        _ => None,
+    })
+    .collect()
 }
 
 struct ObserverContext<'a> {
@@ -137,9 +230,8 @@ struct ObserverContext<'a> {
 
 impl CanonicalContext for ObserverContext<'_> {
     fn binding(&mut self, contract: &Address, key: &B256) -> Result<Option<B256>, StorageError> {
-        match self.observer.storage.binding_at(contract, key, self.number, 0)? {
-            // The binding may predate the first stored block, so look it up in the state.
-            None if self.observer.storage.first_block() > 0 => self.observer.stored_binding(contract, key, self.number),
+        match self.observer.storage.binding_at(contract, key, self.number.saturating_sub(1), u32::MAX)? {
+            None if self.observer.follows_gap(self.number) => self.observer.earlier_binding(contract, key, self.number),
             found => Ok(found),
         }
     }
@@ -156,22 +248,6 @@ impl CanonicalContext for ObserverContext<'_> {
             self.observer.mappings.insert(*id, found.clone());
         }
         Ok(found)
-    }
-}
-
-impl Observer {
-    /// Reads a mapping. Mappings are immutable, so the latest state is sufficient.
-    fn stored_mapping(&self, id: B256) -> Result<Option<StoredMapping>, StorageError> {
-        retry_if_pruned(|| mapping(&self.spec, self.storage.latest_view(), id))
-    }
-
-    /// Reads a contract's binding from the state before block `number`, or from the oldest available state if that one
-    /// is pruned.
-    fn stored_binding(&self, contract: &Address, key: &B256, number: u64) -> Result<Option<B256>, StorageError> {
-        retry_if_pruned(|| {
-            let view = self.storage.view_at(number.saturating_sub(1).max(self.storage.first_state()))?;
-            binding(&self.spec, view, *contract, *key)
-        })
     }
 }
 

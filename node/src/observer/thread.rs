@@ -21,19 +21,21 @@ pub struct ObserverThread {
 
 impl ObserverThread {
     /// Starts the thread. Blocks that are committed after this call are announced once they are indexed.
+    /// Backfilled blocks are indexed once they reach back to `backfill_to`, if a backfill is configured.
     ///
     /// # Errors
     /// Returns an error if the thread cannot be spawned.
     pub fn start(
         spec: Arc<ChainSpec>,
         storage: Storage,
+        backfill_to: Option<u64>,
         announced: broadcast::Sender<Arc<ObservedBlock>>,
         shutdown: Shutdown,
     ) -> Result<Self, NodeError> {
         let announce_after = storage.head().number();
         let work = move || {
             let mut observer = Observer::new(spec, storage);
-            if let Err(error) = run(&mut observer, announce_after, &announced, &shutdown) {
+            if let Err(error) = run(&mut observer, announce_after, backfill_to, &announced, &shutdown) {
                 // The chain continues without the index. If a write failed, storage has already stopped the node.
                 tracing::error!(%error, "observation indexing stopped; restart the node or run `pervade datadir reindex`");
             }
@@ -53,6 +55,7 @@ impl ObserverThread {
 fn run(
     observer: &mut Observer,
     announce_after: u64,
+    backfill_to: Option<u64>,
     announced: &broadcast::Sender<Arc<ObservedBlock>>,
     shutdown: &Shutdown,
 ) -> Result<(), NodeError> {
@@ -64,6 +67,8 @@ fn run(
                 let _ = announced.send(Arc::new(observed));
             }
             Some(_) => {}
+            None if backfill_to.is_none_or(|target| observer.storage.first_block() <= target.max(1))
+                && observer.advance_backfill()? => {}
             None => {
                 let head = observer.storage.next_unindexed_block().map_or(0, |next| next.saturating_sub(1));
                 observer.storage.wait_for_block_after(head, WAIT_MAX);

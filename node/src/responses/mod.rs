@@ -88,7 +88,7 @@ enum Validity {
     Early,
     /// The request is already closed.
     Late,
-    /// The signer is not one of the request's gateways, or the attempt number is impossible.
+    /// The signer is not one of the request's gateways, or the request hash or attempt number is impossible.
     Forged,
     /// The chain would reject the response because of its timestamp or code.
     Unacceptable,
@@ -156,8 +156,10 @@ impl ResponsePool {
         match self.request(response.request) {
             Ok(Some(request)) if !OPEN.contains(&request.status) => Validity::Late,
             Ok(Some(request)) => {
-                let gateway = response.signer(self.spec.chain_id()).filter(|signer| request.gateways.contains(signer));
-                let is_possible = response.attempt <= u32::from(request.max_attempts);
+                let gateway =
+                    response.signer(self.spec.signing_domain()).filter(|signer| request.gateways.contains(signer));
+                let is_possible = response.request_hash == request.request_hash
+                    && response.attempt <= u32::from(request.max_attempts);
                 gateway.filter(|_| is_possible).map_or(Validity::Forged, Validity::Valid)
             }
             Ok(None) => Validity::Early,
@@ -166,7 +168,7 @@ impl ResponsePool {
     }
 
     fn buffer_early(&self, response: GatewayResponse) {
-        let Some(signer) = response.signer(self.spec.chain_id()) else { return };
+        let Some(signer) = response.signer(self.spec.signing_domain()) else { return };
         let view = self.storage.latest_view();
         let number = view.number();
         match governance::gateways(&self.spec, view, number) {
@@ -231,6 +233,7 @@ mod tests {
     pub(super) fn response(request: u64, attempt: u32, bytes: usize) -> GatewayResponse {
         GatewayResponse {
             request: U256::from(request),
+            request_hash: Default::default(),
             attempt,
             code: 0,
             result: vec![0; bytes].into(),

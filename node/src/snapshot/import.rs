@@ -1,7 +1,7 @@
 //! Initializes a data directory from a snapshot.
 use super::{
     ContentRecord, NextRecord, Progress, RecordKind, SnapshotReader, SnapshotSummary,
-    proof::{BlockRecord, ChangeRecord, HeadWalk},
+    proof::{Anchor, BlockRecord, ChangeRecord, HeadWalk},
 };
 use crate::{
     NodeError,
@@ -133,8 +133,12 @@ pub fn import(
 }
 
 /// Reads the snapshot's block and verifies it by following the validator set changes from genesis.
-pub(super) fn read_head(spec: &ChainSpec, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {
-    walk_to_head(HeadWalk::new(spec)?, reader)
+pub(super) fn read_head(
+    spec: &ChainSpec,
+    anchor: Option<Anchor>,
+    reader: &mut SnapshotReader<impl Read>,
+) -> Result<SnapshotHead, NodeError> {
+    walk_to_head(HeadWalk::new(spec)?.with_anchor(anchor), reader)
 }
 
 fn walk_to_head(mut walk: HeadWalk<'_>, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {

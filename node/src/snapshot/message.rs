@@ -1,14 +1,15 @@
 //! The peer-to-peer messages of the snapshot protocol.
 //!
 //! ```text
-//! request   1 byte      0: offers   1: head bytes   2: table bytes   3: a piece   4: segment bytes
-//!           be8         (not for 0) number of the snapshot's block, or of the segment's newest block
-//!           be8         (not for 0) byte offset, or piece index
+//! request   1 byte      0: offers   1: head bytes   2: table bytes   3: a piece   4: segment bytes   5: headers
+//!           be8         (not for 0) number of the snapshot's block, or of the newest block or header
+//!           be8         (not for 0) byte offset, piece index, or number of headers
 //!
 //! response  to 0        1 byte: 1 if a snapshot is being created. Then, for each of at most 4 snapshots:
 //!                       be8 block number, 32 block hash, be4 piece count, 32 Keccak-256 of the table
 //!           to 1, 2, 4  the bytes from the offset: 1 MiB, or fewer at the end
 //!           to 3        the piece
+//!           to 5        at most 1,024 consecutive RLP-encoded headers, newest first
 //! ```
 //!
 //! The *head* is the start of a snapshot file. It proves the block and, like certificates, differs between nodes. The
@@ -31,22 +32,24 @@ const _: () = assert!(SLICE_BYTES <= limits::SNAPSHOT_RESPONSE_BYTES_MAX);
 
 /// A request of the snapshot protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SnapshotRequest {
+pub(crate) enum SnapshotRequest {
     Offers,
     Head { number: u64, from: u64 },
     Table { number: u64, from: u64 },
     Piece { number: u64, index: u64 },
     Segment { number: u64, from: u64 },
+    Headers { number: u64, count: u64 },
 }
 
 impl SnapshotRequest {
-    pub(super) fn encoded(self) -> Vec<u8> {
+    pub(crate) fn encoded(self) -> Vec<u8> {
         let (kind, number, position) = match self {
             Self::Offers => return vec![0],
             Self::Head { number, from } => (1, number, from),
             Self::Table { number, from } => (2, number, from),
             Self::Piece { number, index } => (3, number, index),
             Self::Segment { number, from } => (4, number, from),
+            Self::Headers { number, count } => (5, number, count),
         };
         [&[kind][..], &number.to_be_bytes(), &position.to_be_bytes()].concat()
     }
@@ -64,6 +67,7 @@ impl SnapshotRequest {
             2 => Some(Self::Table { number, from: position }),
             3 => Some(Self::Piece { number, index: position }),
             4 => Some(Self::Segment { number, from: position }),
+            5 => Some(Self::Headers { number, count: position }),
             _ => None,
         }
     }
@@ -148,6 +152,7 @@ mod tests {
             (SnapshotRequest::Table { number: 1, from: 2 }, "0200000000000000010000000000000002"),
             (SnapshotRequest::Piece { number: 1, index: 2 }, "0300000000000000010000000000000002"),
             (SnapshotRequest::Segment { number: 1, from: 2 }, "0400000000000000010000000000000002"),
+            (SnapshotRequest::Headers { number: 1, count: 2 }, "0500000000000000010000000000000002"),
         ] {
             let bytes = request.encoded();
             assert_eq!(hex::encode(&bytes), golden);

@@ -38,6 +38,7 @@ pub use export::export;
 pub use file::{RecordKind, SnapshotFile, SnapshotReader, SnapshotWriter};
 pub use import::{Destination, ImportTarget, import};
 pub use join::SnapshotJoin;
+pub(crate) use message::SnapshotRequest;
 pub use pervade_rpc::JoinStatus;
 pub use store::{PIECE_BYTES, SnapshotStore};
 

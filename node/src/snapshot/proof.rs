@@ -2,6 +2,7 @@
 //! block.
 use crate::{
     NodeError,
+    checkpoint::Checkpoint,
     ledger::{Certificates, Ledger},
 };
 use alloy_consensus::{
@@ -95,11 +96,19 @@ fn check_chain(spec: &ChainSpec) -> Result<(), NodeError> {
     Err(NodeError::Chain { reason: reason.into() })
 }
 
+/// A trusted checkpoint, and the hash of the validator set that its header names.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Anchor {
+    pub(super) checkpoint: Checkpoint,
+    pub(super) next_validators: B256,
+}
+
 /// Follows the validator sets from genesis to a snapshot's block.
 pub(super) struct HeadWalk<'a> {
     spec: &'a ChainSpec,
     verifier: Arc<dyn Verifier>,
     state: LightState,
+    anchor: Option<Anchor>,
     changes: Vec<CertifiedChange>,
 }
 
@@ -108,11 +117,16 @@ impl<'a> HeadWalk<'a> {
         check_chain(spec)?;
         let members = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
         let state = LightState::from_trusted(0, spec.genesis_hash(), next_set_hash(spec.genesis_header()), members)?;
-        Ok(Self { spec, verifier: Arc::new(Secp256k1Verifier::default()), state, changes: Vec::new() })
+        Ok(Self { spec, verifier: Arc::new(Secp256k1Verifier::default()), state, anchor: None, changes: Vec::new() })
     }
 
     pub(super) fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
         Self { verifier, ..self }
+    }
+
+    /// Requires that the blocks after a checkpoint are proved from its validator set, whatever earlier sets have signed.
+    pub(super) fn with_anchor(self, anchor: Option<Anchor>) -> Self {
+        Self { anchor, ..self }
     }
 
     /// Verifies and applies a validator set change.
@@ -135,6 +149,17 @@ impl<'a> HeadWalk<'a> {
         if let Some(field) = find_mismatch(&block, &receipts, &ancestors, self.spec.genesis_hash()) {
             let reason = format!("its {field} do not match its header");
             return Err(NodeError::Unverified { number, hash, reason });
+        }
+        if let Some(Anchor { checkpoint, .. }) = self.anchor
+            && ancestors
+                .iter()
+                .any(|header| header.number == checkpoint.number && header.hash_slow() != checkpoint.hash)
+        {
+            return Err(NodeError::Unverified {
+                number,
+                hash,
+                reason: "it does not descend from the checkpoint".into(),
+            });
         }
         if is_change {
             let (header, certificate) = (block.header.clone(), certificate.clone());
@@ -164,6 +189,12 @@ impl<'a> HeadWalk<'a> {
         let step = LightStep { height, block_hash, extra_data: next_set_hash(header), certificate, next_validators };
         let chain = ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() };
         let before = self.state.validators.hash();
+        if let Some(Anchor { checkpoint, next_validators }) = self.anchor
+            && (self.state.height..height).contains(&checkpoint.number)
+            && before != next_validators
+        {
+            return Err(unverified("it is not signed by the validators of the checkpoint".to_owned()));
+        }
         self.state.advance(&step, &chain, &*self.verifier).map_err(rejected)?;
         Ok(self.state.validators.hash() != before)
     }

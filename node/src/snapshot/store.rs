@@ -181,6 +181,9 @@ impl SnapshotStore {
             SnapshotRequest::Table { number, from } => Ok(Some(inner.file(number)?.table(from))),
             SnapshotRequest::Piece { number, index } => inner.file(number)?.piece(index),
             SnapshotRequest::Segment { number, from } => return inner.segment(number, from),
+            SnapshotRequest::Headers { number, count } => {
+                return crate::checkpoint::read_headers(&inner.storage, number, count).ok();
+            }
         };
         response.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to read snapshot; it will be recreated on demand");

@@ -1,6 +1,7 @@
 //! Integration tests of the node library. They share one binary to save link time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod checkpoint;
 mod cluster_ledger;
 mod network;
 mod signer;

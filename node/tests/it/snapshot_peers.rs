@@ -29,16 +29,16 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 
 /// The last aligned block of the test chain, whose head is block 21.
-const OFFERED: u64 = 16;
+pub(super) const OFFERED: u64 = 16;
 /// The timeout for every step. It is generous because the machine may be busy.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The first byte of a piece request.
 const PIECE: u8 = 3;
 
 /// A function that rewrites a peer's response to a request. `None` drops the request.
-type Tamper = Box<dyn Fn(&[u8], Vec<u8>) -> Option<Vec<u8>> + Send + Sync>;
+pub(super) type Tamper = Box<dyn Fn(&[u8], Vec<u8>) -> Option<Vec<u8>> + Send + Sync>;
 
-fn settings(dir: &Path, peers: Vec<Multiaddr>) -> NetworkConfig {
+pub(super) fn settings(dir: &Path, peers: Vec<Multiaddr>) -> NetworkConfig {
     NetworkConfig {
         addr: Ipv4Addr::LOCALHOST.into(),
         port: 0,
@@ -50,18 +50,18 @@ fn settings(dir: &Path, peers: Vec<Multiaddr>) -> NetworkConfig {
 }
 
 /// A peer that serves snapshots of a chain.
-struct ServingPeer {
-    address: Multiaddr,
+pub(super) struct ServingPeer {
+    pub(super) address: Multiaddr,
     /// The piece requests that this peer has served.
     requested: Arc<Mutex<Vec<Vec<u8>>>>,
-    disconnected: watch::Receiver<bool>,
+    pub(super) disconnected: watch::Receiver<bool>,
     shutdown: Shutdown,
     _dir: TempDir,
 }
 
 impl ServingPeer {
     /// Starts a peer that offers `file`, or creates its own snapshot if `file` is `None`.
-    async fn start(voted: &Voted, file: Option<&[u8]>, change: Tamper) -> Self {
+    pub(super) async fn start(voted: &Voted, file: Option<&[u8]>, change: Tamper) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (snapshots, shutdown) = (dir.path().join("snapshots"), Shutdown::default());
         fs::create_dir(&snapshots).unwrap();
@@ -133,18 +133,18 @@ async fn serve_requests(
     }
 }
 
-fn honest_responses() -> Tamper {
+pub(super) fn honest_responses() -> Tamper {
     Box::new(|_, response| Some(response))
 }
 
 /// A new node with an empty data directory.
-struct NewNode {
+pub(super) struct NewNode {
     dir: TempDir,
-    datadir: DataDir,
+    pub(super) datadir: DataDir,
 }
 
 impl NewNode {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("genesis.json"), genesis_json()).unwrap();
         let datadir = DataDir::new(dir.path().join("data"));
@@ -156,7 +156,7 @@ impl NewNode {
         Restore::status(&self.datadir.database(), &StorageOptions::default()).unwrap()
     }
 
-    fn join(&self, spec: &Arc<ChainSpec>, peers: &[&ServingPeer], shutdown: &Shutdown) -> SnapshotJoin {
+    pub(super) fn join(&self, spec: &Arc<ChainSpec>, peers: &[&ServingPeer], shutdown: &Shutdown) -> SnapshotJoin {
         let peers = peers.iter().map(|peer| peer.address.clone()).collect();
         let (spec, options) = (spec.clone(), StorageOptions::default());
         let network = settings(self.datadir.root(), peers);
@@ -191,7 +191,7 @@ impl NewNode {
     }
 
     /// Imports a snapshot file of the chain's latest state.
-    fn import(&self, voted: &Voted) -> Ledger {
+    pub(super) fn import(&self, voted: &Voted) -> Ledger {
         self.import_file(voted, &snapshot_of(voted, 1))
     }
 
@@ -204,7 +204,7 @@ impl NewNode {
         self.open()
     }
 
-    fn open(&self) -> Ledger {
+    pub(super) fn open(&self) -> Ledger {
         let genesis = self.dir.path().join("genesis.json");
         let (spec, storage) = self.datadir.open_chain(Some(&genesis), StorageOptions::default()).unwrap();
         Ledger::open(spec, storage).unwrap()

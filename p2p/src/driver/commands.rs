@@ -29,21 +29,28 @@ impl Driver {
             Command::RemovePeer { peer } => {
                 self.book.remove(&peer);
                 self.swarm.behaviour_mut().gate.trusted.remove(&peer);
+                self.swarm.behaviour_mut().gate.forget_removed();
                 self.update_fast();
                 self.disconnect(peer);
             }
             Command::SetAdmission { admission } => {
                 self.swarm.behaviour_mut().gate.admission = admission;
-                let gate = &self.swarm.behaviour().gate;
-                let removed: Vec<_> =
-                    self.swarm.connected_peers().filter(|peer| !gate.accepts(peer)).copied().collect();
-                for peer in removed {
-                    self.disconnect(peer);
-                }
+                self.enforce_admission();
             }
             Command::Shutdown { reply } => return Some(reply),
         }
         None
+    }
+
+    /// Disconnects the peers that are no longer accepted, and releases their handshake slots.
+    pub(super) fn enforce_admission(&mut self) {
+        self.swarm.behaviour_mut().gate.forget_removed();
+        let gate = &self.swarm.behaviour().gate;
+        let removed: Vec<_> = self.swarm.connected_peers().filter(|peer| !gate.accepts(peer)).copied().collect();
+        for peer in removed {
+            tracing::info!(%peer, "disconnecting peer that is no longer allowed");
+            self.disconnect(peer);
+        }
     }
 
     fn peer_infos(&self, now: Instant) -> Vec<PeerInfo> {

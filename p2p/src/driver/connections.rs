@@ -131,6 +131,9 @@ impl Driver {
                     HandshakeResult::Accepted => reply.result,
                     other => other,
                 };
+                if let Some(known) = self.peers.get_mut(&peer) {
+                    known.has_own_status = true;
+                }
                 self.on_status(peer, reply.status, result, false);
             }
             Event::OutboundFailure { peer, error, .. } => {
@@ -252,7 +255,13 @@ impl Driver {
         let skip = |peer: &PeerId| peers.contains_key(peer) || gate.is_banned(peer, now) || !gate.accepts(peer);
         for (peer, addresses) in self.book.due(now, free_slots.min(limits::CONNECTIONS_PENDING_OUT_MAX), skip) {
             self.resolve_trusted(&peer);
-            let dial = DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
+            let mut dial =
+                DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
+            // libp2p-tcp 0.45 dials from the listening port on the wildcard address. That fails for as long as another
+            // socket has the same port on any local address, so every other retry uses a new port.
+            if self.book.failures(&peer) % 2 == 1 {
+                dial = dial.allocate_new_port();
+            }
             if let Err(error) = self.swarm.dial(dial.build()) {
                 self.on_dial_error(peer, &error);
             }
@@ -274,7 +283,9 @@ impl Driver {
         if !self.config.discovery || recent || self.swarm.behaviour().gate.free_outbound_slots() == 0 {
             return;
         }
-        let candidates: Vec<_> = self.handshaken().map(|(peer, _)| *peer).collect();
+        // A peer that has not completed its side of the handshake would drop the request, and the round would be lost.
+        let candidates: Vec<_> =
+            self.handshaken().filter(|(_, known)| known.has_own_status).map(|(peer, _)| *peer).collect();
         if let Some(peer) = rand::seq::IndexedRandom::choose(&candidates[..], &mut rand::rng()) {
             self.last_discovery = Some(now);
             self.swarm.behaviour_mut().peers.send_request(peer, Some(peer_exchange::request()));

@@ -112,11 +112,6 @@ impl Driver {
         let Some(topic) = self.topics.topic(&message.topic) else { return };
         let bytes = message.data.len();
         let token = MessageToken { id, peer, topic };
-        let Some(data) = topic::content(topic, message.data.into()) else {
-            count_gossip(topic, "malformed", bytes);
-            self.validate(&token, Verdict::Reject);
-            return;
-        };
         let admitted = self.peers.get_mut(&peer).is_some_and(|peer| peer.admit_gossip(topic, Instant::now()));
         if !admitted {
             count_gossip(topic, "flood", bytes);
@@ -124,6 +119,12 @@ impl Driver {
             self.penalize(peer, Offense::Flood);
             return;
         }
+        // Decompression comes after the rate limit, so that a flood costs no work.
+        let Some(data) = topic::content(topic, message.data.into()) else {
+            count_gossip(topic, "malformed", bytes);
+            self.validate(&token, Verdict::Reject);
+            return;
+        };
         count_gossip(topic, "received", bytes);
         if let Some(verdict) = self.events.message(GossipMessage { topic, peer, data, token: token.clone() }) {
             self.validate(&token, verdict);

@@ -18,7 +18,7 @@ use crate::{
     address_book::{AddressBook, AddressOrigin},
     address_file,
     behavior::{Protocols, ProtocolsEvent},
-    config::peer_of,
+    config::{ip_of, peer_of},
     event::{EventSink, queues},
     gate::ResolvedAddress,
     gossip::GRAYLIST_SCORE,
@@ -35,7 +35,7 @@ use crate::{
 use gossip::RepeatCounters;
 use libp2p::{
     Multiaddr, PeerId, Swarm,
-    futures::StreamExt,
+    futures::{FutureExt, StreamExt},
     swarm::{self, SwarmEvent},
 };
 use peer::ConnectedPeer;
@@ -97,6 +97,10 @@ pub fn start(
             }
         }
     }
+    // The allowed peers of the previous run keep their handshake slots.
+    for (peer, known) in book.iter().filter(|(_, known)| known.last_seen > 0) {
+        protocols.gate.on_authenticated(*peer, known.addresses.first().and_then(ip_of));
+    }
     let throttle = Throttle::default();
     throttle.set_fast(protocols.gate.trusted.ids().collect());
     let transport = transport(&config, &key, throttle.clone())?;
@@ -121,7 +125,7 @@ pub fn start(
         swarm.add_external_address(address);
     }
     let status = chain.status(head);
-    let (handle, commands) = handle(peer_id, head);
+    let (handle, commands) = handle(peer_id, head, config.members.clone());
     let (events, receiver) = queues();
     let driver = Driver {
         swarm,
@@ -173,6 +177,11 @@ struct Driver {
 
 impl Driver {
     async fn run(mut self) {
+        // Learn the listen addresses before the first dial. A peer asks for them once, right after it connects, and
+        // cannot pass this node on to others without them.
+        while let Some(event) = self.swarm.select_next_some().now_or_never() {
+            self.on_swarm_event(event);
+        }
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let stopped = loop {
@@ -188,6 +197,10 @@ impl Driver {
                 Ok(()) = self.commands.head.changed() => {
                     let head = *self.commands.head.borrow_and_update();
                     self.status = self.chain.status(head);
+                }
+                Ok(()) = self.commands.members.changed() => {
+                    self.swarm.behaviour_mut().gate.members = self.commands.members.borrow_and_update().clone();
+                    self.enforce_admission();
                 }
                 Some(lookup) = self.lookups.join_next() => {
                     if let Ok(Some(resolved)) = lookup {

@@ -28,6 +28,8 @@ pub(super) struct ConnectedPeer {
     pub(super) connections: BTreeMap<ConnectionId, Connection>,
     /// The peer's latest status, or `None` before the handshake.
     pub(super) status: Option<Status>,
+    /// Whether the peer has responded to this node's status, so that it accepts requests.
+    pub(super) has_own_status: bool,
     /// Whether the peer is on another chain and is about to be disconnected.
     pub(super) is_rejected: bool,
     pub(super) since: Instant,
@@ -51,6 +53,7 @@ impl ConnectedPeer {
         Self {
             connections: BTreeMap::new(),
             status: None,
+            has_own_status: false,
             is_rejected: false,
             since: now,
             agent: String::new(),

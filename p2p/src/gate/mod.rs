@@ -7,12 +7,13 @@
 //! ```
 //!
 //! Trusted peers do not count toward the limits for untrusted peers, and their IP addresses have handshake slots of
-//! their own, so untrusted peers can never displace them.
+//! their own, so untrusted peers can never displace them. In a closed network, so do the IP addresses at which the other
+//! accepted peers were last seen.
 mod trusted;
 
 pub(crate) use trusted::ResolvedAddress;
 
-use crate::{Admission, NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
+use crate::{Admission, MemberPeers, NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
@@ -43,7 +44,7 @@ const ADDRESS_BAN: Duration = Duration::from_secs(60);
 /// The reason for rejecting a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectionRejection {
-    #[error("the network is closed, and the peer is neither trusted nor allowed")]
+    #[error("the network is closed, and the peer is not allowed")]
     Closed,
     #[error("banned")]
     Banned,
@@ -69,7 +70,7 @@ struct GatedConnection {
 /// The kind of slot that an unauthenticated inbound connection holds. Addresses are keyed by [`network`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HandshakeSlot {
-    /// A slot for the address of a trusted peer. TCP has its own, because the source of a QUIC packet can be forged.
+    /// A slot for the address of a trusted or allowed peer. TCP has its own, because the source of a QUIC packet can be forged.
     Reserved { network: IpAddr, is_tcp: bool },
     /// A slot that any address can take.
     Shared { network: Option<IpAddr> },
@@ -83,6 +84,9 @@ pub(crate) struct Gate {
     per_address_max: usize,
     pub(crate) trusted: TrustedPeers,
     pub(crate) admission: Admission,
+    pub(crate) members: MemberPeers,
+    /// The [`network`] from which each accepted peer of a closed network last connected.
+    last_seen: BTreeMap<PeerId, IpAddr>,
     banned: BTreeMap<PeerId, Instant>,
     banned_addresses: BTreeMap<IpAddr, (u32, Instant)>,
     rates: BTreeMap<IpAddr, RateLimiter>,
@@ -99,6 +103,8 @@ impl Gate {
             per_address_max: config.max_peers_per_address,
             trusted: TrustedPeers::default(),
             admission: config.admission.clone(),
+            members: config.members.clone(),
+            last_seen: BTreeMap::new(),
             banned: BTreeMap::new(),
             banned_addresses: BTreeMap::new(),
             rates: BTreeMap::new(),
@@ -120,7 +126,24 @@ impl Gate {
 
     /// Returns whether a peer may be part of this node's network.
     pub(crate) fn accepts(&self, peer: &PeerId) -> bool {
-        self.is_trusted(peer) || self.admission.accepts(peer)
+        let Admission::Closed(allowed) = &self.admission else { return true };
+        let is_configured = self.is_trusted(peer) || allowed.contains(peer);
+        self.members.current.contains(peer) || (is_configured && !self.members.removed.contains(peer))
+    }
+
+    /// Reserves handshake slots for the IP address of an authenticated peer, if it is trusted or allowed.
+    pub(crate) fn on_authenticated(&mut self, peer: PeerId, address: Option<IpAddr>) {
+        self.trusted.on_connected(&peer, address);
+        if let Some(address) = address.filter(|_| self.admission != Admission::Open && self.accepts(&peer)) {
+            self.last_seen.insert(peer, network(address));
+        }
+    }
+
+    /// Releases the handshake slots of the peers that are no longer allowed.
+    pub(crate) fn forget_removed(&mut self) {
+        let mut last_seen = std::mem::take(&mut self.last_seen);
+        last_seen.retain(|peer, _| self.admission != Admission::Open && self.accepts(peer));
+        self.last_seen = last_seen;
     }
 
     pub(crate) fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
@@ -182,8 +205,10 @@ impl Gate {
     fn admit_pending(&mut self, remote: &Multiaddr, now: Instant) -> Result<HandshakeSlot, ConnectionRejection> {
         let network = ip_of(remote).map(network);
         let is_tcp = remote.iter().any(|part| matches!(part, Protocol::Tcp(_)));
-        let trusted = network.filter(|network| self.trusted.has_peer_in(*network));
-        let reserved = trusted.map(|network| HandshakeSlot::Reserved { network, is_tcp });
+        let is_known = |network: &IpAddr| {
+            self.trusted.has_peer_in(*network) || self.last_seen.values().any(|seen| seen == network)
+        };
+        let reserved = network.filter(is_known).map(|network| HandshakeSlot::Reserved { network, is_tcp });
         match reserved.filter(|slot| self.holders(*slot) < limits::CONNECTIONS_PENDING_RESERVED) {
             Some(slot) => Ok(slot),
             None => self.admit_shared(network, now).map(|()| HandshakeSlot::Shared { network }),
@@ -344,7 +369,7 @@ impl NetworkBehaviour for Gate {
                 let inbound = established.endpoint.is_listener();
                 let connection = GatedConnection { peer: established.peer_id, address, inbound };
                 self.connections.insert(established.connection_id, connection);
-                self.trusted.on_connected(&established.peer_id, address);
+                self.on_authenticated(established.peer_id, address);
             }
             FromSwarm::ConnectionClosed(closed) => {
                 self.connections.remove(&closed.connection_id);

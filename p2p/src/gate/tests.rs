@@ -188,3 +188,32 @@ fn limits_number_of_bans() {
     assert_eq!(gate.banned.len(), limits::BANS_MAX);
     assert!(gate.is_banned(&last, now), "the ban that expires first should be evicted");
 }
+
+#[test]
+fn chain_state_admits_member_nodes_and_overrides_the_settings_for_removed_founders() {
+    let (mut gate, [member, trusted, allowed]) = (gate(10, 10), [(); 3].map(|()| PeerId::random()));
+    gate.trust(trusted, &tcp(1));
+    gate.members = MemberPeers { current: [member].into(), removed: [trusted, allowed].into() };
+    let accepted = |gate: &Gate| [member, trusted, allowed].map(|peer| gate.accepts(&peer));
+    assert_eq!(accepted(&gate), [true; 3], "an open node ignores the members");
+    gate.admission = Admission::Closed([allowed].into());
+    assert_eq!(accepted(&gate), [true, false, false]);
+    gate.members = MemberPeers::default();
+    assert_eq!(accepted(&gate), [false, true, true]);
+}
+
+#[test]
+fn member_node_has_reserved_handshake_slots_until_it_is_removed() {
+    let (mut gate, [member, outsider]) = (gate(10, 10), [(); 2].map(|()| PeerId::random()));
+    (gate.admission, gate.members.current) = (Admission::Closed(BTreeSet::new()), [member].into());
+    gate.on_authenticated(member, ip(1));
+    gate.on_authenticated(outsider, ip(2));
+    for last in (100..110).cycle().take(limits::CONNECTIONS_PENDING_IN_MAX) {
+        pend(&mut gate, &tcp(last)).unwrap();
+    }
+    assert_eq!(pend(&mut gate, &tcp(2)), Err(ConnectionRejection::Pending));
+    assert_eq!(pend(&mut gate, &tcp(1)), Ok(()));
+    gate.members.current.clear();
+    gate.forget_removed();
+    assert_eq!(pend(&mut gate, &tcp(1)), Err(ConnectionRejection::Pending));
+}

@@ -1,10 +1,10 @@
-//! Tests who can connect: closed networks, and the handshake slots of trusted peers.
+//! Tests who can connect: closed networks, and reserved handshake slots.
 use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, unreachable, within};
 use crate::raw_peer::{ProtocolsEvent, RawOutcome, RawPeer, frame, status};
 use libp2p::{futures::StreamExt, request_response::Event, swarm::SwarmEvent};
-use pervade_p2p::{Admission, PeerId, Topic, limits};
+use pervade_p2p::{Admission, MemberPeers, PeerId, Topic, limits};
 use std::{net::Ipv4Addr, time::Instant};
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, TcpStream};
 
 fn closed<const N: usize>(allowed: [PeerId; N]) -> Admission {
     Admission::Closed(allowed.into())
@@ -81,16 +81,45 @@ async fn silent_connections_do_not_lock_out_trusted_peer() {
         let validator = TestNode::start().await;
         // The victim cannot dial the validator, so the validator needs an inbound handshake slot.
         let mut victim = TestNode::with(|config| config.trusted_peers = vec![unreachable(host, validator.id())]).await;
-        let (started, mut silent) = (Instant::now(), Vec::new());
-        for source in (2..10).cycle().take(2 * limits::CONNECTIONS_PENDING_IN_MAX) {
-            let socket = TcpSocket::new_v4().unwrap();
-            socket.bind((Ipv4Addr::new(127, 0, 0, source), 0).into()).unwrap();
-            silent.push(socket.connect((Ipv4Addr::LOCALHOST, victim.tcp_port()).into()).await.unwrap());
-        }
-        let is_full = || async { victim.handle.counts().await.unwrap().pending >= limits::CONNECTIONS_PENDING_IN_MAX };
-        eventually("the shared handshake slots are taken", is_full).await;
+        let (started, _silent) = (Instant::now(), take_shared_slots(&victim).await);
         validator.handle.add_peer(victim.tcp()).await.unwrap();
         victim.wait_connected(validator.id()).await;
         assert!(started.elapsed() < limits::CONNECTION_UPGRADE_TIMEOUT, "{host}: it waited for a silent one to expire");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_connections_do_not_lock_out_member_after_restart() {
+    let member = TestNode::start().await;
+    let members = MemberPeers { current: [member.id()].into(), ..MemberPeers::default() };
+    let settings =
+        |config: &mut pervade_p2p::NetworkConfig| (config.admission, config.members) = (closed([]), members.clone());
+    let mut victim = TestNode::with(settings).await;
+    member.handle.add_peer(victim.tcp()).await.unwrap();
+    victim.wait_connected(member.id()).await;
+    eventually("it knows the member's address", || async { victim.handle.counts().await.unwrap().addresses == 1 })
+        .await;
+    let (member, victim) = (member.stop().await, victim.stop().await);
+
+    // The member returns on another port, so the victim cannot dial it.
+    let mut victim = TestNode::start_in(victim, settings).await;
+    let (started, _silent) = (Instant::now(), take_shared_slots(&victim).await);
+    let member = TestNode::start_in(member, |config| config.trusted_peers = vec![victim.tcp()]).await;
+    victim.wait_connected(member.id()).await;
+    assert!(started.elapsed() < limits::CONNECTION_UPGRADE_TIMEOUT, "it waited for a silent one to expire");
+    victim.handle.update_members(MemberPeers::default());
+    victim.wait_disconnected(member.id()).await;
+}
+
+/// Opens silent connections from other loopback addresses until the node has no shared handshake slots left.
+async fn take_shared_slots(victim: &TestNode) -> Vec<TcpStream> {
+    let mut silent = Vec::new();
+    for source in (2..10).cycle().take(2 * limits::CONNECTIONS_PENDING_IN_MAX) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::new(127, 0, 0, source), 0).into()).unwrap();
+        silent.push(socket.connect((Ipv4Addr::LOCALHOST, victim.tcp_port()).into()).await.unwrap());
+    }
+    let is_full = || async { victim.handle.counts().await.unwrap().pending >= limits::CONNECTIONS_PENDING_IN_MAX };
+    eventually("the shared handshake slots are taken", is_full).await;
+    silent
 }

@@ -57,6 +57,13 @@ async fn gossip_reaches_indirect_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dials_although_another_program_has_the_listening_port_on_another_address() {
+    let (mut a, mut b) = (TestNode::start().await, TestNode::start().await);
+    let _other_program = TcpListener::bind(("127.0.0.200", a.tcp_port())).await.unwrap();
+    a.connect(&mut b).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forwards_only_accepted_messages() {
     let (mut first, mut middle, mut last) = (TestNode::start().await, TestNode::start().await, TestNode::start().await);
     first.connect(&mut middle).await;

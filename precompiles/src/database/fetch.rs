@@ -8,7 +8,7 @@
 //! kind       reported result                                      verified data
 //! Signed     a COSE_Sign1 by one of the keys                      its payload
 //! Quorum     a CBOR array of COSE_Sign1 with the same payload     that payload
-//! Attested   an attestation token, eat_nonce = Fetch(requestId)   its claims
+//! Attested   an attestation token, eat_nonce = Fetch(requestHash) its claims
 //! content    abi.encode(bytes[] blocks)                           the requested bytes
 //! ```
 use super::{IContractDatabase, Result, proofs::verification_revert, providers};

@@ -2,7 +2,8 @@
 use super::{
     FORKS, GATEWAY_LIST, GATEWAYS,
     IGovernance::{Action, ProposalFault},
-    PERMISSIONS, Validation, invalid, invitations,
+    PERMISSIONS, Validation, invalid,
+    members::{self, Admission},
     parameters::{self, Parameter},
     timeline, validators,
 };
@@ -13,10 +14,10 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::{
-    Activation, PermissionRule,
+    Activation,
     params::{
         CONTRACT_DATABASE_ADDRESS, ENACTMENT_DELAY_BLOCKS, FORK_NOTICE_SECONDS_MIN, GATEWAYS_MAX, GOVERNANCE_ADDRESS,
-        PERMISSION_SEND, PERMISSIONS_ALL, PRECOMPILE_ADDRESSES, SEMANTICS_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS,
+        PERMISSIONS_ALL, PRECOMPILE_ADDRESSES, SEMANTICS_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS,
     },
 };
 
@@ -32,6 +33,8 @@ pub(super) enum Change {
     Parameter { name: B256, value: U256 },
     Permission { account: Address, permissions: u8 },
     Fork { name: String, time: u64 },
+    Admission(Admission),
+    Expulsion { name: String },
 }
 
 /// The result of an attempt to enact a change.
@@ -70,6 +73,13 @@ impl Change {
                 let (name, time) = read::<(sol_data::String, sol_data::Uint<64>)>(arguments)?;
                 Self::Fork { name, time }
             }
+            Action::AdmitMember => {
+                type Nodes = sol_data::Array<sol_data::FixedBytes<32>>;
+                let (name, admin, permissions, nodes) =
+                    read::<(sol_data::String, sol_data::Address, sol_data::Uint<8>, Nodes)>(arguments)?;
+                Self::Admission(Admission { name, admin, permissions, nodes })
+            }
+            Action::ExpelMember => Self::Expulsion { name: read::<(sol_data::String,)>(arguments)?.0 },
             Action::__Invalid => return Err(invalid(ProposalFault::MalformedArguments)),
         })
     }
@@ -92,6 +102,8 @@ impl Change {
             },
             Self::Permission { account, permissions } => check_permission(*account, *permissions),
             Self::Fork { name, time } => check_fork(frame, name, *time)?,
+            Self::Admission(admission) => admission.check(frame)?,
+            Self::Expulsion { name } => members::check_expulsion(frame, name)?,
         })
     }
 
@@ -128,6 +140,8 @@ impl Change {
                 let slot = frame.mapping(FORKS, keccak256(name))?;
                 timeline::set(frame, slot, from_block, U256::from(*time))?;
             }
+            Self::Admission(admission) => admission.enact(frame, from_block)?,
+            Self::Expulsion { name } => members::expel(frame, name, from_block)?,
         }
         Ok(Enactment::Enacted(from_block))
     }
@@ -149,7 +163,7 @@ fn check_account(account: Address) -> Validation {
     Ok(())
 }
 
-fn check_permission(account: Address, permissions: u8) -> Validation {
+pub(super) fn check_permission(account: Address, permissions: u8) -> Validation {
     if permissions & !PERMISSIONS_ALL != 0 {
         return Err(invalid(ProposalFault::UnknownPermission));
     }
@@ -258,27 +272,6 @@ fn free_index(frame: &mut Frame<'_>) -> Result<u64, PrecompileError> {
         }
     }
     Ok(u64::try_from(list.len()).unwrap_or(u64::MAX))
-}
-
-/// Returns the permission bits of an account in a block.
-///
-/// Validators have all permissions, as does every account on a chain without permissions. An invited consensus key may
-/// send transactions.
-pub fn permissions_at(frame: &mut Frame<'_>, account: Address, number: u64) -> Result<u8, PrecompileError> {
-    if frame.call().chain.permissions == PermissionRule::Off {
-        return Ok(PERMISSIONS_ALL);
-    }
-    let slot = frame.mapping_of_account(PERMISSIONS, account)?;
-    let voted: u8 = timeline::at(frame, slot, number)?.map_or(0, |permissions| permissions.saturating_to());
-    if voted == PERMISSIONS_ALL {
-        return Ok(voted);
-    }
-    // A validator must always be able to send its vote.
-    if validators::set_at(frame, number)?.iter().any(|v| v.account == account) {
-        return Ok(PERMISSIONS_ALL);
-    }
-    let is_invited = !invitations::invited_proposal(frame, account)?.is_zero();
-    Ok(if is_invited { voted | PERMISSION_SEND } else { voted })
 }
 
 /// Returns the Unix time at which a proposal activates a precompile, or `None` if no proposal has scheduled it.

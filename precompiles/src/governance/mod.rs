@@ -1,4 +1,4 @@
-//! The Governance precompile: validators vote on the validator set, gateways, parameters, permissions and forks.
+//! The Governance precompile: validators vote on members, validators, gateways, parameters, permissions and forks.
 //!
 //! ```text
 //! propose, vote --> tally at current power --> more than 2/3 --> enact --> timelines, validator sets
@@ -25,18 +25,29 @@
 //! 10    mapping(address => Timeline) whether the account is a gateway
 //! 11    mapping(bytes32 fork => Timeline) activation time in Unix seconds
 //! 12    mapping(address key => uint256 id) the proposal that a new key is invited to confirm
+//! 13    uint256 number of members admitted by vote
+//! 14    mapping(uint32 id => Member)                 members.rs
+//! 15    mapping(bytes32 nameHash => uint32 id) of the members admitted by vote
+//! 16    mapping(address => Account)                  accounts.rs
+//! 17    bool whether any account has been revoked or any member expelled
 //! ```
 //!
 //! Empty storage stands for the values in the chain specification. The genesis state therefore contains no governance
 //! data, and the precompile can be activated at any block.
+mod accounts;
 mod actions;
+mod admin;
 mod invitations;
+mod members;
 mod parameters;
 mod proposals;
 mod timeline;
 mod validators;
 
-pub use actions::{fork_time, gateways_at, permissions_at};
+pub(crate) use accounts::quota_key;
+pub use accounts::{is_attributed, member_of, permissions_at, record_creation};
+pub use actions::{fork_time, gateways_at};
+pub use members::member_nodes;
 pub use parameters::settings_at;
 pub(crate) use parameters::{Parameter, value_at};
 pub use proposals::{enact_waiting, invitation_of, waiting_that_fits};
@@ -61,6 +72,11 @@ const GATEWAY_LIST: U256 = U256::from_limbs([9, 0, 0, 0]);
 const GATEWAYS: U256 = U256::from_limbs([10, 0, 0, 0]);
 const FORKS: U256 = U256::from_limbs([11, 0, 0, 0]);
 const INVITATIONS: U256 = U256::from_limbs([12, 0, 0, 0]);
+const ADMITTED_COUNT: U256 = U256::from_limbs([13, 0, 0, 0]);
+const MEMBERS: U256 = U256::from_limbs([14, 0, 0, 0]);
+const MEMBER_NAMES: U256 = U256::from_limbs([15, 0, 0, 0]);
+const ACCOUNTS: U256 = U256::from_limbs([16, 0, 0, 0]);
+const HAS_RESTRICTIONS: U256 = U256::from_limbs([17, 0, 0, 0]);
 
 /// The result of validating a proposal.
 ///
@@ -111,6 +127,21 @@ impl Precompile for Governance {
                 let count: u64 = frame.load(GOVERNANCE_ADDRESS, PROPOSAL_COUNT)?.saturating_to();
                 Ok(page_of_ids(count, call.cursor, call.limit))
             }),
+            abi::memberCountCall::SELECTOR => {
+                frame.dispatch(Access::View, |frame, _: abi::memberCountCall| members::current_count(frame))
+            }
+            abi::memberCall::SELECTOR => {
+                frame.dispatch(Access::View, |frame, call: abi::memberCall| members::member(frame, call.memberId))
+            }
+            abi::memberNamedCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::memberNamedCall| {
+                Ok(members::named(frame, &call.name)?.unwrap_or_default())
+            }),
+            abi::memberOfCall::SELECTOR => frame.dispatch(Access::View, members::member_of),
+            abi::addAccountCall::SELECTOR => frame.dispatch(Access::Write, admin::add_account),
+            abi::revokeAccountCall::SELECTOR => frame.dispatch(Access::Write, admin::revoke_account),
+            abi::addNodeCall::SELECTOR => frame.dispatch(Access::Write, admin::add_node),
+            abi::removeNodeCall::SELECTOR => frame.dispatch(Access::Write, admin::remove_node),
+            abi::setAdminCall::SELECTOR => frame.dispatch(Access::Write, admin::set_admin),
             _ => Err(frame.unknown_function()),
         }
     }

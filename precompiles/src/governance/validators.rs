@@ -16,7 +16,7 @@ use pervade_chainspec::{
     ValidatorConfig, check_validator_set,
     params::{GOVERNANCE_ADDRESS, POWER_CHANGE_DIVISOR, POWER_CHANGE_VALIDATORS_MIN},
 };
-use std::collections::BTreeMap;
+use std::{cmp::Ordering, collections::BTreeMap};
 
 const FROM_BLOCK: Field = Field::new(0, 64);
 const COUNT: Field = Field::new(64, 32);
@@ -26,6 +26,33 @@ const KEY_HEAD: Field = Field::new(224, 8);
 
 /// Returns the validator set of a block, according to the proposals enacted so far.
 pub fn set_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>, PrecompileError> {
+    let set = number_at(frame, number)?;
+    read(frame, set)
+}
+
+/// Returns whether an account is a validator in a block. It reads only a few slots, because the scheduler can ask for
+/// every call of a block.
+pub(super) fn contains(frame: &mut Frame<'_>, account: Address, number: u64) -> Result<bool, PrecompileError> {
+    let set = number_at(frame, number)?;
+    if set == 0 {
+        return Ok(frame.call().chain.validators.iter().any(|validator| validator.account == account));
+    }
+    let slot = frame.mapping_of(SETS, U256::from(set))?;
+    let (mut low, mut high) = (0u64, head(frame, set)?.1);
+    while low < high {
+        let middle = low.midpoint(high);
+        let word = frame.load(GOVERNANCE_ADDRESS, offset(slot, middle.saturating_mul(2).saturating_add(1)))?;
+        match ACCOUNT.get_address(word).cmp(&account) {
+            Ordering::Less => low = middle.saturating_add(1),
+            Ordering::Equal => return Ok(true),
+            Ordering::Greater => high = middle,
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the number of the set that applies in a block.
+fn number_at(frame: &mut Frame<'_>, number: u64) -> Result<u64, PrecompileError> {
     // Most queries are for recent blocks, and at most two sets lie in the future, so try the end first.
     let count: u64 = frame.load(GOVERNANCE_ADDRESS, SET_COUNT)?.saturating_to();
     let (mut low, mut high) = (0u64, count);
@@ -43,7 +70,7 @@ pub fn set_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>
             false => high = middle.saturating_sub(1),
         }
     }
-    read(frame, low)
+    Ok(low)
 }
 
 /// Returns the first block and the members of the newest set. The first block of the genesis set is 0.

@@ -3,7 +3,7 @@
 //! ```text
 //! defineModel, defineMapping --> validated, stored by hash --> mapping(id) --> normalize, translate (view)
 //!                                                                  |
-//! record: the caller's payload --> observations --> latest value per source, subject, model, property; Observed
+//! record: the caller's payload --> observations --> latest values per source, subject and model; Observed
 //! bindEvent, bindCall: the deployer's proof --> the mapping that decodes a contract's logs and calls
 //! ```
 //!
@@ -14,9 +14,7 @@
 //! 0     mapping(bytes32 model => Document)         abi.encode(iri, properties)
 //! 1     mapping(bytes32 mappingId => Document)     abi.encode(model, format, program)
 //!         Document: +0 uint64 length, +1 the value (blobs.rs)
-//! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model, property))
-//!         Latest:   +0 uint64 timeMs, uint8 kind + 1, int8 exponent, uint32 length, uint8 trust level
-//!                   +1 int256 number, +2 data of up to 31 bytes, +3 the blob hash of longer data
+//! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model)); see `latest`
 //! 3     mapping(address => mapping(bytes32 topic0 or selector => bytes32 mappingId))
 //! ```
 //!
@@ -24,12 +22,15 @@
 //! every use.
 mod bindings;
 mod errors;
+mod latest;
 mod mappings;
 mod models;
 mod observations;
+mod page;
 mod queries;
 mod responses;
 
+pub(crate) use observations::Provenance;
 pub use queries::{StoredMapping, binding, mapping};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 
@@ -71,12 +72,12 @@ impl Precompile for Semantics {
                 let (_, found) = observations::observe(frame, source, call.mappingId, subject, payload, now_ms)?;
                 Ok(U256::from(found.len()))
             }),
-            abi::latestCall::SELECTOR => frame.dispatch(Access::View, observations::latest),
+            abi::latestCall::SELECTOR => frame.dispatch(Access::View, latest::value),
             abi::subjectOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::subjectOfCall| {
                 frame.charge_words(call.identifier.len(), SUBJECT_WORD_GAS)?;
                 Ok(pervade_semantics::subject(&call.identifier))
             }),
-            abi::trustLevelOfCall::SELECTOR => frame.dispatch(Access::View, observations::trust_level_of),
+            abi::trustLevelOfCall::SELECTOR => frame.dispatch(Access::View, latest::trust_level),
             abi::convertCall::SELECTOR => frame.dispatch(Access::View, observations::convert),
             abi::convertRoundedCall::SELECTOR => frame.dispatch(Access::View, observations::convert_rounded),
             abi::extractCall::SELECTOR => frame.dispatch(Access::View, observations::extract),

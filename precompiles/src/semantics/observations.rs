@@ -1,31 +1,29 @@
-//! Decodes payloads into observations, stores the latest values and converts units.
+//! Decodes payloads into observations, records them and converts units.
 use super::{
-    ISemantics, LATEST,
+    ISemantics,
     errors::{metered, revert},
+    latest::{LatestKey, LatestValues},
     mappings::{self, LoadedMapping, format},
-    models,
 };
-use crate::{
-    Frame, PrecompileError,
-    error::no_value,
-    prices,
-    slots::{Field, INLINE_BYTES_MAX, offset},
-};
-use alloy_primitives::{B256, Bytes, I256, U256};
+use crate::{Frame, PrecompileError, prices};
+use alloy_primitives::{B256, Bytes, I256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::IThings::TrustLevel;
 use pervade_semantics::{
     DecodedPayload, Extracted, Observation, TimeSource, ValueKind, ValueRejected, from_i256,
     number::{Decimal, Rounding},
     prices as work, to_i256, ucum,
 };
 
-const TIME: Field = Field::new(0, 64);
-const KIND: Field = Field::new(64, 8);
-const EXPONENT: Field = Field::new(72, 8);
-const LENGTH: Field = Field::new(80, 32);
-const TRUST_LEVEL: Field = Field::new(112, 8);
-const TIME_SOURCE: Field = Field::new(120, 8);
+/// The attributes of a payload's delivery that are recorded with its observations.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Provenance {
+    /// The strength of the proof behind the payload.
+    pub(crate) trust_level: TrustLevel,
+    /// Whether a gateway could not rule out that the message has been published before.
+    pub(crate) possible_duplicate: bool,
+}
 
 /// Decodes a payload. Observations without a timestamp get the block time.
 pub(super) fn normalize(
@@ -66,34 +64,44 @@ pub(crate) fn observe(
 ) -> Result<(B256, Vec<Observation>), PrecompileError> {
     let loaded = mappings::load(frame, mapping)?;
     let decoded = metered(frame, |meter| loaded.mapping.read(subject, payload, default_time_ms, meter))?;
-    let payload_hash = frame.keccak(payload)?;
-    record_all(frame, source, &loaded, &decoded, payload_hash, ISemantics::TrustLevel::None as u8)?;
+    record_all(
+        frame,
+        source,
+        &loaded,
+        &decoded,
+        Provenance { trust_level: TrustLevel::None, possible_duplicate: false },
+    )?;
     Ok((loaded.model, decoded.observations))
 }
 
-/// Stores the latest values of `source`, and emits `Observed` for each observation and `ValueRejected` for each
+/// Stores the latest values of `source`, and emits `Observed` for each subject and time and `ValueRejected` for each
 /// rejected value.
 pub(super) fn record_all(
     frame: &mut Frame<'_>,
     source: B256,
     loaded: &LoadedMapping,
     decoded: &DecodedPayload,
-    payload_hash: B256,
-    trust_level: u8,
+    provenance: Provenance,
 ) -> Result<(), PrecompileError> {
-    // Devices send their newest value first. Among values with the same time the first must win, so it is stored last.
-    for observation in decoded.observations.iter().rev() {
-        store_latest(frame, source, loaded.model, observation, trust_level)?;
+    let trust_level = provenance.trust_level as u8;
+    for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
+        let key = LatestKey { source, subject, model: loaded.model };
+        LatestValues::at(frame, key, loaded.mapping.model().properties())?.update(frame, &observations, trust_level)?;
     }
-    for observation in &decoded.observations {
-        let event = ISemantics::Observed {
+    let log_of = |observation: &Observation| (observation.subject, observation.time_ms, observation.time_source);
+    for ((subject, time_ms, time_source), observations) in group_by(&decoded.observations, log_of) {
+        let mut event = ISemantics::Observed {
             source,
-            subject: observation.subject,
-            property: observation.property,
+            subject,
             mappingId: loaded.id,
-            observation: to_abi(observation.clone()),
-            payloadHash: payload_hash,
+            timeMs: time_ms,
+            timeSource: time_source_to_abi(time_source),
+            trustLevel: ISemantics::TrustLevel::try_from(trust_level).unwrap_or(ISemantics::TrustLevel::None),
+            possibleDuplicate: provenance.possible_duplicate,
+            values: Vec::with_capacity(observations.len()),
+            data: Vec::new(),
         };
+        observations.into_iter().for_each(|observation| event.push(to_abi(observation.clone())));
         frame.emit(SEMANTICS_ADDRESS, &event)?;
     }
     for ValueRejected { property, reason, .. } in &decoded.rejected {
@@ -101,110 +109,27 @@ pub(super) fn record_all(
             PrecompileError::Revert(revert) => revert.data,
             other => return Err(other),
         };
-        let event = ISemantics::ValueRejected {
-            source,
-            mappingId: loaded.id,
-            property: *property,
-            reason,
-            payloadHash: payload_hash,
-        };
+        let event = ISemantics::ValueRejected { source, mappingId: loaded.id, property: *property, reason };
         frame.emit(SEMANTICS_ADDRESS, &event)?;
     }
     Ok(())
 }
 
-/// Stores an observation as the latest value, unless the stored one is newer.
-fn store_latest(
-    frame: &mut Frame<'_>,
-    source: B256,
-    model: B256,
-    observation: &Observation,
-    trust_level: u8,
-) -> Result<(), PrecompileError> {
-    let slot = latest_slot(frame, source, observation.subject, model, observation.property)?;
-    let known = frame.load(SEMANTICS_ADDRESS, slot)?;
-    if !known.is_zero() && TIME.get_u64(known) > observation.time_ms {
-        return Ok(());
+/// Groups observations by a key, in order of first appearance. The search is linear, which the gas for each group's
+/// log pays for many times over.
+fn group_by<K: PartialEq>(
+    observations: &[Observation],
+    key_of: impl Fn(&Observation) -> K,
+) -> Vec<(K, Vec<&Observation>)> {
+    let mut groups: Vec<(K, Vec<&Observation>)> = Vec::new();
+    for observation in observations {
+        let key = key_of(observation);
+        match groups.iter_mut().rev().find(|(known, _)| *known == key) {
+            Some((_, group)) => group.push(observation),
+            None => groups.push((key, vec![observation])),
+        }
     }
-    let exponent = u64::from(u8::from_be_bytes(observation.exponent.to_be_bytes()));
-    let kind = ValueKind::ALL.iter().zip(1u64..).find(|(kind, _)| **kind == observation.kind);
-    let head = TIME.set_u64(U256::ZERO, observation.time_ms);
-    let head = KIND.set_u64(head, kind.map_or(0, |(_, number)| number));
-    let head = EXPONENT.set_u64(head, exponent);
-    let head = LENGTH.set_u64(head, u64::try_from(observation.data.len()).unwrap_or(u64::MAX));
-    let head = TRUST_LEVEL.set_u64(head, trust_level.into());
-    let head = TIME_SOURCE.set_u64(head, observation.time_source as u64);
-    frame.store(SEMANTICS_ADDRESS, slot, head)?;
-    frame.store(SEMANTICS_ADDRESS, offset(slot, 1), observation.number.into_raw())?;
-    let (was, is) = (LENGTH.get_u64(known), LENGTH.get_u64(head));
-    if was > 0 && data_offset(was) != data_offset(is) {
-        frame.store(SEMANTICS_ADDRESS, offset(slot, data_offset(was)), U256::ZERO)?;
-    }
-    if was > 0 || is > 0 {
-        frame.store_value(SEMANTICS_ADDRESS, offset(slot, data_offset(is)), &observation.data)?;
-    }
-    Ok(())
-}
-
-/// Returns the slot offset for data of this length.
-///
-/// Blob hashes have their own slot. Otherwise an attacker could craft a short value that equals the hash of a long one.
-/// Writing that hash would then leave the slot unchanged, and the blob would not be persisted.
-fn data_offset(length: u64) -> u64 {
-    if length > INLINE_BYTES_MAX as u64 { 3 } else { 2 }
-}
-
-fn latest_slot(
-    frame: &mut Frame<'_>,
-    source: B256,
-    subject: B256,
-    model: B256,
-    property: B256,
-) -> Result<U256, PrecompileError> {
-    let key = frame.keccak(&(source, subject, model, property).abi_encode())?;
-    frame.mapping(LATEST, key)
-}
-
-pub(super) fn latest(
-    frame: &mut Frame<'_>,
-    call: ISemantics::latestCall,
-) -> Result<ISemantics::Observation, PrecompileError> {
-    let slot = latest_slot(frame, call.source, call.subject, call.model, call.property)?;
-    let head = frame.load(SEMANTICS_ADDRESS, slot)?;
-    let kind = usize::try_from(KIND.get_u64(head)).ok().and_then(|number| ValueKind::ALL.get(number.checked_sub(1)?));
-    let kind = *kind.ok_or_else(no_value)?;
-    let number = frame.load(SEMANTICS_ADDRESS, offset(slot, 1))?;
-    let data_at = data_offset(LENGTH.get_u64(head));
-    let length = usize::try_from(LENGTH.get_u64(head)).unwrap_or(usize::MAX);
-    let data = frame.load_value(SEMANTICS_ADDRESS, offset(slot, data_at), length)?;
-    let model = models::load(frame, call.model)?;
-    let property = model.properties().iter().find(|property| property.id == call.property);
-    let exponent = u8::try_from(EXPONENT.get_u64(head)).unwrap_or_default();
-    let time_source = TimeSource::ALL.get(usize::from(TIME_SOURCE.get(head).byte(0))).ok_or_else(no_value)?;
-    Ok(to_abi(Observation {
-        subject: call.subject,
-        property: call.property,
-        kind,
-        number: I256::from_raw(number),
-        exponent: i8::from_be_bytes([exponent]),
-        data: data.to_vec(),
-        unit: property.map(|property| property.unit.clone()).unwrap_or_default(),
-        time_ms: TIME.get_u64(head),
-        time_source: *time_source,
-    }))
-}
-
-/// Returns the trust level of the latest value.
-pub(super) fn trust_level_of(
-    frame: &mut Frame<'_>,
-    call: ISemantics::trustLevelOfCall,
-) -> Result<ISemantics::TrustLevel, PrecompileError> {
-    let slot = latest_slot(frame, call.source, call.subject, call.model, call.property)?;
-    let head = frame.load(SEMANTICS_ADDRESS, slot)?;
-    if head.is_zero() {
-        return Err(no_value());
-    }
-    Ok(ISemantics::TrustLevel::try_from(TRUST_LEVEL.get(head).byte(0)).unwrap_or(ISemantics::TrustLevel::None))
+    groups
 }
 
 /// Converts an observation to its ABI struct.
@@ -225,11 +150,15 @@ pub(super) fn to_abi(observation: Observation) -> ISemantics::Observation {
         data: observation.data.into(),
         unit: observation.unit,
         timeMs: observation.time_ms,
-        timeSource: match observation.time_source {
-            TimeSource::Payload => ISemantics::TimeSource::Payload,
-            TimeSource::Message => ISemantics::TimeSource::Message,
-            TimeSource::Fallback => ISemantics::TimeSource::Fallback,
-        },
+        timeSource: time_source_to_abi(observation.time_source),
+    }
+}
+
+fn time_source_to_abi(source: TimeSource) -> ISemantics::TimeSource {
+    match source {
+        TimeSource::Payload => ISemantics::TimeSource::Payload,
+        TimeSource::Message => ISemantics::TimeSource::Message,
+        TimeSource::Fallback => ISemantics::TimeSource::Fallback,
     }
 }
 

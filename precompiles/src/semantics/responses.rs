@@ -11,7 +11,7 @@ use super::{
     ISemantics, MAPPINGS,
     errors::metered,
     mappings::{self, LoadedMapping},
-    observations::{record_all, to_abi},
+    observations::{Provenance, record_all, to_abi},
 };
 use crate::{Frame, PrecompileError, prices};
 use alloy_primitives::{B256, Bytes};
@@ -115,10 +115,9 @@ impl PayloadDecoder {
         frame: &mut Frame<'_>,
         thing: B256,
         decoded: &DecodedPayload,
-        payload_hash: B256,
-        trust_level: u8,
+        provenance: Provenance,
     ) -> Result<(), PrecompileError> {
-        record_all(frame, thing, &self.0, decoded, payload_hash, trust_level)
+        record_all(frame, thing, &self.0, decoded, provenance)
     }
 }
 

@@ -6,27 +6,29 @@
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
 //!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
-//!       252 is an instance with grants of its own
+//!       252 is an instance with grants of its own, 253 has been offline
 //!   +1  bytes key
 //!   +2  string id
 //!   +3  the blob hash of the description
 //!   +4  address[] assigned gateways
 //!   +5  mapping(address => Grant) (grants.rs)
 //!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) bitmap of published sequence numbers
-//!   +7  open requests: bits 0-63 count (requests/list.rs)
-//!   +8  bits 0-31 length of the description
-//!   +9  mapping(address => uint256) number of open requests of each requester
-//!   +10 gateway votes (attestations.rs and quorum.rs; for a fleet, fleets.rs)
+//!   +7  mapping(uint64 generation => list of open requests) (requests/list.rs)
+//!   +8  bits 0-31 length of the description, 32-95 number of times it has been set
+//!   +9  mapping(uint64 generation => mapping(address => uint256)) number of open requests of each requester
+//!   +10 the time of the newest message, once the thing has been offline (presence.rs)
 //!   +14 the locks of binding grants (grants.rs)
+//!   +20 the offer of a transfer (transfers.rs)
 //! A fleet also has:
-//!   +11 its fleet number, which changes with each generation
+//!   +11 its fleet number, which changes each time it is registered
 //!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll
 //! An instance needs only two slots:
-//!   +0  as above, with the fleet number instead of the owner
+//!   +0  as above, but instead of the owner: bits 0-63 fleet number, 64-127 the fleet's generation at the last write
 //!   +3  the hash of a blob with its name, followed by its values separated by newlines
 //! ```
 use super::{
     FLEETS, IThings, Result, THINGS, TrustLevel, custom,
+    recorder::cached,
     signatures::{key_type, parse_key},
 };
 use crate::{
@@ -38,9 +40,12 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_attestation::PublicKey;
 use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::fleet;
+use pervade_contracts::{batch::Stream, fleet};
+use std::collections::BTreeMap;
 
 const OWNER: Field = Field::new(0, 160);
+const INSTANCE_FLEET: Field = Field::new(0, 64);
+const FLEET_GENERATION: Field = Field::new(64, 64);
 const GENERATION: Field = Field::new(160, 64);
 const KEY_TYPE: Field = Field::new(224, 8);
 const REGISTERED: Field = Field::new(232, 8);
@@ -49,6 +54,9 @@ const KIND: Field = Field::new(248, 2);
 const OFFLINE: Field = Field::new(250, 1);
 const HAS_TRIGGERS: Field = Field::new(251, 1);
 const HAS_OWN_GRANTS: Field = Field::new(252, 1);
+const HAS_BEEN_OFFLINE: Field = Field::new(253, 1);
+const DESCRIPTION_LENGTH: Field = Field::new(0, 32);
+const DESCRIPTION_REVISION: Field = Field::new(32, 64);
 pub(super) const KEY: u64 = 1;
 const ID: u64 = 2;
 const DESCRIPTION: u64 = 3;
@@ -59,12 +67,12 @@ pub(super) const OPEN_REQUESTS: u64 = 7;
 const DESCRIPTION_BYTES: u64 = 8;
 /// The offset of the number of open requests of each requester.
 pub(super) const REQUESTERS: u64 = 9;
-/// The offset of the gateways' votes on unsigned messages.
-pub(super) const VOTES: u64 = 10;
+pub(super) const NEWEST_MESSAGE: u64 = 10;
 pub(super) const FLEET_NUMBER: u64 = 11;
 pub(super) const ENROLLMENT_QUOTA: u64 = 12;
 pub(super) const PREFIX: u64 = 13;
 pub(super) const LOCKS: u64 = 14;
+pub(super) const OFFER: u64 = 20;
 /// The gas per word for finding and substituting the placeholders of a Thing Model.
 const MODEL_WORD_GAS: u64 = 300;
 
@@ -85,24 +93,53 @@ pub(super) struct Thing {
     fleet: Option<(B256, U256, U256)>,
 }
 
+/// The fleets that one call has loaded, by number. The call must not change them.
+#[derive(Default)]
+pub(super) struct FleetCache(BTreeMap<U256, Option<(B256, U256, U256)>>);
+
+impl FleetCache {
+    /// Returns the name, slot and head word of a fleet, unless it is retired.
+    fn load(&mut self, frame: &mut Frame<'_>, number: U256) -> Result<Option<(B256, U256, U256)>> {
+        let fleet = cached(&mut self.0, number, || {
+            let numbered = frame.mapping_of(FLEETS, number)?;
+            let name = B256::from(frame.load(THINGS_ADDRESS, numbered)?);
+            if name.is_zero() {
+                return Ok(None);
+            }
+            let slot = frame.mapping(THINGS, name)?;
+            Ok(Some((name, slot, frame.load(THINGS_ADDRESS, slot)?)))
+        });
+        fleet.copied()
+    }
+}
+
 impl Thing {
     /// Loads the entry with this name, whether or not it is registered.
     pub(super) fn at(frame: &mut Frame<'_>, name: B256) -> Result<Self> {
         let slot = frame.mapping(THINGS, name)?;
-        Self::at_slot(frame, slot)
+        Self::at_slot(frame, slot, &mut FleetCache::default())
     }
 
-    fn at_slot(frame: &mut Frame<'_>, slot: U256) -> Result<Self> {
+    fn at_slot(frame: &mut Frame<'_>, slot: U256, fleets: &mut FleetCache) -> Result<Self> {
         let mut thing = Self { slot, head: frame.load(THINGS_ADDRESS, slot)?, fleet: None };
         if thing.kind() == EntryKind::Instance {
-            let numbered = frame.mapping_of(FLEETS, OWNER.get(thing.head))?;
-            let name = B256::from(frame.load(THINGS_ADDRESS, numbered)?);
-            if !name.is_zero() {
-                let slot = frame.mapping(THINGS, name)?;
-                thing.fleet = Some((name, slot, frame.load(THINGS_ADDRESS, slot)?));
+            thing.fleet = fleets.load(frame, INSTANCE_FLEET.get(thing.head))?;
+            if thing.fleet.is_some() {
+                thing.follow_fleet();
             }
         }
         Ok(thing)
+    }
+
+    /// Starts the next generation of an instance whose fleet has been transferred. A transfer cannot visit all
+    /// instances, so this happens whenever one is loaded, and is stored with the next change to its head.
+    fn follow_fleet(&mut self) {
+        let generation = self.settings().generation();
+        if FLEET_GENERATION.get_u64(self.head) != generation {
+            let head = KEY_TYPE.set_u64(self.head, u64::from(IThings::KeyType::None as u8));
+            let head = HAS_OWN_GRANTS.set_u64(HAS_TRIGGERS.set_u64(head, 0), 0);
+            self.head = FLEET_GENERATION.set_u64(head, generation);
+        }
     }
 
     /// Returns the entry whose description slot is `description`, if the surrounding slots look like a registered
@@ -110,7 +147,8 @@ impl Thing {
     ///
     /// This is a heuristic, because other slots hold blob hashes too.
     pub(super) fn with_description_at(frame: &mut Frame<'_>, description: U256) -> Result<Option<Self>> {
-        let thing = Self::at_slot(frame, description.wrapping_sub(U256::from(DESCRIPTION)))?;
+        let thing =
+            Self::at_slot(frame, description.wrapping_sub(U256::from(DESCRIPTION)), &mut FleetCache::default())?;
         let is_entry = thing.is_registered()
             && stored_length(frame.load(THINGS_ADDRESS, offset(thing.slot, ID))?) <= THING_ID_BYTES_MAX;
         Ok(is_entry.then_some(thing))
@@ -118,7 +156,13 @@ impl Thing {
 
     /// Loads a registered single thing or instance. Returns `None` for a fleet or an unregistered name.
     pub(super) fn find(frame: &mut Frame<'_>, id: B256) -> Result<Option<Self>> {
-        let thing = Self::at(frame, id)?;
+        Self::find_cached(frame, id, &mut FleetCache::default())
+    }
+
+    /// Like [`Self::find`], but loads each fleet only once.
+    pub(super) fn find_cached(frame: &mut Frame<'_>, id: B256, fleets: &mut FleetCache) -> Result<Option<Self>> {
+        let slot = frame.mapping(THINGS, id)?;
+        let thing = Self::at_slot(frame, slot, fleets)?;
         Ok((thing.is_registered() && thing.kind() != EntryKind::Fleet).then_some(thing))
     }
 
@@ -146,6 +190,10 @@ impl Thing {
         self.generation() == 0 || self.owner() == account
     }
 
+    pub(super) fn is_owned_by(&self, account: Address) -> bool {
+        self.is_registered() && self.owner() == account
+    }
+
     pub(super) fn kind(&self) -> EntryKind {
         match KIND.get_u64(self.head) {
             0 => EntryKind::Single,
@@ -162,7 +210,7 @@ impl Thing {
     /// Returns the number of a fleet, or of an instance's fleet.
     pub(super) fn fleet_number(&self, frame: &mut Frame<'_>) -> Result<U256> {
         match self.kind() {
-            EntryKind::Instance => Ok(OWNER.get(self.head)),
+            EntryKind::Instance => Ok(INSTANCE_FLEET.get(self.head)),
             _ => frame.load(THINGS_ADDRESS, offset(self.slot, FLEET_NUMBER)),
         }
     }
@@ -196,8 +244,17 @@ impl Thing {
         !OFFLINE.get(self.head).is_zero()
     }
 
+    pub(super) fn has_been_offline(&self) -> bool {
+        HAS_BEEN_OFFLINE.is_set(self.head)
+    }
+
+    /// Returns the generation. That of an instance also grows with each generation of its fleet.
     pub(super) fn generation(&self) -> u64 {
-        GENERATION.get_u64(self.head)
+        let inherited = match self.kind() {
+            EntryKind::Instance => FLEET_GENERATION.get_u64(self.head).saturating_sub(1),
+            _ => 0,
+        };
+        GENERATION.get_u64(self.head).saturating_add(inherited)
     }
 
     pub(super) fn key_type(&self) -> IThings::KeyType {
@@ -244,6 +301,12 @@ impl Thing {
         }
     }
 
+    /// Returns a number that changes whenever the thing's description, or the model of its fleet, is replaced.
+    pub(super) fn description_revision(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        let packed = frame.load(THINGS_ADDRESS, offset(self.settings().slot, DESCRIPTION_BYTES))?;
+        Ok(DESCRIPTION_REVISION.get_u64(packed))
+    }
+
     /// Returns the Thing Model of a fleet.
     pub(super) fn model(&self, frame: &mut Frame<'_>) -> Result<String> {
         let model = self.document(frame)?;
@@ -269,7 +332,7 @@ impl Thing {
 
     fn document(&self, frame: &mut Frame<'_>) -> Result<Bytes> {
         let hash = B256::from(frame.load(THINGS_ADDRESS, offset(self.slot, DESCRIPTION))?);
-        let length: usize = frame.load(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES))?.saturating_to();
+        let length = DESCRIPTION_LENGTH.get_u64(frame.load(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES))?);
         if length == 0 { Ok(Bytes::new()) } else { frame.content(hash) }
     }
 
@@ -281,6 +344,16 @@ impl Thing {
             return governance::gateways_at(frame, frame.call().block_number);
         }
         read_accounts(frame, slot)
+    }
+
+    /// Returns the stream of the thing's unsigned messages, or `None` if its minimum trust level does not allow them.
+    pub(super) fn stream(&self, frame: &mut Frame<'_>) -> Result<Option<Stream>> {
+        let is_quorum = match self.trust_level() {
+            TrustLevel::Gateway => false,
+            TrustLevel::Quorum => true,
+            _ => return Ok(None),
+        };
+        Ok(Some(Stream { owner: self.owner(), gateways: self.gateways(frame)?, is_quorum }))
     }
 
     /// Registers the next generation of a single thing or a fleet.
@@ -302,11 +375,12 @@ impl Thing {
             frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
         }
         let number = fleet.fleet_number(frame)?;
-        self.set_head(frame, OWNER.set(self.next_generation(EntryKind::Instance, IThings::KeyType::None), number))
+        let head = INSTANCE_FLEET.set(self.next_generation(EntryKind::Instance, IThings::KeyType::None), number);
+        self.set_head(frame, FLEET_GENERATION.set_u64(head, fleet.generation()))
     }
 
     fn next_generation(&self, kind: EntryKind, key_type: IThings::KeyType) -> U256 {
-        let head = GENERATION.set_u64(U256::ZERO, self.generation().saturating_add(1));
+        let head = GENERATION.set_u64(U256::ZERO, GENERATION.get_u64(self.head).saturating_add(1));
         KIND.set_u64(REGISTERED.set_u64(KEY_TYPE.set_u64(head, u64::from(key_type as u8)), 1), kind as u64)
     }
 
@@ -321,8 +395,15 @@ impl Thing {
         self.set_head(frame, REGISTERED.set_u64(self.head, 0))
     }
 
-    pub(super) fn set_owner(&mut self, frame: &mut Frame<'_>, owner: Address) -> Result<()> {
-        self.set_head(frame, OWNER.set_address(self.head, owner))
+    /// Starts the next generation of a single thing or a fleet with a new owner, and with none of its settings.
+    pub(super) fn transfer(&mut self, frame: &mut Frame<'_>, owner: Address) -> Result<()> {
+        write_accounts(frame, offset(self.slot, GATEWAYS), &[])?;
+        if self.kind() == EntryKind::Fleet {
+            frame.store(THINGS_ADDRESS, offset(self.slot, ENROLLMENT_QUOTA), U256::ZERO)?;
+            frame.store_bytes(THINGS_ADDRESS, offset(self.slot, PREFIX), &[])?;
+        }
+        frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
+        self.set_head(frame, OWNER.set_address(self.next_generation(self.kind(), IThings::KeyType::None), owner))
     }
 
     pub(super) fn set_key_type(&mut self, frame: &mut Frame<'_>, key_type: IThings::KeyType) -> Result<()> {
@@ -334,7 +415,7 @@ impl Thing {
     }
 
     pub(super) fn set_offline(&mut self, frame: &mut Frame<'_>, is_offline: bool) -> Result<()> {
-        self.set_head(frame, OFFLINE.set_u64(self.head, is_offline.into()))
+        self.set_head(frame, OFFLINE.set_u64(HAS_BEEN_OFFLINE.set_u64(self.head, 1), is_offline.into()))
     }
 
     pub(super) fn set_has_triggers(&mut self, frame: &mut Frame<'_>, has_triggers: bool) -> Result<()> {
@@ -359,7 +440,9 @@ impl Thing {
         let hash = frame.keep_content(description.clone())?;
         frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION), word(hash))?;
         let length = u64::try_from(description.len()).unwrap_or(u64::MAX);
-        frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES), U256::from(length))?;
+        let revision = self.description_revision(frame)?.saturating_add(1);
+        let packed = DESCRIPTION_REVISION.set_u64(DESCRIPTION_LENGTH.set_u64(U256::ZERO, length), revision);
+        frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES), packed)?;
         Ok(hash)
     }
 }

@@ -2,8 +2,9 @@
 //! storage layout.
 use super::{
     FLEET_COUNT, FLEETS, IThings, Result, TrustLevel, custom,
-    entry::{ENROLLMENT_QUOTA, EntryKind, FLEET_NUMBER, PREFIX, Thing, VOTES},
-    quorum, registry,
+    entry::{ENROLLMENT_QUOTA, EntryKind, FLEET_NUMBER, PREFIX, Thing},
+    names::{self, Named, OwnerFleets},
+    registry,
     triggers::changes,
 };
 use crate::{
@@ -11,8 +12,7 @@ use crate::{
     error::{check_limit, not_authorized},
     slots::{offset, word},
 };
-use alloy_primitives::{Address, B256, U256};
-use alloy_sol_types::SolValue;
+use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::{IPrecompile::Limit, fleet};
 
@@ -22,11 +22,8 @@ const INSTANCE_GAS: u64 = 3_000;
 pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) -> Result<B256> {
     let owner = frame.call().caller;
     registry::check_registration(frame, &call.id)?;
-    let name = registry::name(frame, IThings::KeyType::None, &call.id, owner)?;
-    let mut entry = Thing::at(frame, name)?;
-    if entry.is_registered() || !entry.is_free_for(owner) {
-        return Err(not_authorized(owner));
-    }
+    let Named { name, thing: mut entry } = names::vacant(frame, owner, &call.id)?;
+    OwnerFleets::load(frame, owner)?.add(frame, name)?;
     registry::check_model(frame, &call.id, &call.model)?;
     let number = frame.load(THINGS_ADDRESS, FLEET_COUNT)?.saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, FLEET_COUNT, number)?;
@@ -40,7 +37,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) 
     Ok(name)
 }
 
-fn load(frame: &mut Frame<'_>, name: B256) -> Result<Thing> {
+pub(super) fn load(frame: &mut Frame<'_>, name: B256) -> Result<Thing> {
     let entry = Thing::load_any(frame, name)?;
     if entry.kind() != EntryKind::Fleet {
         return Err(custom(&IThings::NotFleet { thing: name }));
@@ -69,7 +66,7 @@ pub(super) fn enrollment_quota_of(
     call: IThings::enrollmentQuotaOfCall,
 ) -> Result<IThings::enrollmentQuotaOfReturn> {
     let entry = load(frame, call.fleet)?;
-    let quota = match registry::may_register(frame, entry.owner())? {
+    let quota = match registry::may_register(frame, entry.owner())? && entry.offer(frame)?.to.is_zero() {
         true => frame.load(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA))?.saturating_to(),
         false => 0,
     };
@@ -80,46 +77,29 @@ pub(super) fn enrollment_quota_of(
 pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result<Vec<B256>> {
     check_limit(Limit::BatchItems, call.instances.len(), ENROLL_INSTANCES_MAX)?;
     let entry = load(frame, call.fleet)?;
-    let (caller, owner) = (frame.call().caller, entry.owner());
-    let mut enrollment = match caller == owner && registry::may_register(frame, owner)? {
-        true => None,
-        false => Some(GatewayEnrollment::load(frame, call.fleet, &entry, caller)?),
-    };
-    let (fleet_id, model) = (entry.id(frame)?, entry.model(frame)?);
-    let variables = fleet::variables(&fleet_id, &model);
-    let mut names = Vec::with_capacity(call.instances.len());
-    for values in &call.instances {
-        frame.charge(INSTANCE_GAS)?;
-        let invalid = |reason: String| PrecompileError::with_diagnostic(&IThings::InvalidInstance {}, reason);
-        if values.len() != variables.len() {
-            return Err(invalid(format!("an instance needs one value for each of {}", variables.join(", "))));
-        }
-        let named: Vec<_> = variables.iter().copied().zip(values.iter().map(String::as_str)).collect();
-        let id = fleet::instance_id(&fleet_id, &named).map_err(invalid)?;
-        let name = fleet::instance_name(call.fleet, &id);
-        let mut instance = Thing::at(frame, name)?;
-        if let Some(enrollment) = &mut enrollment
-            && (instance.fleet().is_some() || !enrollment.admits(frame, &entry, &id, values)?)
-        {
-            names.push(B256::ZERO);
-            continue;
-        }
-        let is_changed = instance.is_registered() && instance.values(frame)? != *values;
-        if is_changed {
-            instance.check_unlocked(frame)?;
-        } else if !instance.is_registered() {
-            instance.join(frame, &entry)?;
-            let generation = instance.generation();
-            frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id, generation })?;
-        }
-        instance.set_values(frame, name, values)?;
-        frame.emit(THINGS_ADDRESS, &IThings::Enrolled { thing: name, fleet: call.fleet })?;
-        if is_changed {
-            changes::reconfigured(frame, name, &instance)?;
-        }
-        names.push(name);
+    entry.check_not_offered(frame)?;
+    let caller = frame.call().caller;
+    if caller == entry.owner() && registry::may_register(frame, caller)? {
+        let template = Template::load(frame, call.fleet, entry)?;
+        let enroll = |values: &Vec<String>| {
+            let instance = template.instance(frame, values)?;
+            template.enroll(frame, instance)
+        };
+        return call.instances.iter().map(enroll).collect();
     }
-    Ok(names)
+    let gateways = entry.gateways(frame)?;
+    if !gateways.contains(&caller) {
+        return Err(not_authorized(caller));
+    }
+    if gateways.len() > 1 && entry.trust_level() != TrustLevel::Gateway {
+        return Err(custom(&IThings::QuorumRequired { thing: call.fleet }));
+    }
+    let mut enrollment = GatewayEnrollment::load(frame, call.fleet, entry)?;
+    let admit = |values: &Vec<String>| {
+        let instance = enrollment.instance(frame, values)?;
+        Ok(enrollment.admit(frame, instance)?.unwrap_or_default())
+    };
+    call.instances.iter().map(admit).collect()
 }
 
 pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall) -> Result<Vec<IThings::Instance>> {
@@ -133,38 +113,85 @@ pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall
     call.things.into_iter().map(instance).collect()
 }
 
-/// The enrollment quota as it applies to a call from one of the fleet's gateways.
-struct GatewayEnrollment {
+/// The parts of a fleet from which its instances are derived.
+struct Template {
+    name: B256,
+    entry: Thing,
+    id: String,
+    variables: Vec<String>,
+}
+
+/// An instance with valid values, which may not be enrolled yet.
+pub(super) struct Candidate<'a> {
+    pub(super) id: String,
+    name: B256,
+    entry: Thing,
+    values: &'a [String],
+}
+
+impl Template {
+    fn load(frame: &mut Frame<'_>, name: B256, entry: Thing) -> Result<Self> {
+        let (id, model) = (entry.id(frame)?, entry.model(frame)?);
+        let variables = fleet::variables(&id, &model).into_iter().map(str::to_owned).collect();
+        Ok(Self { name, entry, id, variables })
+    }
+
+    fn instance<'a>(&self, frame: &mut Frame<'_>, values: &'a [String]) -> Result<Candidate<'a>> {
+        frame.charge(INSTANCE_GAS)?;
+        let invalid = |reason: String| PrecompileError::with_diagnostic(&IThings::InvalidInstance {}, reason);
+        if values.len() != self.variables.len() {
+            return Err(invalid(format!("an instance needs one value for each of {}", self.variables.join(", "))));
+        }
+        let named: Vec<_> = self.variables.iter().zip(values).collect();
+        let id = fleet::instance_id(&self.id, &named).map_err(invalid)?;
+        let name = fleet::instance_name(self.name, &id);
+        Ok(Candidate { id, name, entry: Thing::at(frame, name)?, values })
+    }
+
+    /// Enrolls an instance or changes its values, and returns its name.
+    fn enroll(&self, frame: &mut Frame<'_>, candidate: Candidate<'_>) -> Result<B256> {
+        let Candidate { id, name, entry: mut instance, values } = candidate;
+        let is_changed = instance.is_registered() && instance.values(frame)? != values;
+        if is_changed {
+            instance.check_unlocked(frame)?;
+        } else if !instance.is_registered() {
+            instance.join(frame, &self.entry)?;
+            let (owner, generation) = (self.entry.owner(), instance.generation());
+            frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id, generation })?;
+        }
+        instance.set_values(frame, name, values)?;
+        frame.emit(THINGS_ADDRESS, &IThings::Enrolled { thing: name, fleet: self.name })?;
+        if is_changed {
+            changes::reconfigured(frame, name, &instance)?;
+        }
+        Ok(name)
+    }
+}
+
+/// Enrolls new devices within the enrollment quota, on behalf of enough of the fleet's gateways.
+pub(super) struct GatewayEnrollment {
+    template: Template,
     rule: IThings::enrollmentQuotaOfReturn,
-    gateway: quorum::Voter,
 }
 
 impl GatewayEnrollment {
-    fn load(frame: &mut Frame<'_>, fleet: B256, entry: &Thing, caller: Address) -> Result<Self> {
-        let gateways = entry.gateways(frame)?;
-        let gateway = quorum::Voter::among(frame, &gateways)?;
-        let gateway = gateway.ok_or_else(|| not_authorized(caller))?;
-        Ok(Self { rule: enrollment_quota_of(frame, IThings::enrollmentQuotaOfCall { fleet })?, gateway })
+    pub(super) fn load(frame: &mut Frame<'_>, fleet: B256, entry: Thing) -> Result<Self> {
+        let rule = enrollment_quota_of(frame, IThings::enrollmentQuotaOfCall { fleet })?;
+        Ok(Self { template: Template::load(frame, fleet, entry)?, rule })
     }
 
-    /// Records the gateway's vote for a new device. Uses up one unit of the quota and returns `true` if the device can
-    /// be enrolled.
-    fn admits(&mut self, frame: &mut Frame<'_>, entry: &Thing, id: &str, values: &[String]) -> Result<bool> {
-        let Some(left) = self.rule.quota.checked_sub(1).filter(|_| id.starts_with(&self.rule.prefix)) else {
-            return Ok(false);
-        };
-        if entry.trust_level() != TrustLevel::Gateway && self.gateway.quorum > 1 {
-            let device = frame.keccak(&(entry.generation(), self.gateway.list, values).abi_encode_params())?;
-            let slot = frame.mapping(offset(entry.slot, VOTES), device)?;
-            let voters = frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>() | self.gateway.bit;
-            let is_enough = voters.count_ones() >= self.gateway.quorum;
-            frame.store(THINGS_ADDRESS, slot, if is_enough { U256::ZERO } else { U256::from(voters) })?;
-            if !is_enough {
-                return Ok(false);
-            }
-        }
+    /// Derives an instance from its values, or reverts if they are invalid.
+    pub(super) fn instance<'a>(&self, frame: &mut Frame<'_>, values: &'a [String]) -> Result<Candidate<'a>> {
+        self.template.instance(frame, values)
+    }
+
+    /// Enrolls an instance and returns its name. Returns `None` if it has been enrolled before, or the quota or the
+    /// prefix excludes it.
+    pub(super) fn admit(&mut self, frame: &mut Frame<'_>, candidate: Candidate<'_>) -> Result<Option<B256>> {
+        let is_eligible = candidate.entry.fleet().is_none() && candidate.id.starts_with(&self.rule.prefix);
+        let Some(left) = self.rule.quota.checked_sub(1).filter(|_| is_eligible) else { return Ok(None) };
         self.rule.quota = left;
-        frame.store(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA), U256::from(left))?;
-        Ok(true)
+        frame.store(THINGS_ADDRESS, offset(self.template.entry.slot, ENROLLMENT_QUOTA), U256::from(left))?;
+        self.template.enroll(frame, candidate).map(Some)
     }
 }

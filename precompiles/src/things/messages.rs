@@ -4,62 +4,39 @@
 //! `keccak256((s >> 8) . keccak256(g . thing + 6))`. The sender pays for each new slot, which discourages filling the
 //! state with sparse words.
 use super::{
-    IThings, Result, TrustLevel, attestations, custom,
+    IThings, Result, TrustLevel,
     entry::{SEQUENCES, Thing},
-    observations::{ThingObservations, latest_ms, load_decoder, message_time},
-    quorum::{Accepted, Voter},
+    recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
+    refunds::{Refunds, calldata_gas},
     signatures::{digest_in, signed_by},
-    triggers::{AcceptedMessage, Inbox},
+    triggers::Inbox,
 };
 use crate::{
     Frame, PrecompileError,
-    error::{check_limit, check_same_length, limit_exceeded},
-    semantics::PayloadDecoder,
+    error::{check_limit, check_same_length},
+    semantics::Provenance,
     slots::offset,
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
 use pervade_attestation::PublicKey;
-use pervade_chainspec::params::{
-    BATCH_MESSAGES_MAX, OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX, THINGS_ADDRESS,
-};
-use pervade_contracts::{DeviceMessage, IPrecompile::Limit, OFFLINE_MAPPING};
-use std::collections::{BTreeMap, btree_map::Entry};
-
-/// The reason why a message is rejected. The discriminants are the codes of `publishBatch`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rejection {
-    UnknownThing = 1,
-    Replayed = 2,
-    Future = 3,
-    Signature = 4,
-    Payload = 5,
-    TooLong = 6,
-}
-
-impl Rejection {
-    fn error(self, message: &IThings::Message) -> PrecompileError {
-        match self {
-            Self::UnknownThing => custom(&IThings::UnknownThing { thing: message.thing }),
-            Self::Replayed => custom(&IThings::Replayed { sequence: message.sequence }),
-            Self::Future => limit_exceeded(Limit::ClockSkewMs, OBSERVED_AHEAD_MS_MAX),
-            Self::Signature => custom(&IThings::InvalidProof {}),
-            Self::Payload => custom(&IThings::PayloadRejected { mappingId: message.mappingId }),
-            Self::TooLong if message.payload.len() > PAYLOAD_BYTES_MAX => {
-                limit_exceeded(Limit::PayloadBytes, PAYLOAD_BYTES_MAX)
-            }
-            Self::TooLong => limit_exceeded(Limit::SignatureBytes, SIGNATURE_BYTES_MAX),
-        }
-    }
-}
+use pervade_chainspec::params::{BATCH_MESSAGES_MAX, SIGNATURE_BYTES_MAX, THINGS_ADDRESS};
+use pervade_contracts::{DeviceMessage, IPrecompile::Limit};
+use std::collections::BTreeMap;
 
 pub(super) fn publish(
     frame: &mut Frame<'_>,
     call: IThings::publishCall,
     inbox: &mut Inbox,
 ) -> Result<IThings::publishReturn> {
-    match Batch::new(inbox).accept(frame, &call.message)? {
-        None => Ok(IThings::publishReturn {}),
-        Some(rejection) => Err(rejection.error(&call.message)),
+    match Messages::new(inbox).accept(frame, &call.message) {
+        Ok(_) => Ok(IThings::publishReturn {}),
+        Err(NotAccepted::Rejected { code: RejectionCode::Payload, cause }) => {
+            let error = IThings::PayloadRejected { mappingId: call.message.mappingId };
+            Err(PrecompileError::with_diagnostic(&error, cause))
+        }
+        Err(NotAccepted::Rejected { cause, .. }) => Err(PrecompileError::Revert(cause)),
+        Err(NotAccepted::Failed(error)) => Err(error),
     }
 }
 
@@ -69,16 +46,22 @@ pub(super) fn publish_batch(
     inbox: &mut Inbox,
 ) -> Result<Vec<u16>> {
     check_limit(Limit::BatchItems, call.messages.len(), BATCH_MESSAGES_MAX)?;
+    let calldata: Vec<u64> = call.messages.iter().map(|message| calldata_gas(&message.abi_encode())).collect();
+    let mut refunds = Refunds::start(frame, calldata.iter().sum());
     let mut codes = Vec::with_capacity(call.messages.len());
-    let mut batch = Batch::new(inbox);
-    for message in &call.messages {
-        let code = batch.accept(frame, message)?.map_or(0, |rejection| rejection as u16);
-        if code != 0 {
-            let (thing, sequence) = (message.thing, message.sequence);
-            frame.emit(THINGS_ADDRESS, &IThings::MessageRejected { thing, sequence, code })?;
-        }
+    let mut messages = Messages::new(inbox);
+    for ((message, calldata_gas), index) in call.messages.iter().zip(calldata).zip(0..) {
+        refunds.start_message(frame);
+        let (payer, code) = match messages.accept(frame, message) {
+            Ok(owner) => (Some(owner), 0),
+            Err(rejection) => {
+                (None, rejection.log(frame, MessageIndex { thing: message.thing, sequence: message.sequence, index })?)
+            }
+        };
+        refunds.end_message(frame, payer, calldata_gas);
         codes.push(code);
     }
+    refunds.pay(frame)?;
     Ok(codes)
 }
 
@@ -108,34 +91,31 @@ pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) ->
     Ok(Thing::load_any(frame, call.thing)?.is_offline())
 }
 
-/// Caches the data that the messages of one call share, so that it is loaded and paid for once.
-struct Batch<'a> {
-    inbox: &'a mut Inbox,
-    decoders: BTreeMap<B256, Option<PayloadDecoder>>,
+/// Authenticates and publishes the messages of one call.
+struct Messages<'a> {
+    recorder: Recorder<'a>,
     keys: BTreeMap<B256, Option<PublicKey>>,
-    /// The caller's voting rights, keyed by the slot of the thing or of its fleet.
-    voters: BTreeMap<U256, Option<Voter>>,
 }
 
-impl<'a> Batch<'a> {
+impl<'a> Messages<'a> {
     fn new(inbox: &'a mut Inbox) -> Self {
-        Self { inbox, decoders: BTreeMap::new(), keys: BTreeMap::new(), voters: BTreeMap::new() }
+        Self { recorder: Recorder::new(inbox), keys: BTreeMap::new() }
     }
 
-    /// Processes one message and returns the reason if it is rejected. A rejected message writes nothing except a
-    /// gateway's vote.
-    fn accept(&mut self, frame: &mut Frame<'_>, message: &IThings::Message) -> Result<Option<Rejection>> {
-        if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
-            return Ok(Some(Rejection::TooLong));
+    /// Publishes one message and returns the owner of its thing. A rejected message writes nothing.
+    fn accept(&mut self, frame: &mut Frame<'_>, message: &IThings::Message) -> Checked<Address> {
+        let (name, mapping, time_ms) = (message.thing, message.mappingId, message.observedAtMs);
+        let content = Content { name, mapping, time_ms, payload: &message.payload };
+        content.check(frame)?;
+        if message.signature.len() > SIGNATURE_BYTES_MAX {
+            return Err(RejectionCode::TooLong.exceeds(Limit::SignatureBytes, SIGNATURE_BYTES_MAX as u64));
         }
-        let Some(thing) = Thing::find(frame, message.thing)? else { return Ok(Some(Rejection::UnknownThing)) };
-        if message.observedAtMs > latest_ms(frame) {
-            return Ok(Some(Rejection::Future));
-        }
+        let thing = self.recorder.find(frame, name)?;
         match message.signature.is_empty() {
-            true => self.accept_attested(frame, thing, message),
-            false => self.accept_signed(frame, thing, message),
+            true => self.accept_attested(frame, thing, content)?,
+            false => self.accept_signed(frame, thing, message, content)?,
         }
+        Ok(thing.owner())
     }
 
     fn accept_signed(
@@ -143,125 +123,40 @@ impl<'a> Batch<'a> {
         frame: &mut Frame<'_>,
         thing: Thing,
         message: &IThings::Message,
-    ) -> Result<Option<Rejection>> {
+        content: Content<'_>,
+    ) -> Checked<()> {
         let (slot, bit) = sequence_bit(frame, &thing, message.sequence)?;
         let seen = frame.load(THINGS_ADDRESS, slot)?;
         if !(seen & bit).is_zero() {
-            return Ok(Some(Rejection::Replayed));
+            return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence: message.sequence }));
         }
         let payload_hash = frame.keccak(&message.payload)?;
-        let Some(key) = cached(&mut self.keys, message.thing, || thing.key(frame))? else {
-            return Ok(Some(Rejection::Signature));
-        };
+        let key = cached(&mut self.keys, message.thing, || thing.key(frame))?.as_ref().ok_or_else(invalid_proof)?;
         let digest = digest_in(frame, &DeviceMessage::of(message, thing.generation(), payload_hash))?;
         if !signed_by(frame, key, digest, &message.signature)? {
-            return Ok(Some(Rejection::Signature));
+            return Err(invalid_proof());
         }
-        let decoded = match self.read(frame, message, payload_hash, message.observedAtMs)? {
-            Payload::Opaque => None,
-            Payload::Decoded(decoded) => Some(decoded),
-            Payload::Rejected => return Ok(Some(Rejection::Payload)),
-        };
+        let decoded = self.recorder.read(frame, content)?;
         frame.store(THINGS_ADDRESS, slot, seen | bit)?;
         let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
         frame.emit(THINGS_ADDRESS, &event)?;
-        self.record(frame, thing, message, decoded.as_ref(), Accepted::at(message.observedAtMs), TrustLevel::Device)?;
-        Ok(None)
+        let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
+        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
     }
 
-    fn accept_attested(
-        &mut self,
-        frame: &mut Frame<'_>,
-        thing: Thing,
-        message: &IThings::Message,
-    ) -> Result<Option<Rejection>> {
-        let Some(voter) = *cached(&mut self.voters, thing.settings().slot, || attestations::voter(frame, &thing))?
-        else {
-            return Ok(Some(Rejection::Signature));
-        };
-        let payload_hash = frame.keccak(&message.payload)?;
-        let (gateway, sequence) = (frame.call().caller, message.sequence);
-        let event = |trust_level| IThings::GatewayAttested {
-            thing: message.thing,
-            payloadHash: payload_hash,
-            gateway,
-            trustLevel: trust_level,
-            sequence,
-        };
-        let Some(accepted) = attestations::vote(frame, &thing, voter, message, payload_hash)? else {
-            frame.emit(THINGS_ADDRESS, &event(TrustLevel::None))?;
-            return Ok(None);
-        };
-        let decoded = match self.read(frame, message, payload_hash, accepted.time_ms)? {
-            Payload::Opaque => None,
-            Payload::Decoded(decoded) => Some(decoded),
-            Payload::Rejected => return Ok(Some(Rejection::Payload)),
-        };
-        frame.emit(THINGS_ADDRESS, &event(thing.trust_level()))?;
-        self.record(frame, thing, message, decoded.as_ref(), accepted, thing.trust_level())?;
-        Ok(None)
-    }
-
-    /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
-    fn record(
-        &mut self,
-        frame: &mut Frame<'_>,
-        mut thing: Thing,
-        message: &IThings::Message,
-        decoded: Option<&ThingObservations>,
-        Accepted { time_ms, is_late }: Accepted,
-        trust_level: TrustLevel,
-    ) -> Result<()> {
-        let (name, mapping) = (message.thing, message.mappingId);
-        let offline = mapping == OFFLINE_MAPPING;
-        if offline != thing.is_offline() && !is_late {
-            thing.set_offline(frame, offline)?;
-            frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: name, offline })?;
+    /// Accepts an unsigned message if the caller is a gateway whose attestation is enough on its own.
+    fn accept_attested(&mut self, frame: &mut Frame<'_>, thing: Thing, content: Content<'_>) -> Checked<()> {
+        let caller = frame.call().caller;
+        let stream = self.recorder.stream_of(frame, &thing)?.filter(|stream| stream.gateways.contains(&caller));
+        if stream.ok_or_else(invalid_proof)?.threshold() > 1 {
+            return Err(RejectionCode::Signature.because(&IThings::QuorumRequired { thing: content.name }));
         }
-        if let Some(decoded) = decoded {
-            decoded.record(frame, name, trust_level)?;
-        }
-        let time_ms = message_time(frame, time_ms).ms;
-        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
-        Ok(())
-    }
-
-    /// Decodes the payload of a message with its mapping.
-    fn read(
-        &mut self,
-        frame: &mut Frame<'_>,
-        message: &IThings::Message,
-        payload_hash: B256,
-        time_ms: u64,
-    ) -> Result<Payload> {
-        let mapping = message.mappingId;
-        if mapping.is_zero() || mapping == OFFLINE_MAPPING {
-            return Ok(Payload::Opaque);
-        }
-        let Some(decoder) = cached(&mut self.decoders, mapping, || load_decoder(frame, mapping))? else {
-            return Ok(Payload::Rejected);
-        };
-        let decoded =
-            ThingObservations::read(frame, message.thing, decoder.clone(), &message.payload, payload_hash, time_ms)?;
-        Ok(decoded.map_or(Payload::Rejected, Payload::Decoded))
+        self.recorder.attest(frame, thing, content, false)
     }
 }
 
-/// The result of decoding a message's payload.
-enum Payload {
-    /// The message has no mapping, so it yields no observations.
-    Opaque,
-    Decoded(ThingObservations),
-    /// The mapping does not exist or rejects the payload.
-    Rejected,
-}
-
-/// Returns the cached value for `key`, loading it on first use.
-fn cached<K: Ord, V>(known: &mut BTreeMap<K, V>, key: K, load: impl FnOnce() -> Result<V>) -> Result<&V> {
-    Ok(match known.entry(key) {
-        Entry::Occupied(entry) => entry.into_mut(),
-        Entry::Vacant(entry) => entry.insert(load()?),
-    })
+fn invalid_proof() -> NotAccepted {
+    RejectionCode::Signature.because(&IThings::InvalidProof {})
 }
 
 fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {

@@ -1,7 +1,7 @@
 //! The Things precompile: the registry of things, their messages, requests from contracts, and triggers.
 //!
 //! ```text
-//! publish --> messages --> observations --> triggers --.
+//! publish, ingest -------> observations --> triggers --.
 //!                           time --> wheel ------------+--> queue --> end-of-block phase --> contract
 //! request --> report (aggregation) --------------------'
 //! ```
@@ -17,47 +17,57 @@
 //! 4-7   the queue of scheduled calls                            queue.rs
 //! 8-9   the timer wheel                                         wheel.rs
 //! 10    mapping(thing => mapping(generation => TriggerList))    triggers/
-//! 11    mapping(fleet number => uint256[] instance triggers)    triggers/
+//! 11    mapping(fleet generation => uint256[] instance triggers) triggers/
 //! 12    mapping(fleet number => uint32 revision)                triggers/
 //! 13    uint256 number of requests; IDs start at 1
 //! 14    mapping(uint256 => Request)                             requests/
 //! 15    mapping(address => uint256 open requests)
-//! 16    mapping(address => Quota)                               quotas.rs
+//! 16    mapping(uint256 key => Quota)                           quotas.rs
 //! 17    mapping(uint64 second => mapping(address => calls))     wheel.rs
 //! 18    the gas price of scheduled calls                        price.rs
 //! 19    uint256 number of fleets
 //! 20    mapping(uint256 number => bytes32 fleet)                entry.rs
+//! 21    mapping(bytes32 => Stream)                              ingest.rs
+//! 22    mapping(owner => mapping(gateway => uint128 allowance)) refunds.rs
+//! 30    mapping(uint64 block => bytes32 hash)                   requests/challenge.rs
+//! 31    mapping(bytes32 derived name => bytes32 name)           names.rs
+//! 32    mapping(address => bytes32[] fleets)                    names.rs
 //! ```
-mod attestations;
 mod balances;
 mod description;
 mod entry;
 mod fleets;
 mod geodesy;
 mod grants;
+mod ingest;
 mod messages;
+mod names;
 mod observations;
+mod presence;
 mod price;
 mod queries;
 mod queue;
-mod quorum;
 mod quotas;
+mod recorder;
+mod refunds;
 mod registry;
 mod requests;
 mod scheduler;
 mod shares;
-mod signatures;
+pub(crate) mod signatures;
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod triggers;
 mod wheel;
 
 pub use description::check as check_description;
 pub use queries::{
-    RequestRecord, ThingRecord, described_at, next_due_time, request, requests, requests_of_gateway, thing,
+    RequestRecord, ThingRecord, described_at, fleet_of, next_due_time, request, requests, requests_of_gateway, stream,
+    thing, with_id,
 };
 pub use queue::ScheduledCall;
-pub use requests::ContentRange;
+pub use requests::{ContentRange, keep_parent_hash};
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
 pub use triggers::evaluation_gas;
@@ -93,6 +103,11 @@ const SECONDS: U256 = slot(17);
 const DUE_PRICE: U256 = slot(18);
 const FLEET_COUNT: U256 = slot(19);
 const FLEETS: U256 = slot(20);
+const STREAMS: U256 = slot(21);
+const ALLOWANCES: U256 = slot(22);
+const BLOCK_HASHES: U256 = slot(30);
+const RECEIVED_NAMES: U256 = slot(31);
+const OWNER_FLEETS: U256 = slot(32);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 const CALLBACK_OVERHEAD_GAS_WORST: u64 = INTRINSIC_GAS + CALLBACK_OVERHEAD_GAS;
@@ -114,7 +129,10 @@ impl Precompile for Things {
             abi::registerCall::SELECTOR => frame.dispatch(Write, registry::register),
             abi::updateCall::SELECTOR => frame.dispatch(Write, registry::update),
             abi::rotateKeyCall::SELECTOR => frame.dispatch(Write, registry::rotate_key),
-            abi::transferThingCall::SELECTOR => frame.dispatch(Write, registry::transfer),
+            abi::resolveCall::SELECTOR => frame.dispatch(View, names::resolve),
+            abi::offerTransferCall::SELECTOR => frame.dispatch(Write, transfers::offer),
+            abi::acceptTransferCall::SELECTOR => frame.dispatch(Write, transfers::accept),
+            abi::transferOfferOfCall::SELECTOR => frame.dispatch(View, transfers::offer_of),
             abi::retireCall::SELECTOR => frame.dispatch(Write, registry::retire),
             abi::assignGatewaysCall::SELECTOR => frame.dispatch(Write, registry::assign_gateways),
             abi::setMinTrustLevelCall::SELECTOR => frame.dispatch(Write, registry::set_min_trust_level),
@@ -140,11 +158,17 @@ impl Precompile for Things {
             abi::retryCallbackCall::SELECTOR => frame.dispatch(Write, requests::retry_callback),
             abi::retryCallbackWithGasCall::SELECTOR => frame.dispatch(Payable, requests::retry_callback_with_gas),
             abi::requestOfCall::SELECTOR => frame.dispatch(View, requests::request_of),
+            abi::challengeOfCall::SELECTOR => frame.dispatch(View, requests::challenge_of),
             abi::statusOfCall::SELECTOR => frame.dispatch(View, requests::status_of),
             abi::resultOfCall::SELECTOR => frame.dispatch(View, requests::result_of),
             abi::pendingCall::SELECTOR => frame.dispatch(View, requests::pending),
             abi::publishCall::SELECTOR => triggers::dispatch(frame, messages::publish),
             abi::publishBatchCall::SELECTOR => triggers::dispatch(frame, messages::publish_batch),
+            abi::ingestCall::SELECTOR => triggers::dispatch(frame, ingest::ingest),
+            abi::streamOfCall::SELECTOR => frame.dispatch(View, ingest::stream_of),
+            abi::streamHeadCall::SELECTOR => frame.dispatch(View, ingest::stream_head),
+            abi::setAllowanceCall::SELECTOR => frame.dispatch(Payable, refunds::set_allowance),
+            abi::allowanceOfCall::SELECTOR => frame.dispatch(View, refunds::allowance_of),
             abi::isPublishedCall::SELECTOR => frame.dispatch(View, messages::is_published),
             abi::arePublishedCall::SELECTOR => frame.dispatch(View, messages::are_published),
             abi::createTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_trigger),

@@ -1,36 +1,39 @@
 //! Decodes a thing's payloads and records their observations.
-use super::{Result, TrustLevel};
-use crate::{Frame, PrecompileError, semantics::PayloadDecoder};
+use super::Result;
+use crate::{
+    Frame, PrecompileError,
+    semantics::{PayloadDecoder, Provenance},
+};
 use alloy_primitives::B256;
 use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use pervade_semantics::EventTime;
 
-/// The observations of one payload, with the mapping that decoded them and the payload's hash.
+/// The observations of one payload, with the mapping that decoded them.
 pub(super) struct ThingObservations {
     pub(super) decoder: PayloadDecoder,
     pub(super) payload: pervade_semantics::DecodedPayload,
-    pub(super) payload_hash: B256,
 }
 
 impl ThingObservations {
-    /// Decodes the payload of a message or response that was observed at `observed_at_ms`. Returns `None` if the
-    /// mapping rejects the payload.
+    /// Decodes the payload of a message or response that was observed at `observed_at_ms`.
+    ///
+    /// # Errors
+    /// Reverts if the mapping rejects the payload.
     pub(super) fn read(
         frame: &mut Frame<'_>,
         thing: B256,
         decoder: PayloadDecoder,
         payload: &[u8],
-        payload_hash: B256,
         observed_at_ms: u64,
-    ) -> Result<Option<Self>> {
+    ) -> Result<Self> {
         let time = message_time(frame, observed_at_ms);
-        let decoded = unless_reverted(decoder.read(frame, thing, payload, time))?;
-        Ok(decoded.map(|payload| Self { decoder, payload, payload_hash }))
+        let payload = decoder.read(frame, thing, payload, time)?;
+        Ok(Self { decoder, payload })
     }
 
-    /// Stores the observations as the thing's latest values.
-    pub(super) fn record(&self, frame: &mut Frame<'_>, thing: B256, trust_level: TrustLevel) -> Result<()> {
-        self.decoder.record(frame, thing, &self.payload, self.payload_hash, trust_level as u8)
+    /// Stores the observations as the thing's latest values, and emits `Observed`.
+    pub(super) fn record(&self, frame: &mut Frame<'_>, thing: B256, provenance: Provenance) -> Result<()> {
+        self.decoder.record(frame, thing, &self.payload, provenance)
     }
 }
 

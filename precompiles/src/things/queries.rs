@@ -1,14 +1,15 @@
 //! Read-only queries about things and requests for the rest of the node.
 use super::{
-    IThings::{gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall},
+    IThings::{challengeOfCall, gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall},
     Result,
     entry::Thing,
-    registry,
+    names, registry,
     requests::{self as stored, ContentRange, RequestSource},
     scheduler,
 };
 use crate::Frame;
 use alloy_primitives::{Address, B256, Bytes, U256};
+use pervade_contracts::batch::Stream;
 
 /// A registered thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub struct ThingRecord {
     pub id: String,
     /// The owner.
     pub owner: Address,
-    /// The number of times the thing has been registered.
+    /// The generation, which grows each time the thing is registered or transferred.
     pub generation: u64,
     /// The `IThings.KeyType`.
     pub key_type: u8,
@@ -42,6 +43,12 @@ pub struct RequestRecord {
     pub requester: Address,
     /// The target thing.
     pub thing: B256,
+    /// The generation of the thing when the request was created.
+    pub generation: u64,
+    /// The value that makes the request's hash unpredictable.
+    pub challenge: B256,
+    /// The hash that responses sign.
+    pub request_hash: B256,
     /// The `IThings.Operation`.
     pub operation: u8,
     /// The name of the affordance in the Thing Description.
@@ -97,15 +104,38 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
     })
 }
 
+/// Returns the stream of a thing or fleet, or `None` if it does not accept unsigned messages.
+///
+/// # Errors
+/// Returns an error if it is not registered or the state cannot be read.
+pub fn stream(frame: &mut Frame<'_>, id: B256) -> Result<Option<Stream>> {
+    Thing::load_any(frame, id)?.stream(frame)
+}
+
+/// Returns the fleet of an instance, or `None` for any other name or if the fleet is retired.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn fleet_of(frame: &mut Frame<'_>, id: B256) -> Result<Option<B256>> {
+    Ok(Thing::at(frame, id)?.fleet())
+}
+
 /// Returns the name of the thing whose description hash is stored in `slot`.
 ///
-/// Returns `None` for any other slot. It also returns `None` for a transferred thing without a key, because its name
-/// cannot be derived from the state.
+/// Returns `None` for any other slot.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
 pub fn described_at(frame: &mut Frame<'_>, slot: U256) -> Result<Option<B256>> {
-    registry::described_at(frame, slot)
+    names::described_at(frame, slot)
+}
+
+/// Returns the names of the things with this ID that `owner` owns. `IThings.resolve` succeeds if there is exactly one.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn with_id(frame: &mut Frame<'_>, owner: Address, id: &str) -> Result<Vec<B256>> {
+    names::with_id(frame, owner, id)
 }
 
 /// Returns a request.
@@ -115,6 +145,7 @@ pub fn described_at(frame: &mut Frame<'_>, slot: U256) -> Result<Option<B256>> {
 pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
     let found = stored::request_of(frame, requestOfCall { requestId: id })?;
     let status = stored::status_of(frame, statusOfCall { requestId: id })?;
+    let binding = stored::challenge_of(frame, challengeOfCall { requestId: id })?;
     let arguments = found.request_;
     let (provider, content) = match stored::source_of(frame, id)? {
         RequestSource::Thing => (None, None),
@@ -124,6 +155,9 @@ pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
     Ok(RequestRecord {
         requester: found.requester,
         thing: arguments.thing,
+        generation: stored::generation_of(frame, id)?,
+        challenge: binding.challenge,
+        request_hash: binding.requestHash,
         operation: arguments.operation as u8,
         affordance: arguments.affordance,
         input: arguments.input,

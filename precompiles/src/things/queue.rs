@@ -61,7 +61,7 @@ pub(super) enum QueueEntry {
     Second(u64),
     /// A trigger's timer, which is checked without a system transaction.
     Timer(U256),
-    /// The next step in ending the triggers on the instances of the retired fleet with this number.
+    /// The next step in ending the triggers on the instances of a retired or transferred fleet (`changes.rs`).
     Sweep(U256),
 }
 
@@ -81,7 +81,7 @@ impl QueueEntry {
             Self::Call(item) => item.word(),
             Self::Second(time) => KIND.set_u64(U256::from(time), SECOND_KIND),
             Self::Timer(timer) => KIND.set_u64(timer, TIMER_KIND),
-            Self::Sweep(fleet_number) => KIND.set_u64(fleet_number, SWEEP_KIND),
+            Self::Sweep(key) => KIND.set_u64(key, SWEEP_KIND),
         }
     }
 

@@ -1,12 +1,13 @@
-//! Gas quotas for chains with free gas.
+//! Gas quotas for chains with free gas, and the permission to run scheduled calls.
 //!
-//! Each payer's callbacks and actions may use a fixed amount of gas per period. Calls that exceed it wait for the next
-//! period, behind the calls of other payers. `keccak256(payer . 16)` holds the period number in bits 0-63, and the gas
-//! used in that period in bits 64-127.
+//! The callbacks and actions of all contracts of a member may use a fixed amount of gas per period. Calls that exceed it
+//! wait for the next period, behind the calls of other payers. The evaluation of the member's triggers may use the same
+//! amount again, so that waiting calls do not stop a trigger from queuing its firings.
 //!
-//! On a chain with permissions, creating a request or trigger needs the quota permission. Either the contract or the
-//! sender of the transaction must have it. Scheduled calls need none, because they were authorized when they were
-//! created.
+//! ```text
+//! Quota at keccak256(key . 16), where the key comes from governance::quota_key:
+//!   bits 0-63 period number, 64-127 gas of calls in that period, 128-191 gas of evaluation in that period
+//! ```
 use super::{QUOTAS, Result};
 use crate::{
     Frame,
@@ -17,17 +18,27 @@ use crate::{
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::{
     PermissionRule,
-    params::{PERMISSION_QUOTA, QUOTA_PERIOD_SECONDS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
+    params::{PERMISSION_QUOTA, PERMISSION_SEND, QUOTA_PERIOD_SECONDS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
 
 const PERIOD: Field = Field::new(0, 64);
-const USED: Field = Field::new(64, 64);
+const CALLS: Field = Field::new(64, 64);
+const EVALUATION: Field = Field::new(128, 64);
 
 fn has_prices(frame: &Frame<'_>) -> bool {
     !frame.call().chain.has_free_gas()
 }
 
-/// Checks that a payer may schedule calls for free.
+/// Returns whether a payer's callbacks and actions may run in this block. They need the quota permission if gas is free,
+/// and otherwise the permission to send transactions.
+pub(super) fn may_run(frame: &mut Frame<'_>, payer: Address) -> Result<bool> {
+    let needed = if has_prices(frame) { PERMISSION_SEND } else { PERMISSION_QUOTA };
+    Ok(governance::permissions_at(frame, payer, frame.call().block_number)? & needed != 0)
+}
+
+/// Rejects a request or trigger early if its calls could not run for free. [`may_run`] decides when each call is due.
+///
+/// A contract inherits permissions only after the transaction that creates it, so those of the sender count too.
 pub(super) fn check_permission(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
     if has_prices(frame) || frame.call().chain.permissions == PermissionRule::Off {
         return Ok(());
@@ -44,6 +55,14 @@ pub(super) fn check_permission(frame: &mut Frame<'_>, payer: Address) -> Result<
     Err(not_authorized(payer))
 }
 
+/// Returns whether `caller` may cause a call that counts against the payer's quota: only if it draws on that quota too.
+pub(super) fn may_spend(frame: &mut Frame<'_>, caller: Address, payer: Address) -> Result<bool> {
+    if has_prices(frame) || caller == payer {
+        return Ok(true);
+    }
+    Ok(governance::quota_key(frame, caller)? == governance::quota_key(frame, payer)? && may_run(frame, caller)?)
+}
+
 fn period(frame: &Frame<'_>) -> u64 {
     frame.call().block_timestamp.checked_div(QUOTA_PERIOD_SECONDS).unwrap_or_default()
 }
@@ -53,43 +72,63 @@ pub(super) fn next_period(frame: &Frame<'_>) -> u64 {
     period(frame).saturating_add(1).saturating_mul(QUOTA_PERIOD_SECONDS)
 }
 
-/// Returns the slot of a payer's quota and the gas used in the current period.
-fn used(frame: &mut Frame<'_>, payer: Address) -> Result<(U256, u64)> {
-    let slot = frame.mapping_of_account(QUOTAS, payer)?;
-    let word = frame.load(THINGS_ADDRESS, slot)?;
-    let is_current = PERIOD.get_u64(word) == period(frame);
-    Ok((slot, if is_current { USED.get_u64(word) } else { 0 }))
+/// The gas that a payer's member has used in the current period.
+struct Quota {
+    slot: U256,
+    word: U256,
 }
 
-fn set_used(frame: &mut Frame<'_>, slot: U256, gas: u64) -> Result<()> {
-    let word = PERIOD.set_u64(U256::ZERO, period(frame));
-    frame.store(THINGS_ADDRESS, slot, USED.set_u64(word, gas))
+impl Quota {
+    /// Loads a payer's quota, or returns `None` if the chain has prices instead of quotas.
+    fn load(frame: &mut Frame<'_>, payer: Address) -> Result<Option<Self>> {
+        if has_prices(frame) {
+            return Ok(None);
+        }
+        let key = governance::quota_key(frame, payer)?;
+        let slot = frame.mapping_of(QUOTAS, key)?;
+        let stored = frame.load(THINGS_ADDRESS, slot)?;
+        let is_current = PERIOD.get_u64(stored) == period(frame);
+        Ok(Some(Self { slot, word: if is_current { stored } else { PERIOD.set_u64(U256::ZERO, period(frame)) } }))
+    }
+}
+
+fn left(frame: &mut Frame<'_>, payer: Address, counter: Field) -> Result<u64> {
+    let Some(quota) = Quota::load(frame, payer)? else { return Ok(u64::MAX) };
+    let limit = governance::value_at(frame, Parameter::QuotaGas, frame.call().block_number)?;
+    Ok(limit.saturating_sub(counter.get_u64(quota.word)))
+}
+
+fn update(frame: &mut Frame<'_>, payer: Address, counter: Field, change: impl FnOnce(u64) -> u64) -> Result<()> {
+    let Some(Quota { slot, word }) = Quota::load(frame, payer)? else { return Ok(()) };
+    frame.store(THINGS_ADDRESS, slot, counter.set_u64(word, change(counter.get_u64(word))))
 }
 
 /// Returns whether the payer's remaining quota covers `gas`.
 pub(super) fn allows(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<bool> {
-    if has_prices(frame) {
-        return Ok(true);
-    }
-    let (_, used) = used(frame, payer)?;
-    let number = frame.call().block_number;
-    Ok(used.saturating_add(gas) <= governance::value_at(frame, Parameter::QuotaGas, number)?)
+    Ok(gas <= left(frame, payer, CALLS)?)
 }
 
 /// Deducts gas from a payer's quota. The caller must have checked [`allows`].
 pub(super) fn take(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<()> {
-    if has_prices(frame) {
-        return Ok(());
-    }
-    let (slot, used) = used(frame, payer)?;
-    set_used(frame, slot, used.saturating_add(gas))
+    update(frame, payer, CALLS, |used| used.saturating_add(gas))
 }
 
 /// Refunds gas that was deducted in this block but not used.
 pub(super) fn give_back(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<()> {
-    if has_prices(frame) {
-        return Ok(());
+    update(frame, payer, CALLS, |used| used.saturating_sub(gas))
+}
+
+/// Returns the gas that the evaluation of an owner's triggers may still use in this period.
+///
+/// An owner without the quota permission has none. Otherwise a trigger that never fires would never be checked.
+pub(super) fn evaluation_left(frame: &mut Frame<'_>, owner: Address) -> Result<u64> {
+    if !has_prices(frame) && !may_run(frame, owner)? {
+        return Ok(0);
     }
-    let (slot, used) = used(frame, payer)?;
-    set_used(frame, slot, used.saturating_sub(gas))
+    left(frame, owner, EVALUATION)
+}
+
+/// Deducts gas from an owner's quota for evaluation.
+pub(super) fn take_evaluation(frame: &mut Frame<'_>, owner: Address, gas: u64) -> Result<()> {
+    update(frame, owner, EVALUATION, |used| used.saturating_add(gas))
 }

@@ -1,11 +1,11 @@
 //! The registry of things, with their keys, owners and gateways.
 //!
 //! Registering a retired thing again starts a new generation, which invalidates the grants, signatures, sequence
-//! numbers and triggers of the old one. A retired ID stays reserved: only its last owner, or an account that its last
-//! key authorizes, can register it.
+//! numbers, requests and triggers of the old one. Only its last owner can do that.
 use super::{
-    IThings, Result, THINGS, TrustLevel, custom, description,
+    IThings, Result, TrustLevel, custom, description,
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
+    names::{self, Named, OwnerFleets},
     signatures::{digest_in, key_type, parse_key, signed_by},
     triggers::changes,
 };
@@ -15,14 +15,13 @@ use crate::{
     governance,
     slots::offset,
 };
-use alloy_primitives::{Address, B256, U256};
-use alloy_sol_types::SolValue;
+use alloy_primitives::{Address, B256};
 use pervade_attestation::PublicKey;
 use pervade_chainspec::params::{
     DESCRIPTION_BYTES_MAX, FLEET_VALUE_BYTES_MAX, FLEET_VARIABLES_MAX, PERMISSION_REGISTER, REQUEST_GATEWAYS_MAX,
     THING_ID_BYTES_MAX, THING_KEY_BYTES_MAX, THINGS_ADDRESS,
 };
-use pervade_contracts::{IPrecompile::Limit, Register, Takeover, fleet};
+use pervade_contracts::{IPrecompile::Limit, Register, fleet};
 
 /// Loads a thing or fleet that the caller owns.
 pub(super) fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
@@ -33,7 +32,7 @@ pub(super) fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
 
 /// Loads a single thing or fleet that the caller owns, in order to change a setting that instances inherit. Reverts
 /// if a binding grant forbids that.
-fn owned_non_instance(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
+pub(super) fn owned_non_instance(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
     let thing = owned(frame, id)?;
     if thing.kind() == EntryKind::Instance {
         return Err(custom(&IThings::InheritedFromFleet { thing: id }));
@@ -91,17 +90,10 @@ pub(super) fn check_registration(frame: &mut Frame<'_>, id: &str) -> Result<()> 
 pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerCall) -> Result<B256> {
     let owner = frame.call().caller;
     check_registration(frame, &call.id)?;
-    let id = match retired_name(&call) {
-        Some(given) => given,
-        None => name(frame, call.keyType, &call.id, owner)?,
-    };
-    let mut thing = Thing::at(frame, id)?;
-    if thing.is_registered() || thing.kind() != EntryKind::Single {
-        return Err(not_authorized(owner));
-    }
+    let Named { name: id, mut thing } = names::vacant(frame, owner, &call.id)?;
     check_description(frame, &call.id, &call.description)?;
     let key = checked_key(frame, call.keyType, &call.key)?;
-    check_possession(frame, &thing, key.as_ref(), &call)?;
+    check_possession(frame, key.as_ref(), &call)?;
     thing.register(frame, EntryKind::Single, call.keyType, owner, &call.id)?;
     frame.store_bytes(THINGS_ADDRESS, offset(thing.slot, KEY), &call.key)?;
     thing.set_description(frame, &call.description)?;
@@ -110,75 +102,18 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerCall) -> Re
     Ok(id)
 }
 
-/// Returns the 32-byte on-chain identifier of a thing.
-///
-/// Without a key, an account cannot prove that an ID belongs to it. The identifier is then `keccak256(abi.encode(owner,
-/// id))`, which no other account can claim.
-pub(super) fn name(frame: &mut Frame<'_>, key_type: IThings::KeyType, id: &str, owner: Address) -> Result<B256> {
-    match key_type {
-        IThings::KeyType::None => frame.keccak(&(owner, id.to_owned()).abi_encode_params()),
-        _ => frame.keccak(id.as_bytes()),
-    }
-}
-
-/// Returns the name of a retired thing without a key, if the caller passed one as `possession`.
-///
-/// The name derives from the first owner, so a later owner has to state it.
-fn retired_name(call: &IThings::registerCall) -> Option<B256> {
-    if call.keyType == IThings::KeyType::None { B256::try_from(&call.possession[..]).ok() } else { None }
-}
-
-/// Returns the name of the registered thing whose description hash is stored in the slot `description`.
-///
-/// The name of a transferred thing without a key cannot be derived from the state, so the result is `None` for it.
-pub(super) fn described_at(frame: &mut Frame<'_>, description: U256) -> Result<Option<B256>> {
-    let Some(thing) = Thing::with_description_at(frame, description)? else { return Ok(None) };
-    let name = match thing.kind() {
-        EntryKind::Instance => thing.instance_name(frame)?,
-        _ => {
-            let id = thing.id(frame)?;
-            name(frame, thing.key_type(), &id, thing.owner())?
+/// Checks that the thing's key, if it has one, authorizes the caller to register it.
+fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThings::registerCall) -> Result<()> {
+    let is_valid = match key {
+        None => call.possession.is_empty(),
+        Some(key) => {
+            frame.charge_words(call.id.len(), crate::prices::KECCAK_WORD_GAS)?;
+            let signed = Register { id: call.id.clone(), owner: frame.call().caller };
+            let digest = digest_in(frame, &signed)?;
+            signed_by(frame, key, digest, &call.possession)?
         }
     };
-    Ok((frame.mapping(THINGS, name)? == thing.slot).then_some(name))
-}
-
-/// Checks that the thing's key authorizes the caller and, for a retired thing, that its last owner or last key does.
-fn check_possession(
-    frame: &mut Frame<'_>,
-    thing: &Thing,
-    key: Option<&PublicKey>,
-    call: &IThings::registerCall,
-) -> Result<()> {
-    let owner = frame.call().caller;
-    let (last, is_free) = (thing.generation(), thing.is_free_for(owner));
-    let Some(key) = key else {
-        if !is_free {
-            return Err(not_authorized(owner));
-        }
-        // A stated name must belong to an earlier thing with the same ID, so that the caller cannot choose arbitrary
-        // names.
-        let is_valid = match retired_name(call) {
-            Some(_) => last > 0 && thing.id(frame)? == call.id,
-            None => call.possession.is_empty(),
-        };
-        return if is_valid { Ok(()) } else { Err(custom(&IThings::InvalidProof {})) };
-    };
-    frame.charge_words(call.id.len(), crate::prices::KECCAK_WORD_GAS)?;
-    let digest = if is_free {
-        digest_in(frame, &Register { id: call.id.clone(), owner })?
-    } else {
-        // A former owner could replay an old signature, so this signature covers the generation.
-        let last_key = frame.load_bytes(THINGS_ADDRESS, offset(thing.slot, KEY))?;
-        if !call.key.iter().eq(&last_key) || thing.key_type() != call.keyType {
-            return Err(not_authorized(owner));
-        }
-        digest_in(frame, &Takeover { id: call.id.clone(), owner, generation: last.saturating_add(1) })?
-    };
-    match signed_by(frame, key, digest, &call.possession)? {
-        true => Ok(()),
-        false => Err(custom(&IThings::InvalidProof {})),
-    }
+    if is_valid { Ok(()) } else { Err(custom(&IThings::InvalidProof {})) }
 }
 
 /// Validates and parses a public key. Returns `None` for a thing without a key.
@@ -191,20 +126,25 @@ fn checked_key(frame: &mut Frame<'_>, kind: IThings::KeyType, key: &[u8]) -> Res
     parse_key(frame, kind, key)?.map(Some).ok_or_else(|| custom(&IThings::InvalidProof {}))
 }
 
+/// Validates a new Thing Description for a single thing, or a new Thing Model for a fleet.
+pub(super) fn check_replacement(frame: &mut Frame<'_>, thing: &Thing, id: &str, description: &[u8]) -> Result<()> {
+    if thing.kind() != EntryKind::Fleet {
+        return check_description(frame, id, description);
+    }
+    check_model(frame, id, description)?;
+    let (before, after) = (thing.model(frame)?, String::from_utf8_lossy(description));
+    let variables = fleet::variables(id, &before);
+    if variables != fleet::variables(id, &after) {
+        let reason = format!("the variables of a fleet cannot change; they are {}", variables.join(", "));
+        return Err(invalid_description(reason));
+    }
+    Ok(())
+}
+
 pub(super) fn update(frame: &mut Frame<'_>, call: IThings::updateCall) -> Result<IThings::updateReturn> {
     let thing = owned_non_instance(frame, call.thing)?;
     let id = thing.id(frame)?;
-    if thing.kind() == EntryKind::Fleet {
-        check_model(frame, &id, &call.description)?;
-        let (before, after) = (thing.model(frame)?, String::from_utf8_lossy(&call.description));
-        let variables = fleet::variables(&id, &before);
-        if variables != fleet::variables(&id, &after) {
-            let reason = format!("the variables of a fleet cannot change; they are {}", variables.join(", "));
-            return Err(invalid_description(reason));
-        }
-    } else {
-        check_description(frame, &id, &call.description)?;
-    }
+    check_replacement(frame, &thing, &id, &call.description)?;
     let hash = thing.set_description(frame, &call.description)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingUpdated { thing: call.thing, descriptionHash: hash })?;
     changes::reconfigured(frame, call.thing, &thing)?;
@@ -224,24 +164,19 @@ pub(super) fn rotate_key(frame: &mut Frame<'_>, call: IThings::rotateKeyCall) ->
     Ok(IThings::rotateKeyReturn {})
 }
 
-pub(super) fn transfer(
-    frame: &mut Frame<'_>,
-    call: IThings::transferThingCall,
-) -> Result<IThings::transferThingReturn> {
-    let mut thing = owned_non_instance(frame, call.thing)?;
-    thing.set_owner(frame, call.owner)?;
-    frame.emit(THINGS_ADDRESS, &IThings::ThingTransferred { thing: call.thing, owner: call.owner })?;
-    changes::reconfigured(frame, call.thing, &thing)?;
-    Ok(IThings::transferThingReturn {})
-}
-
 pub(super) fn retire(frame: &mut Frame<'_>, call: IThings::retireCall) -> Result<IThings::retireReturn> {
     let mut thing = owned(frame, call.thing)?;
     thing.check_unlocked(frame)?;
+    if thing.kind() == EntryKind::Instance {
+        thing.settings().check_not_offered(frame)?;
+    }
     thing.release_locks(frame)?;
+    if thing.kind() == EntryKind::Fleet {
+        OwnerFleets::load(frame, thing.owner())?.remove(frame, call.thing)?;
+    }
     thing.retire(frame)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingRetired { thing: call.thing })?;
-    changes::retired(frame, call.thing, &thing)?;
+    changes::generation_ended(frame, call.thing, &thing)?;
     Ok(IThings::retireReturn {})
 }
 
@@ -286,7 +221,11 @@ pub(super) fn thing_of(frame: &mut Frame<'_>, call: IThings::thingOfCall) -> Res
         owner: thing.owner(),
         generation: thing.generation(),
         keyType: thing.key_type(),
-        key: frame.load_bytes(THINGS_ADDRESS, offset(thing.slot, KEY))?.into(),
+        // An instance still stores the key that it had before its fleet was transferred.
+        key: match thing.key_type() {
+            IThings::KeyType::None => Default::default(),
+            _ => frame.load_bytes(THINGS_ADDRESS, offset(thing.slot, KEY))?.into(),
+        },
         description,
     })
 }

@@ -169,15 +169,26 @@ impl Plan {
     fn add_request(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
         let due = requests::due(frame, id)?.filter(|_| !self.requests.contains(&id));
         let Some((callback_gas, max_fee)) = due else { return self.take_stale(frame, front) };
+        let is_withheld = callback_gas > 0 && !quotas::may_run(frame, front.payer)?;
+        let limits = match is_withheld {
+            true => CallLimits { callback_gas: 0, max_fee: U256::MAX },
+            false => CallLimits { callback_gas, max_fee },
+        };
         // A request's cost was reserved when it was created.
-        if self.add(frame, front, ScheduledCall::Request(id), CallLimits { callback_gas, max_fee })? {
+        if self.add(frame, front, ScheduledCall::Request(id), limits)? {
             self.requests.insert(id);
+            if is_withheld {
+                requests::withhold_callback(frame, id)?;
+            }
         }
         Ok(())
     }
 
     fn add_action(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
         let Some(mut trigger) = Trigger::find(frame, id)? else { return self.take_stale(frame, front) };
+        if !quotas::may_run(frame, front.payer)? {
+            trigger.forbid(frame)?;
+        }
         let (call, promised) =
             (ScheduledCall::Trigger(id), self.promised.get(&front.payer).copied().unwrap_or_default());
         let (max_fee, wei) = match trigger.next_funding(frame, promised)? {

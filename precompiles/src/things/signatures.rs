@@ -11,12 +11,12 @@ use pervade_chainspec::params::SIGNATURE_BYTES_MAX;
 use pervade_contracts::digest;
 
 /// The gas for hashing the domain and a struct of at most eight words.
-const DIGEST_GAS: u64 = 600;
+pub(super) const DIGEST_GAS: u64 = 600;
 
 /// Charges for and returns the EIP-712 digest of a struct.
-pub(super) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
+pub(crate) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
     frame.charge(DIGEST_GAS)?;
-    Ok(digest(signed, frame.call().chain_id))
+    Ok(digest(signed, frame.call().domain))
 }
 
 pub(super) fn key_type(stated: IThings::KeyType) -> Result<KeyType> {
@@ -39,7 +39,7 @@ pub(super) fn signed_by(frame: &mut Frame<'_>, key: &PublicKey, digest: B256, si
 
 /// Recovers the account that signed a digest. The signature is r, s and v, with a low s (EIP-2) and a v of 0, 1, 27 or
 /// 28.
-pub(super) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> Result<Option<Address>> {
+pub(crate) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> Result<Option<Address>> {
     frame.charge(crate::prices::SECP256K1_GAS)?;
     // The library accepts other values of v too, and these could change between versions.
     if !matches!(signature.last(), Some(0 | 1 | 27 | 28)) {

@@ -3,5 +3,6 @@
 mod database;
 mod frame;
 mod governance;
+mod members;
 mod semantics;
 mod things;

@@ -115,8 +115,9 @@ fn latest_values_are_scoped_to_caller_and_model() {
         U256::from(2)
     );
     let events: Vec<_> = chain.logs.iter().map(|log| abi::Observed::decode_log(log).unwrap()).collect();
-    assert_eq!(events[0].source, DEVICE.into_word());
-    assert_eq!(events[0].observation.number, I256::try_from(2_250).unwrap());
+    assert_eq!((events.len(), events[0].source), (1, DEVICE.into_word()));
+    let stored = [TEMPERATURE, "urn:seal"].map(|property| latest(&mut chain, DEVICE, model_id, property).unwrap());
+    assert_eq!(events[0].observations(), stored);
     let found = latest(&mut chain, DEVICE, model_id, TEMPERATURE).unwrap();
     assert_eq!((found.number, found.exponent, found.unit.as_str()), (I256::try_from(2_250).unwrap(), -2, "Cel"));
     assert_eq!(found.timeMs, START * 1_000);
@@ -150,7 +151,7 @@ fn invalid_value_is_rejected_and_others_are_recorded() {
     let mut chain = harness();
     let id = mapping(&mut chain, abi::Format::Json, FAHRENHEIT).unwrap();
     assert_eq!(record(&mut chain, DEVICE, id, r#"{"f":"broken","seal":"whole"}"#).unwrap(), U256::ONE);
-    assert_eq!(abi::Observed::decode_log(&chain.logs[0]).unwrap().observation.data, b"whole"[..]);
+    assert_eq!(abi::Observed::decode_log(&chain.logs[0]).unwrap().observations()[0].data, b"whole"[..]);
     let rejected = abi::ValueRejected::decode_log(&chain.logs[1]).unwrap();
     assert_eq!(
         (rejected.source, rejected.mappingId, rejected.property),

@@ -19,7 +19,7 @@ use pervade_contracts::{
     IThings::{self, KeyType, Trigger, TrustLevel},
     Register, digest,
 };
-use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, forwarder};
+use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, forwarder};
 
 /// The owner of all things.
 const OWNER: Address = Address::repeat_byte(0xa1);
@@ -143,10 +143,12 @@ impl Chain {
             description: description(""),
             possession: Bytes::new(),
         };
+        let id = "urn:example:signing-thing".to_owned();
         let keyed = IThings::registerCall {
             keyType: KeyType::Secp256k1,
             key: self.key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into(),
-            possession: self.sign(digest(&Register { id: keyless.id.clone(), owner: OWNER }, CHAIN_ID)),
+            possession: self.sign(digest(&Register { id: id.clone(), owner: OWNER }, DOMAIN)),
+            id,
             ..keyless.clone()
         };
         self.ids.things = [keyed, keyless].map(|call| self.as_owner(&call));
@@ -294,7 +296,7 @@ impl Chain {
                 mappingId: encoded.mappingId,
                 payloadHash: keccak256(&encoded.payload),
             };
-            encoded.signature = self.sign(digest(&signed, CHAIN_ID));
+            encoded.signature = self.sign(digest(&signed, DOMAIN));
         }
         encoded
     }

@@ -2,7 +2,6 @@
 //!
 //! Both the size of a page and the work to find it are limited, so a page can be short even if more pages follow.
 mod logs;
-mod series;
 mod things;
 
 use crate::api::Module;
@@ -11,7 +10,6 @@ use jsonrpsee::server::RegisterMethodError;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     logs::register(module)?;
-    series::register(module)?;
     things::register(module)
 }
 

@@ -1,4 +1,5 @@
-//! `pervade_getThings`, which lists the registered things, newest first, each with its latest observation.
+//! `pervade_getThings`, which lists the registered things, newest first, each with its latest observation, and
+//! `pervade_resolveThing`, which finds one by its ID.
 //!
 //! The list comes from the registration logs. If the node lacks the earliest blocks, the things that were registered in
 //! them are read from the state afterward, ordered by the hash of their description.
@@ -6,7 +7,7 @@ use super::{LogPageCursor, logs::walk};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
-    eth::LogQuery,
+    eth::{LogQuery, matching},
     observations::EntryBuilder,
     params::{Arguments, Number, Number64},
 };
@@ -17,21 +18,31 @@ use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::IThings;
 use pervade_evm_ext::things::{self, ThingRecord};
 use pervade_rpc_types::{ThingPage, ThingSummary};
-use pervade_storage::{ContentCursor, Direction, LogFilter, ObservationFilter, ObservationPosition, StateView};
+use pervade_storage::{
+    ContentCursor, Direction, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery, StateView,
+};
 use serde::Deserialize;
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 /// The maximum number of things per page. Each requires reading its description.
 const THINGS_MAX: u64 = 64;
 /// The maximum number of blob slots to scan per page. Each requires a few reads.
 const SLOTS_MAX: usize = 4_096;
+/// The number of things from the logs that a page remembers while it scans the state.
+const LOGGED_MAX: usize = 1 << 17;
 /// The first byte of a cursor that points into the state rather than into the logs.
 const STATE_CURSOR: u8 = 1;
 /// The maximum length of a title, in characters. Longer titles are truncated.
 const TITLE_CHARS_MAX: usize = 256;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "pervade_getThings", 1, get_things)
+    heavy(module, "pervade_resolveThing", 2, resolve_thing)?;
+    heavy(module, "pervade_getThings", 1, |api, arguments| {
+        json(&page(api, arguments.optional(0)?.unwrap_or_default())?)
+    })
 }
 
 #[derive(Deserialize, Default)]
@@ -39,14 +50,59 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 struct ThingFilter {
     /// Matches the things that this account currently owns.
     owner: Option<Address>,
+    /// Matches the things with exactly this ID.
+    id: Option<String>,
     /// Matches the things whose ID contains this string, ignoring case.
     text: Option<String>,
     cursor: Option<Number>,
     limit: Option<Number64>,
 }
 
-fn get_things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let ThingFilter { owner, text, cursor, limit } = arguments.optional(0)?.unwrap_or_default();
+/// Resolves an ID like `IThings.resolve`. Without an owner, the ID must be unique on the whole chain.
+fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let (id, owner): (String, Option<Address>) = (arguments.required(0)?, arguments.optional(1)?);
+    if id.len() > THING_ID_BYTES_MAX {
+        return Err(RpcError::argument(0, format!("a thing ID has at most {THING_ID_BYTES_MAX} bytes")));
+    }
+    let found = match owner {
+        Some(owner) => {
+            let view = api.storage().latest_view();
+            let names = things::things_with_id(api.spec(), &view, view.number(), owner, &id)?;
+            names.into_iter().map(|name| (name, owner)).collect()
+        }
+        None => owners_of(api, &id)?,
+    };
+    let reason = match (found.as_slice(), owner) {
+        ([(thing, _)], _) => return json(thing),
+        ([], Some(owner)) => format!("account {owner} owns no thing with the ID {id}"),
+        ([], None) => format!("no thing with the ID {id} is registered"),
+        (several, _) => {
+            let all: Vec<_> = several.iter().map(|(thing, owner)| format!("{thing} of {owner}")).collect();
+            format!("several things have the ID {id}; specify the owner or the on-chain ID: {}", all.join(", "))
+        }
+    };
+    Err(RpcError::argument(0, reason))
+}
+
+/// Searches all accounts for things with this ID, until it is known to be unique or ambiguous. Returns each with its
+/// owner.
+fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
+    let (mut found, mut cursor, started) = (BTreeMap::new(), None, Instant::now());
+    loop {
+        let page = page(api, ThingFilter { id: Some(id.to_owned()), cursor, ..ThingFilter::default() })?;
+        found.extend(page.things.iter().map(|thing| (thing.thing, thing.owner)));
+        if page.next.is_none() || found.len() > 1 {
+            return Ok(found.into_iter().collect());
+        }
+        if started.elapsed() > api.limits.call_time_max {
+            return Err(RpcError::InvalidParams { reason: "searching all accounts takes too long; specify the owner" });
+        }
+        cursor = page.next.map(Number);
+    }
+}
+
+fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
+    let ThingFilter { owner, id, text, cursor, limit } = filter;
     if text.as_ref().is_some_and(|text| text.len() > THING_ID_BYTES_MAX) {
         return Err(RpcError::argument(0, format!("text: a thing ID has at most {THING_ID_BYTES_MAX} bytes")));
     }
@@ -54,19 +110,21 @@ fn get_things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         api,
         view: api.storage().latest_view(),
         owner,
+        id,
         text: text.unwrap_or_default().to_lowercase(),
         limit: limit.map_or(THINGS_MAX, |Number64(limit)| limit.clamp(1, THINGS_MAX)),
         entries: EntryBuilder::default(),
+        logged: BTreeSet::new(),
         things: Vec::new(),
     };
     let next = match cursor.as_ref().and_then(|Number(cursor)| decode_state_cursor(*cursor)) {
         Some(from) => page.add_older(&from)?.map(state_cursor),
         None => match page.add_logged(cursor)? {
-            None if api.storage().first_block() > 0 => Some(state_cursor(ContentCursor::default())),
+            None if api.storage().first_block() > 0 => page.add_older(&ContentCursor::default())?.map(state_cursor),
             next => next.map(|position| position.cursor()),
         },
     };
-    json(&ThingPage { things: page.things, next })
+    Ok(ThingPage { things: page.things, next })
 }
 
 fn state_cursor(ContentCursor(position): ContentCursor) -> U256 {
@@ -84,9 +142,12 @@ struct PageBuilder<'a> {
     api: &'a Api,
     view: StateView,
     owner: Option<Address>,
+    id: Option<String>,
     text: String,
     limit: u64,
     entries: EntryBuilder,
+    /// Some of the things that are known to be in the retained logs.
+    logged: BTreeSet<B256>,
     things: Vec<ThingSummary>,
 }
 
@@ -102,8 +163,14 @@ impl PageBuilder<'_> {
             // The log contains the ID, so things that do not match the search string need no state read.
             let registered = log.and_then(|log| IThings::ThingRegistered::decode_log_data(&log.data).ok());
             if registered.as_ref().is_none_or(|registered| self.has_text(&registered.id)) {
-                // A re-registered thing is listed only once, at its latest registration.
-                self.add(id, |record| registered.is_none_or(|registered| registered.generation == record.generation))?;
+                // A thing is listed only once, at its latest registration. A transfer also starts a generation.
+                let api = self.api;
+                self.add(id, |record| match registered {
+                    Some(logged) if logged.generation != record.generation => {
+                        Ok(last_registered_generation(api, id)?.is_none_or(|last| last == logged.generation))
+                    }
+                    _ => Ok(true),
+                })?;
             }
             Ok(self.has_capacity())
         })
@@ -117,16 +184,30 @@ impl PageBuilder<'_> {
             }
             let thing = things::thing_described_at(self.api.spec(), &self.view, self.view.number(), slot)?;
             let Some(id) = thing else { continue };
-            let mut is_in_logs = false;
-            walk(self.api, &registrations(self.owner, Some(id)), None, |_, _, _| {
-                is_in_logs = true;
-                Ok(false)
-            })?;
-            if !is_in_logs {
-                self.add(id, |_| true)?;
+            if !self.is_in_logs(id)? {
+                self.add(id, |_| Ok(true))?;
             }
         }
         Ok(found.next)
+    }
+
+    /// Returns whether [`Self::add_logged`] finds a thing. One block can register thousands, so all are remembered.
+    fn is_in_logs(&mut self, id: B256) -> Result<bool, RpcError> {
+        if self.logged.contains(&id) {
+            return Ok(true);
+        }
+        let (all, logged) = (registrations(self.owner, None), &mut self.logged);
+        walk(self.api, &registrations(self.owner, Some(id)), None, |_, receipts, _| {
+            if logged.len() > LOGGED_MAX {
+                logged.clear();
+            }
+            let logs = matching(&all, receipts).into_iter();
+            logged.extend(
+                logs.filter_map(|(transaction, log, _)| receipts.get(transaction)?.logs.get(log)?.topics().get(1)),
+            );
+            Ok(false)
+        })?;
+        Ok(self.logged.contains(&id))
     }
 
     fn has_capacity(&self) -> bool {
@@ -134,20 +215,36 @@ impl PageBuilder<'_> {
     }
 
     fn has_text(&self, id: &str) -> bool {
-        id.to_lowercase().contains(&self.text)
+        self.id.as_ref().is_none_or(|wanted| wanted == id) && id.to_lowercase().contains(&self.text)
     }
 
     /// Adds a thing if it is currently registered and matches the filter.
-    fn add(&mut self, id: B256, is_wanted: impl FnOnce(&ThingRecord) -> bool) -> Result<(), RpcError> {
+    fn add(
+        &mut self,
+        id: B256,
+        is_wanted: impl FnOnce(&ThingRecord) -> Result<bool, RpcError>,
+    ) -> Result<(), RpcError> {
         let record = things::thing(self.api.spec(), &self.view, self.view.number(), id)?;
-        let Some(record) = record.filter(|record| self.has_text(&record.id) && is_wanted(record)) else {
+        let Some(record) = record.filter(|record| self.has_text(&record.id)) else {
             return Ok(());
         };
-        if self.owner.is_none_or(|owner| owner == record.owner) {
+        if self.owner.is_none_or(|owner| owner == record.owner) && is_wanted(&record)? {
             self.things.push(summary(self.api, &mut self.entries, id, record)?);
         }
         Ok(())
     }
+}
+
+/// Returns the generation in a thing's newest registration log, if the search reaches one.
+fn last_registered_generation(api: &Api, thing: B256) -> Result<Option<u64>, RpcError> {
+    let mut generation = None;
+    walk(api, &registrations(None, Some(thing)), None, |_, receipts, (transaction, position, _)| {
+        let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
+        let registered = log.and_then(|log| IThings::ThingRegistered::decode_log_data(&log.data).ok());
+        generation = registered.map(|registered| registered.generation);
+        Ok(false)
+    })?;
+    Ok(generation)
 }
 
 /// Returns the query for registration logs, optionally for one thing. With an owner, it also matches transfers to that
@@ -165,16 +262,13 @@ fn registrations(owner: Option<Address>, thing: Option<B256>) -> LogQuery {
 }
 
 fn summary(api: &Api, entries: &mut EntryBuilder, thing: B256, record: ThingRecord) -> Result<ThingSummary, RpcError> {
-    let filter = ObservationFilter {
-        sources: vec![thing],
+    let filter = ObservationFilter { sources: vec![thing], ..ObservationFilter::default() };
+    let query = ObservationQuery {
+        order: ObservationOrder::Time,
         direction: Direction::Backward,
-        from: ObservationPosition { block: u64::MAX, ordinal: u32::MAX },
-        ..ObservationFilter::default()
+        ..ObservationQuery::new(filter, 1)
     };
-    let latest = match api.storage().observations(&filter, 1)?.found.first() {
-        Some((position, observation)) => Some(entries.entry(api, position.block, observation)?),
-        None => None,
-    };
+    let latest = entries.entries(api, &api.storage().observations(&query)?.found, true)?.pop();
     Ok(ThingSummary {
         thing,
         id: record.id,

@@ -1,7 +1,7 @@
-//! Authenticates a request, and attributes it to a client by its API key or else by its IP address.
+//! Authenticates a request, and attributes it to a client by its API key or token, or else by its IP address.
 use super::ClientId;
-use crate::{Roles, RpcConfig};
-use alloy_primitives::{B256, keccak256};
+use crate::{Roles, RpcConfig, TokenIssuer, tokens::InvalidToken};
+use alloy_primitives::{B128, B256, keccak256};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use hyper::{
     HeaderMap, Uri,
@@ -9,63 +9,89 @@ use hyper::{
 };
 use std::{
     collections::BTreeMap,
+    fmt,
     net::{IpAddr, SocketAddr},
+    time::SystemTime,
 };
 
-/// The API keys and trusted proxies with which clients are identified.
+/// The API keys, identity provider and trusted proxies with which clients are identified.
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
-    keys: BTreeMap<Credential, Grant>,
+    /// The grants by the hash of their API key. Hashing prevents the lookup time from leaking information about keys.
+    keys: BTreeMap<B256, Grant>,
+    tokens: Option<TokenIssuer>,
     requires_key: bool,
     proxies: Vec<IpAddr>,
 }
 
-/// The hash of an API key. Hashing prevents the lookup time from leaking information about the keys.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Credential(B256);
+/// An API key or a token. Its `Debug` output omits the secret.
+pub(crate) struct Credential(Vec<u8>);
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credential").finish_non_exhaustive()
+    }
+}
 
 /// The access that a request has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Grant {
-    /// The index of the request's API key, if it has one.
-    key: Option<usize>,
+    /// The client that the credential identifies, if the request has one.
+    client: Option<ClientId>,
     pub(crate) roles: Roles,
+    /// The time at which the access ends, if it does.
+    pub(crate) expiry: Option<SystemTime>,
 }
 
 /// The reason why a request is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unauthenticated {
-    #[error("an API key is required; send it as a bearer token, as the password of HTTP Basic, or as the URL's path")]
+    #[error(
+        "an API key or token is required; send it as a bearer token, the password of HTTP Basic, or the URL's path"
+    )]
     MissingKey,
     #[error("unknown API key")]
     UnknownKey,
+    #[error("the token is invalid: {0}")]
+    InvalidToken(#[from] InvalidToken),
 }
 
 impl Identity {
     pub(crate) fn new(config: &RpcConfig) -> Self {
-        let keys = config.keys.iter().enumerate();
-        let keys =
-            keys.map(|(index, key)| (Credential::new(&key.secret), Grant { key: Some(index), roles: key.roles }));
-        Self { keys: keys.collect(), requires_key: config.requires_key, proxies: config.proxies.clone() }
+        let keys = config.keys.iter().enumerate().map(|(index, key)| {
+            (keccak256(&key.secret), Grant { client: Some(ClientId::Key(index)), roles: key.roles, expiry: None })
+        });
+        Self {
+            keys: keys.collect(),
+            tokens: config.tokens.clone(),
+            requires_key: config.requires_key,
+            proxies: config.proxies.clone(),
+        }
     }
 
     /// Returns the access of a request with this credential.
     ///
     /// # Errors
-    /// Returns an error if a key is required and missing, or if keys are configured and this one is unknown.
-    pub(crate) fn authenticate(&self, credential: Option<Credential>) -> Result<Grant, Unauthenticated> {
-        match credential {
-            Some(credential) if self.requires_key || !self.keys.is_empty() => {
-                self.keys.get(&credential).copied().ok_or(Unauthenticated::UnknownKey)
+    /// Returns an error if a credential is required and missing, or if any are configured and this one is invalid.
+    pub(crate) fn authenticate(&self, credential: Option<&Credential>) -> Result<Grant, Unauthenticated> {
+        match (credential, &self.tokens) {
+            // An API key never contains a dot, and a token always does.
+            (Some(Credential(token)), Some(issuer)) if token.contains(&b'.') => {
+                let token = issuer.verify(token)?;
+                let client = ClientId::Subject(B128::from_slice(&keccak256(token.subject)[..B128::len_bytes()]));
+                Ok(Grant { client: Some(client), roles: token.roles, expiry: token.expiry })
             }
-            None if self.requires_key => Err(Unauthenticated::MissingKey),
-            _ => Ok(Grant { key: None, roles: Roles::ALL }),
+            (Some(Credential(key)), issuer) if self.requires_key || !self.keys.is_empty() || issuer.is_some() => {
+                self.keys.get(&keccak256(key)).copied().ok_or(Unauthenticated::UnknownKey)
+            }
+            (None, _) if self.requires_key => Err(Unauthenticated::MissingKey),
+            _ => Ok(Grant { client: None, roles: Roles::ALL, expiry: None }),
         }
     }
 
     /// Identifies the client of an authenticated request from `address`.
     pub(crate) fn client(&self, grant: Grant, headers: &HeaderMap, address: IpAddr) -> ClientId {
-        grant.key.map_or_else(|| self.origin(headers, address.to_canonical()).into(), ClientId::Key)
+        grant.client.unwrap_or_else(|| self.origin(headers, address.to_canonical()).into())
     }
 
     /// Returns the last address in the forwarding chain that is not a trusted proxy. Earlier addresses can be forged.
@@ -81,10 +107,10 @@ impl Identity {
 
 impl Credential {
     fn new(key: impl AsRef<[u8]>) -> Self {
-        Self(keccak256(key))
+        Self(key.as_ref().to_vec())
     }
 
-    /// Extracts the API key from the `Authorization` header, or from `http://host/KEY` for clients that only accept a
+    /// Extracts the credential from the `Authorization` header, or from `http://host/KEY` for clients that only accept a
     /// URL.
     pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap) -> Option<Self> {
         Self::of_headers(headers).or_else(|| uri.path().strip_prefix('/').filter(|key| !key.is_empty()).map(Self::new))
@@ -130,7 +156,7 @@ mod tests {
 
     fn identify(config: &RpcConfig, path: &str, lines: &[(&'static str, &str)]) -> Result<ClientId, Unauthenticated> {
         let (identity, headers) = (Identity::new(config), headers(lines));
-        let grant = identity.authenticate(Credential::of_request(&path.parse().unwrap(), &headers))?;
+        let grant = identity.authenticate(Credential::of_request(&path.parse().unwrap(), &headers).as_ref())?;
         Ok(identity.client(grant, &headers, address("192.0.2.1")))
     }
 

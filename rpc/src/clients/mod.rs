@@ -29,7 +29,7 @@ pub(crate) use budget::{Budget, Client, Reservation};
 pub(crate) use connection::{CallGuard, Caller, Connection};
 pub(crate) use exchange::Exchange;
 pub(crate) use heavy_queue::HeavyQueue;
-pub(crate) use identity::{Credential, Identity, Unauthenticated};
+pub(crate) use identity::{Credential, Grant, Identity, Unauthenticated};
 pub(crate) use listener::serve_http;
 pub use listener::serve_pages;
 
@@ -69,6 +69,8 @@ pub(crate) enum ClientId {
     Address(IpAddr),
     /// The holder of the API key with this index.
     Key(usize),
+    /// The holder of a token whose subject has this hash.
+    Subject(alloy_primitives::B128),
 }
 
 impl From<IpAddr> for ClientId {

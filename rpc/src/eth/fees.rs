@@ -22,6 +22,9 @@ const SAMPLE_TIPS_OF_BLOCK: usize = 3;
 const SAMPLE_PERCENTILE: usize = 60;
 /// The suggested tip if recent blocks are empty: 1 gwei.
 const TIP_DEFAULT: u128 = 1_000_000_000;
+/// The suggested tip if the base fee is fixed: 1 wei. It puts a transaction ahead of the batches of gateways, which pay
+/// no tip, and lets wallets replace it by multiplying its fees.
+const TIP_AT_FIXED_FEE: u128 = 1;
 /// The maximum suggested tip: 500 gwei.
 const TIP_MAX: u128 = 500_000_000_000;
 
@@ -46,11 +49,12 @@ fn next_base_fee(api: &Api, parent: &Header) -> Result<Option<u64>, RpcError> {
     Ok(api.spec().next_base_fee(parent, api.next_forks(parent)?))
 }
 
-/// Returns the 60th percentile of the lowest tips in recent blocks, or zero if the chain's base fee is not dynamic.
+/// Returns the 60th percentile of the lowest tips in recent blocks, or a constant if the base fee is not dynamic.
 pub(super) fn suggested_tip(api: &Api) -> Result<u128, RpcError> {
-    let by_demand = api.spec().pervade().is_none_or(|p| matches!(p.base_fee, BaseFeeRule::Dynamic { .. }));
-    if !by_demand {
-        return Ok(0);
+    match api.spec().pervade().map(|chain| chain.base_fee) {
+        Some(BaseFeeRule::Zero) => return Ok(0),
+        Some(BaseFeeRule::Fixed { .. }) => return Ok(TIP_AT_FIXED_FEE),
+        Some(BaseFeeRule::Dynamic { .. }) | None => {}
     }
     let head = api.storage().head().number();
     let first = head.saturating_sub(SAMPLE_BLOCKS - 1).max(api.storage().first_block());
@@ -190,10 +194,12 @@ fn rewards(api: &Api, header: &Header, percentiles: &[f64]) -> Result<Vec<Quanti
         })
         .collect();
     paid.sort_by_key(|(tip, _)| *tip);
-    Ok(at_percentiles(&paid, header.gas_used, percentiles))
+    Ok(at_percentiles(&paid, percentiles))
 }
 
-fn at_percentiles(paid: &[(u128, u64)], gas_used: u64, percentiles: &[f64]) -> Vec<Quantity<u128>> {
+fn at_percentiles(paid: &[(u128, u64)], percentiles: &[f64]) -> Vec<Quantity<u128>> {
+    // The header's `gasUsed` would be too high, because it includes the evaluation of triggers.
+    let gas_used = paid.iter().fold(0, |total: u64, (_, gas)| total.saturating_add(*gas));
     let Some((_, first_gas)) = paid.first() else { return vec![Quantity(0); percentiles.len()] };
     let (mut position, mut gas) = (0, *first_gas);
     percentiles
@@ -232,8 +238,8 @@ mod tests {
     #[test]
     fn rewards_are_weighted_by_gas() {
         let paid = [(1, 10), (2, 80), (9, 10)];
-        let at = |p: &[f64]| at_percentiles(&paid, 100, p).iter().map(|q| q.0).collect::<Vec<_>>();
+        let at = |p: &[f64]| at_percentiles(&paid, p).iter().map(|q| q.0).collect::<Vec<_>>();
         assert_eq!(at(&[0.0, 10.0, 50.0, 90.0, 95.0, 100.0]), [1, 1, 2, 2, 9, 9]);
-        assert_eq!(at_percentiles(&[], 0, &[50.0]), [Quantity(0)]);
+        assert_eq!(at_percentiles(&[], &[50.0]), [Quantity(0)]);
     }
 }

@@ -39,7 +39,7 @@ pub(super) static GENERAL: [DocumentedError; 4] = [
 ];
 
 /// The errors that only specific methods return.
-pub(super) static FAILURES: [DocumentedError; 20] = [
+pub(super) static FAILURES: [DocumentedError; 22] = [
     failure("block", "The block does not exist.", || RpcError::HeaderNotFound),
     failure("head", "The newest requested block does not exist yet.", || RpcError::BeyondHead {
         requested: 2,
@@ -102,6 +102,14 @@ pub(super) static FAILURES: [DocumentedError; 20] = [
     failure("filter", "The filter has expired or never existed.", || RpcError::FilterNotFound),
     failure("account", "The node does not sign for this account.", || RpcError::UnknownAccount),
     failure("index", "The observation index has not been built yet, or this chain has none.", || RpcError::NotIndexed),
+    failure("indexing", "The observation index is being built and has not reached the requested blocks.", || {
+        RpcError::IndexBehind { indexed: 5_000 }
+    }),
+    failure(
+        "history",
+        "The range of blocks or event times includes history that the node has pruned or never had.",
+        || StorageError::ObservationsPruned { first: 5_000, first_time_ms: 1_800_000_000_000 }.into(),
+    ),
     failure("websocket", "Subscriptions require a WebSocket.", || RpcError::NotificationsUnsupported),
 ];
 

@@ -67,6 +67,7 @@ async fn unknown_namespace_is_a_configuration_error() {
         control: None,
         operator: None,
         responses: None,
+        relay: None,
         gateway: None,
         accounts: Vec::new(),
         client_version: String::new(),

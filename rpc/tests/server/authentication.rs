@@ -1,4 +1,4 @@
-//! Tests required API keys and their roles.
+//! Tests required API keys and tokens, and their roles.
 
 use super::harness::{TestNode, api_key, config};
 use jsonrpsee::{
@@ -6,7 +6,8 @@ use jsonrpsee::{
     rpc_params,
     ws_client::{WsClient, WsClientBuilder},
 };
-use pervade_rpc::RpcConfig;
+use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp, jwk::Jwk};
+use pervade_rpc::{RpcConfig, TokenIssuer};
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -109,4 +110,29 @@ async fn reload_closes_websockets_that_lost_their_access() {
         let head = tokio::time::timeout(Duration::from_secs(20), subscription.next()).await.unwrap();
         assert_eq!(head.is_some(), *key == "kept", "{key}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_gives_its_roles_until_it_expires() {
+    let key = EncodingKey::from_ec_der(&rcgen::KeyPair::generate().unwrap().serialize_der());
+    let key_set = json!({"keys": [Jwk::from_encoding_key(&key, Algorithm::ES256).unwrap()]}).to_string();
+    let tokens = Some(TokenIssuer::new("provider", "node", &key_set).unwrap());
+    let node = TestNode::start_with(RpcConfig { tokens, ..guarded() }, |_| ()).await;
+    let token = |seconds: i64| {
+        let expiry = get_current_timestamp().saturating_add_signed(seconds);
+        let claims = json!({"iss": "provider", "aud": "node", "sub": "erp", "scope": "pervade:read", "exp": expiry});
+        encode(&Header::new(Algorithm::ES256), &claims, &key).unwrap()
+    };
+    let post = |token: String, body: Value| Client::new().post(&node.url).bearer_auth(token).json(&body).send();
+    let batch = json!([call("eth_blockNumber", json!([])), call("eth_sendRawTransaction", json!([node.transfer(0)]))]);
+    let responses: Value = post(token(600), batch.clone()).await.unwrap().json().await.unwrap();
+    assert_eq!((&responses[0]["result"], &responses[1]["error"]["code"]), (&json!("0x0"), &json!(UNAUTHORIZED)));
+    assert_eq!(post("read".into(), batch.clone()).await.unwrap().status(), 200, "API keys still work");
+    let expired = post(token(-60), batch).await.unwrap();
+    assert_eq!(expired.status(), 401);
+    assert_eq!(expired.text().await.unwrap(), "the token is invalid: it has expired\n");
+
+    let (lasting, expiring) = (ws(&node, &token(600)).await.unwrap(), ws(&node, &token(0)).await.unwrap());
+    tokio::time::timeout(Duration::from_secs(30), expiring.on_disconnect()).await.unwrap();
+    assert!(heads(&lasting).await.is_ok());
 }

@@ -1,20 +1,16 @@
-//! Tests the paginated queries for logs, series and things, and the serving of the explorer.
+//! Tests the paginated queries for logs and things, and the serving of the explorer.
 
 use super::harness::{CHAIN_ID, GAS_PRICE, TestNode, config, limited, signer};
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
+use alloy_primitives::{Address, B256, TxKind, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params::THINGS_ADDRESS};
-use pervade_contracts::{IThings, Register, digest};
-use pervade_storage::{BlockObservations, ObservationOrigin, ObservationRecord, StorageOptions};
+use pervade_contracts::{IThings, Register, digest, thing_name};
+use pervade_storage::StorageOptions;
 use serde_json::{Value, json};
 use std::time::Duration;
-
-fn quantity(number: u64) -> String {
-    format!("{number:#x}")
-}
 
 fn blocks(page: &Value) -> Vec<u64> {
     let number = |log: &Value| u64::from_str_radix(&log["blockNumber"].as_str().unwrap()[2..], 16).unwrap();
@@ -61,61 +57,6 @@ async fn log_page_ends_at_timeout() {
     assert_eq!((found, cursor), (vec![vec![3], vec![2], vec![1]], Value::Null));
 }
 
-fn reading(number: u64) -> ObservationRecord {
-    ObservationRecord {
-        origin: ObservationOrigin::Event,
-        transaction: 0,
-        log: Some(0),
-        source: B256::repeat_byte(1),
-        mapping_id: B256::repeat_byte(9),
-        subject: B256::repeat_byte(2),
-        property: B256::repeat_byte(3),
-        kind: 0,
-        number: U256::from(number * 10),
-        exponent: -1,
-        time_ms: 1_000 * number,
-        time_source: 0,
-        unit: "Cel".into(),
-        data: Bytes::new(),
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn series_is_complete_or_evenly_sampled() {
-    const BLOCKS: u64 = 30;
-    let node = TestNode::start().await;
-    node.mine_logs(BLOCKS).await;
-    node.storage.start_observation_index(1).unwrap();
-    for number in 1..=BLOCKS {
-        let observations = BlockObservations { observations: vec![reading(number)], bindings: Vec::new() };
-        node.storage.put_observations(number, &observations).unwrap();
-    }
-    let series = async |points: u64, more: Value| {
-        let [source, subject, property] = [1, 2, 3].map(B256::repeat_byte);
-        let mut query = json!({"source": source, "subject": subject, "property": property, "points": quantity(points)});
-        query.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        node.call("pervade_getSeries", json!([query])).await
-    };
-    let numbers = |series: &Value| -> Vec<u64> {
-        series["points"].as_array().unwrap().iter().map(|point| point[2].as_u64().unwrap()).collect()
-    };
-    let whole = series(BLOCKS, json!({})).await;
-    assert_eq!((&whole["isComplete"], whole["points"].as_array().unwrap().len()), (&json!(true), 30));
-    assert_eq!(whole["points"][1], json!([2_000, 2, 2]), "time, value, block");
-    let thinned = series(4, json!({})).await;
-    assert_eq!((&thinned["isComplete"], numbers(&thinned)), (&json!(false), vec![1, 10, 20, 30]));
-    let part = series(3, json!({"fromBlock": "0x5", "toBlock": "0x7"})).await;
-    assert_eq!((&part["isComplete"], numbers(&part)), (&json!(true), vec![5, 6, 7]));
-    let newest = json!([{"order": "newestFirst", "limit": "0x2", "fromBlock": "0x2"}]);
-    let page = node.call("pervade_getObservations", newest).await;
-    let at = |index: usize| page["observations"][index]["blockNumber"].clone();
-    assert_eq!((at(0), at(1)), (json!("0x1e"), json!("0x1d")));
-    let rest = json!([{"order": "newestFirst", "cursor": page["next"], "fromBlock": "0x2"}]);
-    let page = node.call("pervade_getObservations", rest).await;
-    let found = page["observations"].as_array().unwrap();
-    assert_eq!((found.len(), &found[0]["blockNumber"], &found[26]["blockNumber"]), (27, &json!("0x1c"), &json!("0x2")));
-}
-
 /// Starts a chain with the precompiles and a funded account that can register things.
 async fn things_node() -> TestNode {
     let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
@@ -142,8 +83,17 @@ async fn register(node: &TestNode, nonce: u64, id: &str) {
         keyType: IThings::KeyType::Secp256k1,
         key: key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into(),
         description: description.to_string().into_bytes().into(),
-        possession: key.sign_hash_sync(&digest(&possession, CHAIN_ID)).unwrap().as_bytes().to_vec().into(),
+        possession: key
+            .sign_hash_sync(&digest(&possession, node.spec.signing_domain()))
+            .unwrap()
+            .as_bytes()
+            .to_vec()
+            .into(),
     };
+    send_to_things(node, nonce, &call).await;
+}
+
+async fn send_to_things(node: &TestNode, nonce: u64, call: &impl SolCall) {
     let raw = node.sign(TxEip1559 {
         chain_id: CHAIN_ID,
         nonce,
@@ -179,12 +129,37 @@ async fn lists_things_and_filters_by_id_and_owner() {
     let page = node.call("pervade_getThings", json!([{"limit": "0x1"}])).await;
     let thing = &page["things"][0];
     assert_eq!((&thing["title"], &thing["latest"]), (&json!("<b>urn:dev:lathe</b>"), &Value::Null));
-    assert_eq!(thing["thing"], json!(keccak256("urn:dev:lathe")));
+    assert_eq!(thing["thing"], json!(thing_name(node.signer.address(), "urn:dev:lathe")));
     assert_eq!(ids(json!({"cursor": page["next"]})).await, ["urn:dev:press-2", "urn:dev:Press-1"]);
     for (text, is_rejected) in [("x".repeat(256), false), ("x".repeat(257), true)] {
         let response = node.response("pervade_getThings", json!([{"text": text}])).await;
         assert_eq!(response.get("error").is_some(), is_rejected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resolves_a_whole_id_in_any_generation_or_fails() {
+    let (node, id) = (things_node().await, "urn:dev:press");
+    let owner = node.signer.address();
+    let thing = thing_name(owner, id);
+    register(&node, 0, id).await;
+    register(&node, 1, "urn:dev:press-2").await;
+    send_to_things(&node, 2, &IThings::retireCall { thing }).await;
+    assert!(node.error("pervade_resolveThing", json!([id])).await.1.contains("no thing with the ID"));
+    register(&node, 3, id).await;
+    send_to_things(&node, 4, &IThings::offerTransferCall { thing, to: owner }).await;
+    let description = node.call("pervade_getThing", json!([thing])).await["description"].as_str().unwrap().to_owned();
+    let accept = IThings::acceptTransferCall { thing, offer: 1, description: description.into_bytes().into() };
+    send_to_things(&node, 5, &accept).await;
+    assert_eq!(node.call("pervade_getThing", json!([thing])).await["generation"], "0x3");
+    for params in [json!([id]), json!([id, owner])] {
+        assert_eq!(node.call("pervade_resolveThing", params).await, json!(thing));
+    }
+    assert!(node.error("pervade_resolveThing", json!([id, Address::ZERO])).await.1.contains("owns no thing"));
+    // The log of the first registration is on a later page.
+    let first = node.call("pervade_getThings", json!([{"id": id, "limit": "0x1"}])).await;
+    let rest = node.call("pervade_getThings", json!([{"id": id, "cursor": first["next"]}])).await;
+    assert_eq!((&first["things"][0]["thing"], &rest["things"]), (&json!(thing), &json!([])));
 }
 
 #[tokio::test(flavor = "multi_thread")]

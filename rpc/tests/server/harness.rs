@@ -98,6 +98,7 @@ impl TestNode {
             control: None,
             operator: None,
             responses: None,
+            relay: None,
             gateway: None,
             accounts: Vec::new(),
             client_version: "Pervade/test".into(),

@@ -99,6 +99,7 @@ async fn replaces_stale_socket_but_not_other_files() {
         control: None,
         operator: None,
         responses: None,
+        relay: None,
         gateway: None,
         accounts: Vec::new(),
         client_version: String::new(),

@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod database;
 mod harness;
+mod history;
 mod http2;
 mod ipc;
 mod limits;

@@ -12,12 +12,15 @@ use std::sync::Arc;
 const THINGS: Address = address!("0000000000000000000000000000000000007101");
 const BOX: B256 = B256::repeat_byte(0xb0);
 
-fn record(number: u64, origin: ObservationOrigin) -> ObservationRecord {
+pub fn record(number: u64, origin: ObservationOrigin) -> ObservationRecord {
     ObservationRecord {
         origin,
         transaction: 0,
         log: (origin != ObservationOrigin::Call).then_some(0),
         source: B256::with_last_byte(number as u8),
+        fleet: None,
+        trust_level: 0,
+        possible_duplicate: false,
         mapping_id: B256::repeat_byte(9),
         subject: BOX,
         property: keccak256("urn:t"),
@@ -47,7 +50,7 @@ fn block_observations(number: u64) -> BlockObservations {
     BlockObservations { observations, bindings: Vec::new() }
 }
 
-fn values(page: &Value) -> Vec<Value> {
+pub fn values(page: &Value) -> Vec<Value> {
     page["observations"].as_array().unwrap().iter().map(|entry| entry["observation"]["value"].clone()).collect()
 }
 

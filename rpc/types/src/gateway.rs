@@ -27,6 +27,10 @@ pub struct GatewayStatus {
     pub subscriptions: usize,
     /// The number of device messages that are not on chain yet.
     pub messages: usize,
+    /// The state of the journal that holds those messages.
+    pub journal: JournalStatus,
+    /// The streams in which the gateway publishes unsigned messages.
+    pub streams: Vec<StreamStatus>,
     /// The number of lookups of changed things, and of policy checks for their subscriptions, that are in progress.
     pub lookups: usize,
     /// The tenants that the gateway serves.
@@ -53,6 +57,81 @@ impl GatewayStatus {
     }
 }
 
+/// The state of a gateway's journal of device messages that are not on chain yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct JournalStatus {
+    /// The number of messages.
+    pub entries: u64,
+    /// The size of the messages in bytes.
+    pub bytes: u64,
+    /// The configured size of the journal in bytes.
+    pub bytes_max: u64,
+    /// The arrival time of the oldest message in Unix milliseconds, or `None` if the journal is empty.
+    pub oldest_ms: Option<u64>,
+    /// The reason why messages are not being acknowledged and how to fix it, or an empty string.
+    pub problem: String,
+}
+
+/// A gateway's view of one stream of unsigned messages.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamStatus {
+    /// The stream's ID, as returned by `IThings.streamOf`.
+    pub id: B256,
+    /// The owner of the stream's things.
+    pub owner: Address,
+    /// The gateways of the stream's things.
+    pub gateways: Vec<Address>,
+    /// Whether the messages need a quorum of the gateways.
+    pub is_quorum: bool,
+    /// The gateway that submits the messages without delay.
+    pub leader: Address,
+    /// The number of messages in this gateway's journal that are not on chain yet.
+    pub messages: u64,
+    /// The number of those messages that too few gateways have confirmed.
+    pub unconfirmed: u64,
+    /// The reason why the messages are held back, if they are.
+    pub held_back: Option<HoldReason>,
+    /// A description of that reason and how to fix it, or an empty string.
+    pub problem: String,
+}
+
+/// The reason why a gateway holds back the messages of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HoldReason {
+    /// The base fee is too high for the gateway's or the node's fee cap.
+    Price,
+    /// The gateway's account cannot pay.
+    Funds,
+    /// The tenant has used its budget, or has no allowance although it must pay.
+    Budget,
+    /// The chain does not include the transactions fast enough.
+    Capacity,
+    /// Too few of the other gateways respond.
+    Quorum,
+    /// The node rejects the transactions, or they fail.
+    Node,
+}
+
+impl HoldReason {
+    /// All reasons.
+    pub const ALL: [Self; 6] = [Self::Price, Self::Funds, Self::Budget, Self::Capacity, Self::Quorum, Self::Node];
+
+    /// Returns the name that is used in JSON, logs and metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Price => "price",
+            Self::Funds => "funds",
+            Self::Budget => "budget",
+            Self::Capacity => "capacity",
+            Self::Quorum => "quorum",
+            Self::Node => "node",
+        }
+    }
+}
+
 /// A tenant's use of its budget and of its shares of a gateway.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -75,8 +154,10 @@ pub struct TenantStatus {
     pub attempts_max: usize,
     /// The number of device messages that are not on chain yet.
     pub messages: usize,
-    /// The number of such messages at which the tenant's subscriptions pause.
-    pub messages_max: usize,
+    /// The size of those messages in the journal, in bytes.
+    pub journal_bytes: u64,
+    /// The tenant's share of the journal in bytes. Its subscriptions pause while it is full.
+    pub journal_bytes_max: u64,
     /// The reason why the tenant is held back and how to fix it, or an empty string.
     pub problem: String,
 }
@@ -110,12 +191,21 @@ pub struct SubscriptionError {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageRejection {
-    /// The ID of the thing.
+    /// The ID of the thing, or of the fleet that the device belongs to.
     pub thing: B256,
+    /// The URI of the device, if it is known.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub device: String,
+    /// The topic, routing key or URL of the messages, if it is known.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub topic: String,
     /// The reason, with a suggested fix where there is one.
     pub reason: String,
-    /// The number of rejected messages since the gateway started.
+    /// The number of rejected messages since the entry was added.
     pub messages: u64,
+    /// The time of the last rejection, in Unix seconds.
+    #[serde(default)]
+    pub last_at: u64,
 }
 
 /// A failed attempt at a request.

@@ -18,6 +18,8 @@
 extern crate alloc;
 
 #[cfg(feature = "serde")]
+mod aggregates;
+#[cfg(feature = "serde")]
 mod capabilities;
 #[cfg(feature = "serde")]
 mod enums;
@@ -27,6 +29,8 @@ mod gateway;
 mod observations;
 mod proofs;
 #[cfg(feature = "serde")]
+mod relay;
+#[cfg(feature = "serde")]
 mod status;
 #[cfg(feature = "serde")]
 mod things;
@@ -34,13 +38,20 @@ mod things;
 pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 #[cfg(feature = "serde")]
 pub use {
+    aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
     enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
-    gateway::{AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice},
-    observations::{ObservationEntry, ObservationPage, ObservedValue, SourceLog},
-    status::{
-        ChainTimeAhead, ClusterStatus, JoinStatus, MemberStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,
-        ValidatorsResponse,
+    gateway::{
+        AttemptFailure, GatewayStatus, HoldReason, JournalStatus, MessageRejection, StreamStatus, SubscriptionError,
+        TenantStatus, WaitingDevice,
     },
-    things::{ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary},
+    observations::{
+        HistoryFilter, HistoryStart, ObservationEntry, ObservationPage, ObservedValue, RetainedHistory, SourceLog,
+    },
+    relay::{RelayedMessage, RelayedMessages, SignedStreamMessage},
+    status::{
+        ChainTimeAhead, ClusterStatus, JoinStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,
+        ValidatorStatus, ValidatorsResponse,
+    },
+    things::{ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary, TypedDataDomain},
 };

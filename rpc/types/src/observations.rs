@@ -1,22 +1,80 @@
-//! The responses of the methods that query the observation index.
+//! The filter and the responses of the methods that query the observation index.
 use crate::{TimeSource, TrustLevel};
 use alloc::{borrow::Cow, boxed::Box, string::String, vec::Vec};
-use alloy_primitives::{Address, B256, Bytes, U64, U256};
-use serde::{Deserialize, Serialize};
+use alloy_primitives::{Address, B256, Bytes, U64};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 
-/// The response of `pervade_getObservations` and `pervade_getAssetHistory`.
+/// The criteria of a history query. An observation must match one value from each list that is not empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HistoryFilter {
+    /// The things or accounts that reported the observations.
+    pub source: Vec<B256>,
+    /// The assets that the observations describe.
+    pub subject: Vec<B256>,
+    /// The fleets of the sources.
+    pub fleet: Vec<B256>,
+    /// The properties, as keccak-256 hashes of their IRIs.
+    pub property: Vec<B256>,
+    /// The first block.
+    pub from_block: HistoryStart,
+    /// The last block, or `None` for the head.
+    pub to_block: Option<U64>,
+    /// The earliest event time, in Unix milliseconds.
+    pub from_time_ms: Option<U64>,
+    /// The event time at which the range ends, in Unix milliseconds. It is not included.
+    pub to_time_ms: Option<U64>,
+}
+
+/// The first block of a history query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HistoryStart {
+    /// This block. The query fails if the node has pruned blocks that could contain a match.
+    Block(u64),
+    /// The first block that the node retains.
+    Earliest,
+}
+
+impl Default for HistoryStart {
+    fn default() -> Self {
+        Self::Block(0)
+    }
+}
+
+impl Serialize for HistoryStart {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Block(number) => U64::from(*number).serialize(serializer),
+            Self::Earliest => serializer.serialize_str("earliest"),
+        }
+    }
+}
+
+/// The start of the history on a node that lacks the earlier blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RetainedHistory {
+    /// The first block whose observations the node has.
+    pub from_block: U64,
+    /// The event time from which the node has all observations, in Unix milliseconds.
+    pub from_time_ms: U64,
+}
+
+/// The response of `pervade_getObservations`, `pervade_getAssetHistory` and `pervade_getLatestValues`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObservationPage {
-    /// The first block that was searched. The requested range is clamped to the blocks in the index.
+    /// The first block that was searched.
     pub from_block: U64,
-    /// The last block that was searched.
+    /// The last block that was searched. It is below the requested one if the index lags behind.
     pub to_block: U64,
+    /// The start of the node's history, or `None` if it has the whole chain.
+    pub retained: Option<RetainedHistory>,
     /// The observations on this page.
     pub observations: Vec<ObservationEntry>,
-    /// The cursor of the next page, or `None` on the last page.
-    pub next: Option<U256>,
+    /// The cursor of the next page, or `None` on the last page. A page can be empty even if more follow.
+    pub next: Option<Bytes>,
 }
 
 /// An observation with its provenance.
@@ -41,10 +99,15 @@ pub struct ObservationEntry {
     pub origin: Cow<'static, str>,
     /// The thing or account that reported the observation.
     pub source: B256,
+    /// The fleet of the source, if it is an instance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<B256>,
+    /// Whether the gateway could not rule out that the message had already been published.
+    pub possible_duplicate: bool,
     /// The trust level of the observation, if its source is a thing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_level: Option<TrustLevel>,
-    /// The attesting gateway, if the trust level is [`TrustLevel::Gateway`].
+    /// The gateway that submitted the message in a batch, if the trust level is [`TrustLevel::Gateway`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Address>,
     /// The mapping that decoded the observation.

@@ -32,7 +32,7 @@ pub struct NodeStatus {
     /// The number of validators that decide the next block.
     pub validators: usize,
     /// The validators that decide the next block.
-    pub members: Vec<MemberStatus>,
+    pub validator_set: Vec<ValidatorStatus>,
     /// The state of consensus and of the peer-to-peer network, or `None` on a node without a network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterStatus>,
@@ -80,7 +80,7 @@ impl ChainTimeAhead {
 /// A validator and its recent participation in consensus.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MemberStatus {
+pub struct ValidatorStatus {
     /// The validator's account.
     pub account: Address,
     /// The validator's consensus address, which is derived from its signing key.

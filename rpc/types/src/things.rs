@@ -4,6 +4,24 @@ use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use serde::{Deserialize, Serialize};
 
+/// The EIP-712 domain of the signatures of devices and gateways, as returned by `pervade_signingDomain`.
+///
+/// Its JSON is the `domain` of `eth_signTypedData_v4`, so client libraries can use it as it is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TypedDataDomain {
+    /// The name of the protocol.
+    pub name: String,
+    /// The version of the signed structs.
+    pub version: String,
+    /// The EIP-155 chain ID.
+    pub chain_id: u64,
+    /// The address of the Things precompile.
+    pub verifying_contract: Address,
+    /// The hash of the genesis block.
+    pub salt: B256,
+}
+
 /// A registered thing or fleet, as returned by `pervade_getThing`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -14,7 +32,7 @@ pub struct RegisteredThing {
     pub id: String,
     /// The owner's account.
     pub owner: Address,
-    /// The number of times that this ID has been registered.
+    /// The generation, which grows each time the thing is registered or transferred.
     pub generation: U64,
     /// The signature scheme of [`Self::key`].
     pub key_type: KeyType,
@@ -71,6 +89,12 @@ pub struct ThingRequest {
     pub requester: Address,
     /// The target thing.
     pub thing: B256,
+    /// The generation of the thing when the request was created. In a later one, the request can only fail.
+    pub generation: U64,
+    /// The value that a device needs, in addition to the request's content, to compute [`Self::request_hash`].
+    pub challenge: B256,
+    /// The hash that responses sign.
+    pub request_hash: B256,
     /// The operation to perform.
     pub operation: RequestOperation,
     /// The name of the property or action.

@@ -9,6 +9,9 @@
 /* The maximum sum of heap and stack for one operation. */
 #define MEMORY_BYTES_MAX (64 << 10)
 
+/* The device of sdk/vectors/messages.jsonl. */
+static const pervade_device vector_device = {1337, {[0 ... 31] = 0x11}, {[0 ... 19] = 0x22}, "urn:example:device:7", NULL};
+
 static int passed, failed;
 
 static void check(int condition, const char *what) {
@@ -42,11 +45,11 @@ static void signs_shared_vectors(const char *path) {
     pervade_message message = {.generation = 1, .sequence = 5, .observed_at_ms = 1700000000000, .payload = text("21.5")};
     pervade_buffer buffer = {(uint8_t *)json, sizeof json - 1, 0};
     int is_signed = pervade_secret_key(&secret, &key) == PERVADE_OK
-        && pervade_message_json(&key, 1337, "urn:example:device:7", &message, &buffer) == PERVADE_OK;
+        && pervade_message_json(&key, &vector_device, &message, &buffer) == PERVADE_OK;
     json[buffer.length] = 0;
     check(is_signed && strstr(vectors, json) != NULL, names[type]);
     message.signature_format = PERVADE_COSE_SIGN1;
-    is_signed = pervade_message_json(&key, 1337, "urn:example:device:7", &message, &buffer) == PERVADE_OK;
+    is_signed = pervade_message_json(&key, &vector_device, &message, &buffer) == PERVADE_OK;
     json[buffer.length] = 0;
     check(is_signed && strstr(vectors, json) && strstr(json, "\"signature\":\"0xd284"), "COSE_Sign1 message");
   }
@@ -66,7 +69,7 @@ static void *sign_transaction(void *unused) {
   pervade_call call = {.nonce = 1, .gas_limit = 1000000, .max_fee_per_gas = 1000000000, .to = things};
   transaction_status = pervade_secret_key(&secret, &key);
   if (!transaction_status) transaction_status = pervade_address(&key, owner);
-  if (!transaction_status) transaction_status = pervade_registration(&key, 1337, "urn:example:device:7", owner, text("{}"), &buffer);
+  if (!transaction_status) transaction_status = pervade_registration(&key, &vector_device, text("{}"), &buffer);
   call.input = (pervade_bytes){calldata, buffer.length};
   if (!transaction_status) transaction_status = pervade_transaction(&key, 1337, &call, &output, transaction_hash);
   return unused;
@@ -81,11 +84,11 @@ static void *sign_cose(void *unused) {
   pervade_message message = {.generation = 1, .payload = text("21.5"), .signature_format = PERVADE_COSE_SIGN1};
   pervade_buffer buffer = {raw, sizeof raw, 0};
   pervade_secret_key(&secret, &key);
-  cose_status[0] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &buffer);
+  cose_status[0] = pervade_message_calldata(&key, &vector_device, &message, &buffer);
   key.sign_message = NULL;
-  cose_status[1] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &buffer);
+  cose_status[1] = pervade_message_calldata(&key, &vector_device, &message, &buffer);
   message.signature_format++;
-  cose_status[2] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &buffer);
+  cose_status[2] = pervade_message_calldata(&key, &vector_device, &message, &buffer);
   return unused;
 }
 

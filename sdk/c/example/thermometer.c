@@ -6,7 +6,8 @@
  *     thermometer broker 21.5    | mosquitto_pub -s -t thermometer
  *
  * NONCE is the number of transactions that the account has sent. A device behind a gateway needs no account, because it
- * publishes its messages to a broker.
+ * publishes its messages to a broker. Set GENESIS_HASH to the `salt` that the RPC method pervade_signingDomain returns. A
+ * product stores it as a constant.
  */
 #include <pervade.h>
 #include <stdio.h>
@@ -45,6 +46,16 @@ static void check(pervade_status status, const char *what) {
   }
 }
 
+static void read_genesis_hash(uint8_t hash[32]) {
+  const char *text = getenv("GENESIS_HASH");
+  int is_valid = text && strlen(text) == 66;
+  for (size_t index = 0; is_valid && index < 32; index++) is_valid = sscanf(text + 2 + 2 * index, "%2hhx", &hash[index]) == 1;
+  if (!is_valid) {
+    fprintf(stderr, "set GENESIS_HASH to 0x and 64 hex digits\n");
+    exit(2);
+  }
+}
+
 /* Prints a transaction to IThings as a JSON-RPC request. */
 static void print_transaction(const pervade_key *account, uint64_t nonce, const pervade_buffer *input) {
   pervade_call call = {.nonce = nonce, .gas_limit = 1000000, .max_fee_per_gas = MAX_FEE_PER_GAS, .to = THINGS};
@@ -66,12 +77,13 @@ int main(int count, char **arguments) {
   }
   check(pervade_secret_key(&device_secret, &device), "the device's key");
   check(pervade_secret_key(&account_secret, &account), "the account's key");
+  pervade_device identity = {.chain_id = CHAIN_ID, .id = THING_ID};
+  check(pervade_address(&account, identity.owner), "the account");
+  read_genesis_hash(identity.genesis_hash);
 
   if (strcmp(arguments[2], "register") == 0) {
     pervade_bytes description = {(const uint8_t *)DESCRIPTION, sizeof DESCRIPTION - 1};
-    uint8_t owner[20];
-    check(pervade_address(&account, owner), "the account");
-    check(pervade_registration(&device, CHAIN_ID, THING_ID, owner, description, &buffer), "registration");
+    check(pervade_registration(&device, &identity, description, &buffer), "registration");
     print_transaction(&account, strtoull(arguments[1], NULL, 10), &buffer);
     return 0;
   }
@@ -81,11 +93,11 @@ int main(int count, char **arguments) {
   pervade_message message = {.generation = 1, .sequence = now, .observed_at_ms = now * 1000};
   message.payload = (pervade_bytes){(const uint8_t *)arguments[2], strlen(arguments[2])};
   if (strcmp(arguments[1], "broker") == 0) {
-    check(pervade_message_json(&device, CHAIN_ID, THING_ID, &message, &buffer), "message");
+    check(pervade_message_json(&device, &identity, &message, &buffer), "message");
     printf("%.*s\n", (int)buffer.length, (const char *)buffer.data);
     return 0;
   }
-  check(pervade_message_calldata(&device, CHAIN_ID, THING_ID, &message, &buffer), "message");
+  check(pervade_message_calldata(&device, &identity, &message, &buffer), "message");
   print_transaction(&account, strtoull(arguments[1], NULL, 10), &buffer);
   return 0;
 }

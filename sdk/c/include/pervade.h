@@ -83,18 +83,23 @@ pervade_status pervade_address(const pervade_key *key, uint8_t address[20]);
 
 /* --- Devices. The calldata is for IThings at 0x0000000000000000000000000000000000007101. --- */
 
-/*
- * Builds the calldata with which `owner` registers the device. `thing_id` is a URI, and `description` is a JSON Thing
- * Description with the same ID.
- */
-pervade_status pervade_registration(const pervade_key *key, uint64_t chain_id, const char *thing_id, const uint8_t owner[20],
-                                    pervade_bytes description, pervade_buffer *calldata);
+/* A device on one network. Its signatures are invalid on any other, even with the same chain ID. */
+typedef struct {
+  uint64_t chain_id;
+  uint8_t genesis_hash[32];
+  uint8_t owner[20];    /* The account that registers the device. */
+  const char *id;       /* A URI. */
+  const uint8_t *thing; /* NULL, or the 32-byte on-chain identifier of a transferred thing or of an instance of a fleet. */
+} pervade_device;
+
+/* Builds the calldata with which the owner registers the device. `description` is a JSON Thing Description with its ID. */
+pervade_status pervade_registration(const pervade_key *key, const pervade_device *device, pervade_bytes description, pervade_buffer *calldata);
 
 /* Signature formats: 64 or 65 bytes, or COSE_Sign1 (RFC 9052) with the digest as its payload. The chain accepts both. */
 enum { PERVADE_RAW = 0, PERVADE_COSE_SIGN1 = 1 };
 
 typedef struct {
-  uint64_t generation;     /* Starts at 1 and increases when a retired thing is registered again. */
+  uint64_t generation;     /* Starts at 1 and increases when the thing is transferred or registered again. */
   uint64_t sequence;       /* Must be unique per message. Use a counter that survives restarts. */
   uint64_t observed_at_ms; /* Unix time in milliseconds. */
   uint8_t mapping_id[32];  /* The mapping that decodes the payload, or zero for none. */
@@ -103,11 +108,11 @@ typedef struct {
 } pervade_message;
 
 /* Signs a message and encodes it as the JSON that gateways accept from a broker. */
-pervade_status pervade_message_json(const pervade_key *key, uint64_t chain_id, const char *thing_id, const pervade_message *message,
+pervade_status pervade_message_json(const pervade_key *key, const pervade_device *device, const pervade_message *message,
                                     pervade_buffer *json);
 
 /* Signs a message and encodes it as calldata, for a device that sends its own transactions. */
-pervade_status pervade_message_calldata(const pervade_key *key, uint64_t chain_id, const char *thing_id, const pervade_message *message,
+pervade_status pervade_message_calldata(const pervade_key *key, const pervade_device *device, const pervade_message *message,
                                         pervade_buffer *calldata);
 
 /* --- Transactions --- */

@@ -4,7 +4,7 @@
 //! array size, and the data does not change during a call.
 use crate::{
     Status,
-    signing::{self, Message, Secret, SigningKey, Transaction},
+    signing::{self, Identity, Message, Secret, SigningKey, Transaction},
     verify::{self, AccountResponse, Validator, VerifiedHead},
 };
 use alloc::boxed::Box;
@@ -109,7 +109,7 @@ impl OutputBuffer {
 }
 
 /// Borrows a null-terminated UTF-8 string.
-fn text<'a>(text: *const c_char) -> Result<&'a str, Status> {
+pub(crate) fn text<'a>(text: *const c_char) -> Result<&'a str, Status> {
     if text.is_null() {
         return Err(Status::Malformed);
     }
@@ -171,36 +171,32 @@ extern "C" fn pervade_address(key: &SigningKey, address: &mut [u8; 20]) -> Statu
 #[unsafe(no_mangle)]
 extern "C" fn pervade_registration(
     key: &SigningKey,
-    chain_id: u64,
-    thing_id: *const c_char,
-    owner: &[u8; 20],
+    device: &Identity<'_>,
     description: Array<u8>,
     calldata: &mut OutputBuffer,
 ) -> Status {
-    calldata.write(text(thing_id).and_then(|id| signing::registration(key, chain_id, id, owner, description.get())))
+    calldata.write(signing::registration(key, device, description.get()))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn pervade_message_json(
     key: &SigningKey,
-    chain_id: u64,
-    thing_id: *const c_char,
+    device: &Identity<'_>,
     message: &Message,
     json: &mut OutputBuffer,
 ) -> Status {
-    let signed = text(thing_id).and_then(|id| signing::message(key, chain_id, id, message));
+    let signed = signing::message(key, device, message);
     json.write(signed.map(|signed| message_json(&signed)))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn pervade_message_calldata(
     key: &SigningKey,
-    chain_id: u64,
-    thing_id: *const c_char,
+    device: &Identity<'_>,
     message: &Message,
     calldata: &mut OutputBuffer,
 ) -> Status {
-    let signed = text(thing_id).and_then(|id| signing::message(key, chain_id, id, message));
+    let signed = signing::message(key, device, message);
     calldata.write(signed.map(signing::calldata))
 }
 

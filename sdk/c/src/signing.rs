@@ -1,12 +1,15 @@
 //! Signs registrations, messages and transactions.
-use crate::{Status, ffi::Array};
+use crate::{
+    Status,
+    ffi::{Array, text},
+};
 use alloc::vec::Vec;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use alloy_sol_types::SolCall;
-use core::ffi::c_void;
+use core::ffi::{c_char, c_void};
 use pervade_client::{
     Account, Call, Device, Ed25519Key, Fees, Key, KeyError, MessageNumber, P256Key, Secp256k1Key, SignatureFormat,
-    SignedTransaction,
+    SignedTransaction, SigningDomain,
     contracts::IThings::{self, KeyType},
 };
 
@@ -90,6 +93,27 @@ impl Secret {
     }
 }
 
+/// A device's identity on one network (`pervade_device`).
+#[repr(C)]
+pub struct Identity<'a> {
+    chain_id: u64,
+    genesis_hash: [u8; 32],
+    owner: [u8; 20],
+    id: *const c_char,
+    thing: Option<&'a [u8; 32]>,
+}
+
+impl Identity<'_> {
+    fn with<'k>(&self, key: &'k SigningKey) -> Result<Device<&'k SigningKey>, Status> {
+        let domain = SigningDomain { chain_id: self.chain_id, genesis_hash: B256::from(self.genesis_hash) };
+        let device = Device::new(Address::from(self.owner), text(self.id)?, key, domain);
+        Ok(match self.thing {
+            Some(thing) => device.with_thing(B256::from(*thing)),
+            None => device,
+        })
+    }
+}
+
 /// An unsigned device message (`pervade_message`).
 #[repr(C)]
 pub struct Message {
@@ -117,29 +141,18 @@ pub(crate) fn address(key: &SigningKey) -> Result<[u8; 20], Status> {
     Ok(Account::new(key, 0)?.address().into_array())
 }
 
-pub(crate) fn registration(
-    key: &SigningKey,
-    chain_id: u64,
-    id: &str,
-    owner: &[u8; 20],
-    description: &[u8],
-) -> Result<Vec<u8>, Status> {
-    Ok(Device::new(id, key, chain_id).registration(Address::from(*owner), description)?.abi_encode())
+pub(crate) fn registration(key: &SigningKey, device: &Identity<'_>, description: &[u8]) -> Result<Vec<u8>, Status> {
+    Ok(device.with(key)?.registration(description)?.abi_encode())
 }
 
-pub(crate) fn message(
-    key: &SigningKey,
-    chain_id: u64,
-    id: &str,
-    message: &Message,
-) -> Result<IThings::Message, Status> {
+pub(crate) fn message(key: &SigningKey, device: &Identity<'_>, message: &Message) -> Result<IThings::Message, Status> {
     let Message { generation, sequence, observed_at_ms, mapping_id, payload, signature_format } = message;
     let format = match signature_format {
         0 => SignatureFormat::Raw,
         1 => SignatureFormat::Cose,
         _ => return Err(Status::Malformed),
     };
-    let device = Device::new(id, key, chain_id).with_format(format);
+    let device = device.with(key)?.with_format(format);
     Ok(device.message(
         MessageNumber { generation: *generation, sequence: *sequence },
         *observed_at_ms,

@@ -11,7 +11,7 @@ const client = createWalletClient({ account, transport: http() }).extend(pervade
 const reader = createPublicClient({ chain: mainnet, transport: http() }).extend(pervadeActions);
 
 const element: Key = { type: 'p256', publicKey: p256Key().publicKey, sign: async (digest) => `${digest}00` };
-const device = new Device({ id: 'urn:example:device', key: element, chainId: 1 });
+const device = new Device({ owner: account.address, id: 'urn:example:device', key: element, domain: await reader.getSigningDomain() });
 await client.publishMessage(await device.sign({ temperature: 21.5 }));
 const latest: Record<string, Observation> = await reader.getLatest({ thing: device });
 const exact: bigint | undefined = latest['urn:temperature']?.exact.number;

@@ -1,5 +1,7 @@
 import { type Account, type Address, type Chain, type Client, type Hex, type TransactionReceipt, type Transport } from 'viem';
-import { Device, type Message, type Thing } from './device.js';
+import { type Aggregate } from './aggregates.js';
+import { Device, type Message, type SigningDomain } from './device.js';
+import { type Thing } from './names.js';
 import { type Observation } from './observations.js';
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export declare const TRANSACTION_GAS_MAX: bigint;
@@ -26,10 +28,24 @@ export type RequestResult = {
 /** A filter for observations. All given fields must match. */
 export type ObservationFilter = {
     thing?: Thing;
+    /** The fleet of the things that reported the observations. */
+    fleet?: Thing;
     /** The asset that the observation describes, if it is not the thing itself. */
     subject?: Thing;
     /** The property's IRI. */
     property?: string;
+};
+/**
+ * The part of the history to search, which is all of it by default. If the node has pruned some of that part, the query
+ * fails with code 4444. `fromBlock: 'earliest'` searches whatever the node retains.
+ */
+export type HistoryRange = {
+    fromBlock?: bigint | 'earliest';
+    toBlock?: bigint;
+    /** The earliest event time. */
+    from?: Date;
+    /** The event time at which the range ends. It is not included. */
+    to?: Date;
 };
 /** A Contract Database row. `fields` holds its columns by name, if the table has columns. Integers are bigints. */
 export type Row = {
@@ -50,6 +66,10 @@ export declare function withMargin(estimate: bigint): bigint;
  * account.
  */
 export declare function pervadeActions(client: AnyClient): {
+    /** Returns the chain ID and genesis hash that a `Device` needs. */
+    getSigningDomain(): Promise<SigningDomain>;
+    /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */
+    resolveThing: (thing: Thing) => Promise<Hex>;
     /**
      * Registers a device with the client's account as its owner, or updates the description if the account already owns
      * it.
@@ -87,19 +107,26 @@ export declare function pervadeActions(client: AnyClient): {
         model: string;
     }): Promise<Hex>;
     /**
-     * Returns a thing's latest values by property IRI, for the model of its most recent observation. `subject` is the
-     * asset that the values describe, and defaults to the thing.
+     * Returns a thing's latest values by property IRI. `subject` is the asset that the values describe, and defaults to
+     * the thing. A node that has pruned blocks only fails if it finds no value.
      */
-    getLatest({ thing, subject }: {
+    getLatest({ thing, subject, ...range }: {
         thing: Thing;
         subject?: Thing;
-    }): Promise<Record<string, Observation>>;
-    /** Yields past observations in chain order. */
-    getObservations({ fromBlock, toBlock, newestFirst, ...filter }?: ObservationFilter & {
-        fromBlock?: bigint;
-        toBlock?: bigint;
+    } & HistoryRange): Promise<Record<string, Observation>>;
+    /** Yields past observations in chain order, or by event time, which requires a `thing` or `subject`. */
+    getObservations({ orderBy, newestFirst, ...query }?: ObservationFilter & HistoryRange & {
+        orderBy?: 'block' | 'time';
         newestFirst?: boolean;
     }): AsyncGenerator<Observation, void>;
+    /**
+     * Returns the count, minimum, maximum and mean of numbers and booleans for each property and each interval that has
+     * any. Intervals start at multiples of `intervalMs` in Unix time.
+     */
+    getAggregates({ intervalMs, excludePossibleDuplicates, ...query }: ObservationFilter & HistoryRange & {
+        intervalMs: number;
+        excludePossibleDuplicates?: boolean;
+    }): Promise<Aggregate[]>;
     /** Watches for observations, starting at `fromBlock` or the next block. Returns a function that stops watching. */
     watchObservations({ onObservation, onError, fromBlock, pollingInterval, ...filter }: ObservationFilter & {
         onObservation: (observation: Observation) => void;

@@ -1,11 +1,13 @@
 import { keccak256, numberToHex, parseEventLogs, stringToHex, } from 'viem';
 import { estimateContractGas, getBlockNumber, readContract, waitForTransactionReceipt, writeContract } from 'viem/actions';
-import { Device, THINGS_ADDRESS, thingName } from './device.js';
+import { mergeAggregates } from './aggregates.js';
+import { Device, THINGS_ADDRESS } from './device.js';
 import { semanticsAbi, thingsAbi } from './interfaces.js';
 import { keyTypes } from './keys.js';
-import { fromHistory, kinds, timeSources, valueOf } from './observations.js';
+import { resolveSubject, resolveThing } from './names.js';
+import { fromHistory } from './observations.js';
+import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf } from './vocabulary.js';
-const SEMANTICS_ADDRESS = '0x0000000000000000000000000000000000007103';
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
@@ -36,27 +38,54 @@ export function pervadeActions(client) {
         return receipt;
     }
     const toThings = (functionName, args) => send({ address: THINGS_ADDRESS, abi: thingsAbi, functionName, args });
-    /** Yields the matching observations. Returns the last block searched, because the index may lag behind the head. */
-    async function* history({ thing, subject, property }, range) {
+    /** Yields the pages of a history method. All of them end at the same block. */
+    async function* pages(method, query, options = {}) {
+        const { thing, fleet, subject, property, fromBlock, toBlock, from, to } = query;
+        const quantity = (value) => (value === undefined ? undefined : numberToHex(value));
         const criteria = {
-            ...(thing && { source: thingName(thing) }), ...(subject && { subject: thingName(subject) }),
-            ...(property && { property: keccak256(stringToHex(property)) }), ...range,
+            source: thing && (await resolveThing(client, thing)),
+            fleet: fleet && (await resolveThing(client, fleet)),
+            subject: subject && (await resolveSubject(client, subject)),
+            property: property && keccak256(stringToHex(property)),
+            fromBlock: fromBlock === 'earliest' ? fromBlock : quantity(fromBlock),
+            toBlock: quantity(toBlock),
+            fromTimeMs: quantity(from?.getTime()),
+            toTimeMs: quantity(to?.getTime()),
+            ...options,
         };
         for (;;) {
-            const page = await rpc('pervade_getObservations', [criteria]);
-            yield* page.observations.map(fromHistory);
+            const page = await rpc(method, [criteria]);
+            yield page;
             if (page.next === null)
-                return BigInt(page.toBlock);
+                return;
             Object.assign(criteria, { cursor: page.next, toBlock: page.toBlock });
         }
     }
+    /** Yields the matching observations. Returns the last block searched, because the index may lag behind the head. */
+    async function* history(query, options = {}, method = 'pervade_getObservations') {
+        let searched = 0n;
+        for await (const page of pages(method, query, options)) {
+            yield* page.observations.map(fromHistory);
+            searched = BigInt(page.toBlock);
+        }
+        return searched;
+    }
     return {
+        /** Returns the chain ID and genesis hash that a `Device` needs. */
+        async getSigningDomain() {
+            const { chainId, salt } = await rpc('pervade_signingDomain', []);
+            return { chainId, genesisHash: salt };
+        },
+        /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */
+        resolveThing: (thing) => resolveThing(client, thing),
         /**
          * Registers a device with the client's account as its owner, or updates the description if the account already owns
          * it.
          */
         async registerThing({ device, description }) {
             const owner = client.account?.address ?? '0x';
+            if (owner.toLowerCase() !== device.owner.toLowerCase())
+                throw new Error(`only the device's owner ${device.owner} can register it`);
             const text = JSON.stringify({ ...description, id: device.id });
             const known = await rpc('pervade_getThing', [device.thing]);
             if (known?.owner.toLowerCase() === owner.toLowerCase() && known.key === device.key.publicKey) {
@@ -65,7 +94,7 @@ export function pervadeActions(client) {
                 return;
             }
             const type = keyTypes.indexOf(device.key.type);
-            await toThings('register', [device.id, type, device.key.publicKey, stringToHex(text), await device.possession(owner)]);
+            await toThings('register', [device.id, type, device.key.publicKey, stringToHex(text), await device.possession()]);
         },
         /** Publishes a message in a transaction. Use an `Outbox` if the connection is unreliable. */
         publishMessage: (message) => toThings('publish', [message]),
@@ -74,8 +103,9 @@ export function pervadeActions(client) {
          * grant.
          */
         async grantThing({ thing, contract, operations = ['read', 'watch'], until = UINT64_MAX }) {
+            const own = typeof thing === 'string' && !thing.startsWith('0x') ? { id: thing, owner: client.account?.address } : thing;
             const mask = operations.reduce((bits, operation) => bits | operationBits[operation], 0);
-            await toThings('grant', [thingName(thing), contract, mask, until]);
+            await toThings('grant', [await resolveThing(client, own), contract, mask, until]);
         },
         /**
          * Waits until the request that a transaction created has finished, and returns the result that the contract
@@ -117,38 +147,30 @@ export function pervadeActions(client) {
             return define('defineMapping', 'mappingOf', [modelId, format, stringToHex(mapping)]);
         },
         /**
-         * Returns a thing's latest values by property IRI, for the model of its most recent observation. `subject` is the
-         * asset that the values describe, and defaults to the thing.
+         * Returns a thing's latest values by property IRI. `subject` is the asset that the values describe, and defaults to
+         * the thing. A node that has pruned blocks only fails if it finds no value.
          */
-        async getLatest({ thing, subject = thing }) {
-            const [source, subjectId] = [thingName(thing), thingName(subject)];
-            const criteria = { source, subject: subjectId, order: 'newestFirst', limit: '0x1' };
-            const { observations: [newest] } = await rpc('pervade_getObservations', [criteria]);
-            if (!newest)
-                return {};
-            const semantics = { address: SEMANTICS_ADDRESS, abi: semanticsAbi };
-            const [model] = await readContract(client, { ...semantics, functionName: 'mappingOf', args: [newest.mappingId] });
-            const [, properties] = await readContract(client, { ...semantics, functionName: 'modelOf', args: [model] });
-            const found = await Promise.all(properties.map(async ({ property, iri }) => {
-                const stored = await readContract(client, { ...semantics, functionName: 'latest', args: [source, subjectId, model, property] }).catch((error) => {
-                    if (error.walk?.((cause) => cause.data?.errorName === 'NoValue'))
-                        return undefined;
-                    throw error;
-                });
-                if (!stored)
-                    return [];
-                const { number, exponent, data, unit, timeMs } = stored;
-                const value = valueOf(kinds[stored.kind] ?? 'bytes', number, exponent, data);
-                const time = new Date(Number(timeMs));
-                const timeSource = timeSources[stored.timeSource] ?? 'fallback';
-                return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time, timeSource, source }]];
-            }));
-            return Object.fromEntries(found.flat());
+        async getLatest({ thing, subject, ...range }) {
+            const source = await resolveThing(client, thing);
+            const latest = [];
+            for await (const found of history({ thing: source, subject: subject ?? source, ...range }, {}, 'pervade_getLatestValues'))
+                latest.push([found.property, found]);
+            return Object.fromEntries(latest);
         },
-        /** Yields past observations in chain order. */
-        async *getObservations({ fromBlock = 0n, toBlock, newestFirst = false, ...filter } = {}) {
-            const order = newestFirst ? 'newestFirst' : 'oldestFirst';
-            yield* history(filter, { fromBlock: numberToHex(fromBlock), ...(toBlock !== undefined && { toBlock: numberToHex(toBlock) }), order });
+        /** Yields past observations in chain order, or by event time, which requires a `thing` or `subject`. */
+        async *getObservations({ orderBy = 'block', newestFirst = false, ...query } = {}) {
+            yield* history(query, { orderBy, order: newestFirst ? 'newestFirst' : 'oldestFirst' });
+        },
+        /**
+         * Returns the count, minimum, maximum and mean of numbers and booleans for each property and each interval that has
+         * any. Intervals start at multiples of `intervalMs` in Unix time.
+         */
+        async getAggregates({ intervalMs, excludePossibleDuplicates = false, ...query }) {
+            const entries = [];
+            const options = { intervalMs: numberToHex(intervalMs), excludePossibleDuplicates };
+            for await (const page of pages('pervade_getAggregates', query, options))
+                entries.push(...page.aggregates);
+            return mergeAggregates(entries);
         },
         /** Watches for observations, starting at `fromBlock` or the next block. Returns a function that stops watching. */
         watchObservations({ onObservation, onError, fromBlock, pollingInterval = 250, ...filter }) {
@@ -160,7 +182,7 @@ export function pervadeActions(client) {
                         const head = await getBlockNumber(client, { cacheTime: 0 });
                         nextBlock ??= head + 1n;
                         if (head >= nextBlock) {
-                            const pages = history(filter, { fromBlock: numberToHex(nextBlock), toBlock: numberToHex(head) });
+                            const pages = history({ ...filter, fromBlock: nextBlock, toBlock: head });
                             // Collect all pages before notifying, so that a failure can retry the range without duplicates.
                             const found = [];
                             let next = await pages.next();

@@ -1,4 +1,4 @@
-import { concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash, } from 'viem';
+import { concatHex, encodeAbiParameters, hashStruct, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash, } from 'viem';
 import { keyOf } from './keys.js';
 /** The address of the Things precompile, which is the verifying contract of the EIP-712 domain. */
 export const THINGS_ADDRESS = '0x0000000000000000000000000000000000007101';
@@ -9,21 +9,15 @@ const types = {
         { name: 'thing', type: 'bytes32' }, { name: 'generation', type: 'uint64' }, { name: 'sequence', type: 'uint64' },
         { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
     ],
-    ThingResponse: [
-        { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
-        { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
+    RequestContent: [
+        { name: 'thing', type: 'bytes32' }, { name: 'operation', type: 'uint8' }, { name: 'affordance', type: 'string' },
+        { name: 'input', type: 'bytes' }, { name: 'challenge', type: 'bytes32' },
+    ],
+    DeviceResponse: [
+        { name: 'requestHash', type: 'bytes32' }, { name: 'code', type: 'uint16' }, { name: 'resultHash', type: 'bytes32' },
+        { name: 'observedAtMs', type: 'uint64' },
     ],
 };
-/** Returns a thing's on-chain name. Pass `owner` for a thing without a key, whose name is scoped to its owner. */
-export function thingName(thing, owner) {
-    if (thing instanceof Device)
-        return thing.thing;
-    if (/^0x[0-9a-fA-F]{64}$/.test(thing))
-        return thing;
-    if (owner)
-        return keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, thing]));
-    return keccak256(stringToHex(thing));
-}
 /** Encodes a message as the JSON that gateways accept from a broker. */
 export function messageToJson({ thing, sequence, observedAtMs, mappingId, payload, signature }) {
     // The JSON is built by hand, because JSON.stringify cannot write 64-bit integers.
@@ -49,29 +43,29 @@ async function coseSign1(key, payload) {
 }
 /** A thing with its key, which signs messages for one chain. It performs no I/O. */
 export class Device {
+    owner;
     id;
+    /** The thing's on-chain identifier. */
+    thing;
     key;
-    chainId;
-    /** The generation, which starts at 1 and increases when a retired thing is registered again. */
+    domain;
+    /** The generation, which starts at 1 and increases when the thing is transferred or registered again. */
     generation;
     /** Whether signatures use COSE_Sign1. */
     cose;
     #lastSequence = 0n;
-    constructor({ id, key, chainId, generation = 1, cose = false }) {
-        [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
+    constructor({ owner, id, key, domain, thing, generation = 1, cose = false }) {
+        [this.owner, this.id, this.key, this.domain, this.generation, this.cose] = [owner, id, key, domain, generation, cose];
+        this.thing = thing ?? keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, id]));
     }
     /** Loads a device from the contents of a file that `pervade device new` created. */
     static fromJson(text, generation = 1, { cose = false } = {}) {
-        const { id, keyType, key, chainId } = JSON.parse(text);
-        return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
+        const { owner, id, thing, keyType, key, chainId, genesisHash } = JSON.parse(text);
+        return new Device({ owner, id, thing, key: keyOf(keyType, key), domain: { chainId, genesisHash }, generation, cose });
     }
-    /** The thing's on-chain name. */
-    get thing() {
-        return keccak256(stringToHex(this.id));
-    }
-    /** Signs the proof of possession with which the device accepts an owner. `registerThing` calls this method. */
-    possession(owner) {
-        return this.#sign('Register', { id: this.id, owner });
+    /** Signs the proof of possession with which the device accepts its owner. `registerThing` calls this method. */
+    possession() {
+        return this.#sign('Register', { id: this.id, owner: this.owner });
     }
     /**
      * Signs a message. `payload` is bytes, a string, or an object to encode as JSON. `mapping` is the ID of the mapping
@@ -92,13 +86,18 @@ export class Device {
      * Signs the response to a request with `Device` aggregation, and returns it as JSON. To report a failure, pass a
      * `code` from 1 to 5 instead of a result.
      */
-    async signResponse(requestId, { result = '0x', code = 0, observedAtMs = Date.now() } = {}) {
-        const signed = { requestId, attempt: 0, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
-        const signature = await this.#sign('ThingResponse', signed);
+    async signResponse(request, { result = '0x', code = 0, observedAtMs = Date.now() } = {}) {
+        const { affordance, input = '', challenge } = request;
+        const operation = ['read', 'write', 'invoke'].indexOf(request.operation);
+        const data = { thing: this.thing, operation, affordance, input: stringToHex(input), challenge };
+        const requestHash = hashStruct({ types, primaryType: 'RequestContent', data });
+        const signed = { requestHash, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
+        const signature = await this.#sign('DeviceResponse', signed);
         return JSON.stringify({ ...(code === 0 ? { result } : { code }), observedAtMs, signature });
     }
     async #sign(primaryType, message) {
-        const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS };
+        const { chainId, genesisHash } = this.domain;
+        const domain = { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS_ADDRESS, salt: genesisHash };
         const digest = hashTypedData({ domain, types, primaryType, message });
         if (this.cose)
             return coseSign1(this.key, digest);

@@ -8,9 +8,12 @@
  * actions trust the node. Use your own node, or use `LightClient` ('pervade-client/light'), which verifies certificates
  * and proofs.
  */
-export { pervadeActions, type ObservationFilter, type RequestResult, type Row, type SeriesEntry, type ThingDescription } from './actions.js';
-export { Device, messageFromJson, messageToJson, thingName, THINGS_ADDRESS, type Message, type Thing } from './device.js';
+export { pervadeActions, type HistoryRange, type ObservationFilter, type RequestResult, type Row, type SeriesEntry, type ThingDescription } from './actions.js';
+export type { Aggregate } from './aggregates.js';
+export { Device, messageFromJson, messageToJson, THINGS_ADDRESS, type DeviceOptions, type DeviceRequest, type Message, type SigningDomain, } from './device.js';
+export type { Thing } from './names.js';
 export { explainRevert } from './errors.js';
 export { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
 export { ed25519Key, keyTypes, p256Key, secp256k1Key, type Key, type KeyType } from './keys.js';
 export type { Observation, ObservedValue, Position, TimeSource } from './observations.js';
+export { observationsOfLog, OBSERVED_TOPIC, SEMANTICS_ADDRESS, type RawLog } from './observed.js';

@@ -1,10 +1,24 @@
 /** contracts/IThings.sol */
 export declare const thingsAbi: readonly [{
     readonly inputs: readonly [{
+        readonly name: "first";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "second";
+        readonly type: "bytes32";
+    }];
+    readonly name: "AmbiguousId";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
         readonly name: "until";
         readonly type: "uint64";
     }];
     readonly name: "Bound";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "CallerIsNotAccount";
     readonly type: "error";
 }, {
     readonly inputs: readonly [];
@@ -16,6 +30,20 @@ export declare const thingsAbi: readonly [{
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }];
+    readonly name: "EnrollmentDenied";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "IdInUse";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
         readonly name: "thing";
         readonly type: "bytes32";
     }];
@@ -24,6 +52,13 @@ export declare const thingsAbi: readonly [{
 }, {
     readonly inputs: readonly [];
     readonly name: "InternalError";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fault";
+        readonly type: "uint8";
+    }];
+    readonly name: "InvalidBatch";
     readonly type: "error";
 }, {
     readonly inputs: readonly [];
@@ -145,6 +180,13 @@ export declare const thingsAbi: readonly [{
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "QuorumRequired";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
         readonly name: "sequence";
         readonly type: "uint64";
     }];
@@ -179,6 +221,13 @@ export declare const thingsAbi: readonly [{
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
+        readonly name: "to";
+        readonly type: "address";
+    }];
+    readonly name: "TransferPending";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
         readonly name: "triggerId";
         readonly type: "uint256";
     }];
@@ -204,6 +253,20 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes4";
     }];
     readonly name: "UnknownFunction";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "owner";
+        readonly type: "address";
+    }];
+    readonly name: "UnknownId";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "offer";
+        readonly type: "uint32";
+    }];
+    readonly name: "UnknownOffer";
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
@@ -242,6 +305,13 @@ export declare const thingsAbi: readonly [{
     readonly name: "WrongStatus";
     readonly type: "error";
 }, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "WrongStream";
+    readonly type: "error";
+}, {
     readonly anonymous: false;
     readonly inputs: readonly [{
         readonly indexed: true;
@@ -253,6 +323,69 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes";
     }];
     readonly name: "ActionFailed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "owner";
+        readonly type: "address";
+    }, {
+        readonly indexed: true;
+        readonly name: "gateway";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "value";
+        readonly type: "uint128";
+    }];
+    readonly name: "AllowanceSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "gateway";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "position";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "head";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "accepted";
+        readonly type: "uint256";
+    }];
+    readonly name: "BatchIngested";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "gateway";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "batchHash";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "parent";
+        readonly type: "bytes32";
+    }];
+    readonly name: "BatchStale";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -344,26 +477,22 @@ export declare const thingsAbi: readonly [{
     readonly anonymous: false;
     readonly inputs: readonly [{
         readonly indexed: true;
-        readonly name: "thing";
-        readonly type: "bytes32";
-    }, {
-        readonly indexed: true;
-        readonly name: "payloadHash";
-        readonly type: "bytes32";
+        readonly name: "owner";
+        readonly type: "address";
     }, {
         readonly indexed: true;
         readonly name: "gateway";
         readonly type: "address";
     }, {
         readonly indexed: false;
-        readonly name: "trustLevel";
-        readonly type: "uint8";
+        readonly name: "gas";
+        readonly type: "uint64";
     }, {
         readonly indexed: false;
-        readonly name: "sequence";
-        readonly type: "uint64";
+        readonly name: "value";
+        readonly type: "uint256";
     }];
-    readonly name: "GatewayAttested";
+    readonly name: "GatewayRefunded";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -423,13 +552,46 @@ export declare const thingsAbi: readonly [{
         readonly name: "thing";
         readonly type: "bytes32";
     }, {
+        readonly indexed: false;
+        readonly name: "payloadHash";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "timeMs";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "trustLevel";
+        readonly type: "uint8";
+    }, {
+        readonly indexed: false;
+        readonly name: "possibleDuplicate";
+        readonly type: "bool";
+    }];
+    readonly name: "MessageAttested";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
         readonly indexed: true;
         readonly name: "sequence";
         readonly type: "uint64";
     }, {
         readonly indexed: false;
+        readonly name: "index";
+        readonly type: "uint16";
+    }, {
+        readonly indexed: false;
         readonly name: "code";
         readonly type: "uint16";
+    }, {
+        readonly indexed: false;
+        readonly name: "reason";
+        readonly type: "bytes";
     }];
     readonly name: "MessageRejected";
     readonly type: "event";
@@ -571,6 +733,10 @@ export declare const thingsAbi: readonly [{
         readonly indexed: true;
         readonly name: "owner";
         readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "generation";
+        readonly type: "uint64";
     }];
     readonly name: "ThingTransferred";
     readonly type: "event";
@@ -586,6 +752,23 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes32";
     }];
     readonly name: "ThingUpdated";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "to";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "offer";
+        readonly type: "uint32";
+    }];
+    readonly name: "TransferOffered";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -708,6 +891,39 @@ export declare const thingsAbi: readonly [{
     readonly type: "event";
 }, {
     readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "offer";
+        readonly type: "uint32";
+    }, {
+        readonly name: "description";
+        readonly type: "bytes";
+    }];
+    readonly name: "acceptTransfer";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "owner";
+        readonly type: "address";
+    }, {
+        readonly name: "gateway";
+        readonly type: "address";
+    }];
+    readonly name: "allowanceOf";
+    readonly outputs: readonly [{
+        readonly name: "remaining";
+        readonly type: "uint128";
+    }, {
+        readonly name: "available";
+        readonly type: "uint128";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "things";
         readonly type: "bytes32[]";
     }, {
@@ -771,6 +987,21 @@ export declare const thingsAbi: readonly [{
     readonly name: "cancel";
     readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "requestId";
+        readonly type: "uint256";
+    }];
+    readonly name: "challengeOf";
+    readonly outputs: readonly [{
+        readonly name: "challenge";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "requestHash";
+        readonly type: "bytes32";
+    }];
+    readonly stateMutability: "view";
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
@@ -1003,6 +1234,21 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "batch";
+        readonly type: "bytes";
+    }, {
+        readonly name: "confirmations";
+        readonly type: "bytes";
+    }];
+    readonly name: "ingest";
+    readonly outputs: readonly [{
+        readonly name: "accepted";
+        readonly type: "uint256";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "things";
         readonly type: "bytes32[]";
     }];
@@ -1058,6 +1304,21 @@ export declare const thingsAbi: readonly [{
         readonly type: "uint8";
     }];
     readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "to";
+        readonly type: "address";
+    }];
+    readonly name: "offerTransfer";
+    readonly outputs: readonly [{
+        readonly name: "offer";
+        readonly type: "uint32";
+    }];
+    readonly stateMutability: "nonpayable";
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
@@ -1393,6 +1654,21 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "owner";
+        readonly type: "address";
+    }, {
+        readonly name: "id";
+        readonly type: "string";
+    }];
+    readonly name: "resolve";
+    readonly outputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "requestId";
         readonly type: "uint256";
     }];
@@ -1459,6 +1735,18 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "gateway";
+        readonly type: "address";
+    }, {
+        readonly name: "value";
+        readonly type: "uint128";
+    }];
+    readonly name: "setAllowance";
+    readonly outputs: readonly [];
+    readonly stateMutability: "payable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "fleet";
         readonly type: "bytes32";
     }, {
@@ -1516,6 +1804,36 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly name: "streamHead";
+    readonly outputs: readonly [{
+        readonly name: "head";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "position";
+        readonly type: "uint64";
+    }, {
+        readonly name: "blockNumber";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "streamOf";
+    readonly outputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "thing";
         readonly type: "bytes32";
     }];
@@ -1545,13 +1863,16 @@ export declare const thingsAbi: readonly [{
     readonly inputs: readonly [{
         readonly name: "thing";
         readonly type: "bytes32";
-    }, {
-        readonly name: "owner";
-        readonly type: "address";
     }];
-    readonly name: "transferThing";
-    readonly outputs: readonly [];
-    readonly stateMutability: "nonpayable";
+    readonly name: "transferOfferOf";
+    readonly outputs: readonly [{
+        readonly name: "to";
+        readonly type: "address";
+    }, {
+        readonly name: "offer";
+        readonly type: "uint32";
+    }];
+    readonly stateMutability: "view";
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
@@ -3295,17 +3616,26 @@ export declare const semanticsAbi: readonly [{
         readonly type: "bytes32";
     }, {
         readonly indexed: true;
-        readonly name: "property";
-        readonly type: "bytes32";
-    }, {
-        readonly indexed: false;
         readonly name: "mappingId";
         readonly type: "bytes32";
     }, {
+        readonly indexed: false;
+        readonly name: "timeMs";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "timeSource";
+        readonly type: "uint8";
+    }, {
+        readonly indexed: false;
+        readonly name: "trustLevel";
+        readonly type: "uint8";
+    }, {
+        readonly indexed: false;
+        readonly name: "possibleDuplicate";
+        readonly type: "bool";
+    }, {
         readonly components: readonly [{
-            readonly name: "subject";
-            readonly type: "bytes32";
-        }, {
             readonly name: "property";
             readonly type: "bytes32";
         }, {
@@ -3318,25 +3648,16 @@ export declare const semanticsAbi: readonly [{
             readonly name: "exponent";
             readonly type: "int8";
         }, {
-            readonly name: "data";
-            readonly type: "bytes";
-        }, {
             readonly name: "unit";
-            readonly type: "string";
-        }, {
-            readonly name: "timeMs";
-            readonly type: "uint64";
-        }, {
-            readonly name: "timeSource";
-            readonly type: "uint8";
+            readonly type: "bytes32";
         }];
         readonly indexed: false;
-        readonly name: "observation";
-        readonly type: "tuple";
+        readonly name: "values";
+        readonly type: "tuple[]";
     }, {
         readonly indexed: false;
-        readonly name: "payloadHash";
-        readonly type: "bytes32";
+        readonly name: "data";
+        readonly type: "bytes[]";
     }];
     readonly name: "Observed";
     readonly type: "event";
@@ -3358,10 +3679,6 @@ export declare const semanticsAbi: readonly [{
         readonly indexed: false;
         readonly name: "reason";
         readonly type: "bytes";
-    }, {
-        readonly indexed: false;
-        readonly name: "payloadHash";
-        readonly type: "bytes32";
     }];
     readonly name: "ValueRejected";
     readonly type: "event";
@@ -3799,11 +4116,32 @@ export declare const governanceAbi: readonly [{
         readonly name: "account";
         readonly type: "address";
     }];
+    readonly name: "AccountIsAdmin";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "AccountOfOtherMember";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
     readonly name: "AlreadyVoted";
     readonly type: "error";
 }, {
     readonly inputs: readonly [];
     readonly name: "InternalError";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "InvalidConsent";
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
@@ -3855,6 +4193,13 @@ export declare const governanceAbi: readonly [{
     readonly name: "NotAuthorized";
     readonly type: "error";
 }, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "NotMemberAccount";
+    readonly type: "error";
+}, {
     readonly inputs: readonly [];
     readonly name: "NotPayable";
     readonly type: "error";
@@ -3891,6 +4236,20 @@ export declare const governanceAbi: readonly [{
         readonly type: "bytes4";
     }];
     readonly name: "UnknownFunction";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }];
+    readonly name: "UnknownMember";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "node";
+        readonly type: "bytes32";
+    }];
+    readonly name: "UnknownNode";
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
@@ -3938,6 +4297,57 @@ export declare const governanceAbi: readonly [{
     readonly anonymous: false;
     readonly inputs: readonly [{
         readonly indexed: true;
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: true;
+        readonly name: "account";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "enabled";
+        readonly type: "bool";
+    }];
+    readonly name: "MemberAccountSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: true;
+        readonly name: "admin";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "effectiveBlock";
+        readonly type: "uint256";
+    }];
+    readonly name: "MemberAdminSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: true;
+        readonly name: "node";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "enabled";
+        readonly type: "bool";
+    }];
+    readonly name: "MemberNodeSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
         readonly name: "proposalId";
         readonly type: "uint256";
     }, {
@@ -3973,6 +4383,27 @@ export declare const governanceAbi: readonly [{
     readonly name: "Voted";
     readonly type: "event";
 }, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }, {
+        readonly name: "consent";
+        readonly type: "bytes";
+    }];
+    readonly name: "addAccount";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "node";
+        readonly type: "bytes32";
+    }];
+    readonly name: "addNode";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
     readonly inputs: readonly [];
     readonly name: "gateways";
     readonly outputs: readonly [{
@@ -3989,6 +4420,76 @@ export declare const governanceAbi: readonly [{
     readonly name: "join";
     readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }];
+    readonly name: "member";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "id";
+            readonly type: "uint32";
+        }, {
+            readonly name: "name";
+            readonly type: "string";
+        }, {
+            readonly name: "admin";
+            readonly type: "address";
+        }, {
+            readonly name: "permissions";
+            readonly type: "uint8";
+        }, {
+            readonly name: "expelled";
+            readonly type: "bool";
+        }, {
+            readonly name: "accounts";
+            readonly type: "address[]";
+        }, {
+            readonly name: "nodes";
+            readonly type: "bytes32[]";
+        }];
+        readonly name: "";
+        readonly type: "tuple";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "memberCount";
+    readonly outputs: readonly [{
+        readonly name: "";
+        readonly type: "uint32";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "name";
+        readonly type: "string";
+    }];
+    readonly name: "memberNamed";
+    readonly outputs: readonly [{
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "memberOf";
+    readonly outputs: readonly [{
+        readonly name: "memberId";
+        readonly type: "uint32";
+    }, {
+        readonly name: "active";
+        readonly type: "bool";
+    }];
+    readonly stateMutability: "view";
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
@@ -4084,6 +4585,33 @@ export declare const governanceAbi: readonly [{
         readonly name: "proposalId";
         readonly type: "uint256";
     }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "node";
+        readonly type: "bytes32";
+    }];
+    readonly name: "removeNode";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "revokeAccount";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "admin";
+        readonly type: "address";
+    }];
+    readonly name: "setAdmin";
+    readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
     readonly type: "function";
 }, {

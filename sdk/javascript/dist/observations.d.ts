@@ -23,7 +23,9 @@ export type Observation = {
     timeSource: TimeSource;
     /** The thing or account that reported the value. */
     source: Hex;
-    /** The block number. Like the fields below, it is only set for observations from the history. */
+    /** Whether the gateway could not rule out that the message had already been published. */
+    possibleDuplicate: boolean;
+    /** The block number. It is only absent if the observation was decoded from a log without one. */
     blockNumber?: bigint;
     transactionHash?: Hex;
     /** The trust level. It is absent if the source is not a thing. */
@@ -42,6 +44,7 @@ export type HistoryEntry = {
     source: Hex;
     mappingId: Hex;
     trustLevel?: Observation['trustLevel'];
+    possibleDuplicate: boolean;
     observation: {
         subject: Hex;
         property: Hex;
@@ -55,4 +58,4 @@ export type HistoryEntry = {
         timeSource: TimeSource;
     };
 };
-export declare function fromHistory({ blockNumber, transactionHash, source, trustLevel, observation }: HistoryEntry): Observation;
+export declare function fromHistory({ blockNumber, transactionHash, source, trustLevel, possibleDuplicate, observation }: HistoryEntry): Observation;

@@ -14,7 +14,7 @@ export function valueOf(kind, number, exponent, data) {
         return data;
     return { latitude: Number(number >> 128n) / 1e7, longitude: Number(BigInt.asIntN(128, number)) / 1e7 };
 }
-export function fromHistory({ blockNumber, transactionHash, source, trustLevel, observation }) {
+export function fromHistory({ blockNumber, transactionHash, source, trustLevel, possibleDuplicate, observation }) {
     const number = hexToBigInt(observation.number, { signed: true });
     return {
         subject: observation.subject,
@@ -25,6 +25,7 @@ export function fromHistory({ blockNumber, transactionHash, source, trustLevel, 
         time: new Date(Number(observation.timeMs)),
         timeSource: observation.timeSource,
         source,
+        possibleDuplicate,
         blockNumber: BigInt(blockNumber),
         transactionHash,
         ...(trustLevel && { trustLevel }),

@@ -3,13 +3,15 @@ import {
   type Transport,
 } from 'viem';
 import { estimateContractGas, getBlockNumber, readContract, waitForTransactionReceipt, writeContract } from 'viem/actions';
-import { Device, THINGS_ADDRESS, thingName, type Message, type Thing } from './device.js';
+import { mergeAggregates, type Aggregate, type AggregateEntry } from './aggregates.js';
+import { Device, THINGS_ADDRESS, type Message, type SigningDomain } from './device.js';
 import { semanticsAbi, thingsAbi } from './interfaces.js';
 import { keyTypes } from './keys.js';
-import { fromHistory, kinds, timeSources, valueOf, type HistoryEntry, type Observation } from './observations.js';
+import { resolveSubject, resolveThing, type Thing } from './names.js';
+import { fromHistory, type HistoryEntry, type Observation } from './observations.js';
+import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf, type Model } from './vocabulary.js';
 
-const SEMANTICS_ADDRESS = '0x0000000000000000000000000000000000007103';
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
@@ -29,10 +31,25 @@ export type RequestResult = { requestId: bigint; status: (typeof statuses)[numbe
 /** A filter for observations. All given fields must match. */
 export type ObservationFilter = {
   thing?: Thing;
+  /** The fleet of the things that reported the observations. */
+  fleet?: Thing;
   /** The asset that the observation describes, if it is not the thing itself. */
   subject?: Thing;
   /** The property's IRI. */
   property?: string;
+};
+
+/**
+ * The part of the history to search, which is all of it by default. If the node has pruned some of that part, the query
+ * fails with code 4444. `fromBlock: 'earliest'` searches whatever the node retains.
+ */
+export type HistoryRange = {
+  fromBlock?: bigint | 'earliest';
+  toBlock?: bigint;
+  /** The earliest event time. */
+  from?: Date;
+  /** The event time at which the range ends. It is not included. */
+  to?: Date;
 };
 
 /** A Contract Database row. `fields` holds its columns by name, if the table has columns. Integers are bigints. */
@@ -68,27 +85,56 @@ export function pervadeActions(client: AnyClient) {
 
   const toThings = (functionName: string, args: readonly unknown[]) => send({ address: THINGS_ADDRESS, abi: thingsAbi, functionName, args });
 
-  /** Yields the matching observations. Returns the last block searched, because the index may lag behind the head. */
-  async function* history({ thing, subject, property }: ObservationFilter, range: Record<string, unknown>): AsyncGenerator<Observation, bigint> {
+  /** Yields the pages of a history method. All of them end at the same block. */
+  async function* pages<Page>(method: string, query: ObservationFilter & HistoryRange, options = {}): AsyncGenerator<Page & { toBlock: Hex }, void> {
+    const { thing, fleet, subject, property, fromBlock, toBlock, from, to } = query;
+    const quantity = (value?: bigint | number) => (value === undefined ? undefined : numberToHex(value));
     const criteria: Record<string, unknown> = {
-      ...(thing && { source: thingName(thing) }), ...(subject && { subject: thingName(subject) }),
-      ...(property && { property: keccak256(stringToHex(property)) }), ...range,
+      source: thing && (await resolveThing(client, thing)),
+      fleet: fleet && (await resolveThing(client, fleet)),
+      subject: subject && (await resolveSubject(client, subject)),
+      property: property && keccak256(stringToHex(property)),
+      fromBlock: fromBlock === 'earliest' ? fromBlock : quantity(fromBlock),
+      toBlock: quantity(toBlock),
+      fromTimeMs: quantity(from?.getTime()),
+      toTimeMs: quantity(to?.getTime()),
+      ...options,
     };
     for (;;) {
-      const page = await rpc<{ observations: HistoryEntry[]; toBlock: Hex; next: Hex | null }>('pervade_getObservations', [criteria]);
-      yield* page.observations.map(fromHistory);
-      if (page.next === null) return BigInt(page.toBlock);
+      const page = await rpc<Page & { toBlock: Hex; next: Hex | null }>(method, [criteria]);
+      yield page;
+      if (page.next === null) return;
       Object.assign(criteria, { cursor: page.next, toBlock: page.toBlock });
     }
   }
 
+  /** Yields the matching observations. Returns the last block searched, because the index may lag behind the head. */
+  async function* history(query: ObservationFilter & HistoryRange, options = {}, method = 'pervade_getObservations'): AsyncGenerator<Observation, bigint> {
+    let searched = 0n;
+    for await (const page of pages<{ observations: HistoryEntry[] }>(method, query, options)) {
+      yield* page.observations.map(fromHistory);
+      searched = BigInt(page.toBlock);
+    }
+    return searched;
+  }
+
   return {
+    /** Returns the chain ID and genesis hash that a `Device` needs. */
+    async getSigningDomain(): Promise<SigningDomain> {
+      const { chainId, salt } = await rpc<{ chainId: number; salt: Hex }>('pervade_signingDomain', []);
+      return { chainId, genesisHash: salt };
+    },
+
+    /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */
+    resolveThing: (thing: Thing): Promise<Hex> => resolveThing(client, thing),
+
     /**
      * Registers a device with the client's account as its owner, or updates the description if the account already owns
      * it.
      */
     async registerThing({ device, description }: { device: Device; description: ThingDescription }): Promise<void> {
       const owner = client.account?.address ?? '0x';
+      if (owner.toLowerCase() !== device.owner.toLowerCase()) throw new Error(`only the device's owner ${device.owner} can register it`);
       const text = JSON.stringify({ ...description, id: device.id });
       const known = await rpc<{ owner: Address; key: Hex; description: string } | null>('pervade_getThing', [device.thing]);
       if (known?.owner.toLowerCase() === owner.toLowerCase() && known.key === device.key.publicKey) {
@@ -96,7 +142,7 @@ export function pervadeActions(client: AnyClient) {
         return;
       }
       const type = keyTypes.indexOf(device.key.type);
-      await toThings('register', [device.id, type, device.key.publicKey, stringToHex(text), await device.possession(owner)]);
+      await toThings('register', [device.id, type, device.key.publicKey, stringToHex(text), await device.possession()]);
     },
 
     /** Publishes a message in a transaction. Use an `Outbox` if the connection is unreliable. */
@@ -109,8 +155,9 @@ export function pervadeActions(client: AnyClient) {
     async grantThing({ thing, contract, operations = ['read', 'watch'], until = UINT64_MAX }: {
       thing: Thing; contract: Address; operations?: (keyof typeof operationBits)[]; until?: bigint;
     }): Promise<void> {
+      const own = typeof thing === 'string' && !thing.startsWith('0x') ? { id: thing, owner: client.account?.address } : thing;
       const mask = operations.reduce((bits, operation) => bits | operationBits[operation], 0);
-      await toThings('grant', [thingName(thing), contract, mask, until]);
+      await toThings('grant', [await resolveThing(client, own), contract, mask, until]);
     },
 
     /**
@@ -152,38 +199,34 @@ export function pervadeActions(client: AnyClient) {
     },
 
     /**
-     * Returns a thing's latest values by property IRI, for the model of its most recent observation. `subject` is the
-     * asset that the values describe, and defaults to the thing.
+     * Returns a thing's latest values by property IRI. `subject` is the asset that the values describe, and defaults to
+     * the thing. A node that has pruned blocks only fails if it finds no value.
      */
-    async getLatest({ thing, subject = thing }: { thing: Thing; subject?: Thing }): Promise<Record<string, Observation>> {
-      const [source, subjectId] = [thingName(thing), thingName(subject)];
-      const criteria = { source, subject: subjectId, order: 'newestFirst', limit: '0x1' };
-      const { observations: [newest] } = await rpc<{ observations: HistoryEntry[] }>('pervade_getObservations', [criteria]);
-      if (!newest) return {};
-      const semantics = { address: SEMANTICS_ADDRESS, abi: semanticsAbi } as const;
-      const [model] = await readContract(client, { ...semantics, functionName: 'mappingOf', args: [newest.mappingId] });
-      const [, properties] = await readContract(client, { ...semantics, functionName: 'modelOf', args: [model] });
-      const found = await Promise.all(properties.map(async ({ property, iri }) => {
-        const stored = await readContract(client, { ...semantics, functionName: 'latest', args: [source, subjectId, model, property] }).catch((error) => {
-          if (error.walk?.((cause: { data?: { errorName?: string } }) => cause.data?.errorName === 'NoValue')) return undefined;
-          throw error;
-        });
-        if (!stored) return [];
-        const { number, exponent, data, unit, timeMs } = stored;
-        const value = valueOf(kinds[stored.kind] ?? 'bytes', number, exponent, data);
-        const time = new Date(Number(timeMs));
-        const timeSource = timeSources[stored.timeSource] ?? 'fallback';
-        return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time, timeSource, source }] as const];
-      }));
-      return Object.fromEntries(found.flat());
+    async getLatest({ thing, subject, ...range }: { thing: Thing; subject?: Thing } & HistoryRange): Promise<Record<string, Observation>> {
+      const source = await resolveThing(client, thing);
+      const latest: [string, Observation][] = [];
+      for await (const found of history({ thing: source, subject: subject ?? source, ...range }, {}, 'pervade_getLatestValues')) latest.push([found.property, found]);
+      return Object.fromEntries(latest);
     },
 
-    /** Yields past observations in chain order. */
-    async *getObservations({ fromBlock = 0n, toBlock, newestFirst = false, ...filter }: ObservationFilter & {
-      fromBlock?: bigint; toBlock?: bigint; newestFirst?: boolean;
+    /** Yields past observations in chain order, or by event time, which requires a `thing` or `subject`. */
+    async *getObservations({ orderBy = 'block', newestFirst = false, ...query }: ObservationFilter & HistoryRange & {
+      orderBy?: 'block' | 'time'; newestFirst?: boolean;
     } = {}): AsyncGenerator<Observation, void> {
-      const order = newestFirst ? 'newestFirst' : 'oldestFirst';
-      yield* history(filter, { fromBlock: numberToHex(fromBlock), ...(toBlock !== undefined && { toBlock: numberToHex(toBlock) }), order });
+      yield* history(query, { orderBy, order: newestFirst ? 'newestFirst' : 'oldestFirst' });
+    },
+
+    /**
+     * Returns the count, minimum, maximum and mean of numbers and booleans for each property and each interval that has
+     * any. Intervals start at multiples of `intervalMs` in Unix time.
+     */
+    async getAggregates({ intervalMs, excludePossibleDuplicates = false, ...query }: ObservationFilter & HistoryRange & {
+      intervalMs: number; excludePossibleDuplicates?: boolean;
+    }): Promise<Aggregate[]> {
+      const entries: AggregateEntry[] = [];
+      const options = { intervalMs: numberToHex(intervalMs), excludePossibleDuplicates };
+      for await (const page of pages<{ aggregates: AggregateEntry[] }>('pervade_getAggregates', query, options)) entries.push(...page.aggregates);
+      return mergeAggregates(entries);
     },
 
     /** Watches for observations, starting at `fromBlock` or the next block. Returns a function that stops watching. */
@@ -198,7 +241,7 @@ export function pervadeActions(client: AnyClient) {
             const head = await getBlockNumber(client, { cacheTime: 0 });
             nextBlock ??= head + 1n;
             if (head >= nextBlock) {
-              const pages = history(filter, { fromBlock: numberToHex(nextBlock), toBlock: numberToHex(head) });
+              const pages = history({ ...filter, fromBlock: nextBlock, toBlock: head });
               // Collect all pages before notifying, so that a failure can retry the range without duplicates.
               const found = [];
               let next = await pages.next();

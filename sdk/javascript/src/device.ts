@@ -1,5 +1,5 @@
 import {
-  concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash,
+  concatHex, encodeAbiParameters, hashStruct, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash,
   type Address, type Hex,
 } from 'viem';
 import { keyOf, type Key, type KeyType } from './keys.js';
@@ -15,25 +15,41 @@ const types = {
     { name: 'thing', type: 'bytes32' }, { name: 'generation', type: 'uint64' }, { name: 'sequence', type: 'uint64' },
     { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
   ],
-  ThingResponse: [
-    { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
-    { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
+  RequestContent: [
+    { name: 'thing', type: 'bytes32' }, { name: 'operation', type: 'uint8' }, { name: 'affordance', type: 'string' },
+    { name: 'input', type: 'bytes' }, { name: 'challenge', type: 'bytes32' },
+  ],
+  DeviceResponse: [
+    { name: 'requestHash', type: 'bytes32' }, { name: 'code', type: 'uint16' }, { name: 'resultHash', type: 'bytes32' },
+    { name: 'observedAtMs', type: 'uint64' },
   ],
 } as const;
 
 /** A signed message (`IThings.Message`). */
 export type Message = { thing: Hex; sequence: bigint; observedAtMs: bigint; mappingId: Hex; payload: Hex; signature: Hex };
 
-/** A device, a thing's URI, or its on-chain name as 32 bytes in hex. */
-export type Thing = Device | string;
+/** The network on which signatures are valid. `client.getSigningDomain` returns it. */
+export type SigningDomain = { chainId: number; genesisHash: Hex };
 
-/** Returns a thing's on-chain name. Pass `owner` for a thing without a key, whose name is scoped to its owner. */
-export function thingName(thing: Thing, owner?: Address): Hex {
-  if (thing instanceof Device) return thing.thing;
-  if (/^0x[0-9a-fA-F]{64}$/.test(thing)) return thing as Hex;
-  if (owner) return keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, thing]));
-  return keccak256(stringToHex(thing));
-}
+/**
+ * A request as a device has understood it. Fill it in from what the device has actually done. The signature is then
+ * valid only if that is what the contract asked for. Gateways pass the exact `input` in the URI variable `requestInput`,
+ * and the challenge in `challenge`.
+ */
+export type DeviceRequest = { operation: 'read' | 'write' | 'invoke'; affordance: string; input?: string; challenge: Hex };
+
+/** The arguments of a `Device`. */
+export type DeviceOptions = {
+  /** The account that registers the device. */
+  owner: Address;
+  id: string;
+  key: Key;
+  domain: SigningDomain;
+  /** The on-chain identifier, which is needed for a transferred thing and for an instance of a fleet. */
+  thing?: Hex | undefined;
+  generation?: number;
+  cose?: boolean;
+};
 
 /** Encodes a message as the JSON that gateways accept from a broker. */
 export function messageToJson({ thing, sequence, observedAtMs, mappingId, payload, signature }: Message): string {
@@ -64,33 +80,33 @@ async function coseSign1(key: Key, payload: Hex): Promise<Hex> {
 
 /** A thing with its key, which signs messages for one chain. It performs no I/O. */
 export class Device {
+  readonly owner: Address;
   readonly id: string;
+  /** The thing's on-chain identifier. */
+  readonly thing: Hex;
   readonly key: Key;
-  readonly chainId: number;
-  /** The generation, which starts at 1 and increases when a retired thing is registered again. */
+  readonly domain: SigningDomain;
+  /** The generation, which starts at 1 and increases when the thing is transferred or registered again. */
   readonly generation: number;
   /** Whether signatures use COSE_Sign1. */
   readonly cose: boolean;
   #lastSequence = 0n;
 
-  constructor({ id, key, chainId, generation = 1, cose = false }: { id: string; key: Key; chainId: number; generation?: number; cose?: boolean }) {
-    [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
+  constructor({ owner, id, key, domain, thing, generation = 1, cose = false }: DeviceOptions) {
+    [this.owner, this.id, this.key, this.domain, this.generation, this.cose] = [owner, id, key, domain, generation, cose];
+    this.thing = thing ?? keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, id]));
   }
 
   /** Loads a device from the contents of a file that `pervade device new` created. */
   static fromJson(text: string, generation = 1, { cose = false } = {}): Device {
-    const { id, keyType, key, chainId } = JSON.parse(text) as { id: string; keyType: KeyType; key: Hex; chainId: number };
-    return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
+    const { owner, id, thing, keyType, key, chainId, genesisHash } =
+      JSON.parse(text) as SigningDomain & { owner: Address; id: string; thing?: Hex; keyType: KeyType; key: Hex };
+    return new Device({ owner, id, thing, key: keyOf(keyType, key), domain: { chainId, genesisHash }, generation, cose });
   }
 
-  /** The thing's on-chain name. */
-  get thing(): Hex {
-    return keccak256(stringToHex(this.id));
-  }
-
-  /** Signs the proof of possession with which the device accepts an owner. `registerThing` calls this method. */
-  possession(owner: Address): Promise<Hex> {
-    return this.#sign('Register', { id: this.id, owner });
+  /** Signs the proof of possession with which the device accepts its owner. `registerThing` calls this method. */
+  possession(): Promise<Hex> {
+    return this.#sign('Register', { id: this.id, owner: this.owner });
   }
 
   /**
@@ -116,14 +132,19 @@ export class Device {
    * Signs the response to a request with `Device` aggregation, and returns it as JSON. To report a failure, pass a
    * `code` from 1 to 5 instead of a result.
    */
-  async signResponse(requestId: bigint, { result = '0x' as Hex, code = 0, observedAtMs = Date.now() } = {}): Promise<string> {
-    const signed = { requestId, attempt: 0, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
-    const signature = await this.#sign('ThingResponse', signed);
+  async signResponse(request: DeviceRequest, { result = '0x' as Hex, code = 0, observedAtMs = Date.now() } = {}): Promise<string> {
+    const { affordance, input = '', challenge } = request;
+    const operation = ['read', 'write', 'invoke'].indexOf(request.operation);
+    const data = { thing: this.thing, operation, affordance, input: stringToHex(input), challenge };
+    const requestHash = hashStruct({ types, primaryType: 'RequestContent', data });
+    const signed = { requestHash, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
+    const signature = await this.#sign('DeviceResponse', signed);
     return JSON.stringify({ ...(code === 0 ? { result } : { code }), observedAtMs, signature });
   }
 
   async #sign(primaryType: keyof typeof types, message: Record<string, unknown>): Promise<Hex> {
-    const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS } as const;
+    const { chainId, genesisHash } = this.domain;
+    const domain = { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS_ADDRESS, salt: genesisHash } as const;
     const digest = hashTypedData({ domain, types, primaryType, message } as Parameters<typeof hashTypedData>[0]);
     if (this.cose) return coseSign1(this.key, digest);
     const signature = await this.key.sign(digest);

@@ -19,7 +19,9 @@ export type Observation = {
   timeSource: TimeSource;
   /** The thing or account that reported the value. */
   source: Hex;
-  /** The block number. Like the fields below, it is only set for observations from the history. */
+  /** Whether the gateway could not rule out that the message had already been published. */
+  possibleDuplicate: boolean;
+  /** The block number. It is only absent if the observation was decoded from a log without one. */
   blockNumber?: bigint;
   transactionHash?: Hex;
   /** The trust level. It is absent if the source is not a thing. */
@@ -43,14 +45,14 @@ export function valueOf(kind: (typeof kinds)[number], number: bigint, exponent: 
 
 /** An entry of `pervade_getObservations`. */
 export type HistoryEntry = {
-  blockNumber: Hex; transactionHash: Hex; source: Hex; mappingId: Hex; trustLevel?: Observation['trustLevel'];
+  blockNumber: Hex; transactionHash: Hex; source: Hex; mappingId: Hex; trustLevel?: Observation['trustLevel']; possibleDuplicate: boolean;
   observation: {
     subject: Hex; property: Hex; iri: string | null; kind: (typeof kinds)[number]; unit: string; number: Hex; exponent: number; data: Hex;
     timeMs: Hex; timeSource: TimeSource;
   };
 };
 
-export function fromHistory({ blockNumber, transactionHash, source, trustLevel, observation }: HistoryEntry): Observation {
+export function fromHistory({ blockNumber, transactionHash, source, trustLevel, possibleDuplicate, observation }: HistoryEntry): Observation {
   const number = hexToBigInt(observation.number, { signed: true });
   return {
     subject: observation.subject,
@@ -61,6 +63,7 @@ export function fromHistory({ blockNumber, transactionHash, source, trustLevel, 
     time: new Date(Number(observation.timeMs)),
     timeSource: observation.timeSource,
     source,
+    possibleDuplicate,
     blockNumber: BigInt(blockNumber),
     transactionHash,
     ...(trustLevel && { trustLevel }),

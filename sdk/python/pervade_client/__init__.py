@@ -9,16 +9,18 @@ which verifies certificates and proofs.
 
 from .certificates import Header, ProofError
 from .connection import PervadeWeb3, RevertError, connect, explain_revert
-from .device import Device, Message, thing_name
+from .device import Device, DeviceRequest, Message, SigningDomain
 from .keys import Ed25519Key, Key, KeyType, P256Key, Secp256k1Key
 from .light import LightClient
-from .observations import Observation, Position
+from .observations import Aggregate, Observation, Position
+from .observed import OBSERVED_TOPIC, SEMANTICS_ADDRESS, observations_of_log
 from .outbox import Delivery, Outbox, OutboxFull
 from .pervade import Pervade, RequestResult
 from .proofs import ProvedAccount, ProvedLog, ProvedReceipt
 
 __all__ = [
-    "Delivery", "Device", "Ed25519Key", "Header", "Key", "KeyType", "LightClient", "Message", "Observation", "Outbox",
+    "Aggregate", "Delivery", "Device", "DeviceRequest", "Ed25519Key", "Header", "Key", "KeyType", "LightClient", "Message", "Observation", "Outbox",
     "OutboxFull", "P256Key", "Pervade", "PervadeWeb3", "Position", "ProofError", "ProvedAccount", "ProvedLog",
-    "ProvedReceipt", "RequestResult", "RevertError", "Secp256k1Key", "connect", "explain_revert", "thing_name",
+    "ProvedReceipt", "RequestResult", "RevertError", "Secp256k1Key", "SigningDomain", "connect", "explain_revert",
+    "OBSERVED_TOPIC", "SEMANTICS_ADDRESS", "observations_of_log",
 ]

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from eth_abi import encode
-from eth_utils import keccak, to_canonical_address
+from eth_utils import keccak, to_canonical_address, to_checksum_address
 
 from .keys import KEYS, SECP256K1_ORDER, Key, KeyType
 
@@ -21,20 +21,57 @@ _TYPES = {
     "Register": "Register(string id,address owner)",
     "DeviceMessage": "DeviceMessage(bytes32 thing,uint64 generation,uint64 sequence,uint64 observedAtMs,"
                      "bytes32 mappingId,bytes32 payloadHash)",
-    "ThingResponse": "ThingResponse(uint256 requestId,uint32 attempt,uint16 code,bytes32 resultHash,uint64 observedAtMs)",
+    "RequestContent": "RequestContent(bytes32 thing,uint8 operation,string affordance,bytes input,bytes32 challenge)",
+    "DeviceResponse": "DeviceResponse(bytes32 requestHash,uint16 code,bytes32 resultHash,uint64 observedAtMs)",
+    "ThingResponse": "ThingResponse(uint256 requestId,bytes32 requestHash,uint32 attempt,uint16 code,bytes32 resultHash,"
+                     "uint64 observedAtMs)",
 }
-_DOMAIN = "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)"
+_DOMAIN = "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract,bytes32 salt)"
+_OPERATIONS = ["read", "write", "invoke"]
 # COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053).
 _PROTECTED = {KeyType.SECP256K1: "44a101382e", KeyType.P256: "43a10126", KeyType.ED25519: "43a10127"}
 
 
-def digest(struct: str, chain_id: int, *fields: int | bytes) -> bytes:
-    """Returns the EIP-712 digest of a struct. The caller must hash fields of type `string` or `bytes` first."""
-    def words(values):
-        return b"".join(value if isinstance(value, bytes) else value.to_bytes(32, "big") for value in values)
+@dataclass(frozen=True)
+class SigningDomain:
+    """The network on which signatures are valid. `w3.pervade.signing_domain` returns it."""
 
-    domain = [keccak(text=_DOMAIN), keccak(text="Pervade"), keccak(text="1"), chain_id, int(THINGS_ADDRESS, 16)]
-    return keccak(b"\x19\x01" + keccak(words(domain)) + keccak(words([keccak(text=_TYPES[struct]), *fields])))
+    chain_id: int
+    genesis_hash: str | bytes
+
+
+@dataclass(frozen=True)
+class DeviceRequest:
+    """A request as a device has understood it. `operation` is "read", "write" or "invoke".
+
+    Fill it in from what the device has actually done. The signature is then valid only if that is what the contract
+    asked for. Gateways pass the exact `input` in the URI variable `requestInput`, and the challenge in `challenge`.
+    """
+
+    operation: str
+    affordance: str
+    challenge: str | bytes
+    input: str = ""
+
+
+def bytes32(value: str | bytes) -> bytes:
+    """Returns 32 bytes that are given either raw or in hex."""
+    raw = bytes.fromhex(value.removeprefix("0x")) if isinstance(value, str) else bytes(value)
+    if len(raw) != 32:
+        raise ValueError(f"expected 32 bytes, but got {len(raw)}")
+    return raw
+
+
+def _hash_struct(declaration: str, *fields: int | bytes) -> bytes:
+    words = (value if isinstance(value, bytes) else value.to_bytes(32, "big") for value in fields)
+    return keccak(keccak(text=declaration) + b"".join(words))
+
+
+def digest(struct: str, domain: SigningDomain, *fields: int | bytes) -> bytes:
+    """Returns the EIP-712 digest of a struct. The caller must hash fields of type `string` or `bytes` first."""
+    separator = _hash_struct(
+        _DOMAIN, keccak(text="Pervade"), keccak(text="1"), domain.chain_id, int(THINGS_ADDRESS, 16), bytes32(domain.genesis_hash))
+    return keccak(b"\x19\x01" + separator + _hash_struct(_TYPES[struct], *fields))
 
 
 def cose_sign1(key: Key, payload: bytes) -> bytes:
@@ -43,24 +80,6 @@ def cose_sign1(key: Key, payload: bytes) -> bytes:
     signed = b"\x84\x6aSignature1" + protected + b"\x40\x58\x20" + payload
     signature = key.sign(signed if key.key_type == KeyType.ED25519 else sha256(signed).digest())
     return b"\xd2\x84" + protected + b"\xa0\x58\x20" + payload + b"\x58\x40" + signature
-
-
-def thing_name(thing: Device | str | bytes, owner: str | None = None) -> bytes:
-    """Returns the 32-byte on-chain name for a device, a thing's URI, or an existing name.
-
-    Pass `owner` for a thing without a key, whose name is scoped to its owner.
-    """
-    if isinstance(thing, Device):
-        return thing.thing
-    if isinstance(thing, str) and thing.startswith("0x") and len(thing) == 66:
-        thing = bytes.fromhex(thing[2:])
-    if isinstance(thing, bytes):
-        if len(thing) != 32:
-            raise ValueError("a thing's name must have 32 bytes")
-        return thing
-    if owner is not None:
-        return keccak(encode(["address", "string"], [owner, thing]))
-    return keccak(text=thing)
 
 
 @dataclass(frozen=True)
@@ -96,12 +115,18 @@ class Message:
 class Device:
     """A thing with its key, which signs messages for one chain.
 
-    `generation` starts at 1 and increases when a retired thing is registered again. If `cose` is true, signatures use
-    COSE_Sign1.
+    `owner` is the account that registers the device. `thing` is the on-chain identifier, which must be given for a
+    transferred thing and for an instance of a fleet. `generation` starts at 1 and increases when the thing is
+    transferred or registered again. If `cose` is true, signatures use COSE_Sign1.
     """
 
-    def __init__(self, id: str, key: Key, chain_id: int, generation: int = 1, *, cose: bool = False) -> None:
-        self.id, self.key, self.chain_id, self.generation, self.cose = id, key, chain_id, generation, cose
+    def __init__(
+        self, owner: str, id: str, key: Key, domain: SigningDomain, generation: int = 1, *, thing: str | bytes | None = None,
+        cose: bool = False,
+    ) -> None:
+        self.owner, self.id, self.key, self.domain = to_checksum_address(owner), id, key, domain
+        self.generation, self.cose = generation, cose
+        self.thing = bytes32(thing) if thing else keccak(encode(["address", "string"], [self.owner, id]))
         self._last_sequence = 0
 
     @classmethod
@@ -109,16 +134,12 @@ class Device:
         """Loads a device from a file that `pervade device new` created."""
         document = json.loads(Path(file).read_text())
         key = KEYS[document["keyType"]](bytes.fromhex(document["key"][2:]))
-        return cls(document["id"], key, document["chainId"], generation, cose=cose)
+        domain = SigningDomain(document["chainId"], document["genesisHash"])
+        return cls(document["owner"], document["id"], key, domain, generation, thing=document.get("thing"), cose=cose)
 
-    @property
-    def thing(self) -> bytes:
-        """The thing's on-chain name."""
-        return keccak(text=self.id)
-
-    def possession(self, owner: str) -> bytes:
-        """Signs the proof of possession with which the device accepts an owner. `w3.pervade.register` calls this."""
-        return self._sign("Register", keccak(text=self.id), to_canonical_address(owner).rjust(32, b"\0"))
+    def possession(self) -> bytes:
+        """Signs the proof of possession with which the device accepts its owner. `w3.pervade.register` calls this."""
+        return self._sign("Register", keccak(text=self.id), to_canonical_address(self.owner).rjust(32, b"\0"))
 
     def sign(
         self, payload: Any, mapping: str | bytes = bytes(32), *, observed_at_ms: int | None = None, sequence: int | None = None
@@ -144,19 +165,22 @@ class Device:
         fields = self.thing, self.generation, sequence, observed_at_ms, mapping, keccak(payload)
         return Message(self.thing, sequence, observed_at_ms, mapping, payload, self._sign("DeviceMessage", *fields))
 
-    def sign_response(self, request_id: int, result: bytes = b"", *, code: int = 0, observed_at_ms: int | None = None) -> str:
+    def sign_response(self, request: DeviceRequest, result: bytes = b"", *, code: int = 0, observed_at_ms: int | None = None) -> str:
         """Signs the response to a request with `Device` aggregation, and returns it as JSON.
 
         To report a failure, pass a `code` from 1 to 5 instead of a result.
         """
         if observed_at_ms is None:
             observed_at_ms = time.time_ns() // 1_000_000
-        signature = self._sign("ThingResponse", request_id, 0, code, keccak(result), observed_at_ms)
+        request_hash = _hash_struct(
+            _TYPES["RequestContent"], self.thing, _OPERATIONS.index(request.operation), keccak(text=request.affordance),
+            keccak(text=request.input), bytes32(request.challenge))
+        signature = self._sign("DeviceResponse", request_hash, code, keccak(result), observed_at_ms)
         outcome = {"code": code} if code else {"result": "0x" + result.hex()}
         return json.dumps({**outcome, "observedAtMs": observed_at_ms, "signature": "0x" + signature.hex()}, separators=(",", ":"))
 
     def _sign(self, struct: str, *fields: int | bytes) -> bytes:
-        hashed = digest(struct, self.chain_id, *fields)
+        hashed = digest(struct, self.domain, *fields)
         if self.cose:
             return cose_sign1(self.key, hashed)
         signature = self.key.sign(hashed)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from fractions import Fraction
 from typing import Any, NamedTuple
 
 KINDS = ["number", "text", "bool", "bytes", "position"]
@@ -12,6 +14,9 @@ KINDS = ["number", "text", "bool", "bytes", "position"]
 
 TIME_SOURCES = ["payload", "message", "fallback"]
 """The members of `ISemantics.TimeSource`, in order."""
+
+MEAN_EXTRA_DIGITS = 6
+"""The number of digits that a mean has in addition to those of the values."""
 
 
 class Position(NamedTuple):
@@ -27,8 +32,8 @@ class Observation:
 
     `time_source` is "payload", "message", or "fallback" if the device's time was missing or implausible.
 
-    `block`, `transaction` and `trust_level` are only set for observations from the history. `trust_level` is "device",
-    "quorum" or "gateway", or `None` if the source is not a thing.
+    `trust_level` is "device", "quorum" or "gateway", or `None` if the source is not a thing. `possible_duplicate` is set
+    if the gateway could not rule out that the message had already been published.
     """
 
     subject: str
@@ -41,6 +46,26 @@ class Observation:
     block: int | None = None
     transaction: str | None = None
     trust_level: str | None = None
+    possible_duplicate: bool = False
+
+
+@dataclass(frozen=True)
+class Aggregate:
+    """The summary of the observations in one interval that have the same property, unit and scale.
+
+    `min`, `max` and `sum` are exact. `mean` has six more digits than the values and is rounded half to even.
+    `possible_duplicates` is the number of counted observations that are marked as such.
+    """
+
+    start: datetime
+    property: str
+    unit: str
+    count: int
+    possible_duplicates: int
+    min: Decimal
+    max: Decimal
+    sum: Decimal
+    mean: Decimal
 
 
 def value_of(kind: str, number: int, exponent: int, data: bytes) -> Decimal | str | bool | bytes | Position:
@@ -73,4 +98,25 @@ def from_history(entry: Any) -> Observation:
         value=value_of(fields["kind"], number, fields["exponent"], bytes.fromhex(fields["data"][2:])), unit=fields["unit"],
         time=time_of(int(fields["timeMs"], 16)), time_source=fields["timeSource"], source=entry["source"],
         block=int(entry["blockNumber"], 16), transaction=entry["transactionHash"], trust_level=entry.get("trustLevel"),
+        possible_duplicate=entry["possibleDuplicate"],
     )
+
+
+def merge_aggregates(entries: Iterable[Any]) -> list[Aggregate]:
+    """Combines the entries of all pages of `pervade_getAggregates`, several of which can contribute to one interval."""
+    groups: dict[tuple[int, str, str, int], list[Any]] = {}
+    for entry in entries:
+        groups.setdefault((int(entry["startTimeMs"], 16), entry["property"], entry["unit"], entry["exponent"]), []).append(entry)
+    merged = []
+    for (start_ms, name, unit, exponent), parts in sorted(groups.items()):
+        # Decimal arithmetic would round to the precision of the context.
+        total = int(sum(Fraction(part["sum"]) for part in parts) / Fraction(10) ** exponent)
+        count = sum(part["count"] for part in parts)
+        mean = round(Fraction(total * 10**MEAN_EXTRA_DIGITS, count))
+        merged.append(Aggregate(
+            start=time_of(start_ms), property=parts[0]["iri"] or name, unit=unit, count=count,
+            possible_duplicates=sum(part["possibleDuplicates"] for part in parts),
+            min=min(Decimal(part["min"]) for part in parts), max=max(Decimal(part["max"]) for part in parts),
+            sum=Decimal(f"{total}e{exponent}"), mean=Decimal(f"{mean}e{exponent - MEAN_EXTRA_DIGITS}"),
+        ))
+    return merged

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from eth_utils import keccak, to_checksum_address
 from web3 import Web3
@@ -21,11 +22,11 @@ from web3.logs import DISCARD
 from web3.types import TxReceipt
 
 from .connection import INTERFACES, RevertError, with_margin
-from .device import THINGS_ADDRESS, Device, Message, thing_name
-from .observations import KINDS, TIME_SOURCES, Observation, from_history, time_of, value_of
+from .device import THINGS_ADDRESS, Device, Message, SigningDomain, bytes32
+from .observations import KINDS, Aggregate, Observation, from_history, merge_aggregates
+from .observed import SEMANTICS_ADDRESS
 
 DATABASE_ADDRESS = "0x0000000000000000000000000000000000007102"
-SEMANTICS_ADDRESS = "0x0000000000000000000000000000000000007103"
 GOVERNANCE_ADDRESS = "0x0000000000000000000000000000000000007104"
 
 RECEIPT_SECONDS_MAX = 60
@@ -38,8 +39,11 @@ FORMATS = [
 ]
 STATUSES = ["none", "pending", "queued", "settled", "fulfilled", "failed", "expired", "canceled", "parked"]
 
+FirstBlock = int | Literal["earliest"]
+"""The first block of a history query, or the first one that the node retains."""
+
 Thing = Device | str | bytes
-"""A device, a thing's URI, or its on-chain name."""
+"""A device, a thing's on-chain identifier, or an ID that only one thing on the chain has. See `Pervade.resolve`."""
 
 Bytes32 = str | bytes
 """32 bytes, either raw or in hex with a 0x prefix."""
@@ -91,6 +95,27 @@ class Pervade(Module):
 
     # --- Things ---
 
+    def signing_domain(self) -> SigningDomain:
+        """Returns the chain ID and genesis hash that a `Device` needs."""
+        domain = self._rpc("pervade_signingDomain")
+        return SigningDomain(domain["chainId"], domain["salt"])
+
+    def resolve(self, thing: Thing, owner: str | None = None) -> bytes:
+        """Returns a thing's on-chain identifier. Raises `Web3RPCError` if no thing or several things have the ID.
+
+        An ID without `owner` works while only one thing on the chain has it. Any account can change that, so programs
+        should specify the owner.
+        """
+        if isinstance(thing, Device):
+            return thing.thing
+        if _is_identifier(thing):
+            return bytes32(thing)
+        return bytes32(self._rpc("pervade_resolveThing", thing, *([owner] if owner else [])))
+
+    def _subject(self, subject: Thing) -> bytes:
+        """Returns the identifier of a subject. A URI names an asset, which mappings hash and which is not registered."""
+        return self.resolve(subject) if isinstance(subject, Device) or _is_identifier(subject) else keccak(text=subject)
+
     def register(self, device: Device, description: dict[str, Any]) -> None:
         """Registers a device with the sender as its owner, or updates the description if the sender already owns it.
 
@@ -98,13 +123,15 @@ class Pervade(Module):
         """
         text = json.dumps({**description, "id": device.id}, separators=(",", ":"))
         owner = self.w3.eth.default_account
+        if owner != device.owner:
+            raise ValueError(f"only the device's owner {device.owner} can register it")
         known = self._rpc("pervade_getThing", "0x" + device.thing.hex())
         if known and to_checksum_address(known["owner"]) == owner and known["key"] == "0x" + device.key.public_key.hex():
             if known["description"] != text:
                 self.send(self.things.functions.update(device.thing, text.encode()))
             return
         self.send(self.things.functions.register(
-            device.id, int(device.key.key_type), device.key.public_key, text.encode(), device.possession(owner)))
+            device.id, int(device.key.key_type), device.key.public_key, text.encode(), device.possession()))
 
     def publish(self, message: Message) -> str:
         """Publishes a message and returns the transaction hash. Use an `Outbox` if the connection is unreliable."""
@@ -113,7 +140,7 @@ class Pervade(Module):
     def grant(self, thing: Thing, contract: str, operations: Iterable[str] = ("read", "watch"), until: int = (1 << 64) - 1) -> None:
         """Grants a contract "read", "write", "invoke" or "watch" access to a thing. An empty list revokes the grant."""
         bits = sum(OPERATIONS[operation] for operation in set(operations))
-        self.send(self.things.functions.grant(thing_name(thing), contract, bits, until))
+        self.send(self.things.functions.grant(self.resolve(thing, self.w3.eth.default_account), contract, bits, until))
 
     def wait_for_result(self, receipt: TxReceipt, timeout: float = 60) -> RequestResult:
         """Waits until the request that a transaction created has finished, and returns its result."""
@@ -157,66 +184,81 @@ class Pervade(Module):
             self.send(define)
         return found
 
-    def latest(self, thing: Thing, subject: Thing | None = None) -> dict[str, Observation]:
-        """Returns a thing's latest values by property IRI, for the model of its most recent observation.
+    def latest(self, thing: Thing, subject: Thing | None = None, *, from_block: FirstBlock = 0) -> dict[str, Observation]:
+        """Returns a thing's latest values by property IRI.
 
-        `subject` is the asset that the values describe, and defaults to the thing.
+        `subject` is the asset that the values describe, and defaults to the thing. A node that has pruned blocks only
+        fails if it finds no value.
         """
-        source = thing_name(thing)
-        subject_id = source if subject is None else thing_name(subject)
-        criteria = {"source": "0x" + source.hex(), "subject": "0x" + subject_id.hex(), "order": "newestFirst", "limit": "0x1"}
-        newest = self._rpc("pervade_getObservations", criteria)["observations"]
-        if not newest:
-            return {}
-        model = self.semantics.functions.mappingOf(newest[0]["mappingId"]).call()[0]
-        found = {}
-        for name, iri, *_ in self.semantics.functions.modelOf(model).call()[1]:
-            try:
-                stored = self.semantics.functions.latest(source, subject_id, model, name).call()
-            except ContractLogicError:
-                continue  # The thing has never reported this property.
-            _, _, kind, number, exponent, data, unit, time_ms, time_source = stored
-            value = value_of(KINDS[kind], number, exponent, data)
-            found[iri] = Observation(
-                "0x" + subject_id.hex(), iri, value, unit, time_of(time_ms), TIME_SOURCES[time_source], "0x" + source.hex())
-        return found
+        source = self.resolve(thing)
+        criteria = self._criteria(source, None, subject or source, None) | _range(from_block)
+        entries = (entry for page in self._pages("pervade_getLatestValues", criteria) for entry in page["observations"])
+        return {found.property: found for found in map(from_history, entries)}
 
     def observations(
-        self, thing: Thing | None = None, *, subject: Thing | None = None, property: str | None = None, from_block: int = 0,
-        to_block: int | None = None, newest_first: bool = False,
+        self, thing: Thing | None = None, *, fleet: Thing | None = None, subject: Thing | None = None, property: str | None = None,
+        start: datetime | None = None, end: datetime | None = None, from_block: FirstBlock = 0, to_block: int | None = None,
+        order_by: Literal["block", "time"] = "block", newest_first: bool = False,
     ) -> Iterator[Observation]:
-        """Yields past observations in chain order. All given filters must match, and `property` is an IRI."""
-        order = "newestFirst" if newest_first else "oldestFirst"
-        yield from self._history({**_criteria(thing, subject, property), "order": order}, from_block, to_block)
+        """Yields past observations in chain order, or by event time, which requires a `thing` or `subject`.
+
+        All given filters must match. `property` is an IRI, and `start` and `end` limit the event time, excluding `end`.
+        If the node has pruned some of the range, `Web3RPCError` is raised with code 4444. `from_block="earliest"`
+        searches whatever the node retains.
+        """
+        criteria = self._criteria(thing, fleet, subject, property) | _range(from_block, to_block, start, end)
+        order = {"orderBy": order_by, "order": "newestFirst" if newest_first else "oldestFirst"}
+        for page in self._pages("pervade_getObservations", criteria | order):
+            yield from map(from_history, page["observations"])
+
+    def aggregates(
+        self, thing: Thing | None = None, *, interval: timedelta, fleet: Thing | None = None, subject: Thing | None = None,
+        property: str | None = None, start: datetime | None = None, end: datetime | None = None, from_block: FirstBlock = 0,
+        to_block: int | None = None, exclude_possible_duplicates: bool = False,
+    ) -> list[Aggregate]:
+        """Summarizes numbers and booleans for each property and each interval that has any, in time order.
+
+        Intervals start at multiples of `interval` in Unix time. The filters are those of `observations`.
+        """
+        criteria = self._criteria(thing, fleet, subject, property) | _range(from_block, to_block, start, end)
+        criteria |= {"intervalMs": hex(interval // timedelta(milliseconds=1)), "excludePossibleDuplicates": exclude_possible_duplicates}
+        return merge_aggregates(entry for page in self._pages("pervade_getAggregates", criteria) for entry in page["aggregates"])
 
     def watch(
-        self, thing: Thing | None = None, *, subject: Thing | None = None, property: str | None = None, from_block: int | None = None,
-        period: float = 0.25,
+        self, thing: Thing | None = None, *, fleet: Thing | None = None, subject: Thing | None = None, property: str | None = None,
+        from_block: int | None = None, period: float = 0.25,
     ) -> Iterator[Observation]:
         """Yields observations indefinitely, starting at `from_block` or the next block.
 
         `period` is the polling interval in seconds.
         """
         next_block = self.w3.eth.block_number + 1 if from_block is None else from_block
-        criteria = _criteria(thing, subject, property)
+        criteria = self._criteria(thing, fleet, subject, property)
         while True:
             head, previous = self.w3.eth.block_number, next_block
             if head >= next_block:
-                next_block = max(next_block, (yield from self._history(criteria, next_block, head)) + 1)
+                for page in self._pages("pervade_getObservations", criteria | _range(next_block, head)):
+                    yield from map(from_history, page["observations"])
+                    # The index may lag behind the head.
+                    next_block = max(next_block, int(page["toBlock"], 16) + 1)
             if next_block == previous:
                 time.sleep(period)
 
-    def _history(self, criteria: dict[str, Any], from_block: int, to_block: int | None) -> Generator[Observation, None, int]:
-        """Yields observations. Returns the last block searched, because the index may lag behind the head."""
-        criteria = {**criteria, "fromBlock": hex(from_block)}
-        if to_block is not None:
-            criteria["toBlock"] = hex(to_block)
+    def _criteria(self, thing: Thing | None, fleet: Thing | None, subject: Thing | None, property: str | None) -> dict[str, Any]:
+        found = {
+            "source": thing and self.resolve(thing), "fleet": fleet and self.resolve(fleet), "subject": subject and self._subject(subject),
+            "property": property and keccak(text=property),
+        }
+        return {name: _hex(word) for name, word in found.items() if word is not None}
+
+    def _pages(self, method: str, criteria: dict[str, Any]) -> Iterator[Any]:
+        """Yields the pages of a history method. All of them end at the same block."""
         while True:
-            page = self._rpc("pervade_getObservations", criteria)
-            yield from map(from_history, page["observations"])
+            page = self._rpc(method, criteria)
+            yield page
             if page["next"] is None:
-                return int(page["toBlock"], 16)
-            criteria |= {"cursor": page["next"], "toBlock": page["toBlock"]}
+                return
+            criteria = criteria | {"cursor": page["next"], "toBlock": page["toBlock"]}
 
     # --- The Contract Database ---
 
@@ -258,9 +300,14 @@ class Pervade(Module):
         return self.w3.manager.request_blocking(method, list(parameters))
 
 
-def _criteria(thing: Thing | None, subject: Thing | None, property: str | None) -> dict[str, Any]:
-    found = {"source": thing and thing_name(thing), "subject": subject and thing_name(subject), "property": property and keccak(text=property)}
-    return {name: "0x" + word.hex() for name, word in found.items() if word is not None}
+def _range(from_block: FirstBlock, to_block: int | None = None, start: datetime | None = None, end: datetime | None = None) -> dict[str, Any]:
+    times = {"fromTimeMs": start and round(start.timestamp() * 1000), "toTimeMs": end and round(end.timestamp() * 1000)}
+    bounds = {"fromBlock": from_block, "toBlock": to_block, **times}
+    return {name: bound if isinstance(bound, str) else hex(bound) for name, bound in bounds.items() if bound is not None}
+
+
+def _is_identifier(thing: str | bytes) -> bool:
+    return isinstance(thing, bytes) or (thing.startswith("0x") and len(thing) == 66)
 
 
 def _hex(word: Bytes32) -> str:

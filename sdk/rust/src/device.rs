@@ -1,8 +1,10 @@
 //! Signs registrations, messages and responses on behalf of a device.
 use crate::{Key, KeyError, cose, key::signature};
 use alloc::{borrow::ToOwned, format, string::String};
-use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use pervade_contracts::{DeviceMessage, IThings, Register, ThingResponse, digest};
+use alloy_primitives::{Address, B256, Bytes, keccak256};
+use pervade_contracts::{
+    DeviceMessage, DeviceResponse, IThings, Register, RequestContent, SigningDomain, digest, thing_name,
+};
 
 /// Encodes a message in the JSON format that gateways read from a broker.
 pub fn message_json(message: &IThings::Message) -> String {
@@ -24,20 +26,39 @@ pub enum SignatureFormat {
 /// The position of a message in a device's history. The chain accepts each position only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageNumber {
-    /// The thing's generation, which is 1 until the thing is retired and registered again.
+    /// The thing's generation, which is 1 until the thing is transferred, or retired and registered again.
     pub generation: u64,
     /// The message's sequence number within the generation.
     pub sequence: u64,
+}
+
+/// A request as a device has understood it.
+///
+/// Fill it in from what the device has actually done. The signature is then valid only if that is what the contract
+/// asked for, whatever a gateway has forwarded.
+#[derive(Debug, Clone, Copy)]
+pub struct DeviceRequest<'a> {
+    /// The operation that the device performed.
+    pub operation: IThings::Operation,
+    /// The name of the property or action in the Thing Description.
+    pub affordance: &'a str,
+    /// The exact JSON text of the request's input, which is empty for a plain read. Gateways pass it in the URI variable
+    /// `requestInput`.
+    pub input: &'a [u8],
+    /// The request's challenge. Gateways pass it in the URI variable `challenge`, and as a command's idempotency key.
+    pub challenge: B256,
 }
 
 /// A device's identity on a specific chain, with its signing key.
 ///
 /// # Examples
 /// ```
-/// use alloy_primitives::B256;
-/// use pervade_client::{Device, Ed25519Key, MessageNumber, message_json};
+/// use alloy_primitives::{Address, B256};
+/// use pervade_client::{Device, Ed25519Key, MessageNumber, SigningDomain, message_json};
 ///
-/// let device = Device::new("urn:example:thermometer", Ed25519Key::new(&B256::repeat_byte(7)), 1337);
+/// let domain = SigningDomain { chain_id: 1337, genesis_hash: B256::repeat_byte(0x11) };
+/// let (owner, key) = (Address::repeat_byte(1), Ed25519Key::new(&B256::repeat_byte(7)));
+/// let device = Device::new(owner, "urn:example:thermometer", key, domain);
 /// let number = MessageNumber { generation: 1, sequence: 1 };
 /// let message = device.message(number, 1_700_000_000_000, B256::ZERO, b"21.5")?;
 /// assert_eq!(message.thing, device.thing());
@@ -48,16 +69,25 @@ pub struct MessageNumber {
 /// ```
 #[derive(Debug, Clone)]
 pub struct Device<K> {
+    owner: Address,
     id: String,
+    thing: B256,
     key: K,
-    chain_id: u64,
+    domain: SigningDomain,
     format: SignatureFormat,
 }
 
 impl<K: Key> Device<K> {
-    /// Creates a device with the given ID, which is a URI.
-    pub fn new(id: &str, key: K, chain_id: u64) -> Self {
-        Self { id: id.to_owned(), key, chain_id, format: SignatureFormat::Raw }
+    /// Creates a device that `owner` registers with the given ID, which is a URI.
+    pub fn new(owner: Address, id: &str, key: K, domain: SigningDomain) -> Self {
+        Self { owner, id: id.to_owned(), thing: thing_name(owner, id), key, domain, format: SignatureFormat::Raw }
+    }
+
+    /// Sets the on-chain identifier, which is needed for a transferred thing and for an instance of a fleet.
+    /// `pervade_resolveThing` returns it.
+    #[must_use]
+    pub fn with_thing(self, thing: B256) -> Self {
+        Self { thing, ..self }
     }
 
     /// Sets the signature format. The default is [`SignatureFormat::Raw`].
@@ -71,24 +101,29 @@ impl<K: Key> Device<K> {
         &self.id
     }
 
-    /// Returns the hash that identifies the thing on chain: the Keccak-256 hash of its ID.
-    pub fn thing(&self) -> B256 {
-        keccak256(&self.id)
+    /// Returns the account that registers the device.
+    pub const fn owner(&self) -> Address {
+        self.owner
     }
 
-    /// Returns the call with which `owner` registers the device. The call includes the device's signed consent to that
+    /// Returns the hash that identifies the thing on chain.
+    pub const fn thing(&self) -> B256 {
+        self.thing
+    }
+
+    /// Returns the call with which the owner registers the device. The call includes the device's signed consent to that
     /// owner. `description` is the Thing Description.
     ///
     /// # Errors
     /// Returns an error if the key fails to sign.
-    pub fn registration(&self, owner: Address, description: &[u8]) -> Result<IThings::registerCall, KeyError> {
-        let signed = Register { id: self.id.clone(), owner };
+    pub fn registration(&self, description: &[u8]) -> Result<IThings::registerCall, KeyError> {
+        let signed = Register { id: self.id.clone(), owner: self.owner };
         Ok(IThings::registerCall {
             id: self.id.clone(),
             keyType: self.key.key_type(),
             key: self.key.public_key(),
             description: Bytes::copy_from_slice(description),
-            possession: self.sign(&digest(&signed, self.chain_id))?,
+            possession: self.sign(&digest(&signed, self.domain))?,
         })
     }
 
@@ -118,7 +153,7 @@ impl<K: Key> Device<K> {
             observedAtMs: observed_at_ms,
             mappingId: mapping_id,
             payload: Bytes::copy_from_slice(payload),
-            signature: self.sign(&digest(&signed, self.chain_id))?,
+            signature: self.sign(&digest(&signed, self.domain))?,
         })
     }
 
@@ -129,19 +164,25 @@ impl<K: Key> Device<K> {
     /// Returns an error if the key fails to sign.
     pub fn sign_response(
         &self,
-        request_id: U256,
+        request: DeviceRequest<'_>,
         code: u16,
         result: &[u8],
         observed_at_ms: u64,
     ) -> Result<Bytes, KeyError> {
-        let signed = ThingResponse {
-            requestId: request_id,
-            attempt: 0,
+        let content = RequestContent {
+            thing: self.thing,
+            operation: request.operation as u8,
+            affordance: request.affordance.to_owned(),
+            input: Bytes::copy_from_slice(request.input),
+            challenge: request.challenge,
+        };
+        let signed = DeviceResponse {
+            requestHash: content.hash(),
             code,
             resultHash: keccak256(result),
             observedAtMs: observed_at_ms,
         };
-        self.sign(&digest(&signed, self.chain_id))
+        self.sign(&digest(&signed, self.domain))
     }
 
     fn sign(&self, digest: &B256) -> Result<Bytes, KeyError> {

@@ -81,7 +81,7 @@ mod sender;
 pub use account::{Account, Call, Fees, SignedTransaction};
 #[cfg(feature = "http")]
 pub use chain::ChainClient;
-pub use device::{Device, MessageNumber, SignatureFormat, message_json};
+pub use device::{Device, DeviceRequest, MessageNumber, SignatureFormat, message_json};
 pub use error::{KeyError, ProofError};
 pub use key::Key;
 pub use light::{HISTORY_ADDRESS, LightClient};
@@ -98,6 +98,6 @@ pub use rpc::{ClientError, HttpRpcClient, RpcClient};
 pub use sender::TransactionSender;
 
 // Re-exported so that callers do not need to depend on these crates directly.
-pub use pervade_contracts as contracts;
+pub use pervade_contracts::{self as contracts, SigningDomain};
 pub use pervade_light::{ValidatorConfig, signing::ChainIdentity};
 pub use pervade_rpc_types::{self as rpc_types, CertifiedHeader, ReceiptProof, ValidatorChange};

@@ -1,24 +1,41 @@
 //! Checks signed messages against `sdk/vectors/messages.jsonl`. All SDKs use that file, so they all sign identically.
 #![allow(clippy::unwrap_used)]
-use alloy_primitives::B256;
-use pervade_client::{Device, Ed25519Key, Key, MessageNumber, P256Key, Secp256k1Key, SignatureFormat, message_json};
+use alloy_primitives::{Address, B256};
+use pervade_client::{
+    Device, DeviceRequest, Ed25519Key, Key, MessageNumber, P256Key, Secp256k1Key, SignatureFormat, SigningDomain,
+    contracts::IThings::Operation, message_json,
+};
 use std::{env, fs, path::Path};
 
 const SECRET: B256 = B256::repeat_byte(7);
 const ID: &str = "urn:example:device:7";
 const CHAIN_ID: u64 = 1337;
+const GENESIS_HASH: B256 = B256::repeat_byte(0x11);
+const DOMAIN: SigningDomain = SigningDomain { chain_id: CHAIN_ID, genesis_hash: GENESIS_HASH };
+const OWNER: Address = Address::repeat_byte(0x22);
+const CHALLENGE: B256 = B256::repeat_byte(0x33);
 const OBSERVED_AT_MS: u64 = 1_700_000_000_000;
 
 fn line(name: &str, key: &dyn Key) -> String {
     let [message, cose] = [SignatureFormat::Raw, SignatureFormat::Cose].map(|format| {
-        let device = Device::new(ID, key, CHAIN_ID).with_format(format);
+        let device = Device::new(OWNER, ID, key, DOMAIN).with_format(format);
         message_json(
             &device.message(MessageNumber { generation: 1, sequence: 5 }, OBSERVED_AT_MS, B256::ZERO, b"21.5").unwrap(),
         )
     });
+    let request = DeviceRequest {
+        operation: Operation::InvokeAction,
+        affordance: "open",
+        input: br#"{"data":5}"#,
+        challenge: CHALLENGE,
+    };
+    let signature = Device::new(OWNER, ID, key, DOMAIN).sign_response(request, 0, b"ok", OBSERVED_AT_MS).unwrap();
+    let response = format!(
+        r#""request":{{"operation":"invoke","affordance":"open","input":"{{\"data\":5}}","challenge":"{CHALLENGE}"}},"response":{{"result":"0x6f6b","observedAtMs":{OBSERVED_AT_MS},"signature":"{signature}"}}"#
+    );
     let public_key = key.public_key();
     format!(
-        r#"{{"keyType":"{name}","key":"{SECRET}","publicKey":"{public_key}","id":"{ID}","chainId":{CHAIN_ID},"generation":1,"message":{message},"cose":{cose}}}"#
+        r#"{{"keyType":"{name}","key":"{SECRET}","publicKey":"{public_key}","owner":"{OWNER}","id":"{ID}","chainId":{CHAIN_ID},"genesisHash":"{GENESIS_HASH}","generation":1,"message":{message},"cose":{cose},{response}}}"#
     ) + "\n"
 }
 

@@ -10,6 +10,7 @@ use crate::{
     meter::{Work, prices},
     number::{Rational, float16, float32, float64},
     raw_value::RawValue,
+    text::lossless,
 };
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
@@ -64,8 +65,8 @@ struct LayoutReader<'a> {
     at: usize,
     /// The zero-based iteration index of the innermost repetition.
     index: Option<usize>,
-    /// Whether an item extended past the end of its window.
-    overran: bool,
+    /// Whether an item extended past the end of its window, or has an unknown type and so an unknown length.
+    is_stuck: bool,
     /// Whether an offset was relative to the end of a window. Such offsets are wrong if the payload is truncated.
     from_end: bool,
     scopes: Scopes,
@@ -96,7 +97,7 @@ impl<'a> LayoutReader<'a> {
             window,
             at,
             index: None,
-            overran: false,
+            is_stuck: false,
             from_end: false,
             scopes,
             on_scope,
@@ -105,8 +106,8 @@ impl<'a> LayoutReader<'a> {
 }
 
 impl LayoutReader<'_> {
-    /// Reads a whole layout. If the layout ends in a list that extends to the end of the payload, a truncated last
-    /// entry is dropped and its error is returned as `Some`. The preceding entries are complete, and no later data can
+    /// Reads a whole layout. If the layout ends in a list that extends to the end of the payload, a truncated or unknown
+    /// entry ends the list and its error is returned as `Some`. The preceding entries are complete, and no later data can
     /// change their meaning.
     fn layout(&mut self, items: &[LayoutItem], work: &mut Work<'_>) -> Result<Option<Error>, Error> {
         let Some((list @ LayoutItem::Repeat { count: None, shared: false, .. }, head)) = items.split_last() else {
@@ -116,7 +117,7 @@ impl LayoutReader<'_> {
             return Ok(None);
         }
         match self.items(std::slice::from_ref(list), work) {
-            Err(truncation) if self.overran && self.window == self.whole && !self.from_end => {
+            Err(truncation) if self.is_stuck && self.window == self.whole && !self.from_end => {
                 self.scopes.scopes.truncate(1);
                 Ok(Some(truncation))
             }
@@ -169,7 +170,10 @@ impl LayoutReader<'_> {
                         (Some(case), _) => self.items(&case.items, work)?,
                         (None, Otherwise::Items(items)) => self.items(items, work)?,
                         (None, Otherwise::Stop) => Flow::Stop,
-                        (None, Otherwise::Reject) => return Err(self.error("no switch case matches")),
+                        (None, Otherwise::Reject) => {
+                            self.is_stuck = true;
+                            return Err(self.error("no switch case matches"));
+                        }
                     }
                 }
                 LayoutItem::Repeat { count, items, shared } => self.repeat(count.as_ref(), items, *shared, work)?,
@@ -178,7 +182,7 @@ impl LayoutReader<'_> {
                     let start = self.at.div_ceil(8);
                     let end = start.saturating_add(bytes);
                     if end > self.window.1 {
-                        self.overran = true;
+                        self.is_stuck = true;
                         return Err(self.error("window extends past the end of the payload"));
                     }
                     let outer = std::mem::replace(&mut self.window, (start, end));
@@ -269,7 +273,7 @@ impl LayoutReader<'_> {
         let end = self.at.saturating_add(size);
         if end > end_of_window {
             if !field.optional {
-                self.overran = true;
+                self.is_stuck = true;
                 return Err(self.error("the payload is shorter than its layout"));
             }
             self.at = end_of_window;
@@ -378,8 +382,7 @@ impl LayoutReader<'_> {
         Ok(match field.kind {
             FieldKind::Text => {
                 let text = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-                let text = std::str::from_utf8(text).map_err(|_| self.error("string is not valid UTF-8"))?;
-                RawValue::Text(text.to_owned())
+                RawValue::Text(lossless(text).into_owned())
             }
             FieldKind::Hex => RawValue::Text(alloy_primitives::hex::encode(bytes)),
             _ => RawValue::Bytes(bytes.to_vec()),

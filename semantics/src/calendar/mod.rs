@@ -32,7 +32,7 @@ fn days_of(year: i64, month: i64) -> i64 {
 
 /// Parses an RFC 3339 timestamp into Unix milliseconds, rounded half to even. A leap second maps to the following
 /// second.
-pub(crate) fn parse_rfc3339(text: &str) -> Option<i64> {
+pub fn parse_rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let field = |from: usize, to: usize| -> Option<i64> {
         let digits = text.get(from..to).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;

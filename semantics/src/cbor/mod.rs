@@ -13,10 +13,11 @@
 //!  any other tag                           the tagged item
 //! ```
 //!
-//! Both definite and indefinite lengths are supported. A length that exceeds the remaining input is rejected before any
-//! memory is allocated. Duplicate keys, keys of other types and unassigned simple values are rejected.
+//! Both definite and indefinite lengths are supported. No memory is allocated for a declared length before its data has
+//! been read. Duplicate keys, keys of other types and unassigned simple values are rejected.
 mod reader;
 mod writer;
 
 pub use reader::parse;
+pub(crate) use reader::parse_with;
 pub use writer::write;

@@ -3,10 +3,12 @@ use crate::{
     error::Error,
     json::DocumentValue,
     number::{Decimal, divided_by_power_of_two, float16, float32, float64},
+    recovery::Recovery,
+    text::lossless,
 };
 use alloy_primitives::hex;
 use num_bigint::BigInt;
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 /// Decodes one CBOR item. Arrays, maps and tags may be nested `depth_max` levels deep. The tags and arrays that encode
 /// a number do not count toward that limit.
@@ -15,12 +17,18 @@ use std::collections::BTreeMap;
 /// Returns [`Error::MalformedPayload`] if the item is not well-formed or violates a rule of [this module](super), and
 /// [`Error::LimitExceeded`] if it is nested too deeply or a number is too large.
 pub fn parse(bytes: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
-    let mut reader = CborReader { bytes, at: 0, depth_max, is_in_number: false };
+    parse_with(bytes, depth_max, &mut Recovery::default())
+}
+
+/// Decodes one CBOR item like [`parse`], and leaves the handling of its flaws to `recovery`.
+pub(crate) fn parse_with(bytes: &[u8], depth_max: usize, recovery: &mut Recovery) -> Result<DocumentValue, Error> {
+    let mut reader = CborReader { bytes, at: 0, depth_max, is_in_number: false, has_path_keys: false, recovery };
     let value = reader.item(0)?;
-    if reader.at < bytes.len() {
-        return Err(Error::payload(reader.at, "trailing bytes after the item"));
+    if reader.has_path_keys {
+        // Path keys can add to any earlier map, so none of those maps is known to be complete.
+        reader.recovery.proceed()?;
     }
-    Ok(value)
+    reader.recovery.finish(value, bytes, reader.at)
 }
 
 /// The "break" stop code that ends an indefinite-length item.
@@ -36,6 +44,8 @@ struct CborReader<'a> {
     depth_max: usize,
     /// Whether the reader is inside a tag that encodes a number.
     is_in_number: bool,
+    has_path_keys: bool,
+    recovery: &'a mut Recovery,
 }
 
 /// The initial byte of an item and its argument. The argument is `None` for an indefinite length.
@@ -58,7 +68,7 @@ impl<'a> CborReader<'a> {
             (5, length) => self.map(length, self.nested_depth(depth)?),
             (6, Some(tag @ 2..=5)) if !self.is_in_number => self.tagged_number(tag, head.at, depth),
             (6, Some(tag)) => self.tagged(tag, head.at, self.nested_depth(depth)?),
-            (7, Some(argument)) => simple(&head, argument),
+            (7, Some(argument)) => simple(&head, argument).or_else(|error| self.recovery.invalid(error, head.at)),
             _ => Err(Error::payload(head.at, "integers and tags cannot have an indefinite length")),
         }
     }
@@ -82,23 +92,42 @@ impl<'a> CborReader<'a> {
     }
 
     fn array(&mut self, length: Option<u64>, depth: usize) -> Result<DocumentValue, Error> {
-        self.check_length(length, 1)?;
         let mut elements = Vec::new();
-        let mut remaining = length;
+        let outcome = self.elements(&mut elements, length, depth);
+        self.recovery.close(DocumentValue::Array(elements), outcome, self.at)
+    }
+
+    fn elements(
+        &mut self,
+        elements: &mut Vec<DocumentValue>,
+        mut remaining: Option<u64>,
+        depth: usize,
+    ) -> Result<(), Error> {
         while self.has_next(&mut remaining)? {
             elements.push(self.item(depth)?);
+            self.recovery.proceed()?;
         }
-        Ok(DocumentValue::Array(elements))
+        Ok(())
     }
 
     fn map(&mut self, length: Option<u64>, depth: usize) -> Result<DocumentValue, Error> {
-        self.check_length(length, 2)?;
         let mut members = BTreeMap::new();
-        let mut remaining = length;
+        let outcome = self.members(&mut members, length, depth);
+        self.recovery.close(DocumentValue::Object(members), outcome, self.at)
+    }
+
+    fn members(
+        &mut self,
+        members: &mut BTreeMap<String, DocumentValue>,
+        mut remaining: Option<u64>,
+        depth: usize,
+    ) -> Result<(), Error> {
         while self.has_next(&mut remaining)? {
             let key_at = self.at;
             if matches!(self.bytes.get(key_at), Some(0x80..=0x9f)) {
-                self.member_at_path(&mut members, depth)?;
+                self.has_path_keys = true;
+                self.member_at_path(members, depth)?;
+                self.recovery.proceed()?;
                 continue;
             }
             let name = match self.item(depth)? {
@@ -111,11 +140,10 @@ impl<'a> CborReader<'a> {
                 _ => return Err(Error::payload(key_at, "map key must be a string, byte string, integer or path")),
             };
             let value = self.item(depth)?;
-            if members.insert(name, value).is_some() {
-                return Err(Error::payload(key_at, "duplicate map key"));
-            }
+            self.recovery.insert(members, name, value, key_at)?;
+            self.recovery.proceed()?;
         }
-        Ok(DocumentValue::Object(members))
+        Ok(())
     }
 
     /// Reads a map entry whose key is an array, which abbreviates nested maps (LwM2M Core 1.2, section 7.5.4).
@@ -126,7 +154,7 @@ impl<'a> CborReader<'a> {
     ) -> Result<(), Error> {
         let key = self.head()?;
         let invalid = || Error::payload(key.at, "path key must have one to four unsigned integers");
-        let duplicate = || Error::payload(key.at, "duplicate map key");
+        let duplicate = || Error::payload(key.at, "duplicate key");
         let count = key.argument.filter(|count| (1..=PATH_NUMBERS_MAX).contains(count)).ok_or_else(invalid)?;
         let name =
             |head: CborHead| head.argument.filter(|_| head.major == 0).map(|id| id.to_string()).ok_or_else(invalid);
@@ -139,7 +167,8 @@ impl<'a> CborReader<'a> {
             };
         }
         let last = name(self.head()?)?;
-        members.insert(last, self.item(depth)?).map_or(Ok(()), |_| Err(duplicate()))
+        let value = self.item(depth)?;
+        self.recovery.insert(members, last, value, key.at)
     }
 
     /// Returns whether the array or map has another element.
@@ -160,16 +189,6 @@ impl<'a> CborReader<'a> {
         }
     }
 
-    /// Rejects a length that the remaining input cannot hold, given that each element takes at least `bytes_each`
-    /// bytes.
-    fn check_length(&self, length: Option<u64>, bytes_each: u64) -> Result<(), Error> {
-        let remaining = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
-        if length.is_some_and(|length| length.saturating_mul(bytes_each) > remaining) {
-            return Err(Error::payload(self.at, "length exceeds the remaining payload"));
-        }
-        Ok(())
-    }
-
     fn read_bytes(&mut self, length: Option<u64>) -> Result<Vec<u8>, Error> {
         match length {
             Some(length) => self.take_declared(length).map(<[u8]>::to_vec),
@@ -178,8 +197,10 @@ impl<'a> CborReader<'a> {
     }
 
     fn read_text(&mut self, head: &CborHead, length: Option<u64>) -> Result<String, Error> {
-        let text = |bytes: &[u8], at: usize| {
-            std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Error::payload(at, "string is not valid UTF-8"))
+        let is_tolerant = self.recovery.is_enabled();
+        let text = |bytes: &[u8], at: usize| match lossless(bytes) {
+            Cow::Owned(_) if !is_tolerant => Err(Error::payload(at, "string is not valid UTF-8")),
+            text => Ok(text.into_owned()),
         };
         match length {
             Some(length) => text(self.take_declared(length)?, head.at),
@@ -237,7 +258,6 @@ impl<'a> CborReader<'a> {
     }
 
     fn take_declared(&mut self, length: u64) -> Result<&'a [u8], Error> {
-        self.check_length(Some(length), 1)?;
         self.take(usize::try_from(length).unwrap_or(usize::MAX))
     }
 
@@ -335,7 +355,7 @@ mod tests {
             ("f81f", 0),
             ("f0", 0),
             ("9f01", 2),
-            ("8201", 1),
+            ("8201", 2),
             ("5f01ff", 1),
             ("7f4100ff", 1),
             ("61ff", 0),

@@ -17,7 +17,7 @@ pub fn write(value: &DocumentValue) -> Vec<u8> {
 
 fn append(value: &DocumentValue, out: &mut Vec<u8>) {
     match value {
-        DocumentValue::Null => out.push(0xf6),
+        DocumentValue::Null | DocumentValue::Invalid(_) => out.push(0xf6),
         DocumentValue::Bool(value) => out.push(if *value { 0xf5 } else { 0xf4 }),
         DocumentValue::Number(number) => append_number(number, out),
         DocumentValue::Text(text) => {

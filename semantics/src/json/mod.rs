@@ -2,12 +2,14 @@
 //!
 //! Where the RFC leaves a choice, the parser is strict. It rejects duplicate keys, unpaired surrogate escapes, and
 //! anything other than whitespace after the value. Numbers are restricted only by the limits on digits and exponents.
+//! Mappings fall back to a tolerant parser for the payloads of devices.
 mod reader;
+mod tolerant;
 mod value;
 mod writer;
 
-pub(crate) use reader::parse_lenient;
 pub use reader::{parse, parse_allow_duplicates};
+pub(crate) use tolerant::parse_tolerant;
 pub use value::DocumentValue;
 pub(crate) use writer::quoted;
 pub use writer::write;

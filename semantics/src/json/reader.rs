@@ -12,43 +12,29 @@ pub fn parse(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     read(text, depth_max, ParseOptions::default())
 }
 
-/// Parses JSON like [`parse`], but tolerates the quirks of embedded devices: a byte order mark, trailing NUL bytes, and
-/// `NaN`, `inf` or `Infinity`, which become `null`.
-pub(crate) fn parse_lenient(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
-    read(text, depth_max, ParseOptions { lenient: true, allow_duplicates: false })
-}
-
 /// Parses JSON like [`parse`], but keeps the last of several duplicate keys, as ECMAScript does. This is for formats
 /// whose official examples contain duplicate keys.
 ///
 /// # Errors
 /// Returns the same errors as [`parse`], except for duplicate keys.
 pub fn parse_allow_duplicates(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
-    read(text, depth_max, ParseOptions { lenient: false, allow_duplicates: true })
+    read(text, depth_max, ParseOptions { allow_duplicates: true })
 }
 
 /// The deviations from strict parsing that are tolerated.
 #[derive(Debug, Clone, Copy, Default)]
 struct ParseOptions {
     allow_duplicates: bool,
-    lenient: bool,
 }
-
-/// The tokens that programs emit for non-finite numbers. They are matched case-insensitively.
-const NON_FINITE_TOKENS: [&str; 3] = ["nan", "infinity", "inf"];
 
 fn read(text: &[u8], depth_max: usize, options: ParseOptions) -> Result<DocumentValue, Error> {
     let text = std::str::from_utf8(text).map_err(|error| Error::payload(error.valid_up_to(), "invalid UTF-8"))?;
     let mut reader = JsonReader { text, at: 0, depth_max, options };
-    if options.lenient && text.starts_with('\u{feff}') {
-        reader.advance('\u{feff}'.len_utf8());
-    }
     reader.skip_whitespace();
     let value = reader.value(0)?;
     reader.skip_whitespace();
     match reader.peek() {
         None => Ok(value),
-        Some(0) if options.lenient && reader.rest().bytes().all(|byte| byte == 0) => Ok(value),
         Some(_) => Err(reader.error("trailing characters after the value")),
     }
 }
@@ -62,9 +48,6 @@ struct JsonReader<'a> {
 
 impl<'a> JsonReader<'a> {
     fn value(&mut self, depth: usize) -> Result<DocumentValue, Error> {
-        if self.options.lenient && self.take_non_finite() {
-            return Ok(DocumentValue::Null);
-        }
         match self.peek() {
             Some(b'{') => self.object(self.nested_depth(depth)?),
             Some(b'[') => self.array(self.nested_depth(depth)?),
@@ -76,15 +59,6 @@ impl<'a> JsonReader<'a> {
             Some(_) => Err(self.error("expected a JSON value")),
             None => Err(self.error("unexpected end of input")),
         }
-    }
-
-    fn take_non_finite(&mut self) -> bool {
-        let rest = self.rest();
-        let unsigned = rest.strip_prefix(['-', '+']).unwrap_or(rest);
-        let is = |word: &&&str| unsigned.get(..word.len()).is_some_and(|found| found.eq_ignore_ascii_case(word));
-        let Some(word) = NON_FINITE_TOKENS.iter().find(is) else { return false };
-        self.advance(rest.len().saturating_sub(unsigned.len()).saturating_add(word.len()));
-        true
     }
 
     fn nested_depth(&self, depth: usize) -> Result<usize, Error> {
@@ -199,53 +173,15 @@ impl<'a> JsonReader<'a> {
                     self.advance(1);
                     return Ok(out);
                 }
-                Some(b'\\') => out.push(self.escape()?),
+                Some(b'\\') => {
+                    let (character, length) = escape(self.rest().as_bytes()).map_err(|reason| self.error(reason))?;
+                    out.push(character);
+                    self.advance(length);
+                }
                 Some(_) => return Err(self.error("unescaped control character in a string")),
                 None => return Err(self.error("unterminated string")),
             }
         }
-    }
-
-    fn escape(&mut self) -> Result<char, Error> {
-        let start = self.at;
-        self.advance(1);
-        let letter = self.peek().ok_or_else(|| self.error("unterminated string"))?;
-        self.advance(1);
-        Ok(match letter {
-            b'"' => '"',
-            b'\\' => '\\',
-            b'/' => '/',
-            b'b' => '\u{8}',
-            b'f' => '\u{c}',
-            b'n' => '\n',
-            b'r' => '\r',
-            b't' => '\t',
-            b'u' => {
-                let unpaired = Error::payload(start, "unpaired surrogate");
-                let first = self.hex4()?;
-                if !(0xd800..0xe000).contains(&first) {
-                    return char::from_u32(first).ok_or(unpaired);
-                }
-                if !(self.take(b'\\') && self.take(b'u')) {
-                    return Err(unpaired);
-                }
-                let second = self.hex4()?;
-                if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {
-                    return Err(unpaired);
-                }
-                let code = ((first & 0x3ff) << 10 | (second & 0x3ff)).saturating_add(0x1_0000);
-                return char::from_u32(code).ok_or(unpaired);
-            }
-            _ => return Err(Error::payload(start, "invalid escape sequence")),
-        })
-    }
-
-    fn hex4(&mut self) -> Result<u32, Error> {
-        let digits = self.rest().get(..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
-        let code = code.ok_or_else(|| self.error("expected four hexadecimal digits"))?;
-        self.advance(4);
-        Ok(code)
     }
 
     fn skip_whitespace(&mut self) {
@@ -282,6 +218,35 @@ impl<'a> JsonReader<'a> {
     }
 }
 
+/// Decodes the escape sequence at the start of `text`. Returns its character and its length in bytes.
+pub(super) fn escape(text: &[u8]) -> Result<(char, usize), &'static str> {
+    let character = match text.get(1).ok_or("unterminated string")? {
+        b'u' => return unicode_escape(text),
+        b'"' => '"',
+        b'\\' => '\\',
+        b'/' => '/',
+        b'b' => '\u{8}',
+        b'f' => '\u{c}',
+        b'n' => '\n',
+        b'r' => '\r',
+        b't' => '\t',
+        _ => return Err("invalid escape sequence"),
+    };
+    Ok((character, 2))
+}
+
+/// Decodes one `\uXXXX` sequence, or two that form a surrogate pair.
+fn unicode_escape(text: &[u8]) -> Result<(char, usize), &'static str> {
+    let unit = |at: usize| {
+        let digits = text.get(at..)?.strip_prefix(b"\\u")?.get(..4)?;
+        let code = digits.iter().try_fold(0, |code: u32, digit| Some(code << 4 | char::from(*digit).to_digit(16)?))?;
+        u16::try_from(code).ok()
+    };
+    let first = unit(0).ok_or("expected four hexadecimal digits")?;
+    let character = char::decode_utf16([first].into_iter().chain(unit(6))).next().and_then(Result::ok);
+    character.map(|character| (character, character.len_utf16().saturating_mul(6))).ok_or("unpaired surrogate")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -296,21 +261,6 @@ mod tests {
         let text = br#"{"a":1,"b":2,"a":3}"#;
         assert!(parse(text, DEPTH_MAX).is_err());
         assert_eq!(write(&parse_allow_duplicates(text, DEPTH_MAX).unwrap()), r#"{"a":3,"b":2}"#);
-    }
-
-    #[test]
-    fn only_lenient_parser_accepts_device_quirks() {
-        for (text, expected) in [
-            ("\u{feff}{\"t\":21.5}", r#"{"t":21.5}"#),
-            ("{\"t\":21.5}\0\0", r#"{"t":21.5}"#),
-            (r#"{"t":NaN,"h":-Infinity,"p":nan,"q":[inf,1]}"#, r#"{"h":null,"p":null,"q":[null,1],"t":null}"#),
-        ] {
-            assert_eq!(write(&parse_lenient(text.as_bytes(), DEPTH_MAX).unwrap()), expected);
-            assert!(parse(text.as_bytes(), DEPTH_MAX).is_err(), "{text}");
-        }
-        for text in ["{}\0x", "nano", "\0{}", "in"] {
-            assert!(parse_lenient(text.as_bytes(), DEPTH_MAX).is_err(), "{text}");
-        }
     }
 
     fn offset(text: &[u8]) -> Option<usize> {
@@ -342,7 +292,7 @@ mod tests {
             (b"\"\\x\"", 1),
             (b"\"\\ud800\"", 1),
             (b"\"\\udc00\\ud800\"", 1),
-            (b"\"\\u12g4\"", 3),
+            (b"\"\\u12g4\"", 1),
             (b"1 2", 2),
             (b"{\"a\":1,\"a\":2}", 7),
             (b"\"\xff\"", 1),

@@ -1,5 +1,5 @@
 //! The value tree that self-describing formats decode into.
-use crate::number::Decimal;
+use crate::{number::Decimal, recovery::Flaw};
 use std::collections::BTreeMap;
 
 /// A JSON value, extended with the byte strings of CBOR and the ABI.
@@ -19,6 +19,8 @@ pub enum DocumentValue {
     Array(Vec<DocumentValue>),
     /// A map with unique keys. The order of keys in the document is not preserved.
     Object(BTreeMap<String, DocumentValue>),
+    /// An unreadable part of a device's payload. The public parsers never produce one, and it is written as `null`.
+    Invalid(Flaw),
 }
 
 impl DocumentValue {

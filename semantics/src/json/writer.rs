@@ -11,7 +11,7 @@ pub fn write(value: &DocumentValue) -> String {
 
 fn append(value: &DocumentValue, out: &mut String) {
     match value {
-        DocumentValue::Null => out.push_str("null"),
+        DocumentValue::Null | DocumentValue::Invalid(_) => out.push_str("null"),
         DocumentValue::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
         DocumentValue::Number(number) => {
             let _ = write!(out, "{number}");

@@ -4,6 +4,7 @@ use crate::{
     error::Error,
     json::{self, DocumentValue},
     limits::{QUERY_SEGMENTS_MAX, SELECTOR_BYTES_MAX},
+    recovery::lost_rest,
 };
 use std::fmt;
 
@@ -140,21 +141,27 @@ const NOT_SINGULAR: Error = Error::InvalidQuery {
 fn walk<'v>(steps: &[PathStep], from: &'v DocumentValue, visited: &mut usize) -> Option<&'v DocumentValue> {
     let mut value = from;
     for step in steps {
-        value = match step {
-            PathStep::Name(name) => value.get(name)?,
-            PathStep::Index(index) => element(value.as_array()?, *index)?,
+        if matches!(value, DocumentValue::Invalid(_)) {
+            break;
+        }
+        let found = match step {
+            PathStep::Name(name) => value.get(name),
+            PathStep::Index(..0) if lost_rest(value).is_some() => None,
+            PathStep::Index(index) => element(value.as_array()?, *index),
             PathStep::Where { path, equals } => {
                 let mut is_match = |element: &&'v DocumentValue| {
                     *visited = visited.saturating_add(1);
                     walk(path, element, &mut 0) == Some(equals)
                 };
                 match value {
-                    DocumentValue::Array(elements) => elements.iter().find(|element| is_match(element))?,
-                    DocumentValue::Object(members) => members.values().find(|element| is_match(element))?,
+                    DocumentValue::Array(elements) => elements.iter().find(|element| is_match(element)),
+                    DocumentValue::Object(members) => members.values().find(|element| is_match(element)),
                     _ => return None,
                 }
             }
         };
+        // What an incomplete container lacks may have been in its lost rest.
+        value = found.or_else(|| lost_rest(value))?;
     }
     Some(value)
 }

@@ -98,7 +98,10 @@ impl Condition {
                 // An array or object exists even though it is not a scalar value.
                 (is_container(operand, scope, work)? || operand.evaluate(scope, work)?.is_some()) == *exists
             }
-            Self::Null(path) => matches!(scope.tree(path, work)?, Some(DocumentValue::Null)),
+            Self::Null(path) => match scope.tree(path, work)? {
+                Some(DocumentValue::Invalid(flaw)) => return Err((*flaw).into()),
+                found => matches!(found, Some(DocumentValue::Null)),
+            },
             Self::Between { operand, minimum, maximum } => {
                 let raw_value = match operand.evaluate(scope, work) {
                     // Treat an array or object as non-numeric, like a string. OPC UA encodes a status as either a

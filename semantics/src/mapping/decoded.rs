@@ -16,9 +16,9 @@ pub struct DecodedPayload {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValueRejected {
     /// The JSON pointer of the rule within the mapping. It ends in `/content` if a nested payload could not be decoded,
-    /// and in `/layout` if a list was truncated.
+    /// in `/layout` if a binary list was truncated, and in `/format` if another part of the payload was skipped.
     pub rule: String,
-    /// The Keccak-256 hash of the property's IRI. It is zero for a nested payload or a truncated list.
+    /// The Keccak-256 hash of the property's IRI. It is zero unless a rule rejected the value.
     pub property: B256,
     /// The reason for the rejection.
     pub reason: Error,

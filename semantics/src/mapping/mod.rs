@@ -8,6 +8,7 @@
 //! ```
 //!
 //! The mapping language is described in `docs/reference/mappings.md`.
+mod aggregate;
 mod compile;
 mod condition;
 mod content;
@@ -17,6 +18,7 @@ mod event_time;
 mod explain;
 mod observation;
 mod operand;
+mod parse;
 mod rule;
 mod run;
 mod selector;
@@ -219,6 +221,7 @@ impl Mapping {
     }
 
     /// Decodes the payload of a thing's message like [`Self::read`], and checks its timestamps against `message_time`.
+    /// If the payload exceeds the limit on steps or observations, the observations up to that limit are returned.
     ///
     /// # Errors
     /// Returns the same errors as [`Self::read`].

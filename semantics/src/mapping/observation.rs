@@ -41,6 +41,17 @@ const POSITION_EXPONENT: i8 = -7;
 /// 90 degrees, in units of 1e-7 degree.
 const RIGHT_ANGLE: i128 = 900_000_000;
 
+impl Property {
+    /// Returns the exponent of the property's observations. Only numbers use the model's exponent.
+    pub const fn value_exponent(&self) -> i8 {
+        match self.kind {
+            ValueKind::Number => self.exponent,
+            ValueKind::Position => POSITION_EXPONENT,
+            ValueKind::Text | ValueKind::Bool | ValueKind::Bytes => 0,
+        }
+    }
+}
+
 impl Observation {
     /// Converts the observation to a JSON object for display.
     pub fn to_value(&self, iri: &str) -> DocumentValue {

@@ -1,5 +1,6 @@
 //! Operands: values taken from a payload and transformed, before unit conversion.
 use super::{
+    aggregate::Aggregate,
     document::Members,
     selector::{CompileContext, Scope, Selector, part},
     table::Table,
@@ -16,10 +17,11 @@ use crate::{
 };
 
 /// A value source and its transformations. They are applied in this order: `match`, `point`, `absent`, `default`,
-/// `enum`, `table`, `scale`, `add`.
+/// `enum`, `table`, `scale`, `add`. An aggregate applies them to each element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Operand {
     pub(crate) source: OperandSource,
+    pub(crate) aggregate: Option<Aggregate>,
     /// The `match` pattern that extracts the value from a string.
     pub(crate) part: Option<Pattern>,
     /// The decimal separator of numbers in strings.
@@ -64,7 +66,7 @@ enum UnknownCode {
 }
 
 /// The members that an operand may have.
-pub(crate) const OPERAND: [&str; 13] = [
+pub(crate) const OPERAND: [&str; 15] = [
     "value",
     "compute",
     "with",
@@ -78,11 +80,16 @@ pub(crate) const OPERAND: [&str; 13] = [
     "table",
     "scale",
     "add",
+    "aggregate",
+    "over",
 ];
 
 impl Operand {
     /// Compiles an operand from the members of a rule.
     pub(crate) fn compile(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+        let aggregate = Aggregate::compile(members, context)?;
+        let in_each = context.in_each;
+        context.in_each |= aggregate.as_ref().is_some_and(|aggregate| aggregate.over.is_some());
         let source = match (members.get("value"), members.text("compute")?, members.get("constant")) {
             (Some(value), None, None) => OperandSource::Select(context.selector(value, &members.at("value"))?),
             (None, Some(text), None) => {
@@ -99,7 +106,8 @@ impl Operand {
                 return Err(members.invalid("value", "exactly one of value, compute, constant or position is required"));
             }
         };
-        Self::from(source, members)
+        context.in_each = in_each;
+        Ok(Self { aggregate, ..Self::from(source, members)? })
     }
 
     /// Compiles an operand whose selector is the member `name`. Without that member, falls back to [`Self::compile`].
@@ -110,6 +118,9 @@ impl Operand {
     ) -> Result<Self, Error> {
         match members.get(name) {
             None => Self::compile(members, context),
+            Some(_) if members.has("aggregate") || members.has("over") => {
+                Err(members.invalid(name, "cannot be aggregated; use value instead"))
+            }
             Some(value) if is_operand(value) => Self::standalone(value, &members.at(name), context),
             Some(value) => Self::from(OperandSource::Select(context.selector(value, &members.at(name))?), members),
         }
@@ -132,6 +143,7 @@ impl Operand {
         };
         Ok(Self {
             source,
+            aggregate: None,
             part: members.text("match")?.map(|text| part(text, &members.at("match"))).transpose()?,
             point,
             default: default.transpose()?,
@@ -167,6 +179,7 @@ impl Operand {
     fn untransformed(source: OperandSource) -> Self {
         Self {
             source,
+            aggregate: None,
             part: None,
             point: None,
             default: None,
@@ -180,6 +193,14 @@ impl Operand {
 
     /// Evaluates the operand against a payload. Returns `None` if there is no value.
     pub(crate) fn evaluate(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
+        match &self.aggregate {
+            Some(aggregate) => work.step().and_then(|()| aggregate.evaluate(self, scope, work)),
+            None => self.evaluate_one(scope, work),
+        }
+    }
+
+    /// Evaluates the operand without its aggregate.
+    pub(super) fn evaluate_one(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
         work.step()?;
         let raw = match &self.source {
             OperandSource::Select(selector) => scope.select(selector, work)?,
@@ -189,6 +210,11 @@ impl Operand {
                 expression.evaluate(&numbers(inputs, scope, work)?, work)?.map(RawValue::Number)
             }
         };
+        self.transform(raw, work)
+    }
+
+    /// Applies the operand's transformations to a value from its source.
+    pub(super) fn transform(&self, raw: Option<RawValue>, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
         if let Some(raw) = &raw {
             work.spend(prices::SCAN_BYTE, raw.size())?;
         }

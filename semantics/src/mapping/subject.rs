@@ -98,7 +98,7 @@ impl Subject {
             if let RawValue::Text(text) = &raw_value {
                 work.spend(prices::PARSE_BYTE, text.len())?;
             }
-            Ok(raw_value)
+            Ok::<_, Error>(raw_value)
         };
         match self {
             Self::Default => Ok(defaults.to_vec()),

@@ -3,7 +3,7 @@ use super::Format;
 use crate::json::DocumentValue;
 
 /// Iterates over the elements of an array or the named members of an object. In XML, a single element is treated as a
-/// list of one.
+/// list of one. Unreadable elements are included.
 pub(super) fn elements(
     container: Option<&DocumentValue>,
     format: Format,

@@ -115,13 +115,21 @@ impl RuleUnit {
                 error => error,
             });
         }
-        let number = raw_value.metered_number(work)?.ok_or_else(not_a_number)?;
+        let number = match raw_value {
+            // The operand has paid the base price, and a number needs no parsing.
+            RawValue::Number(number) => {
+                work.number_size(number.bits())?;
+                number.clone()
+            }
+            _ => raw_value.metered_number(work)?.ok_or_else(not_a_number)?,
+        };
         let record_unit = |codes: UnitVocabulary| match scope {
             Scope::Senml { current: Record { unit: Some(unit), .. }, .. } => Some((unit.clone(), codes)),
             _ => None,
         };
         let unit = match self {
             Self::Same => None,
+            Self::Fixed { text, .. } if text == to => None,
             Self::Fixed { conversion, .. } => {
                 work.number(number.bits().saturating_add(conversion.bits()))?;
                 return conversion.apply(&number);

@@ -17,6 +17,7 @@ use crate::{
     error::Error,
     meter::Work,
     number::Decimal,
+    recovery::Recovery,
     senml::{Measurement, Record},
 };
 use data::Data;
@@ -26,7 +27,12 @@ use std::collections::BTreeMap;
 ///
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the telegram is invalid or encrypted.
-pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Vec<Record>, Error> {
+pub(crate) fn parse(
+    bytes: &[u8],
+    now_ms: u64,
+    recovery: &mut Recovery,
+    work: &mut Work<'_>,
+) -> Result<Vec<Record>, Error> {
     let mut reader = MbusReader { bytes, at: 0 };
     let mut found = Vec::new();
     reader.frame(&mut found)?;
@@ -39,7 +45,14 @@ pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Ve
             0x0f | 0x1f => break,
             _ => {
                 work.number(64)?;
-                found.extend(reader.record()?);
+                match reader.record() {
+                    Ok(record) => found.extend(record),
+                    // The length of the record is unknown, so the following ones cannot be found.
+                    Err(error) => {
+                        recovery.skip(error)?;
+                        break;
+                    }
+                }
             }
         }
     }

@@ -4,7 +4,7 @@ use alloy_primitives::hex;
 
 fn read(digits: &str) -> Result<Vec<String>, Error> {
     let bytes = hex::decode(digits.replace([' ', '\n'], "")).unwrap();
-    let records = parse(&bytes, 0, &mut Work::new(&mut WorkCounter::default()))?;
+    let records = parse(&bytes, 0, &mut Recovery::default(), &mut Work::new(&mut WorkCounter::default()))?;
     let describe = |record: &Record| {
         let value = match record.value.as_ref().unwrap() {
             Measurement::Number(number) => number.to_string(),
@@ -93,7 +93,10 @@ fn rejects_truncated_telegrams() {
     let extended = |count: usize| format!("04{}{:02x} 01000000", "ff".repeat(count), 0x3b);
     assert!(read(&extended(9)).is_ok() && read(&extended(11)).is_err());
     let long = vec![0x2f; PAYLOAD_BYTES_MAX];
-    assert!(matches!(parse(&long, 0, &mut Work::new(&mut WorkCounter::default())), Err(Error::LimitExceeded { .. })));
+    assert!(matches!(
+        parse(&long, 0, &mut Recovery::default(), &mut Work::new(&mut WorkCounter::default())),
+        Err(Error::LimitExceeded { .. })
+    ));
 }
 
 #[test]

@@ -6,13 +6,15 @@ use crate::{
     limits::DEPTH_MAX,
     meter::{Work, prices},
     number::{Decimal, float32, float64},
+    recovery::Flaw,
+    text::lossless,
 };
 use std::collections::BTreeMap;
 
 /// Decodes a payload as the schema's root message.
 ///
 /// # Errors
-/// Returns [`Error::MalformedPayload`] if the payload violates the wire format or the schema, and
+/// Returns [`Error::MalformedPayload`] if the payload violates the wire format, and
 /// [`Error::LimitExceeded`] if it is nested too deeply or takes too many steps. Each message and each defaulted field
 /// is one step.
 pub(crate) fn parse(schema: &Schema, bytes: &[u8], work: &mut Work<'_>) -> Result<DocumentValue, Error> {
@@ -57,10 +59,16 @@ impl ProtobufReader<'_> {
                 }
                 continue;
             };
-            self.field(field, wire, &mut members, depth, work).map_err(|error| match error {
-                Error::NoValue => Error::payload(at, "field does not match its declared type"),
-                other => other,
-            })?;
+            let (end, next) = (self.end, if let WireValue::Length(next) = wire { next } else { self.at });
+            match self.field(field, wire, &mut members, depth, work) {
+                // The field's length is known, so the other fields can still be read.
+                Err(Error::NoValue) => {
+                    let flaw = Flaw::new(at, "field does not match its declared type");
+                    members.insert(field.name.clone(), DocumentValue::Invalid(flaw));
+                    (self.at, self.end) = (next, end);
+                }
+                outcome => outcome?,
+            }
         }
         for field in message.fields.values().filter(|field| !members.contains_key(&field.name)).collect::<Vec<_>>() {
             if let Some(value) = self.default(field) {
@@ -185,8 +193,7 @@ impl ProtobufReader<'_> {
                 name.map_or_else(|| DocumentValue::Number(number.into()), |name| DocumentValue::Text(name.clone()))
             }
             (ProtoType::Text, WireValue::Length(end)) => {
-                let text = std::str::from_utf8(self.take_until(end)).map_err(|_| Error::NoValue)?.to_owned();
-                DocumentValue::Text(text)
+                DocumentValue::Text(lossless(self.take_until(end)).into_owned())
             }
             (ProtoType::Bytes, WireValue::Length(end)) => DocumentValue::Bytes(self.take_until(end).to_vec()),
             (ProtoType::Message(message), WireValue::Length(end)) => {
@@ -324,7 +331,7 @@ mod tests {
     #[test]
     fn decodes_fields_by_type() {
         let all = "08 07 10 2b 1a08 0000ac41 0000803f 1d 00000040 20 01 28 01 3207 0a0161 1202 0a00";
-        assert!(to_json(SCHEMA, all).contains("field does not match its declared type"), "{}", to_json(SCHEMA, all));
+        assert!(to_json(SCHEMA, all).contains(r#""by_name":{"a":{"v":null}},"id":7"#), "{}", to_json(SCHEMA, all));
         let all = "08 07 10 2b 1a08 0000ac41 0000803f 1d 00000040 20 01 28 01 320e 0a0161 1209 09 0000000000003540 42 0178 58 fbffffffffffffffff01 f80105";
         let expected = concat!(
             r#"{"b":"x","by_name":{"a":{"v":21}},"id":7,"on":true,"raw":"","state":"ON","t":-22,"#,
@@ -343,7 +350,6 @@ mod tests {
             ("0b", "byte 1: groups"),
             ("08 ffffffffffffffffffff01", "byte 1: varint is longer than ten bytes"),
             ("1a03 000000", "byte 2: unexpected end of payload"),
-            ("4201ff", "byte 1: field does not match its declared type"),
         ] {
             assert!(to_json(SCHEMA, hex).contains(reason), "{hex}: {}", to_json(SCHEMA, hex));
         }

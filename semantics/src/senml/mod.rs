@@ -6,8 +6,8 @@ mod record;
 mod units;
 
 pub(crate) use record::VERSION_WITH_MORE_UNITS;
-pub(crate) use record::to_milliseconds;
 pub use record::{Measurement, Record, resolve};
+pub(crate) use record::{resolve_with, to_milliseconds};
 pub use units::to_ucum;
 pub(crate) use units::{from_ucum, is_secondary};
 

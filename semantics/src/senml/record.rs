@@ -5,6 +5,7 @@ use crate::{
     json::DocumentValue,
     meter::{self, Meter, prices},
     number::{Decimal, Rational, Rounding},
+    recovery::{Recovery, lost_rest},
 };
 use std::collections::BTreeMap;
 
@@ -84,6 +85,8 @@ struct BaseFields {
     value: Option<Decimal>,
     sum: Option<Decimal>,
     version: Option<i64>,
+    /// Whether records may have any name, a number in a string, or `null` as their value.
+    is_tolerant: bool,
 }
 
 /// Resolves a pack that was parsed from JSON or CBOR. `meter` is charged before each record and each addition.
@@ -93,41 +96,53 @@ struct BaseFields {
 /// offset, if a field has the wrong type, a name is invalid, a record has several values, the version is unknown or
 /// changes, or a must-understand field is unknown.
 pub fn resolve(pack: &DocumentValue, now_ms: u64, meter: &mut dyn Meter) -> Result<Vec<Record>, Error> {
-    let mut base = BaseFields::default();
-    let mut resolved = Vec::new();
-    if let Some(elements) = pack.get("e").and_then(DocumentValue::as_array) {
-        return resolve_legacy(pack, elements, &mut base, now_ms, meter);
+    resolve_with(pack, now_ms, &mut Recovery::default(), meter)
+}
+
+/// Resolves a pack like [`resolve`], and leaves the handling of invalid records to `recovery`.
+pub(crate) fn resolve_with(
+    pack: &DocumentValue,
+    now_ms: u64,
+    recovery: &mut Recovery,
+    meter: &mut dyn Meter,
+) -> Result<Vec<Record>, Error> {
+    let mut base = BaseFields { is_tolerant: recovery.is_enabled(), ..BaseFields::default() };
+    // The legacy format of LwM2M 1.0 (Core, section 6.4.4) and of SenML drafts is an object with base fields and a
+    // record array `e`. It uses different names for values.
+    let legacy = pack.get("e").and_then(DocumentValue::as_array);
+    if legacy.is_some() {
+        // The base fields may follow the records.
+        recovery.proceed()?;
+        let fields = ["bn", "bt", "bu"].into_iter().filter_map(|name| Some((name, pack.get(name)?))).collect();
+        update_base(&fields, &mut base).map_err(|reason| reason.at(0))?;
     }
-    let records = pack.as_array().ok_or(Error::payload(0, "pack must be an array"))?;
-    for (position, record) in records.iter().enumerate() {
-        let fields = record.as_object().ok_or(Error::payload(position, "record must be an object"))?;
-        resolved.extend(resolve_record(fields, &mut base, now_ms, meter).map_err(|reason| reason.at(position))?);
+    let records = legacy.or(pack.as_array()).ok_or(Error::payload(0, "pack must be an array"))?;
+    let mut resolved = Vec::new();
+    for (position, record) in records.iter().enumerate().filter(|(_, record)| lost_rest(record).is_none()) {
+        let outcome = match record.as_object() {
+            Some(fields) if legacy.is_some() => resolve_record(&renamed(fields), &mut base, now_ms, meter),
+            Some(fields) => resolve_record(fields, &mut base, now_ms, meter),
+            None => Err(RecordError::Reason("record must be an object")),
+        };
+        match outcome {
+            Ok(record) => resolved.extend(record),
+            Err(error @ RecordError::Pack(_)) => return Err(error.at(position)),
+            Err(error @ RecordError::Base(_)) => {
+                recovery.skip(error.at(position))?;
+                break;
+            }
+            Err(error) => recovery.skip(error.at(position))?,
+        }
     }
     Ok(resolved)
 }
 
-/// Resolves the legacy format of LwM2M 1.0 (Core, section 6.4.4) and of SenML drafts. It is an object with base fields
-/// and a record array `e`, and it uses different names for values.
-fn resolve_legacy(
-    pack: &DocumentValue,
-    elements: &[DocumentValue],
-    base: &mut BaseFields,
-    now_ms: u64,
-    meter: &mut dyn Meter,
-) -> Result<Vec<Record>, Error> {
-    let known = [("bn", "bn"), ("bt", "bt"), ("bu", "bu")];
-    let fields = known.iter().filter_map(|(name, new)| pack.get(name).map(|value| (*new, value))).collect();
-    update_base(&fields, base).map_err(|reason| reason.at(0))?;
-    let mut resolved = Vec::new();
-    for (position, element) in elements.iter().enumerate() {
-        let fields = element.as_object().ok_or(Error::payload(position, "record must be an object"))?;
-        let renamed = fields.iter().map(|(name, value)| {
-            let known = LEGACY_VALUE_NAMES.iter().find(|(before, _)| before == name);
-            (known.map_or(name.clone(), |(_, name)| (*name).to_owned()), value.clone())
-        });
-        resolved.extend(resolve_record(&renamed.collect(), base, now_ms, meter).map_err(|reason| reason.at(position))?);
-    }
-    Ok(resolved)
+fn renamed(fields: &BTreeMap<String, DocumentValue>) -> BTreeMap<String, DocumentValue> {
+    let renamed = fields.iter().map(|(name, value)| {
+        let known = LEGACY_VALUE_NAMES.iter().find(|(before, _)| before == name);
+        (known.map_or(name.clone(), |(_, name)| (*name).to_owned()), value.clone())
+    });
+    renamed.collect()
 }
 
 /// The legacy value field names and their RFC 8428 equivalents.
@@ -135,14 +150,19 @@ const LEGACY_VALUE_NAMES: [(&str, &str); 3] = [("sv", "vs"), ("bv", "vb"), ("ov"
 
 /// An error in a record whose index has not been attached yet.
 enum RecordError {
+    /// The record is invalid.
     Reason(&'static str),
+    /// The base fields are uncertain, so the following records cannot be resolved either.
+    Base(&'static str),
+    /// RFC 8428 forbids using any part of the pack.
+    Pack(&'static str),
     Error(Error),
 }
 
 impl RecordError {
     fn at(self, position: usize) -> Error {
         match self {
-            Self::Reason(reason) => Error::payload(position, reason),
+            Self::Reason(reason) | Self::Base(reason) | Self::Pack(reason) => Error::payload(position, reason),
             Self::Error(error) => error,
         }
     }
@@ -168,16 +188,22 @@ fn resolve_record(
         match label {
             Some(label) => {
                 if known.insert(label, value).is_some() {
-                    return Err(RecordError::Reason("duplicate field"));
+                    return Err(RecordError::Base("duplicate field"));
                 }
             }
-            None if name.ends_with('_') => return Err(RecordError::Reason("unknown must-understand field")),
+            None if name.ends_with('_') => return Err(RecordError::Pack("unknown must-understand field")),
             None => {
                 other.insert(name.clone(), value.clone());
             }
         }
     }
-    update_base(&known, base)?;
+    update_base(&known, base).map_err(|error| match error {
+        RecordError::Reason(reason) => RecordError::Base(reason),
+        other => other,
+    })?;
+    if base.is_tolerant && known.get("v") == Some(&&DocumentValue::Null) {
+        return Ok(None);
+    }
     let value = measurement(&known, base, meter)?;
     let sum = match (number(&known, "s")?, &base.sum) {
         (None, None) => None,
@@ -194,7 +220,9 @@ fn resolve_record(
     // Each record copies the whole base name.
     meter.spend(prices::SCAN_BYTE.saturating_mul(u64::try_from(base.name.len()).unwrap_or(u64::MAX)))?;
     let name = format!("{}{}", base.name, text(&known, "n")?.unwrap_or_default());
-    check_name(&name)?;
+    if !base.is_tolerant || name.is_empty() {
+        check_name(&name)?;
+    }
     let written = add_optional(number(&known, "t")?, base.time.clone(), meter)?;
     let time = time(&written, now_ms, meter)?;
     Ok(Some(Record {
@@ -215,9 +243,9 @@ fn update_base(known: &BTreeMap<&str, &DocumentValue>, base: &mut BaseFields) ->
         let version = version.to_i32().map(i64::from);
         let is_known = |version: &i64| (1..=VERSION).contains(version) || *version == VERSION_WITH_MORE_UNITS;
         let version = version.filter(is_known);
-        let version = version.ok_or(RecordError::Reason("unsupported version; expected 1 to 10 or 26"))?;
+        let version = version.ok_or(RecordError::Pack("unsupported version; expected 1 to 10 or 26"))?;
         if base.version.replace(version).is_some_and(|before| before != version) {
-            return Err(RecordError::Reason("version changes within the pack"));
+            return Err(RecordError::Pack("version changes within the pack"));
         }
     }
     if let Some(name) = text(known, "bn")? {
@@ -240,7 +268,10 @@ fn measurement(
     meter: &mut dyn Meter,
 ) -> Result<Option<Measurement>, RecordError> {
     let mut found = Vec::new();
-    if let Some(value) = number(known, "v")? {
+    let quoted = known.get("v").and_then(|value| value.as_text()).filter(|_| base.is_tolerant && base.value.is_none());
+    if let Some(text) = quoted {
+        found.push(Measurement::Text(text.to_owned()));
+    } else if let Some(value) = number(known, "v")? {
         found.push(Measurement::Number(add_optional(Some(value), base.value.clone(), meter)?));
     }
     if let Some(value) = text(known, "vs")? {

@@ -54,7 +54,8 @@ fn booleans(bytes: &[u8]) -> Option<Elements> {
 
 /// Decodes an array of NUL-terminated strings.
 fn strings(bytes: &[u8]) -> Option<Elements> {
-    let strings = std::str::from_utf8(bytes).ok()?.split_terminator('\0');
+    let text = crate::text::lossless(bytes);
+    let strings = text.split_terminator('\0');
     let fits = strings.clone().nth(ARRAY_ELEMENTS_MAX).is_none();
     fits.then(|| strings.map(|text| Some(Measurement::Text(text.to_owned()))).collect())
 }

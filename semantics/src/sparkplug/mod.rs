@@ -7,7 +7,7 @@
 //! - Template members and data set columns are prefixed with the parent metric's name, as in `Motor 1/Speed`. Each data
 //!   set row yields one record per column.
 //! - An array yields one record per element, all with the same name.
-//! - A metric whose quality is not good is skipped.
+//! - A metric whose quality is not good, or that has a field of the wrong type, is skipped.
 mod array;
 
 use crate::{
@@ -88,7 +88,9 @@ fn collect(
     for metric in parent.get("metrics").and_then(DocumentValue::as_array).unwrap_or_default() {
         work.number(64)?;
         work.spend(prices::PARSE_BYTE, prefix.len())?;
-        if metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
+        let mut fields = metric.as_object().into_iter().flat_map(BTreeMap::values);
+        let is_flawed = fields.any(|field| matches!(field, DocumentValue::Invalid(_)));
+        if is_flawed || metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
             continue;
         }
         let name = match (metric.get("name").and_then(DocumentValue::as_text), number(metric, "alias")) {

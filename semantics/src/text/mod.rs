@@ -61,10 +61,32 @@ pub(crate) fn charge_match(text: &str, work: &mut Work<'_>) -> Result<(), Error>
     work.spend(prices::SCAN_BYTE, text.len())
 }
 
-/// Decodes bytes as UTF-8, falling back to ISO 8859-1, which embedded devices often use for `°`.
+/// Decodes a document as UTF-16 if it has that byte order mark, and otherwise like [`lossless`]. The mark is removed.
 pub(crate) fn decoded(bytes: &[u8]) -> Cow<'_, str> {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Cow::Borrowed(text.trim_start_matches('\u{feff}')),
-        Err(_) => Cow::Owned(bytes.iter().copied().map(char::from).collect()),
+    from_utf16(bytes).map_or_else(|| lossless(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)), Cow::Owned)
+}
+
+/// Decodes UTF-8. Any other byte is read as ISO 8859-1, which embedded devices often use for `°` and `µ`.
+pub(crate) fn lossless(bytes: &[u8]) -> Cow<'_, str> {
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        return Cow::Borrowed(text);
     }
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().copied().map(char::from));
+    }
+    Cow::Owned(text)
+}
+
+/// Decodes a document that starts with a UTF-16 byte order mark, as Windows programs write it.
+pub(crate) fn from_utf16(bytes: &[u8]) -> Option<String> {
+    let (pairs, _) = bytes.as_chunks::<2>();
+    let (unit, pairs): (fn([u8; 2]) -> u16, _) = match pairs {
+        [[0xff, 0xfe], pairs @ ..] => (u16::from_le_bytes, pairs),
+        [[0xfe, 0xff], pairs @ ..] => (u16::from_be_bytes, pairs),
+        _ => return None,
+    };
+    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
+    Some(characters.map(|character| character.unwrap_or(char::REPLACEMENT_CHARACTER)).collect())
 }

@@ -1,16 +1,16 @@
 //! A single-pass XML parser.
 use super::Element;
-use crate::error::Error;
+use crate::{error::Error, text};
 
-/// Parses a document and returns its root element. Elements may be nested `depth_max` levels deep.
+/// Parses a document and returns its root element. Elements may be nested `depth_max` levels deep. Bytes that are not
+/// UTF-8 are read as ISO 8859-1, and trailing NUL bytes are ignored.
 ///
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the document is not well-formed, and [`Error::LimitExceeded`] if it is nested
 /// too deeply.
 pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<Element, Error> {
-    let text = std::str::from_utf8(bytes).map_err(|error| Error::payload(error.valid_up_to(), "invalid UTF-8"))?;
-    let mut reader = XmlReader { text, at: 0, depth_max };
-    reader.take("\u{feff}");
+    let text = text::decoded(bytes);
+    let mut reader = XmlReader { text: text.trim_end_matches('\0'), at: 0, depth_max };
     reader.skip_misc()?;
     let root = reader.element(0)?;
     reader.skip_misc()?;
@@ -54,7 +54,7 @@ impl<'a> XmlReader<'a> {
         }
         loop {
             let plain = self.take_until('<')?;
-            element.text.push_str(&self.decoded(plain)?);
+            element.text.push_str(&unescaped(plain));
             if self.take("</") {
                 if self.name()? != full_name {
                     return Err(self.error("end tag does not match the start tag"));
@@ -113,7 +113,7 @@ impl<'a> XmlReader<'a> {
             return Err(self.error("attribute value must be quoted"));
         }
         let text = self.take_through(quote)?;
-        if text.contains('<') { Err(self.error("< must be escaped as &lt;")) } else { self.decoded(text) }
+        if text.contains('<') { Err(self.error("< must be escaped as &lt;")) } else { Ok(unescaped(text)) }
     }
 
     /// Returns the text before `end` and leaves the cursor at `end`.
@@ -130,20 +130,6 @@ impl<'a> XmlReader<'a> {
         let at = rest.find(end).ok_or_else(|| self.error("unexpected end of document"))?;
         self.advance(at.saturating_add(end.len()));
         Ok(rest.get(..at).unwrap_or_default())
-    }
-
-    /// Resolves the entity references in `text`.
-    fn decoded(&self, text: &str) -> Result<String, Error> {
-        let mut out = String::with_capacity(text.len());
-        let mut rest = text;
-        while let Some((before, after)) = rest.split_once('&') {
-            let (entity, tail) = after.split_once(';').ok_or_else(|| self.error("& must be escaped as &amp;"))?;
-            out.push_str(before);
-            out.push(character(entity).ok_or_else(|| self.error("unknown entity"))?);
-            rest = tail;
-        }
-        out.push_str(rest);
-        Ok(out)
     }
 
     fn skip_whitespace(&mut self) {
@@ -186,6 +172,19 @@ fn local(name: &str) -> &str {
     name.rsplit(':').next().unwrap_or(name)
 }
 
+/// Resolves the entity references in `text`. An ampersand that does not start a known reference stands for itself.
+fn unescaped(text: &str) -> String {
+    let mut parts = text.split('&');
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let reference = part.split_once(';').and_then(|(entity, tail)| Some((character(entity)?, tail)));
+        let (first, tail) = reference.unwrap_or(('&', part));
+        out.push(first);
+        out.push_str(tail);
+    }
+    out
+}
+
 /// Returns the character for a predefined entity or a character reference.
 fn character(entity: &str) -> Option<char> {
     match entity {
@@ -225,6 +224,7 @@ mod tests {
             ("<s xmlns='urn:s' xmlns:b=\"urn:b\"><v>1</v><b:v>2</b:v><w/></s>", r#"{"s":{"v":["1","2"],"w":""}}"#),
             ("<t>&lt;&#176;&#xe9;<![CDATA[<b>&amp;]]>&gt;</t>", r#"{"t":"<°é<b>&amp;>"}"#),
             ("<t a=\"&quot;1&quot;\"/>", r#"{"t":{"@a":"\"1\""}}"#),
+            ("<t>a & b&nbsp;</t>\0", r#"{"t":"a & b&nbsp;"}"#),
             // U+038B is unassigned, but it is a valid name character regardless of the Unicode version.
             ("<größe\u{38b}>1</größe\u{38b}>", "{\"größe\u{38b}\":\"1\"}"),
         ] {
@@ -241,9 +241,7 @@ mod tests {
             ("<t></s>", 6),
             ("<t></t><t/>", 7),
             ("<t a=1/>", 5),
-            ("<t>&nbsp;</t>", 9),
             ("<!DOCTYPE t><t/>", 0),
-            ("<t>a & b</t>", 8),
             ("<1/>", 1),
         ] {
             match read(text) {

@@ -127,6 +127,7 @@ impl StateKey<'_> {
 pub(crate) const LOG_BLOCK: u8 = 0;
 pub(crate) const LOG_ADDRESS: u8 = 1;
 pub(crate) const LOG_TOPIC_0: u8 = 2;
+pub(crate) const LOG_TOPIC_PAIR: u8 = 6;
 
 /// A value by which logs are indexed.
 ///
@@ -141,6 +142,8 @@ pub(crate) enum LogKey {
     Any,
     Address(Address),
     Topic(u8, B256),
+    /// A value that is both topic 1 and topic 2 of a log. It replaces those two keys.
+    TopicPair(B256),
 }
 
 impl LogKey {
@@ -154,6 +157,10 @@ impl LogKey {
             }
             Self::Topic(position, topic) => {
                 key.push(LOG_TOPIC_0.saturating_add(*position));
+                key.extend_from_slice(topic.as_slice());
+            }
+            Self::TopicPair(topic) => {
+                key.push(LOG_TOPIC_PAIR);
                 key.extend_from_slice(topic.as_slice());
             }
         }

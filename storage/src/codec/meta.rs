@@ -13,6 +13,9 @@
 //! | `part`, position | The 32-byte root of a trie that lacks the part at this position; see [`crate::Restore`]. |
 //! | `observed` | The be8 number of the next block to add to the observation index. Absent if there is no index. |
 //! | `first_observed` | The be8 number of the first block whose observations are retained. |
+//! | `observed_backfill_start` | The be8 number of the first backfilled block that is indexed but not yet visible. |
+//! | `observed_backfill_end` | The be8 number of the next backfilled block to index. |
+//! | `observed_lead` | The most by which an observation has been ahead of its block, as be8 milliseconds. |
 //! | `content_mark` | The 32-byte blob hash at which the next scrub resumes. If absent, all blobs are scrubbed. |
 //! | `sought_content` | The 32-byte hash of a missing blob without a reference record; see [`crate::Restore`]. |
 use super::RecordCursor;
@@ -30,6 +33,9 @@ pub(crate) const PIECE: &[u8] = b"piece";
 pub(crate) const MISSING_PART: &[u8] = b"part";
 pub(crate) const OBSERVED: &[u8] = b"observed";
 pub(crate) const FIRST_OBSERVED: &[u8] = b"first_observed";
+pub(crate) const OBSERVED_BACKFILL_START: &[u8] = b"observed_backfill_start";
+pub(crate) const OBSERVED_BACKFILL_END: &[u8] = b"observed_backfill_end";
+pub(crate) const OBSERVED_LEAD: &[u8] = b"observed_lead";
 pub(crate) const SOUGHT_CONTENT: &[u8] = b"sought_content";
 pub(crate) const CONTENT_MARK: &[u8] = b"content_mark";
 

@@ -16,9 +16,11 @@ use crate::StorageError;
 /// 2. Adds the columns `certificates`, `validator_changes` and `evidence`.
 /// 3. Adds the columns `observations`, `observation_index`, `bindings`, `content` and `content_refs`. Blobs that were
 ///    stored earlier remain in the `code` column.
+/// 4. Stores observations as compact rows, and adds the columns `observation_blocks`, `observation_directory` and
+///    `observation_names`.
 ///
 /// An older directory is upgraded when it is opened for writing.
-pub const FORMAT_VERSION: u32 = 3;
+pub const FORMAT_VERSION: u32 = 4;
 
 /// A sequential decoder for one record.
 pub(crate) struct RecordCursor<'a> {

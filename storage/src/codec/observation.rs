@@ -1,88 +1,290 @@
 //! Keys and records of the observation index.
 //!
+//! Every integer below is a compact integer: one byte if it is below 224, and otherwise the byte 223 + n followed by n
+//! big-endian bytes. This encoding sorts numerically, and no integer is a prefix of another.
+//!
 //! ```text
-//! column              key                                              value
-//! observations        be8 block, be4 ordinal                           observation record
-//! observation_index   1 byte kind, value 32, be8 block, be4 ordinal    empty
-//! bindings            contract 20, key 32, be8 block, be4 log index    mapping ID 32 (zero removes the binding)
+//! column                  key                                                value
+//! observation_blocks      block                                              the block's rows
+//! observations            bucket, name, time in bucket, block, row index     row body
+//! observation_index       epoch, name, block                                 empty
+//!                         epoch, 0, bucket, block                            empty
+//! observation_directory   0, name, block                                     empty
+//!                         1, name, bucket, block                             empty
+//!                         2, source, subject, property, bucket, block        empty
+//! observation_names       0, name 32         and     1, number               the other one
+//!                         2, field           and     3, number               the other one
+//!                         4, instance 32                                     fleet 32
+//! bindings                contract 20, key 32, be8 block, be4 log index      mapping ID 32 (zero removes the binding)
 //!
-//! index key kinds: 0 subject, 1 source, 2 property
-//!
-//! observation record:
-//! 1 byte      origin: 0 observed, 1 event, 2 call, 3 translation
-//! be4         transaction index in the block
-//! be4         log index in the block, or ff ff ff ff if there is no log
-//! 32 bytes    source
-//! 32 bytes    mapping ID
-//! 32 bytes    subject
-//! 32 bytes    property
-//! 1 byte      value kind: 0 number, 1 string, 2 boolean, 3 bytes, 4 position
-//! 32 bytes    number, two's complement
-//! 1 byte      exponent, two's complement
-//! be8         time, Unix milliseconds
-//! 1 byte      time source: 0 payload, 1 message, 2 fallback
-//! be2         unit length n
-//! n bytes     unit
-//! remainder   string or bytes
+//! row of a block   source, zigzag(time - time of the previous row), 2 * body length + is_listed, body
+//! row body         partner, transaction, log index + 1 (0 without a log), values
+//! partner          0 if source and subject are the name under which the row is stored, 2 * subject if that name is the
+//!                  source, and 2 * source + 1 if it is the subject
+//! value            2 * field + has_data, zigzag(number), and with data: length, data
+//! field            origin, mapping, fleet (or 0), property, kind, exponent as a byte, time source, trust level,
+//!                  possible duplicate, then the unit
 //! ```
 use super::RecordCursor;
-use crate::{
-    StorageError,
-    columns::Column,
-    observations::{ObservationOrigin, ObservationPosition, ObservationRecord},
-};
+use crate::{StorageError, columns::Column, observations::ObservationOrigin};
 use alloy_primitives::{Address, B256, Bytes, U256};
 
-/// The log index that encodes the absence of a log.
-const NO_LOG: u32 = u32::MAX;
-/// The size of a record without its unit and data.
-const FIXED_BYTES: usize = 1 + 4 + 4 + 4 * 32 + 1 + 32 + 1 + 8 + 1 + 2;
+/// The first byte of a compact integer with one further byte. Smaller integers are their own encoding.
+const LONG: u8 = 224;
+/// A bucket spans 2^22 ms of event time, or 70 minutes. Larger buckets are rewritten more often by compactions, and
+/// smaller ones cost a query more seeks.
+const BUCKET_BITS: u32 = 22;
+/// An epoch spans 2^12 blocks.
+const EPOCH_BITS: u32 = 12;
 
-/// A value by which observations are indexed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ObservationKey {
-    Subject(B256),
-    Source(B256),
-    Property(B256),
+/// The name under which `observation_index` lists the buckets of each block. Real names start at 1.
+pub(crate) const BUCKETS: u64 = 0;
+/// The directory entries that list the epochs in which a name occurs.
+pub(crate) const EPOCHS_OF_NAME: u64 = 0;
+/// The directory entries that list the buckets in which a source or subject occurs.
+pub(crate) const BUCKETS_OF_NAME: u64 = 1;
+/// The directory entries that list the buckets in which a source reports a property of a subject.
+pub(crate) const BUCKETS_OF_SERIES: u64 = 2;
+/// The first byte of the key under which the fleet of an instance is stored.
+const FLEET_OF: u8 = 4;
+
+pub(crate) const fn bucket_of(time_ms: u64) -> u64 {
+    time_ms >> BUCKET_BITS
 }
 
-impl ObservationKey {
-    /// Returns the index keys of an observation.
-    pub(crate) const fn for_record(record: &ObservationRecord) -> [Self; 3] {
-        [Self::Subject(record.subject), Self::Source(record.source), Self::Property(record.property)]
+pub(crate) const fn bucket_start(bucket: u64) -> u64 {
+    bucket << BUCKET_BITS
+}
+
+pub(crate) const fn epoch_of(block: u64) -> u64 {
+    block >> EPOCH_BITS
+}
+
+/// Returns the first and the last block of the epoch that contains `block`.
+pub(crate) const fn epoch_around(block: u64) -> (u64, u64) {
+    (epoch_of(block) << EPOCH_BITS, block | !(u64::MAX << EPOCH_BITS))
+}
+
+/// The observations of one message that share their subject and time. Names and fields are dictionary numbers.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Row {
+    pub(crate) source: u64,
+    pub(crate) subject: u64,
+    pub(crate) time_ms: u64,
+    pub(crate) transaction: u32,
+    pub(crate) log: Option<u32>,
+    pub(crate) values: Vec<Value>,
+}
+
+/// One value of a [`Row`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Value {
+    pub(crate) field: u64,
+    pub(crate) number: U256,
+    pub(crate) data: Bytes,
+}
+
+/// The attributes of an observation that repeat across messages and devices. They are stored once, in the dictionary.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Field {
+    pub(crate) origin: ObservationOrigin,
+    pub(crate) mapping: u64,
+    /// The fleet of the source, or zero.
+    pub(crate) fleet: u64,
+    pub(crate) property: u64,
+    pub(crate) kind: u8,
+    pub(crate) exponent: i8,
+    pub(crate) time_source: u8,
+    pub(crate) trust_level: u8,
+    pub(crate) possible_duplicate: bool,
+    pub(crate) unit: String,
+}
+
+/// A row in the record of a block, whose body has not been decoded yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockRow<'a> {
+    pub(crate) source: u64,
+    pub(crate) time_ms: u64,
+    /// Whether the row wrote directory entries, which are deleted with it.
+    pub(crate) is_listed: bool,
+    pub(crate) body: &'a [u8],
+}
+
+/// Appends a compact integer.
+pub(crate) fn put_integer(bytes: &mut Vec<u8>, integer: u64) {
+    put_digits(bytes, &integer.to_be_bytes()[integer.leading_zeros() as usize / 8..]);
+}
+
+/// Appends a compact integer that is given as big-endian bytes without leading zeros.
+fn put_digits(bytes: &mut Vec<u8>, digits: &[u8]) {
+    match digits {
+        [] => bytes.push(0),
+        [small] if *small < LONG => bytes.push(*small),
+        digits => {
+            // An integer has 1 to 32 digits here.
+            bytes.push(LONG.saturating_add(digits.len().saturating_sub(1) as u8));
+            bytes.extend_from_slice(digits);
+        }
+    }
+}
+
+/// Encodes a sequence of compact integers.
+pub(crate) fn key(integers: &[u64]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(32);
+    integers.iter().for_each(|integer| put_integer(&mut bytes, *integer));
+    bytes
+}
+
+impl<'a> RecordCursor<'a> {
+    /// Reads a compact integer that fits in `T`.
+    pub(crate) fn integer<T: TryFrom<u64>>(&mut self) -> Result<T, StorageError> {
+        let digits = self.digits()?;
+        let integer = digits.iter().fold(0u64, |integer, digit| integer << 8 | u64::from(*digit));
+        let integer = T::try_from(integer).ok().filter(|_| digits.len() <= 8);
+        integer.ok_or_else(|| self.corrupt("an integer is out of range".into()))
     }
 
-    pub(crate) fn prefix(&self) -> [u8; 33] {
-        let (kind, value) = match self {
-            Self::Subject(value) => (0, value),
-            Self::Source(value) => (1, value),
-            Self::Property(value) => (2, value),
+    fn digits(&mut self) -> Result<&'a [u8], StorageError> {
+        let first = self.take(1)?;
+        match first[0].checked_sub(LONG) {
+            None => Ok(first),
+            Some(more) => self.take(usize::from(more).saturating_add(1)),
+        }
+    }
+
+    /// Returns whether all bytes have been read.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+}
+
+/// Returns the key of a row in `observations`.
+pub(crate) fn row_key(name: u64, time_ms: u64, block: u64, index: u32) -> Vec<u8> {
+    let bucket = bucket_of(time_ms);
+    key(&[bucket, name, time_ms.wrapping_sub(bucket_start(bucket)), block, index.into()])
+}
+
+impl Row {
+    /// Encodes the body for storage under `name`, which is the row's source or subject.
+    pub(crate) fn encode(&self, name: u64) -> Vec<u8> {
+        let partner = match (name == self.source, name == self.subject) {
+            (true, true) => 0,
+            (true, false) => self.subject << 1,
+            (false, _) => self.source << 1 | 1,
         };
-        let mut key = [kind; 33];
-        key[1..].copy_from_slice(value.as_slice());
-        key
+        let log = self.log.map_or(0, |log| u64::from(log).saturating_add(1));
+        let mut bytes = key(&[partner, self.transaction.into(), log]);
+        for Value { field, number, data } in &self.values {
+            put_integer(&mut bytes, field << 1 | u64::from(!data.is_empty()));
+            let doubled = number.wrapping_shl(1);
+            let zigzag = if number.bit(255) { !doubled } else { doubled };
+            put_digits(&mut bytes, &zigzag.to_be_bytes::<32>()[zigzag.leading_zeros() / 8..]);
+            if !data.is_empty() {
+                put_integer(&mut bytes, data.len() as u64);
+                bytes.extend_from_slice(data);
+            }
+        }
+        bytes
     }
 
-    pub(crate) fn at(&self, position: ObservationPosition) -> [u8; 45] {
-        let mut key = [0; 45];
-        key[..33].copy_from_slice(&self.prefix());
-        key[33..].copy_from_slice(&position_key(position));
-        key
+    /// Replaces this row with the one whose `body` is stored under `name`. Scans reuse one row to avoid allocations.
+    pub(crate) fn decode(&mut self, name: u64, time_ms: u64, body: &[u8]) -> Result<(), StorageError> {
+        let mut cursor = RecordCursor::new(Column::Observations.name(), body);
+        (self.source, self.subject) = match cursor.integer::<u64>()? {
+            0 => (name, name),
+            partner if partner & 1 == 0 => (name, partner >> 1),
+            partner => (partner >> 1, name),
+        };
+        self.time_ms = time_ms;
+        self.transaction = cursor.integer()?;
+        let log = cursor.integer::<u64>()?.checked_sub(1).map(u32::try_from).transpose();
+        self.log = log.map_err(|_| cursor.corrupt("a log index is out of range".into()))?;
+        self.values.clear();
+        while !cursor.is_empty() {
+            let field: u64 = cursor.integer()?;
+            let zigzag = U256::from_be_slice(cursor.digits()?);
+            let number = if zigzag.bit(0) { !zigzag.wrapping_shr(1) } else { zigzag.wrapping_shr(1) };
+            let data = match field & 1 {
+                0 => Bytes::new(),
+                _ => cursor.integer().and_then(|length| cursor.take(length)).map(Bytes::copy_from_slice)?,
+            };
+            self.values.push(Value { field: field >> 1, number, data });
+        }
+        Ok(())
     }
 }
 
-/// Encodes a be8 block number followed by a be4 ordinal.
-pub(crate) fn position_key(position: ObservationPosition) -> [u8; 12] {
-    super::key::chunk_key(position.block, position.ordinal)
+impl BlockRow<'_> {
+    /// Returns the subject without decoding the values.
+    pub(crate) fn subject(&self) -> Result<u64, StorageError> {
+        let partner: u64 = RecordCursor::new(Column::ObservationBlocks.name(), self.body).integer()?;
+        Ok(if partner == 0 { self.source } else { partner >> 1 })
+    }
+
+    /// Appends the row to the record of a block, whose last row has the time `previous_ms` (zero for the first row).
+    pub(crate) fn encode(&self, previous_ms: u64, record: &mut Vec<u8>) {
+        let step = self.time_ms.wrapping_sub(previous_ms);
+        put_integer(record, self.source);
+        put_integer(record, if step >> 63 == 1 { !(step << 1) } else { step << 1 });
+        put_integer(record, (self.body.len() as u64) << 1 | u64::from(self.is_listed));
+        record.extend_from_slice(self.body);
+    }
 }
 
-/// Decodes the position at the end of a key.
-pub(crate) fn decode_position(column: Column, key: &[u8]) -> Result<ObservationPosition, StorageError> {
-    let corrupt =
-        || StorageError::Corrupt { column: column.name(), reason: format!("invalid key length {}", key.len()) };
-    let start = key.len().checked_sub(12).ok_or_else(corrupt)?;
-    let mut cursor = RecordCursor::new(column.name(), key.get(start..).unwrap_or_default());
-    Ok(ObservationPosition { block: cursor.u64()?, ordinal: cursor.u32()? })
+/// Splits the record of a block into its rows.
+pub(crate) fn decode_block(record: &[u8]) -> Result<Vec<BlockRow<'_>>, StorageError> {
+    let mut cursor = RecordCursor::new(Column::ObservationBlocks.name(), record);
+    let (mut rows, mut time_ms) = (Vec::new(), 0u64);
+    while !cursor.is_empty() {
+        let (source, step, length): (u64, u64, usize) = (cursor.integer()?, cursor.integer()?, cursor.integer()?);
+        time_ms = time_ms.wrapping_add(if step & 1 == 1 { !(step >> 1) } else { step >> 1 });
+        rows.push(BlockRow { source, time_ms, is_listed: length & 1 == 1, body: cursor.take(length >> 1)? });
+    }
+    Ok(rows)
+}
+
+impl Field {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut bytes = key(&[
+            self.origin as u64,
+            self.mapping,
+            self.fleet,
+            self.property,
+            self.kind.into(),
+            self.exponent.cast_unsigned().into(),
+            self.time_source.into(),
+            self.trust_level.into(),
+            self.possible_duplicate.into(),
+        ]);
+        bytes.extend_from_slice(self.unit.as_bytes());
+        bytes
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let column = Column::ObservationNames.name();
+        let mut cursor = RecordCursor::new(column, bytes);
+        let origin: usize = cursor.integer()?;
+        Ok(Self {
+            origin: *ObservationOrigin::ALL
+                .get(origin)
+                .ok_or_else(|| cursor.corrupt(format!("unknown origin {origin}")))?,
+            mapping: cursor.integer()?,
+            fleet: cursor.integer()?,
+            property: cursor.integer()?,
+            kind: cursor.integer()?,
+            exponent: cursor.integer::<u8>()?.cast_signed(),
+            time_source: cursor.integer()?,
+            trust_level: cursor.integer()?,
+            possible_duplicate: cursor.integer::<u8>()? != 0,
+            unit: String::from_utf8(cursor.rest().to_vec())
+                .map_err(|_| StorageError::Corrupt { column, reason: "a unit is not valid UTF-8".into() })?,
+        })
+    }
+}
+
+/// Returns the key in `observation_names` under which the fleet of an instance is stored.
+pub(crate) fn fleet_key(instance: &B256) -> Vec<u8> {
+    [&[FLEET_OF], instance.as_slice()].concat()
 }
 
 /// Encodes a 20-byte contract address, a 32-byte key, a be8 block number and a be4 log index.
@@ -94,133 +296,104 @@ pub(crate) fn binding_key(contract: &Address, key: &B256, block: u64, log: u32) 
     bytes
 }
 
-pub(crate) fn encode_observation(record: &ObservationRecord) -> Result<Vec<u8>, StorageError> {
-    let mut bytes = Vec::with_capacity(FIXED_BYTES.saturating_add(record.unit.len()).saturating_add(record.data.len()));
-    let unit_bytes = u16::try_from(record.unit.len()).map_err(|_| StorageError::Corrupt {
-        column: Column::Observations.name(),
-        reason: format!("unit too long: {} bytes", record.unit.len()),
-    })?;
-    bytes.push(record.origin as u8);
-    bytes.extend_from_slice(&record.transaction.to_be_bytes());
-    bytes.extend_from_slice(&record.log.unwrap_or(NO_LOG).to_be_bytes());
-    for word in [&record.source, &record.mapping_id, &record.subject, &record.property] {
-        bytes.extend_from_slice(word.as_slice());
-    }
-    bytes.push(record.kind);
-    bytes.extend_from_slice(&record.number.to_be_bytes::<32>());
-    bytes.extend_from_slice(&record.exponent.to_be_bytes());
-    bytes.extend_from_slice(&record.time_ms.to_be_bytes());
-    bytes.push(record.time_source);
-    bytes.extend_from_slice(&unit_bytes.to_be_bytes());
-    bytes.extend_from_slice(record.unit.as_bytes());
-    bytes.extend_from_slice(&record.data);
-    Ok(bytes)
-}
-
-pub(crate) fn decode_observation(bytes: &[u8]) -> Result<ObservationRecord, StorageError> {
-    let mut cursor = RecordCursor::new(Column::Observations.name(), bytes);
-    let number = cursor.u8()?;
-    let origin = ObservationOrigin::ALL.get(usize::from(number)).copied();
-    let origin = origin.ok_or_else(|| cursor.corrupt(format!("unknown origin {number}")))?;
-    let transaction = cursor.u32()?;
-    let log = Some(cursor.u32()?).filter(|log| *log != NO_LOG);
-    let [source, mapping_id, subject, property] = [cursor.array()?, cursor.array()?, cursor.array()?, cursor.array()?];
-    let kind = cursor.u8()?;
-    let number = U256::from_be_bytes(cursor.array::<32>()?);
-    let exponent = i8::from_be_bytes(cursor.array()?);
-    let time_ms = cursor.u64()?;
-    let time_source = cursor.u8()?;
-    let unit_bytes = u16::from_be_bytes(cursor.array()?);
-    let unit = String::from_utf8(cursor.take(usize::from(unit_bytes))?.to_vec());
-    let unit = unit.map_err(|_| cursor.corrupt("the unit is not valid UTF-8".into()))?;
-    Ok(ObservationRecord {
-        origin,
-        transaction,
-        log,
-        source: source.into(),
-        mapping_id: mapping_id.into(),
-        subject: subject.into(),
-        property: property.into(),
-        kind,
-        number,
-        exponent,
-        time_ms,
-        time_source,
-        unit,
-        data: Bytes::copy_from_slice(cursor.rest()),
-    })
+/// Returns the block number in the key of a binding.
+pub(crate) fn binding_block(key: &[u8]) -> Result<u64, StorageError> {
+    let mut cursor = RecordCursor::new(Column::Bindings.name(), key);
+    cursor.take(52)?;
+    cursor.u64()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use alloy_primitives::hex;
+    use proptest::prelude::*;
 
-    fn record() -> ObservationRecord {
-        ObservationRecord {
+    fn row() -> Row {
+        let values = vec![
+            Value { field: 1, number: U256::from(2_150), data: Bytes::new() },
+            Value { field: 2, number: U256::MAX, data: Bytes::from_static(&[7, 8]) },
+        ];
+        Row { source: 5, subject: 6, time_ms: 0x0140_0102, transaction: 2, log: Some(300), values }
+    }
+
+    fn field() -> Field {
+        Field {
             origin: ObservationOrigin::Event,
-            transaction: 2,
-            log: Some(5),
-            source: B256::repeat_byte(0xa1),
-            mapping_id: B256::repeat_byte(0xa2),
-            subject: B256::repeat_byte(0xa3),
-            property: B256::repeat_byte(0xa4),
+            mapping: 2,
+            fleet: 3,
+            property: 4,
             kind: 0,
-            number: U256::MAX,
             exponent: -2,
-            time_ms: 0x0102,
             time_source: 2,
+            trust_level: 1,
+            possible_duplicate: true,
             unit: "Cel".into(),
-            data: Bytes::from_static(&[7, 8]),
         }
     }
 
     #[test]
-    fn observations_match_golden_bytes() {
-        let words: String = ["a1", "a2", "a3", "a4"].map(|byte| byte.repeat(32)).concat();
-        let golden = format!("010000000200000005{words}00{}fe000000000000010202000343656c0708", "ff".repeat(32));
-        let bytes = encode_observation(&record()).unwrap();
-        assert_eq!(hex::encode(&bytes), golden);
-        assert_eq!(decode_observation(&bytes).unwrap(), record());
-        let call = ObservationRecord { origin: ObservationOrigin::Call, log: None, unit: String::new(), ..record() };
-        let bytes = encode_observation(&call).unwrap();
-        assert!(hex::encode(&bytes).starts_with("0200000002ffffffffa1"));
-        assert_eq!(decode_observation(&bytes).unwrap(), call);
+    fn records_match_golden_bytes() {
+        let row = row();
+        for (name, golden) in [(5, "0c02e1012d02e110cc0501020708"), (6, "0b02e1012d02e110cc0501020708")] {
+            assert_eq!(hex::encode(row.encode(name)), golden);
+            let mut decoded = Row::default();
+            decoded.decode(name, row.time_ms, &row.encode(name)).unwrap();
+            assert_eq!(decoded, row);
+        }
+        let rows = [
+            BlockRow { source: 5, time_ms: 1_000, is_listed: true, body: &[0, 1, 0] },
+            BlockRow { source: 6, time_ms: 999, is_listed: false, body: &[14, 1, 0] },
+        ];
+        let mut record = Vec::new();
+        rows[0].encode(0, &mut record);
+        rows[1].encode(1_000, &mut record);
+        assert_eq!(hex::encode(&record), "05e107d0070001000601060e0100");
+        assert_eq!(decode_block(&record).unwrap(), rows);
+        assert_eq!(rows.map(|row| row.subject().unwrap()), [5, 7]);
+        assert_eq!(hex::encode(field().encode()), "0102030400e0fe02010143656c");
+        assert_eq!(Field::decode(&field().encode()).unwrap(), field());
     }
 
     #[test]
     fn keys_match_golden_bytes() {
-        let position = ObservationPosition { block: 0x0102, ordinal: 3 };
-        assert_eq!(hex::encode(position_key(position)), "000000000000010200000003");
-        assert_eq!(decode_position(Column::Observations, &position_key(position)).unwrap(), position);
-        let value = B256::repeat_byte(0xcc);
-        for (key, kind) in [
-            (ObservationKey::Subject(value), "00"),
-            (ObservationKey::Source(value), "01"),
-            (ObservationKey::Property(value), "02"),
-        ] {
-            let bytes = key.at(position);
-            assert_eq!(hex::encode(bytes), format!("{kind}{}000000000000010200000003", "cc".repeat(32)));
-            assert_eq!(decode_position(Column::ObservationIndex, &bytes).unwrap(), position);
-        }
-        assert_eq!(
-            hex::encode(binding_key(&Address::repeat_byte(0xaa), &value, 1, 2)),
-            format!("{}{}000000000000000100000002", "aa".repeat(20), "cc".repeat(32))
-        );
-        assert!(decode_position(Column::Observations, &[0; 11]).is_err());
+        assert_eq!(hex::encode(key(&[0, 223, 224, 256, u64::MAX])), "00dfe0e0e10100e7ffffffffffffffff");
+        assert_eq!(hex::encode(row_key(9, row().time_ms, 0x0304, 7)), "0509e10102e1030407");
+        assert_eq!((epoch_of(4_096), epoch_around(4_097)), (1, (4_096, 8_191)));
+        let word = B256::repeat_byte(0xcc);
+        assert_eq!(hex::encode(fleet_key(&word)), format!("04{}", "cc".repeat(32)));
+        let binding = binding_key(&Address::repeat_byte(0xaa), &word, 1, 2);
+        assert_eq!(hex::encode(binding), format!("{}{}000000000000000100000002", "aa".repeat(20), "cc".repeat(32)));
+        assert_eq!(binding_block(&binding).unwrap(), 1);
     }
 
     #[test]
     fn rejects_corrupt_records() {
-        let bytes = encode_observation(&record()).unwrap();
-        for length in 0..FIXED_BYTES {
-            assert!(decode_observation(&bytes[..length]).is_err(), "{length} bytes");
+        let body = row().encode(5);
+        assert!(Row::default().decode(5, 0, &body[..body.len() - 1]).is_err());
+        assert!(Row::default().decode(5, 0, &hex!("e8010000000000000000 00 00")).is_err(), "an integer of nine bytes");
+        assert!(decode_block(&[5, 0, 8, 1]).is_err());
+        let mut bytes = field().encode();
+        bytes.push(0xff);
+        assert!(Field::decode(&bytes).unwrap_err().to_string().contains("not valid UTF-8"));
+        bytes[0] = 9;
+        assert!(Field::decode(&bytes).unwrap_err().to_string().contains("origin 9"));
+    }
+
+    proptest! {
+        #[test]
+        fn keys_sort_like_their_integers(integers in any::<[u64; 4]>(), shifts in any::<[u8; 4]>()) {
+            let [a, b, c, d] = std::array::from_fn(|at| integers[at] >> (shifts[at] % 64));
+            prop_assert_eq!(key(&[a, b]).cmp(&key(&[c, d])), (a, b).cmp(&(c, d)));
         }
-        let mut wrong = bytes.clone();
-        wrong[0] = 9;
-        assert!(decode_observation(&wrong).unwrap_err().to_string().contains("origin 9"));
-        let mut wrong = bytes;
-        wrong[FIXED_BYTES] = 0xff;
-        assert!(decode_observation(&wrong).unwrap_err().to_string().contains("not valid UTF-8"));
+
+        #[test]
+        fn any_number_round_trips(limbs in any::<[u64; 4]>(), shift in 0usize..256) {
+            let mut row = row();
+            row.values[0].number = U256::from_limbs(limbs).arithmetic_shr(shift);
+            let mut decoded = Row::default();
+            decoded.decode(5, row.time_ms, &row.encode(5)).unwrap();
+            prop_assert_eq!(decoded, row);
+        }
     }
 }

@@ -224,7 +224,8 @@ impl IntegrityCheck<'_> {
             ("ommers", calculate_ommers_root(&body.ommers) == header.ommers_hash),
             ("withdrawals", withdrawals_root == header.withdrawals_root),
             ("logs", logs_bloom(&receipts) == header.logs_bloom),
-            ("gas", number == 0 || gas_used == header.gas_used),
+            // The header also counts the gas of evaluating triggers.
+            ("gas", gas_used <= header.gas_used),
         ];
         for (field, _) in equal.iter().filter(|(_, equal)| !equal) {
             self.report.problem(format!("block {number}: the header does not match the {field}"));

@@ -22,14 +22,7 @@ pub struct PruneReport {
     pub freed: FreedContent,
 }
 
-const HISTORY_COLUMNS: [Column; 6] = [
-    Column::History,
-    Column::HistoryIndex,
-    Column::Content,
-    Column::ContentRefs,
-    Column::Observations,
-    Column::ObservationIndex,
-];
+const HISTORY_COLUMNS: [Column; 4] = [Column::History, Column::HistoryIndex, Column::Content, Column::ContentRefs];
 const BLOCK_COLUMNS: [Column; 8] = [
     Column::Headers,
     Column::Bodies,
@@ -42,7 +35,7 @@ const BLOCK_COLUMNS: [Column; 8] = [
 ];
 
 impl Storage {
-    /// Deletes old blocks, compacts the database and returns the first fully retained block.
+    /// Deletes old blocks and their observations, compacts the database and returns the first fully retained block.
     ///
     /// The latest `blocks` blocks are retained, as are all blocks with retained state, their 256 ancestors, and the
     /// headers and certificates that prove validator changes. A node with
@@ -65,12 +58,13 @@ impl Storage {
                 break;
             }
         }
+        observations::prune_all(store)?;
         self.compact(&BLOCK_COLUMNS)?;
+        self.compact(&observations::COLUMNS)?;
         Ok(self.first_block())
     }
 
-    /// Deletes the state history and observations of all but the latest `blocks` blocks (at least one), and compacts
-    /// the database.
+    /// Deletes the state history of all but the latest `blocks` blocks (at least one), and compacts the database.
     ///
     /// # Errors
     /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.
@@ -98,12 +92,11 @@ impl Storage {
                 break;
             }
         }
-        observations::prune_to(store, first_state)?;
         self.compact(&HISTORY_COLUMNS)?;
         Ok(PruneReport { first_state_before, first_state, freed })
     }
 
-    fn compact(&self, columns: &[Column]) -> Result<(), StorageError> {
+    pub(crate) fn compact(&self, columns: &[Column]) -> Result<(), StorageError> {
         let Some(rocks) = self.store().database.rocks() else { return Ok(()) };
         for column in columns {
             rocks.compact_range_cf(handle(rocks, *column)?, None::<&[u8]>, None::<&[u8]>);

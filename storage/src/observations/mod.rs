@@ -1,33 +1,61 @@
-//! The observation index, which stores each block's observations and finds them by subject, source and property.
+//! The observation index, which keeps the observations of all retained blocks and finds them in chain order or by time.
+//!
+//! The values of one message form a row, in which numbers from a dictionary replace everything that repeats. A row is
+//! stored in the record of its block, and again under its source (and its subject, if that differs) in time order.
 //!
 //! ```text
-//!  block, receipts ──(decoded by the node)──► BlockObservations ──put_observations──► one batch per block:
-//!                                                        observations        block, ordinal -> record
-//!                                                        observation_index   value, block, ordinal
-//!                                                        bindings            contract, key, block, log -> mapping
-//!                                                        marker "observed"   the next block to index
+//!  chain order   name ──directory──► epochs ──observation_index──► blocks ──observation_blocks──► rows
+//!  time order    name ──directory──► buckets ──observations──► rows
 //! ```
 //!
-//! - The index is derived from blocks and written after them, without a sync. The write-ahead log is ordered, so after
-//!   a crash the index is consistent with an earlier block and resumes from its marker.
-//! - Observations are pruned with the state history. Bindings are never pruned, because later blocks need them.
+//! The two columns that get a key per message start their keys with the epoch (a range of blocks) or the bucket (a range
+//! of event time). Writes therefore fall into a narrow key range, and compactions leave older data alone. The directory
+//! lists the epochs and buckets of each name, and is written about twice per device and hour.
+//!
+//! - The index is derived from blocks and written after them, one batch per block, without a sync. The write-ahead log
+//!   is ordered, so after a crash the index is consistent with an earlier block and resumes from its marker.
+//! - Observations disappear from queries when their block is pruned, and are deleted once their whole epoch is. The
+//!   dictionary and the bindings are never pruned.
 //! - If the marker is absent, there is no index. Any remaining records are left over from an interrupted removal.
+mod aggregate;
+mod chain_order;
+mod dictionary;
+mod entries;
 mod query;
+mod search;
+mod time_order;
 mod write;
 
-pub use query::{OBSERVATION_STEPS_MAX, ObservationFilter, ObservationPage};
-pub(crate) use write::{prune_to, unwind};
+pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, ObservationAggregate};
+pub use query::{
+    IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,
+    ObservationQuery, RetainedHistory, SearchedBlocks,
+};
+pub(crate) use write::{COLUMNS, prune_all, unwind};
 
 use crate::{
-    Storage, StorageError, backend::ReadPattern, block_watch::BlockNumberWatch, codec::observation::binding_key,
+    Storage, StorageError,
+    backend::{Database, ReadPattern},
+    block_watch::BlockNumberWatch,
+    codec::{
+        RecordCursor, meta,
+        observation::{binding_key, fleet_key},
+    },
     columns::Column,
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use parking_lot::Mutex;
+use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use std::{
+    ops::Range,
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
+use write::IndexWriter;
+
+/// The lead that is assumed for blocks that this node has never indexed. A message may be ahead of its block, and by
+/// default a timestamp in its payload may be ahead of the message by the same amount.
+const LEAD_MS_MIN: u64 = OBSERVED_AHEAD_MS_MAX.saturating_mul(2);
 
 /// The mechanism that produced an observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,10 +83,16 @@ pub struct ObservationRecord {
     pub origin: ObservationOrigin,
     /// The index of the transaction in the block.
     pub transaction: u32,
-    /// The index of the log in the block, or `None` for calls and translations.
+    /// The index of the log in the block, or `None` for calls and translations. The values of one message share it.
     pub log: Option<u32>,
     /// The reporter: a thing ID, or an address padded to 32 bytes.
     pub source: B256,
+    /// The fleet of the source, if it is an instance.
+    pub fleet: Option<B256>,
+    /// The strength of the proof behind the value, as an `ISemantics.TrustLevel`.
+    pub trust_level: u8,
+    /// Whether the gateway could not rule out that the message had already been published.
+    pub possible_duplicate: bool,
     /// The ID of the mapping that decoded the value.
     pub mapping_id: B256,
     /// The asset that the observation describes.
@@ -103,32 +137,41 @@ pub struct BlockObservations {
     pub bindings: Vec<BindingChange>,
 }
 
-/// The position of an observation in the chain. Positions are ordered chronologically.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct ObservationPosition {
-    /// The block number.
-    pub block: u64,
-    /// The index among the block's observations.
-    pub ordinal: u32,
+/// The membership of an instance in its fleet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Enrollment {
+    /// The name of the instance.
+    pub instance: B256,
+    /// The name of the fleet.
+    pub fleet: B256,
 }
 
-/// The in-memory state of the index.
+/// The in-memory state of the index. See [`crate::codec::meta`] for the markers.
 pub(crate) struct ObservationsState {
     /// The next block to index, or zero if there is no index.
     pub(crate) next: BlockNumberWatch,
-    /// The first block whose observations are retained.
-    pub(crate) first: AtomicU64,
-    /// The write lock of the index. It holds the block at which pruning resumes.
-    pub(crate) writing: Mutex<u64>,
+    /// The block from which the index is complete, except for blocks that were pruned since the last write.
+    first: AtomicU64,
+    /// The backfilled blocks below `first` that have been indexed so far.
+    backfilled: Mutex<Range<u64>>,
+    /// The most by which the time of an observation has been ahead of its block.
+    lead_ms: AtomicU64,
+    writer: Mutex<IndexWriter>,
 }
 
 impl ObservationsState {
-    pub(crate) fn new(next: Option<u64>, first: Option<u64>) -> Self {
-        Self {
-            next: BlockNumberWatch::new(next.unwrap_or_default()),
-            first: AtomicU64::new(first.unwrap_or_default()),
-            writing: Mutex::new(0),
-        }
+    pub(crate) fn load(database: &Database) -> Result<Self, StorageError> {
+        let marker = |key, default| match database.get(Column::Meta, key)? {
+            Some(record) => meta::decode_u64(&record),
+            None => Ok(default),
+        };
+        Ok(Self {
+            next: BlockNumberWatch::new(marker(meta::OBSERVED, 0)?),
+            first: AtomicU64::new(marker(meta::FIRST_OBSERVED, 0)?),
+            backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START, 0)?..marker(meta::OBSERVED_BACKFILL_END, 0)?),
+            lead_ms: AtomicU64::new(marker(meta::OBSERVED_LEAD, LEAD_MS_MIN)?),
+            writer: Mutex::default(),
+        })
     }
 }
 
@@ -138,9 +181,30 @@ impl Storage {
         Some(self.store().observations.next.get()).filter(|next| *next > 0)
     }
 
-    /// Returns the first block whose observations are retained.
+    /// Returns the first block whose observations are retained, which is at least 1.
     pub fn first_indexed_block(&self) -> u64 {
-        self.store().observations.first.load(Ordering::SeqCst)
+        self.store().observations.first.load(Ordering::SeqCst).max(self.first_block()).max(1)
+    }
+
+    /// Returns the next block to index among those that were backfilled below [`Self::first_indexed_block`]. They are
+    /// indexed in ascending order, because each needs the bindings from the earlier ones. A further backfill therefore
+    /// starts the work over.
+    pub fn next_backfilled_block(&self) -> Option<u64> {
+        let (store, first) = (self.store(), self.first_block().max(1));
+        let has_gap = self.next_unindexed_block().is_some() && first < self.first_indexed_block();
+        let done = store.observations.backfilled.lock().clone();
+        (has_gap && store.options.blocks_kept.is_none()).then_some(if done.start == first { done.end } else { first })
+    }
+
+    /// Returns the fleet of an instance, if [`Self::put_enrollments`] has recorded it.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be read.
+    pub fn fleet_of(&self, instance: &B256) -> Result<Option<B256>, StorageError> {
+        let record = self.store().database.get(Column::ObservationNames, &fleet_key(instance))?;
+        record
+            .map(|record| RecordCursor::new(Column::ObservationNames.name(), &record).array().map(B256::new))
+            .transpose()
     }
 
     /// Waits up to `wait_max` for block `number` to be indexed, and returns whether it is.

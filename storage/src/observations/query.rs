@@ -1,197 +1,274 @@
-//! Queries the observation index.
-//!
-//! The positions for one subject, source or property form a sorted run of keys. A filter is a conjunction of
-//! disjunctions. Each disjunction merges its runs, and the conjunction intersects them by seeking to the next
-//! candidate.
-use super::{ObservationPosition, ObservationRecord};
+//! The queries that return observations: by filter, and the latest values of a source.
+use super::{
+    ObservationRecord, chain_order,
+    search::{Flow, Position, Search, nearest},
+    time_order::{self, TimeRun},
+};
 use crate::{
     Direction, Storage, StorageError,
-    backend::{Database, ReadPattern},
-    codec::observation::{ObservationKey, decode_observation, decode_position, position_key},
+    codec::{
+        RecordCursor,
+        observation::{BUCKETS_OF_SERIES, key},
+    },
     columns::Column,
-    records::RecordIterator,
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes};
 
-/// The maximum number of seeks per query. A query that reaches it returns a cursor, so its duration is bounded even if
-/// the criteria rarely match together.
-pub const OBSERVATION_STEPS_MAX: usize = 65_536;
+/// The default limit on the work of one query, in steps of a few hundred nanoseconds. Reading a row takes one step. A
+/// query that reaches its limit returns a cursor, even if it has found nothing.
+pub const OBSERVATION_STEPS_MAX: usize = 1 << 19;
 
-/// An observation query. An observation must match one value from each list, and an empty list matches any value.
+/// The criteria of a query. An observation must match one value from each list, and an empty list matches any value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservationFilter {
     /// The accepted subjects.
     pub subjects: Vec<B256>,
     /// The accepted sources.
     pub sources: Vec<B256>,
+    /// The accepted fleets of the source.
+    pub fleets: Vec<B256>,
     /// The accepted properties, as keccak-256 hashes of their IRIs.
     pub properties: Vec<B256>,
-    /// The direction of the search.
-    pub direction: Direction,
-    /// The position at which the search starts.
-    pub from: ObservationPosition,
-    /// The last block to consider, in the direction of the search.
-    pub last: u64,
+    /// The first block. `None` is the first retained block, so that the query never fails because of pruning.
+    pub from_block: Option<u64>,
+    /// The last block. `None` is the last indexed block.
+    pub to_block: Option<u64>,
+    /// The earliest event time, in Unix milliseconds.
+    pub from_time_ms: Option<u64>,
+    /// The event time at which the range ends, in Unix milliseconds. It is not included.
+    pub to_time_ms: Option<u64>,
 }
 
-/// A page of query results, ordered in the direction of the search.
+impl ObservationFilter {
+    /// Returns whether an observation has the required subject, source, fleet and property.
+    pub fn accepts_names(&self, record: &ObservationRecord) -> bool {
+        let any = |list: &[B256], name: &B256| list.is_empty() || list.contains(name);
+        any(&self.subjects, &record.subject)
+            && any(&self.sources, &record.source)
+            && any(&self.properties, &record.property)
+            && record.fleet.map_or(self.fleets.is_empty(), |fleet| any(&self.fleets, &fleet))
+    }
+
+    /// Returns whether the filter names sources or subjects, which [`ObservationOrder::Time`] requires.
+    pub const fn has_time_order(&self) -> bool {
+        !self.sources.is_empty() || !self.subjects.is_empty()
+    }
+}
+
+/// The order of query results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ObservationOrder {
+    /// The order in which observations were added to the chain.
+    #[default]
+    Chain,
+    /// By event time, and then in chain order. Nothing is found unless [`ObservationFilter::has_time_order`].
+    Time,
+}
+
+/// A query for one page of observations.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObservationQuery {
+    /// The criteria.
+    pub filter: ObservationFilter,
+    /// The order of the results.
+    pub order: ObservationOrder,
+    /// The direction in which that order is traversed.
+    pub direction: Direction,
+    /// The cursor from the previous page of the same query.
+    pub cursor: Option<ObservationCursor>,
+    /// The maximum number of results.
+    pub limit: usize,
+    /// The limit on the work. See [`OBSERVATION_STEPS_MAX`].
+    pub steps_max: usize,
+}
+
+impl ObservationQuery {
+    /// Creates a query for the first `limit` observations in chain order.
+    pub const fn new(filter: ObservationFilter, limit: usize) -> Self {
+        let (order, direction) = (ObservationOrder::Chain, Direction::Forward);
+        Self { filter, order, direction, cursor: None, limit, steps_max: OBSERVATION_STEPS_MAX }
+    }
+}
+
+/// The point at which a query resumes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ObservationCursor {
+    /// The position in the scan, or `None` at its start.
+    pub(super) position: Option<Position>,
+    /// The subject and property whose latest value is sought, as dictionary numbers. Other queries leave them at zero.
+    pub(super) series: [u64; 2],
+}
+
+impl ObservationCursor {
+    pub(super) const fn at(position: Position) -> Self {
+        Self { position: Some(position), series: [0; 2] }
+    }
+
+    /// Encodes the cursor for a client.
+    pub fn to_bytes(&self) -> Bytes {
+        let position = self.position.map(|at| key(&[at.time_ms, at.block, at.row.into(), at.values_done as u64]));
+        [key(&self.series), position.unwrap_or_default()].concat().into()
+    }
+
+    /// Decodes the result of [`Self::to_bytes`], or returns `None` if the bytes are malformed.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let mut cursor = RecordCursor::new("cursor", bytes);
+        let series = [cursor.integer().ok()?, cursor.integer().ok()?];
+        if cursor.is_empty() {
+            return Some(Self { position: None, series });
+        }
+        let (time_ms, block) = (cursor.integer().ok()?, cursor.integer().ok()?);
+        let position = Position { time_ms, block, row: cursor.integer().ok()?, values_done: cursor.integer().ok()? };
+        cursor.is_empty().then_some(Self { position: Some(position), series })
+    }
+}
+
+/// The start of the history on a node that lacks the earlier blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetainedHistory {
+    /// The first block whose observations are retained.
+    pub block: u64,
+    /// The event time from which all observations are retained, in Unix milliseconds.
+    pub time_ms: u64,
+}
+
+/// The blocks that a query covers: its block range, limited to the index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct SearchedBlocks {
+    /// The first block.
+    pub first: u64,
+    /// The last block.
+    pub last: u64,
+    /// The start of the history, or `None` if the node has all blocks.
+    pub retained: Option<RetainedHistory>,
+}
+
+/// An observation and its block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IndexedObservation {
+    /// The block number.
+    pub block: u64,
+    /// The observation.
+    pub record: ObservationRecord,
+}
+
+/// A page of query results.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservationPage {
-    /// The matching observations and their positions.
-    pub found: Vec<(ObservationPosition, ObservationRecord)>,
-    /// The position at which to resume, or `None` if this is the last page.
-    pub next: Option<ObservationPosition>,
+    /// The matching observations.
+    pub found: Vec<IndexedObservation>,
+    /// The cursor of the next page, or `None` if this is the last page.
+    pub next: Option<ObservationCursor>,
+    /// The blocks that the query covers.
+    pub searched: SearchedBlocks,
 }
 
 impl Storage {
-    /// Returns up to `limit` matching observations from the indexed blocks.
+    /// Returns a page of the observations that match a query.
     ///
     /// # Errors
-    /// Returns an error if a record cannot be read.
-    pub fn observations(&self, filter: &ObservationFilter, limit: usize) -> Result<ObservationPage, StorageError> {
-        let mut page = ObservationPage::default();
-        let Some(newest) = self.next_unindexed_block().and_then(|next| next.checked_sub(1)) else { return Ok(page) };
-        let oldest = self.first_indexed_block();
-        let (from, last) = match filter.direction {
-            Direction::Forward => {
-                (filter.from.max(ObservationPosition { block: oldest, ordinal: 0 }), filter.last.min(newest))
+    /// Returns [`StorageError::ObservationsPruned`] if pruned blocks could contain a match, or another error if a record
+    /// cannot be read.
+    pub fn observations(&self, query: &ObservationQuery) -> Result<ObservationPage, StorageError> {
+        let from = query.cursor.and_then(|cursor| cursor.position);
+        let mut filter = query.filter.clone();
+        // Earlier pages may be pruned by now without affecting this one.
+        match (from, query.order, query.direction) {
+            (None, ..) | (_, _, Direction::Backward) => {}
+            (Some(at), ObservationOrder::Chain, _) => {
+                filter.from_block = filter.from_block.map(|from| from.max(at.block))
             }
-            Direction::Backward => {
-                (filter.from.min(ObservationPosition { block: newest, ordinal: u32::MAX }), filter.last.max(oldest))
-            }
+            (Some(at), ObservationOrder::Time, _) => filter.from_time_ms = filter.from_time_ms.max(Some(at.time_ms)),
+        }
+        let mut search = Search::new(self, &filter, query.direction, query.steps_max)?;
+        let mut found = Vec::new();
+        let scan = match query.order {
+            ObservationOrder::Chain => chain_order::scan,
+            ObservationOrder::Time => time_order::scan,
         };
-        let mut search = ObservationSearch::new(&self.store().database, filter, from)?;
-        while let Some(position) = search.next(last)? {
-            if page.found.len() == limit || search.steps == 0 {
-                page.next = Some(position);
+        let next = scan(&mut search, from, &mut |dictionary, hit| {
+            if found.len() == query.limit {
+                return Ok(Flow::Stop);
+            }
+            found.push(IndexedObservation { block: hit.block, record: dictionary.record(hit.row, hit.value)? });
+            Ok(Flow::Continue)
+        })?;
+        Ok(ObservationPage { found, next: next.map(ObservationCursor::at), searched: search.finish()? })
+    }
+
+    /// Returns a page of the latest observations of the filter's first source: one for each subject and property.
+    ///
+    /// The latest observation is the one with the greatest event time. Of several, the first value of the last message
+    /// wins, as in the state. The order and direction of the query are ignored.
+    ///
+    /// # Errors
+    /// See [`Self::observations`].
+    pub fn latest_observations(&self, query: &ObservationQuery) -> Result<ObservationPage, StorageError> {
+        let filter = ObservationFilter {
+            sources: query.filter.sources.iter().take(1).copied().collect(),
+            ..query.filter.clone()
+        };
+        let mut search = Search::new(self, &filter, Direction::Backward, query.steps_max)?;
+        let start = query.cursor.unwrap_or(ObservationCursor { position: None, series: [0; 2] });
+        let mut next = Some(start);
+        let mut found = Vec::new();
+        while let Some(cursor) = next.take() {
+            let Some(&source) = search.sources.numbers().first() else { break };
+            let Some(series @ [subject, property]) = next_series(&mut search, source, cursor.series)? else { break };
+            let from = cursor.position.filter(|_| series == cursor.series);
+            if found.len() == query.limit || (search.is_exhausted() && cursor != start) {
+                next = Some(ObservationCursor { position: from, series });
                 break;
             }
-            let record = self.store().database.get(Column::Observations, &position_key(position))?;
-            // The record may have been pruned since the index lookup.
-            let Some(record) = record else { continue };
-            page.found.push((position, decode_observation(&record)?));
-        }
-        Ok(page)
-    }
-}
-
-/// An iterator over the positions that match a filter.
-struct ObservationSearch<'a> {
-    direction: Direction,
-    criteria: Vec<ObservationCriterion<'a>>,
-    candidate: Option<ObservationPosition>,
-    /// The remaining number of seeks.
-    steps: usize,
-}
-
-/// A disjunction: the positions that have any of several values.
-struct ObservationCriterion<'a> {
-    direction: Direction,
-    runs: Vec<ObservationRun<'a>>,
-}
-
-/// An iterator over the positions that have one value, or over all positions.
-struct ObservationRun<'a> {
-    direction: Direction,
-    column: Column,
-    prefix: Vec<u8>,
-    records: RecordIterator<'a>,
-    /// The current position, or `None` if the run is exhausted.
-    at: Option<ObservationPosition>,
-}
-
-impl<'a> ObservationSearch<'a> {
-    fn new(
-        database: &'a Database,
-        filter: &ObservationFilter,
-        from: ObservationPosition,
-    ) -> Result<Self, StorageError> {
-        let lists: [Vec<ObservationKey>; 3] = [
-            filter.subjects.iter().copied().map(ObservationKey::Subject).collect(),
-            filter.sources.iter().copied().map(ObservationKey::Source).collect(),
-            filter.properties.iter().copied().map(ObservationKey::Property).collect(),
-        ];
-        let direction = filter.direction;
-        let run = |column, prefix: &[u8]| -> Result<ObservationRun<'a>, StorageError> {
-            let records = database.records(column, prefix, ReadPattern::Lookup)?;
-            let mut run = ObservationRun { direction, column, prefix: prefix.to_vec(), records, at: None };
-            run.seek(from)?;
-            Ok(run)
-        };
-        let mut criteria = Vec::new();
-        for keys in lists.iter().filter(|keys| !keys.is_empty()) {
-            let runs = keys.iter().map(|key| run(Column::ObservationIndex, &key.prefix()));
-            criteria.push(ObservationCriterion { direction, runs: runs.collect::<Result<_, _>>()? });
-        }
-        if criteria.is_empty() {
-            criteria.push(ObservationCriterion { direction, runs: vec![run(Column::Observations, &[])?] });
-        }
-        Ok(Self { direction, criteria, candidate: Some(from), steps: OBSERVATION_STEPS_MAX })
-    }
-
-    /// Returns the next match up to block `last`. If no steps remain, returns the current candidate even if it does not
-    /// match.
-    fn next(&mut self, last: u64) -> Result<Option<ObservationPosition>, StorageError> {
-        let Some(mut candidate) = self.candidate.take() else { return Ok(None) };
-        loop {
-            // The candidate matches if no criterion advances it during a round.
-            let before = candidate;
-            for criterion in &mut self.criteria {
-                match criterion.next_from(candidate, &mut self.steps)? {
-                    Some(position) => candidate = position,
-                    None => return Ok(None),
-                }
+            next = Some(ObservationCursor { position: None, series: [subject, property.saturating_add(1)] });
+            if !search.subjects.accepts(subject) || !search.properties.accepts(property) {
+                continue;
             }
-            if self.direction.is_before(&last, &candidate.block) {
+            let run = TimeRun::new(subject, vec![BUCKETS_OF_SERIES, source, subject, property]);
+            let before = found.len();
+            let paused = time_order::merge(&mut search, vec![run], from, &mut |dictionary, hit| {
+                for value in hit.row.values.iter().filter(|_| hit.row.subject == subject) {
+                    if dictionary.field(value.field)?.property == property {
+                        found.push(IndexedObservation { block: hit.block, record: dictionary.record(hit.row, value)? });
+                        return Ok(Flow::Stop);
+                    }
+                }
+                Ok(Flow::Continue)
+            })?;
+            if paused.is_some() && found.len() == before {
+                next = Some(ObservationCursor { position: paused, series });
+                break;
+            }
+        }
+        Ok(ObservationPage { found, next, searched: search.finish()? })
+    }
+
+    /// Returns the start of the history, or `None` if the node has the observations of all blocks.
+    ///
+    /// # Errors
+    /// Returns an error if a header cannot be read.
+    pub fn retained_history(&self) -> Result<Option<RetainedHistory>, StorageError> {
+        loop {
+            let block = self.first_indexed_block();
+            if block == 1 {
                 return Ok(None);
             }
-            if candidate == before || self.criteria.len() == 1 || self.steps == 0 {
-                self.candidate = after(candidate, self.direction);
-                return Ok(Some(candidate));
+            match self.header(block)? {
+                Some(header) => {
+                    let lead_ms = self.store().observations.lead_ms.load(std::sync::atomic::Ordering::SeqCst);
+                    let time_ms = header.timestamp.saturating_mul(1_000).saturating_add(lead_ms).saturating_add(1);
+                    return Ok(Some(RetainedHistory { block, time_ms }));
+                }
+                // The block was pruned just now.
+                None if self.first_indexed_block() > block => {}
+                None => return Err(StorageError::UnknownBlock { number: block }),
             }
         }
     }
 }
 
-/// Returns the position that follows `position` in the given direction.
-fn after(position: ObservationPosition, direction: Direction) -> Option<ObservationPosition> {
-    let ObservationPosition { block, ordinal } = position;
-    match direction {
-        Direction::Forward => ordinal.checked_add(1).map(|ordinal| ObservationPosition { block, ordinal }),
-        Direction::Backward => match ordinal.checked_sub(1) {
-            Some(ordinal) => Some(ObservationPosition { block, ordinal }),
-            None => block.checked_sub(1).map(|block| ObservationPosition { block, ordinal: u32::MAX }),
-        },
-    }
-}
-
-impl ObservationCriterion<'_> {
-    /// Returns the first match at or after `position` in the search direction.
-    fn next_from(
-        &mut self,
-        position: ObservationPosition,
-        steps: &mut usize,
-    ) -> Result<Option<ObservationPosition>, StorageError> {
-        for run in &mut self.runs {
-            if run.at.is_some_and(|at| self.direction.is_before(&at, &position)) {
-                *steps = steps.saturating_sub(1);
-                run.seek(position)?;
-            }
-        }
-        Ok(self.direction.first(self.runs.iter().filter_map(|run| run.at)))
-    }
-}
-
-impl ObservationRun<'_> {
-    fn seek(&mut self, position: ObservationPosition) -> Result<(), StorageError> {
-        let key = [&self.prefix[..], &position_key(position)].concat();
-        match self.direction {
-            Direction::Forward => self.records.seek(key),
-            Direction::Backward => self.records.seek_for_prev(key),
-        }
-        // A backward seek can land on the last key of the previous run.
-        let key = self.records.key().filter(|key| key.starts_with(&self.prefix));
-        self.at = key.map(|key| decode_position(self.column, key)).transpose()?;
-        self.records.status().map_err(StorageError::database("read observations"))
-    }
+/// Returns the first subject and property at or after `from` that `source` has reported.
+fn next_series(search: &mut Search<'_>, source: u64, from: [u64; 2]) -> Result<Option<[u64; 2]>, StorageError> {
+    let prefix = [BUCKETS_OF_SERIES, source];
+    nearest(search, Column::ObservationDirectory, &prefix, from, Direction::Forward)
 }

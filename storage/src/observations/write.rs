@@ -1,27 +1,46 @@
 //! Writes, prunes and unwinds the observation index.
-use super::{BindingChange, BlockObservations, ObservationPosition};
+use super::{
+    BindingChange, BlockObservations, Enrollment,
+    dictionary::Dictionary,
+    entries::{EntryWriter, delete_block},
+};
 use crate::{
     Storage, StorageError,
     backend::{Database, DatabaseBatch, ReadPattern},
     codec::{
+        RecordCursor,
         key::block_key,
         meta,
-        observation::{
-            ObservationKey, binding_key, decode_observation, decode_position, encode_observation, position_key,
-        },
+        observation::{binding_block, binding_key, epoch_around, fleet_key, key},
     },
     columns::Column,
     directory::Store,
 };
-use std::sync::atomic::Ordering;
+use std::{mem, ops::Range, sync::atomic::Ordering};
 
 /// The columns of the index.
-pub(crate) const COLUMNS: [Column; 3] = [Column::Observations, Column::ObservationIndex, Column::Bindings];
-/// The number of old observations pruned per indexed block, in addition to the number that the block adds. The surplus
-/// lets pruning catch up after the window is shortened.
-const PRUNED_PER_BLOCK: usize = 1_024;
-/// The maximum number of records deleted per batch.
+pub(crate) const COLUMNS: [Column; 6] = [
+    Column::ObservationBlocks,
+    Column::Observations,
+    Column::ObservationIndex,
+    Column::ObservationDirectory,
+    Column::ObservationNames,
+    Column::Bindings,
+];
+/// The number of old blocks deleted per indexed block. It exceeds one so that pruning catches up.
+const PRUNED_PER_BLOCK: usize = 4;
+/// The number of old blocks deleted per batch when pruning on demand.
+const PRUNED_PER_BATCH: usize = 64;
+/// The maximum number of records deleted per batch when the index is cleared.
 const DELETED_PER_BATCH: usize = 16_384;
+
+/// The state that is guarded by the write lock of the index.
+#[derive(Default)]
+pub(crate) struct IndexWriter {
+    entries: EntryWriter,
+    /// The block at which pruning resumes. Starting over would step through the tombstones of all earlier blocks.
+    prune_from: u64,
+}
 
 impl Storage {
     /// Deletes the whole index. If the call is interrupted, the index counts as absent and the next call finishes the
@@ -31,36 +50,52 @@ impl Storage {
     /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.
     pub fn clear_observations(&self) -> Result<(), StorageError> {
         let store = self.store();
-        let mut prune_from = store.observations.writing.lock();
+        let mut writer = store.observations.writer.lock();
         let database = &store.database;
         database.check_writable("clear the observation index")?;
         // Delete the markers first, so that the remaining steps can be interrupted safely.
         let mut batch = database.batch();
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
+        set_backfilled(store, &mut batch, 0..0)?;
         database.write(batch, true)?;
         store.observations.next.set(0);
+        *writer = IndexWriter::default();
         for column in COLUMNS {
-            let mut next = Some(Vec::new());
+            let (mut next, mut batches) = (Some(Vec::new()), 0usize);
             while let Some(from) = next {
                 next = delete_batch(database, column, &from)?;
+                batches = batches.saturating_add(1);
+            }
+            // Queries of the new index would have to step through the tombstones.
+            if batches > 1 {
+                self.compact(&[column])?;
             }
         }
-        *prune_from = 0;
         Ok(())
     }
 
-    /// Adds the bindings of a block that precedes the first block to be indexed. The index must not exist yet.
+    /// Adds the binding changes of a block ahead of its observations. Adding them again has no effect.
     ///
     /// # Errors
-    /// Returns [`StorageError::Inconsistent`] if the index exists, or a fatal error if the write fails.
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if the write fails.
     pub fn put_bindings(&self, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
-        let store = self.store();
-        let _guard = store.observations.writing.lock();
-        check_next(store, block, 0)?;
-        let mut batch = store.database.batch();
+        let mut batch = self.store().database.batch();
         put_bindings(&mut batch, block, bindings)?;
-        store.database.write(batch, false)
+        self.store().database.write(batch, false)
+    }
+
+    /// Records the fleets of instances for [`Self::fleet_of`]. An instance's name derives from its fleet, so these
+    /// records remain true when blocks are pruned or unwound.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if the write fails.
+    pub fn put_enrollments(&self, enrollments: &[Enrollment]) -> Result<(), StorageError> {
+        let mut batch = self.store().database.batch();
+        for Enrollment { instance, fleet } in enrollments {
+            batch.put(Column::ObservationNames, &fleet_key(instance), fleet.as_slice())?;
+        }
+        if enrollments.is_empty() { Ok(()) } else { self.store().database.write(batch, false) }
     }
 
     /// Creates the index, starting at block `first` (at least 1).
@@ -69,7 +104,7 @@ impl Storage {
     /// Returns [`StorageError::Inconsistent`] if the index exists, or a fatal error if the write fails.
     pub fn start_observation_index(&self, first: u64) -> Result<(), StorageError> {
         let store = self.store();
-        let _guard = store.observations.writing.lock();
+        let _writer = store.observations.writer.lock();
         let first = first.max(1);
         check_next(store, first, 0)?;
         let mut batch = store.database.batch();
@@ -81,7 +116,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds the observations of the next unindexed block and prunes those that have left the history window.
+    /// Adds the observations of the next unindexed block, and deletes some whose blocks have been pruned.
     ///
     /// The write is not synced. After a crash, indexing resumes from an earlier block.
     ///
@@ -90,35 +125,80 @@ impl Storage {
     /// [`StorageError::UnknownBlock`] if it is above the head, or a fatal error if the write fails.
     pub fn put_observations(&self, number: u64, block: &BlockObservations) -> Result<(), StorageError> {
         let store = self.store();
-        let mut prune_from = store.observations.writing.lock();
+        let mut guard = store.observations.writer.lock();
         check_next(store, number, number)?;
         if number > self.head().number() {
             return Err(StorageError::UnknownBlock { number });
         }
+        // If anything fails, the caches are dropped, because they are ahead of the database.
+        let mut writer = mem::take(&mut *guard);
         let mut batch = store.database.batch();
-        for (record, ordinal) in block.observations.iter().zip(0u32..) {
-            let position = ObservationPosition { block: number, ordinal };
-            batch.put(Column::Observations, &position_key(position), &encode_observation(record)?)?;
-            for key in ObservationKey::for_record(record) {
-                batch.put(Column::ObservationIndex, &key.at(position), &[])?;
-            }
-        }
-        put_bindings(&mut batch, number, &block.bindings)?;
-
-        let first_before = store.observations.first.load(Ordering::SeqCst);
-        let first = first_before.max(store.options.history.first_kept(number));
-        if first > first_before {
-            batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(first))?;
-            store.observations.first.store(first, Ordering::SeqCst);
-        }
-        let count_max = block.observations.len().saturating_add(PRUNED_PER_BLOCK);
-        // This batch's own records are not in the database yet, so they cannot be pruned.
-        *prune_from = prune(&store.database, &mut batch, *prune_from, first.min(number), count_max)?;
+        self.put_block(&mut writer, &mut batch, number, block)?;
+        prune(store, &mut writer, &mut batch, PRUNED_PER_BLOCK)?;
         let next = number.saturating_add(1);
         batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
         store.database.write(batch, false)?;
         store.observations.next.set(next);
+        *guard = writer;
         Ok(())
+    }
+
+    /// Adds the observations of block [`Self::next_backfilled_block`]. The older blocks become visible together, with
+    /// the last one.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Inconsistent`] if `number` is another block, or a fatal error if the write fails.
+    pub fn put_backfilled_observations(&self, number: u64, block: &BlockObservations) -> Result<(), StorageError> {
+        let store = self.store();
+        let state = &store.observations;
+        let mut guard = state.writer.lock();
+        // Read this first, so that the check fails if a concurrent backfill changes it.
+        let start = self.first_block().max(1);
+        if self.next_backfilled_block() != Some(number) {
+            let reason = "it is not the next backfilled block that the observation index lacks".to_owned();
+            return Err(StorageError::Inconsistent { number, reason });
+        }
+        let mut writer = mem::take(&mut *guard);
+        if number == start {
+            // Pruning may have deleted directory entries of these blocks that the caches still remember.
+            writer = IndexWriter::default();
+        }
+        let mut batch = store.database.batch();
+        // The block is still there if it was indexed once and pruning has not reached it.
+        if store.database.get(Column::ObservationBlocks, &key(&[number]))?.is_none() {
+            self.put_block(&mut writer, &mut batch, number, block)?;
+        }
+        let next = number.saturating_add(1);
+        let is_last = next == state.first.load(Ordering::SeqCst);
+        set_backfilled(store, &mut batch, if is_last { 0..0 } else { start..next })?;
+        if is_last {
+            batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(start))?;
+        }
+        store.database.write(batch, false)?;
+        if is_last {
+            state.first.store(start, Ordering::SeqCst);
+        }
+        *guard = writer;
+        Ok(())
+    }
+
+    fn put_block(
+        &self,
+        writer: &mut IndexWriter,
+        batch: &mut DatabaseBatch<'_>,
+        number: u64,
+        block: &BlockObservations,
+    ) -> Result<(), StorageError> {
+        let store = self.store();
+        writer.entries.put_block(&store.database, batch, number, &block.observations)?;
+        if let Some(latest_ms) = block.observations.iter().map(|record| record.time_ms).max() {
+            let header = self.header(number)?.ok_or(StorageError::UnknownBlock { number })?;
+            let lead_ms = latest_ms.saturating_sub(header.timestamp.saturating_mul(1_000));
+            if lead_ms > store.observations.lead_ms.fetch_max(lead_ms, Ordering::SeqCst) {
+                batch.put(Column::Meta, meta::OBSERVED_LEAD, &lead_ms.to_be_bytes())?;
+            }
+        }
+        put_bindings(batch, number, &block.bindings)
     }
 }
 
@@ -133,6 +213,15 @@ fn check_next(store: &Store, number: u64, expected: u64) -> Result<(), StorageEr
         next => format!("the observation index expects block {next}"),
     };
     Err(StorageError::Inconsistent { number, reason })
+}
+
+/// Records the backfilled blocks that have been indexed so far.
+fn set_backfilled(store: &Store, batch: &mut DatabaseBatch<'_>, blocks: Range<u64>) -> Result<(), StorageError> {
+    for (marker, block) in [(meta::OBSERVED_BACKFILL_START, blocks.start), (meta::OBSERVED_BACKFILL_END, blocks.end)] {
+        batch.set(Column::Meta, marker, (!blocks.is_empty()).then_some(&block_key(block)))?;
+    }
+    *store.observations.backfilled.lock() = blocks;
+    Ok(())
 }
 
 fn put_bindings(batch: &mut DatabaseBatch<'_>, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
@@ -162,58 +251,61 @@ fn delete_batch(database: &Database, column: Column, from: &[u8]) -> Result<Opti
     Ok(next)
 }
 
-/// Adds to `batch` the deletion of up to `count_max` observations from blocks `from..first`. Returns the block at which
-/// to resume.
+/// Adds to `batch` the deletion of up to `blocks_max` blocks from epochs that are entirely pruned. Returns whether that
+/// leaves none to delete.
 fn prune(
+    store: &Store,
+    writer: &mut IndexWriter,
+    batch: &mut DatabaseBatch<'_>,
+    blocks_max: usize,
+) -> Result<bool, StorageError> {
+    let (state, first) = (&store.observations, store.first_block().min(store.observations.next.get()));
+    // A later backfill lowers the first block again, but does not bring back what is deleted here.
+    if first > state.first.fetch_max(first, Ordering::SeqCst) {
+        batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(first))?;
+    }
+    let backfilled = state.backfilled.lock().clone();
+    if !backfilled.is_empty() && first > backfilled.start {
+        set_backfilled(store, batch, 0..0)?;
+    }
+    let (end, _) = epoch_around(first);
+    if writer.prune_from < end {
+        writer.prune_from = delete_blocks(&store.database, batch, writer.prune_from..end, blocks_max)?;
+    }
+    Ok(writer.prune_from >= end)
+}
+
+/// Adds to `batch` the deletion of the first `blocks_max` blocks in a range that have observations. Returns the block
+/// at which to resume.
+fn delete_blocks(
     database: &Database,
     batch: &mut DatabaseBatch<'_>,
-    from: u64,
-    first: u64,
-    count_max: usize,
+    blocks: Range<u64>,
+    blocks_max: usize,
 ) -> Result<u64, StorageError> {
-    if from >= first {
-        return Ok(from);
-    }
+    let mut dictionary = Dictionary::new(database);
+    let mut records = database.records(Column::ObservationBlocks, &[], ReadPattern::Scan)?;
+    records.seek(key(&[blocks.start]));
     let mut count = 0usize;
-    let mut records = database.records(Column::Observations, &[], ReadPattern::Scan)?;
-    records.seek(block_key(from));
     while let Some((key, record)) = records.item() {
-        let position = decode_position(Column::Observations, key)?;
-        if position.block >= first {
-            break;
+        let block: u64 = RecordCursor::new(Column::ObservationBlocks.name(), key).integer()?;
+        if block >= blocks.end || count == blocks_max {
+            return Ok(block.min(blocks.end));
         }
-        if count == count_max {
-            return Ok(position.block);
-        }
-        delete(batch, position, record)?;
+        delete_block(&mut dictionary, batch, block, record)?;
         count = count.saturating_add(1);
         records.next();
     }
     records.status().map_err(StorageError::database("read observations"))?;
-    Ok(first)
+    Ok(blocks.end)
 }
 
-fn delete(batch: &mut DatabaseBatch<'_>, position: ObservationPosition, record: &[u8]) -> Result<(), StorageError> {
-    for key in ObservationKey::for_record(&decode_observation(record)?) {
-        batch.delete(Column::ObservationIndex, &key.at(position))?;
-    }
-    batch.delete(Column::Observations, &position_key(position))
-}
-
-/// Deletes all observations before block `first`, for on-demand pruning.
-pub(crate) fn prune_to(store: &Store, first: u64) -> Result<(), StorageError> {
-    let mut prune_from = store.observations.writing.lock();
-    if store.observations.next.get() == 0 {
-        return Ok(());
-    }
-    // If the index lags behind, do not prune past the next block to index.
-    let first = first.min(store.observations.next.get()).max(store.observations.first.load(Ordering::SeqCst));
-    store.observations.first.store(first, Ordering::SeqCst);
+/// Deletes the observations of all epochs whose blocks have been pruned.
+pub(crate) fn prune_all(store: &Store) -> Result<(), StorageError> {
+    let mut writer = store.observations.writer.lock();
     loop {
         let mut batch = store.database.batch();
-        batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(first))?;
-        *prune_from = prune(&store.database, &mut batch, *prune_from, first, DELETED_PER_BATCH)?;
-        let done = *prune_from >= first;
+        let done = prune(store, &mut writer, &mut batch, PRUNED_PER_BATCH)?;
         store.database.write(batch, done)?;
         if done {
             return Ok(());
@@ -223,28 +315,21 @@ pub(crate) fn prune_to(store: &Store, first: u64) -> Result<(), StorageError> {
 
 /// Removes the blocks above `number` from the index, before they are unwound.
 pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
-    let _guard = store.observations.writing.lock();
-    let next = number.saturating_add(1);
-    if store.observations.next.get() <= next {
-        return Ok(());
-    }
-    let database = &store.database;
+    let mut writer = store.observations.writer.lock();
+    let (database, state, next) = (&store.database, &store.observations, number.saturating_add(1));
     let mut batch = database.batch();
-    let mut records = database.records(Column::Observations, &[], ReadPattern::Scan)?;
-    records.seek(block_key(next));
-    while let Some((key, record)) = records.item() {
-        delete(&mut batch, decode_position(Column::Observations, key)?, record)?;
-        records.next();
-    }
-    records.status().map_err(StorageError::database("read observations"))?;
+    // Bindings can be ahead of the observations.
     database.for_each(Column::Bindings, &[], |key, _| {
-        if decode_position(Column::Bindings, key)?.block >= next {
+        if binding_block(key)? >= next {
             batch.delete(Column::Bindings, key)?;
         }
         Ok(true)
     })?;
-    batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
-    database.write(batch, false)?;
-    store.observations.next.set(next);
-    Ok(())
+    if state.next.get() > next {
+        writer.entries = EntryWriter::default();
+        delete_blocks(database, &mut batch, next..u64::MAX, usize::MAX)?;
+        batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
+        state.next.set(next);
+    }
+    database.write(batch, false)
 }

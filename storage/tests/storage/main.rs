@@ -9,6 +9,8 @@ mod logs;
 mod maintenance;
 mod memory;
 mod model;
+mod observation_cost;
+mod observation_model;
 mod observations;
 mod old_blocks;
 mod opening;

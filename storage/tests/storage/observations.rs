@@ -1,19 +1,26 @@
-//! Tests of the observation index: queries, pruning and crash recovery.
+//! Tests of the observation index: its life cycle and its limits. `observation_model` covers the queries.
 use crate::chain::{Chain, block, copy_directory};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_storage::{
-    BindingChange, BlockObservations, Direction, HistoryMode, OBSERVATION_STEPS_MAX, ObservationFilter,
-    ObservationOrigin, ObservationPosition, ObservationRecord, StateChanges, Storage, StorageError, StorageOptions,
+    AGGREGATES_MAX, AggregateQuery, BindingChange, BlockObservations, Enrollment, HistoryMode, OBSERVATION_STEPS_MAX,
+    ObservationFilter, ObservationOrder, ObservationOrigin, ObservationQuery, ObservationRecord, StateChanges, Storage,
+    StorageError, StorageOptions,
 };
 use rocksdb::{DB, IteratorMode, Options};
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{num::NonZeroU64, path::Path, time::Duration};
 
-fn record(subject: u8, source: u8, property: u8) -> ObservationRecord {
+/// The columns whose entries belong to blocks.
+const BLOCK_COLUMNS: [&str; 4] = ["observation_blocks", "observations", "observation_index", "observation_directory"];
+
+pub fn record(subject: u8, source: u8, property: u8) -> ObservationRecord {
     ObservationRecord {
         origin: ObservationOrigin::Event,
         transaction: 0,
         log: Some(0),
         source: B256::repeat_byte(source),
+        fleet: None,
+        trust_level: 0,
+        possible_duplicate: false,
         mapping_id: B256::repeat_byte(9),
         subject: B256::repeat_byte(subject),
         property: B256::repeat_byte(property),
@@ -32,8 +39,8 @@ fn binding(log: u32, mapping: u8) -> BindingChange {
     BindingChange { contract, key, log, mapping_id: B256::repeat_byte(mapping) }
 }
 
-fn commit(storage: &Storage) -> u64 {
-    storage.commit(block(storage, &StateChanges::default(), Vec::new())).unwrap();
+pub fn commit(storage: &Storage) -> u64 {
+    storage.commit_unsynced(block(storage, &StateChanges::default(), Vec::new()), None).unwrap();
     storage.head().number()
 }
 
@@ -55,95 +62,30 @@ fn block_observations(number: u64) -> BlockObservations {
     BlockObservations { observations, bindings }
 }
 
-fn find(storage: &Storage, filter: &ObservationFilter, limit: usize) -> Vec<(u64, u32)> {
-    let mut filter = filter.clone();
-    let mut found = Vec::new();
-    loop {
-        let page = storage.observations(&filter, limit).unwrap();
-        assert!(page.found.len() <= limit);
-        found.extend(page.found.iter().map(|(position, _)| (position.block, position.ordinal)));
-        match page.next {
-            Some(next) => filter.from = next,
-            None => return found,
-        }
-    }
+/// Returns the block and record of every observation, in chain order.
+fn all(storage: &Storage) -> Vec<(u64, ObservationRecord)> {
+    let page = storage.observations(&ObservationQuery::new(ObservationFilter::default(), usize::MAX)).unwrap();
+    assert_eq!(page.next, None);
+    page.found.into_iter().map(|found| (found.block, found.record)).collect()
 }
 
-fn all() -> ObservationFilter {
-    ObservationFilter { last: u64::MAX, ..ObservationFilter::default() }
-}
-
-fn hashes(values: &[u8]) -> Vec<B256> {
-    values.iter().map(|value| B256::repeat_byte(*value)).collect()
-}
-
-/// Dumps the three index columns and their markers.
-fn dump(dir: &Path) -> Vec<(String, Vec<u8>, Vec<u8>)> {
+/// Dumps some columns.
+fn dump(dir: &Path, columns: &[&str]) -> Vec<(String, Vec<u8>, Vec<u8>)> {
     let path = dir.join("db");
     let names = DB::list_cf(&Options::default(), &path).unwrap();
     let database = DB::open_cf_for_read_only(&Options::default(), &path, names, false).unwrap();
     let mut dump = Vec::new();
-    for column in ["observations", "observation_index", "bindings"] {
+    for column in columns {
         for item in database.iterator_cf(database.cf_handle(column).unwrap(), IteratorMode::Start) {
             let (key, value) = item.unwrap();
-            dump.push((column.to_owned(), key.to_vec(), value.to_vec()));
+            dump.push(((*column).to_owned(), key.to_vec(), value.to_vec()));
         }
-    }
-    for marker in ["observed", "first_observed"] {
-        let value = database.get_cf(database.cf_handle("meta").unwrap(), marker).unwrap();
-        dump.push((marker.to_owned(), Vec::new(), value.unwrap_or_default()));
     }
     dump
 }
 
-#[test]
-fn paginated_queries_match_a_linear_search() {
-    let chain = chain(HistoryMode::Archive, 40);
-    let storage = chain.storage();
-    for subjects in [&[][..], &[1], &[2, 4], &[9]] {
-        for sources in [&[][..], &[0], &[1, 2]] {
-            for properties in [&[][..], &[1], &[0, 1]] {
-                for (first, last) in [(0, u64::MAX), (7, 23)] {
-                    let fits = |number: u64, at: &ObservationRecord| {
-                        let any = |list: &[u8], value: B256| list.is_empty() || hashes(list).contains(&value);
-                        (first..=last).contains(&number)
-                            && any(subjects, at.subject)
-                            && any(sources, at.source)
-                            && any(properties, at.property)
-                    };
-                    let expected: Vec<_> = (1..=40)
-                        .flat_map(|number| {
-                            (0u32..).zip(block_observations(number).observations).map(move |(o, at)| (number, o, at))
-                        })
-                        .filter(|(number, _, at)| fits(*number, at))
-                        .map(|(number, ordinal, _)| (number, ordinal))
-                        .collect();
-                    let filter = ObservationFilter {
-                        subjects: hashes(subjects),
-                        sources: hashes(sources),
-                        properties: hashes(properties),
-                        direction: Direction::Forward,
-                        from: ObservationPosition { block: first, ordinal: 0 },
-                        last,
-                    };
-                    let newest = ObservationPosition { block: last, ordinal: u32::MAX };
-                    let back = ObservationFilter {
-                        direction: Direction::Backward,
-                        from: newest,
-                        last: first,
-                        ..filter.clone()
-                    };
-                    let reversed: Vec<_> = expected.iter().rev().copied().collect();
-                    for limit in [1, 7, 1_000] {
-                        assert_eq!(find(storage, &filter, limit), expected, "{filter:?} by {limit}");
-                        assert_eq!(find(storage, &back, limit), reversed, "{back:?} by {limit}");
-                    }
-                }
-            }
-        }
-    }
-    let page = storage.observations(&ObservationFilter { subjects: hashes(&[3]), ..all() }, 1).unwrap();
-    assert_eq!(page.found[0].1, record(3, 0, 1), "block 3 is the first with subject 3");
+fn dump_all(dir: &Path) -> Vec<(String, Vec<u8>, Vec<u8>)> {
+    dump(dir, &[&BLOCK_COLUMNS[..], &["observation_names", "bindings"]].concat())
 }
 
 #[test]
@@ -169,7 +111,7 @@ fn only_committed_blocks_are_indexed_in_order() {
     storage.start_observation_index(0).unwrap();
     assert_eq!((storage.next_unindexed_block(), storage.first_indexed_block()), (Some(1), 1));
     assert!(matches!(storage.start_observation_index(1), Err(StorageError::Inconsistent { .. })));
-    assert!(matches!(storage.put_bindings(1, &[]), Err(StorageError::Inconsistent { .. })));
+    assert!(matches!(storage.put_backfilled_observations(1, &nothing), Err(StorageError::Inconsistent { .. })));
     assert!(matches!(storage.put_observations(1, &nothing), Err(StorageError::UnknownBlock { number: 1 })));
     assert!(!storage.wait_for_block_after(0, Duration::ZERO));
     commit(storage);
@@ -181,12 +123,13 @@ fn only_committed_blocks_are_indexed_in_order() {
 }
 
 #[test]
-fn index_resumes_after_a_crash_with_identical_contents() {
+fn index_resumes_after_a_crash() {
     let reference = chain(HistoryMode::Archive, 30);
     let mut killed = chain(HistoryMode::Archive, 20);
     for _ in 0..10 {
         commit(killed.storage());
     }
+    killed.storage().sync().unwrap();
     // Copying the open directory simulates a kill.
     let copy = tempfile::tempdir().unwrap();
     copy_directory(killed.dir.path(), copy.path());
@@ -198,54 +141,97 @@ fn index_resumes_after_a_crash_with_identical_contents() {
     for number in next..=30 {
         killed.storage().put_observations(number, &block_observations(number)).unwrap();
     }
-    assert_eq!(find(killed.storage(), &all(), 1_000), find(reference.storage(), &all(), 1_000));
-    let reference = reference.dir;
-    killed.storage = None;
-    assert_eq!(dump(killed.dir.path()), dump(reference.path()));
+    assert_eq!(all(killed.storage()), all(reference.storage()));
 }
 
 #[test]
-fn observations_are_pruned_with_history_but_bindings_are_kept() {
+fn observations_outlive_the_state_history() {
     let chain = chain(HistoryMode::Window { blocks: 10 }, 50);
     let storage = chain.storage();
-    assert_eq!(storage.first_indexed_block(), 41);
-    let found: BTreeSet<_> = find(storage, &all(), 7).into_iter().map(|(block, _)| block).collect();
-    assert_eq!(found, [41, 42, 43, 44, 46, 47, 48, 49].into(), "multiples of five have no observations");
-    let kept = |chain: &Chain| dump(chain.dir.path()).iter().filter(|(column, ..)| column == "observations").count();
-    assert_eq!(kept(&chain), 20, "pruned observations must be deleted");
-    assert!(storage.binding_at(&Address::repeat_byte(1), &B256::repeat_byte(2), 5, 0).unwrap().is_some());
     storage.prune_history(3).unwrap();
-    assert_eq!((storage.first_state(), storage.first_indexed_block(), kept(&chain)), (48, 48, 7));
+    assert_eq!((storage.first_state(), storage.first_indexed_block(), all(storage).len()), (48, 1, 100));
+    assert_eq!(storage.retained_history().unwrap(), None);
+}
+
+#[test]
+fn pruning_deletes_whole_epochs_and_keeps_bindings_and_fleets() {
+    let mut chain = chain(HistoryMode::Window { blocks: 1 }, 30);
+    let (instance, fleet) = (B256::repeat_byte(1), B256::repeat_byte(7));
+    chain.storage().put_enrollments(&[Enrollment { instance, fleet }]).unwrap();
+    let extend = |storage: &Storage, blocks| {
+        for _ in 0..blocks {
+            storage.put_observations(commit(storage), &BlockObservations::default()).unwrap();
+        }
+    };
+    // The 256 ancestors of the oldest state are never pruned.
+    extend(chain.storage(), 4_095 + 256 - 30);
+    assert_eq!(chain.storage().prune_blocks(1).unwrap(), 4_095);
+    assert_eq!(all(chain.storage()), []);
+    assert!(!dump(chain.dir.path(), &BLOCK_COLUMNS).is_empty(), "block 4,095 could rely on entries of its epoch");
+    chain.options.blocks_kept = Some(1);
+    chain.open();
+    for _ in 0..10 {
+        extend(chain.storage(), 1);
+        chain.storage().sync().unwrap();
+    }
+    assert_eq!(dump(chain.dir.path(), &BLOCK_COLUMNS), []);
+    let storage = chain.storage();
+    assert!(storage.binding_at(&Address::repeat_byte(1), &B256::repeat_byte(2), 5, 0).unwrap().is_some());
+    assert_eq!((storage.fleet_of(&instance).unwrap(), storage.fleet_of(&fleet).unwrap()), (Some(fleet), None));
+}
+
+#[test]
+fn pruned_range_is_an_error_up_to_the_first_retained_block_and_time() {
+    let chain = chain(HistoryMode::Window { blocks: 1 }, 300);
+    let storage = chain.storage();
+    let first = storage.prune_blocks(1).unwrap();
+    let query = |from_block, from_time_ms| {
+        let filter = ObservationFilter { from_block, from_time_ms, ..ObservationFilter::default() };
+        storage.observations(&ObservationQuery::new(filter, 1))
+    };
+    let first_time_ms = first * 1_000 + 60_001;
+    for (from_block, from_time_ms) in [(0, None), (first - 1, None), (0, Some(first_time_ms - 1))] {
+        let error = query(Some(from_block), from_time_ms).unwrap_err();
+        assert_eq!(error.to_string(), StorageError::ObservationsPruned { first, first_time_ms }.to_string());
+    }
+    for (from_block, from_time_ms) in [(None, None), (Some(first), None), (Some(0), Some(first_time_ms))] {
+        assert_eq!(query(from_block, from_time_ms).unwrap().searched.first, first);
+    }
 }
 
 #[test]
 fn cleared_index_is_rebuilt_with_identical_contents() {
     let mut chain = chain(HistoryMode::Archive, 25);
-    let before = dump(chain.dir.path());
+    chain.storage().sync().unwrap();
+    let before = dump_all(chain.dir.path());
     chain.storage().clear_observations().unwrap();
-    assert_eq!((chain.storage().next_unindexed_block(), find(chain.storage(), &all(), 9)), (None, Vec::new()));
+    assert_eq!((chain.storage().next_unindexed_block(), all(chain.storage())), (None, Vec::new()));
     chain.open();
     assert_eq!(chain.storage().next_unindexed_block(), None);
-    assert_eq!(dump(chain.dir.path()).len(), 2, "only the two empty markers may remain");
+    assert_eq!(dump_all(chain.dir.path()), []);
     chain.storage().start_observation_index(1).unwrap();
     for number in 1..=25 {
         chain.storage().put_observations(number, &block_observations(number)).unwrap();
     }
-    assert_eq!(dump(chain.dir.path()), before);
+    assert_eq!(dump_all(chain.dir.path()), before);
+}
+
+/// Returns a chain with one block, in which one device reports once per millisecond.
+fn burst(readings: u64) -> Chain {
+    let chain = Chain::new(HistoryMode::Archive);
+    chain.storage().start_observation_index(1).unwrap();
+    let observations = (0..readings).map(|time_ms| ObservationRecord { time_ms, ..record(1, 1, 3) }).collect();
+    let entries = BlockObservations { observations, ..BlockObservations::default() };
+    chain.storage().put_observations(commit(chain.storage()), &entries).unwrap();
+    chain
 }
 
 #[test]
 fn clearing_spans_several_batches() {
-    let mut chain = Chain::new(HistoryMode::Archive);
-    chain.storage().start_observation_index(1).unwrap();
-    let number = commit(chain.storage());
-    // Each observation has three index keys, so the total exceeds one batch.
-    let observations = vec![record(1, 2, 3); 6_000];
-    let entries = BlockObservations { observations, ..BlockObservations::default() };
-    chain.storage().put_observations(number, &entries).unwrap();
+    let mut chain = burst(17_000);
     chain.storage().clear_observations().unwrap();
     chain.storage = None;
-    assert!(dump(chain.dir.path()).iter().all(|(_, key, value)| key.is_empty() && value.is_empty()));
+    assert_eq!(dump_all(chain.dir.path()), []);
 }
 
 #[test]
@@ -255,7 +241,7 @@ fn unwind_removes_observations_and_bindings() {
     long.models = vec![Default::default(); 31];
     long.changes = vec![StateChanges::default(); 30];
     long.unwind(17);
-    assert_eq!(dump(long.dir.path()), dump(short.dir.path()));
+    assert_eq!(dump_all(long.dir.path()), dump_all(short.dir.path()));
     assert!(!long.storage().wait_for_block_after(17, Duration::ZERO));
     commit(long.storage());
     long.storage().put_observations(18, &block_observations(18)).unwrap();
@@ -264,39 +250,53 @@ fn unwind_removes_observations_and_bindings() {
 #[test]
 fn upgraded_directory_has_no_index_until_one_is_built() {
     let mut chain = chain(HistoryMode::Archive, 3);
-    chain.storage().clear_observations().unwrap();
+    chain.storage().sync().unwrap();
     chain.storage = None;
     {
         let path = chain.dir.path().join("db");
         let names = DB::list_cf(&Options::default(), &path).unwrap();
         let mut database = DB::open_cf(&Options::default(), &path, names).unwrap();
-        for column in ["observations", "observation_index", "bindings"] {
+        for column in ["observation_blocks", "observation_directory", "observation_names"] {
             database.drop_cf(column).unwrap();
         }
-        database.put_cf(database.cf_handle("meta").unwrap(), "format", 2u32.to_be_bytes()).unwrap();
+        database.put_cf(database.cf_handle("meta").unwrap(), "format", 3u32.to_be_bytes()).unwrap();
     }
     let read_only = StorageOptions { read_only: true, ..StorageOptions::default() };
     let error = Storage::open(chain.dir.path(), &chain.spec, read_only).unwrap_err();
-    assert!(matches!(error, StorageError::OlderFormat { found: 2, .. }), "{error}");
+    assert!(matches!(error, StorageError::OlderFormat { found: 3, .. }), "{error}");
     chain.open();
+    assert_eq!(chain.storage().next_unindexed_block(), None);
+    chain.storage().clear_observations().unwrap();
     chain.storage().start_observation_index(1).unwrap();
     chain.storage().put_observations(1, &block_observations(1)).unwrap();
-    assert_eq!(find(chain.storage(), &all(), 9), [(1, 0)]);
+    assert_eq!(all(chain.storage()), [(1, record(1, 1, 1))]);
 }
 
 #[test]
 fn query_without_matches_stops_at_the_step_limit() {
-    let chain = Chain::new(HistoryMode::Archive);
-    chain.storage().start_observation_index(1).unwrap();
-    commit(chain.storage());
-    // The requested subject and source alternate, and never occur together.
-    let count = OBSERVATION_STEPS_MAX + 100;
-    let observations = (0..count).map(|index| record(1 + (index % 2) as u8, (index % 2) as u8, 0)).collect();
-    chain.storage().put_observations(1, &BlockObservations { observations, bindings: Vec::new() }).unwrap();
-    let mut filter = ObservationFilter { subjects: hashes(&[1]), sources: hashes(&[1]), ..all() };
-    let page = chain.storage().observations(&filter, 10).unwrap();
-    assert_eq!(page.found, Vec::new());
-    filter.from = page.next.unwrap();
-    assert!(filter.from.ordinal > 0);
-    assert_eq!(find(chain.storage(), &filter, 10), Vec::new());
+    let chain = burst(1_000);
+    let filter =
+        ObservationFilter { sources: vec![B256::repeat_byte(1)], fleets: vec![B256::ZERO], ..Default::default() };
+    let mut query =
+        ObservationQuery { order: ObservationOrder::Time, steps_max: 400, ..ObservationQuery::new(filter, 1) };
+    for is_last in [false, false, true] {
+        let page = chain.storage().observations(&query).unwrap();
+        assert_eq!((page.found, page.next.is_none()), (Vec::new(), is_last));
+        query.cursor = page.next;
+    }
+}
+
+#[test]
+fn page_of_aggregates_is_limited() {
+    let chain = burst(AGGREGATES_MAX as u64 + 1);
+    let page = |to_time_ms, cursor| {
+        let filter = ObservationFilter { to_time_ms: Some(to_time_ms as u64), ..ObservationFilter::default() };
+        let (interval_ms, steps_max) = (NonZeroU64::MIN, OBSERVATION_STEPS_MAX);
+        let query = AggregateQuery { filter, interval_ms, excludes_possible_duplicates: false, cursor, steps_max };
+        let page = chain.storage().aggregate_observations(&query).unwrap();
+        (page.found.len(), page.next)
+    };
+    assert_eq!(page(AGGREGATES_MAX, None), (AGGREGATES_MAX, None));
+    let (found, next) = page(AGGREGATES_MAX + 1, None);
+    assert_eq!((found, page(AGGREGATES_MAX + 1, next)), (AGGREGATES_MAX, (1, None)));
 }

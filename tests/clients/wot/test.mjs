@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { HDNodeWallet, JsonRpcProvider, Mnemonic, parseEther, toUtf8Bytes, toUtf8String } from 'ethers';
+import { HDNodeWallet, JsonRpcProvider, Mnemonic, getBytes, keccak256, parseEther, toUtf8Bytes, toUtf8String } from 'ethers';
 import { MNEMONIC, assert, finish, step, until } from '../report.mjs';
 import { World } from '../world.mjs';
 
@@ -101,11 +101,20 @@ async function execute(...args) {
   return (await until('a result', () => resultOf(requestId))).text;
 }
 
-/// Returns the payloads of all on-chain messages of a thing.
+/// Returns the payloads of all on-chain messages of a thing. Each is the slice of its transaction's batch that has the logged hash.
 async function payloadsOf(thing) {
-  const logs = await world.things.queryFilter(world.things.filters.GatewayAttested(thing));
-  const calls = await Promise.all(logs.map(async (log) => world.things.interface.parseTransaction(await log.getTransaction())));
-  return calls.flatMap(({ args }) => [...args[0]]).filter((message) => message.thing === thing).map(({ payload }) => toUtf8String(payload));
+  const logs = await world.things.queryFilter(world.things.filters.MessageAttested(thing));
+  return Promise.all(logs.map(async (log) => {
+    const batch = getBytes(world.things.interface.parseTransaction(await log.getTransaction()).args.batch);
+    for (let start = 0; start < batch.length; start++) {
+      // A payload follows its length, which is a LEB128 number.
+      const isShort = batch[start] < 0x80;
+      const length = isShort ? batch[start] : batch[start] - 0x80 + batch[start + 1] * 0x80;
+      const payload = batch.subarray(start + (isShort ? 1 : 2)).subarray(0, length);
+      if (keccak256(payload) === log.args.payloadHash) return toUtf8String(payload);
+    }
+    throw new Error(`the batch of transaction ${log.transactionHash} lacks the payload`);
+  }));
 }
 
 // wotpy wraps its notifications in an object. Over MQTT it also expects wrapped requests.

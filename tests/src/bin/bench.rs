@@ -1,9 +1,11 @@
-//! The benchmark runner. See the `load`, `components`, `cluster`, `gas` and `explorer` modules of `pervade_tests`.
+//! The benchmark runner. See the `load`, `components`, `cluster`, `gas`, `explorer` and `fleet_cost` modules of
+//! `pervade_tests`.
 use clap::{Parser, Subcommand};
 use pervade_tests::{
     cluster::{ThroughputOptions, throughput},
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
+    fleet_cost::{self, FleetCostOptions, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
     load::{CompareOptions, compare},
 };
@@ -33,6 +35,10 @@ enum Command {
     Gas(GasOptions),
     /// Load a network with 10,000 things and 1,000,000 readings, then run a command against its explorer
     Explorer(ExplorerOptions),
+    /// Measure the cost of a fleet's message on four validators, next to an older version and PostgreSQL
+    Fleet(FleetCostOptions),
+    /// Run a large fleet, and check backlog, base fee, memory, state growth and the speed of aggregate queries
+    FleetSoak(SoakOptions),
 }
 
 fn main() -> eyre::Result<()> {
@@ -47,5 +53,7 @@ fn main() -> eyre::Result<()> {
         }
         Command::Gas(options) => measure_gas(&options),
         Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
+        Command::Fleet(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::measure(&options)),
+        Command::FleetSoak(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::soak(&options)),
     }
 }

@@ -80,6 +80,10 @@ impl LocalCluster {
         if !output.status.success() {
             bail!("{} testnet init: {}", binary.display(), String::from_utf8_lossy(&output.stderr));
         }
+        // Open the network like the others, without a flag that the other version may not have.
+        for file in (0..validators).map(|index| dir.join(format!("node{index}")).join(CONFIG_FILE)) {
+            std::fs::write(&file, std::fs::read_to_string(&file)?.replace("closed = true", "closed = false"))?;
+        }
         Ok(Self { binary: Some(binary), ..Self::open(dir, &plan)? })
     }
 
@@ -379,8 +383,11 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         block_period_ms,
         empty_block_period_ms: 2_000,
         gas_limit: 200_000_000,
+        base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 10_000,
         public_accounts: true,
+        members: Vec::new(),
+        // The attackers in these tests need no admission.
         closed: false,
         hosts,
         port,

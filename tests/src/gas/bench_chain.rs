@@ -5,7 +5,6 @@
 //!
 //! All times are CPU time summed over all threads, so other load on the machine has little effect. Each block is
 //! executed several times on the same state, and the fastest run counts. The block is committed once.
-pub(super) use crate::components::chain::CHAIN_ID;
 use crate::components::{
     chain::{BenchChain, Signer},
     stage::cpu_ns,
@@ -127,6 +126,7 @@ impl GasBench {
         let validators = validators.collect::<eyre::Result<Vec<_>>>()?;
         let chain = BenchChain::with(parent, funded, options, |network| {
             network.validators = validators;
+            network.members = super::governance::members(caller);
             network.precompiles = PrecompileActivations::all_from_genesis();
         })?;
         let codes = [hex::decode(CALLER_CODE)?, hex::decode(CALLER_CODE)?, looping_code()?];
@@ -141,6 +141,11 @@ impl GasBench {
         bench.chain.storage.flush_and_compact()?;
         bench.warm()?;
         Ok(bench)
+    }
+
+    /// Returns the account that sends the transactions.
+    pub(super) fn sender(&self) -> Address {
+        self.signer.address
     }
 
     /// Deploys a contract with the given runtime code.

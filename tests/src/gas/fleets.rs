@@ -4,7 +4,7 @@ use super::{
     bench_chain::{GasBench, StorageLoop},
     things::FEE_MAX,
 };
-use alloy_primitives::{Address, B256, Bytes, keccak256};
+use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THINGS_ADDRESS};
 use pervade_contracts::{
@@ -16,7 +16,7 @@ use pervade_contracts::{
 const ENROLLMENTS: usize = 16;
 
 /// Registers a fleet with a maximum-size model that is full of braces, each of which could start a placeholder.
-fn registration(number: usize) -> IThings::registerFleetCall {
+pub(super) fn registration(number: usize) -> IThings::registerFleetCall {
     let model = format!(
         r#"{{"@context":"https://www.w3.org/2022/wot/td/v1.1","@type":"tm:ThingModel","title":"{}","securityDefinitions":{{"n":{{"scheme":"nosec"}}}},"security":"n"}}"#,
         "{".repeat(16_000)
@@ -29,58 +29,50 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let registrations = (2..66).map(|number| encoded(&registration(number)));
     let mut cases = vec![case("things.registerFleet", "16 KB of braces", StorageLoop::Fill).calls(4, registrations)];
     let caller = bench.caller;
-    let kinds = [("fleet messages", vec![caller]), ("votes", vec![caller, Address::ZERO])];
-    for (number, (input, gateways)) in kinds.into_iter().enumerate() {
-        let register = registration(number);
-        let fleet = keccak256((caller, register.id.clone()).abi_encode_params());
-        let assign = IThings::assignGatewaysCall { thing: fleet, gateways };
-        let set_trust = IThings::setMinTrustLevelCall { thing: fleet, minimum: TrustLevel::Quorum };
-        bench.call(THINGS_ADDRESS, &[encoded(&register), encoded(&assign), encoded(&set_trust)], 1)?;
-        let values: Vec<_> = (0..ENROLLMENTS * ENROLL_INSTANCES_MAX).map(|device| vec![device.to_string()]).collect();
-        let name = |values: &Vec<String>| instance_name(fleet, &register.id.replace("{{N}}", &values[0]));
-        let things: Vec<_> = values.iter().map(name).collect();
-        let enroll = |chunk: &[Vec<String>]| encoded(&IThings::enrollCall { fleet, instances: chunk.to_vec() });
-        let message = |thing: &B256| IThings::Message {
-            thing: *thing,
-            sequence: 1,
-            observedAtMs: 1,
-            mappingId: B256::ZERO,
-            payload: Bytes::new(),
-            signature: Bytes::new(),
-        };
-        // The first attestation of a message writes three slots.
-        let (batch, against) =
-            if number == 0 { (BATCH_MESSAGES_MAX, StorageLoop::Load) } else { (128, StorageLoop::Fill) };
-        let input = format!("{batch} {input}");
-        let publish =
-            |chunk: &[B256]| encoded(&IThings::publishBatchCall { messages: chunk.iter().map(message).collect() });
-        let instances_of = |chunk: &[B256]| encoded(&IThings::instancesOfCall { things: chunk.to_vec() });
-        let describe = |thing: &B256| encoded(&IThings::thingOfCall { thing: *thing });
-        cases.push(
-            case("things.enroll", "96", StorageLoop::Fill).calls(1, values.chunks(ENROLL_INSTANCES_MAX).map(enroll)),
-        );
-        cases.push(case("things.publishBatch", &input, against).calls(1, things.chunks(batch).map(publish)));
-        if number == 0 {
-            cases.push(
-                case("things.instancesOf", "256", StorageLoop::Load).calls(1, things.chunks(batch).map(instances_of)),
-            );
-            cases.push(
-                case("things.thingOf", "instance, 16 KB of braces", StorageLoop::Load)
-                    .calls(16, things[..64].iter().map(describe)),
-            );
-            // A trigger that ignores a message takes a step without any storage access, which is the cheapest in gas.
-            let trigger = IThings::Trigger::new(IThings::TriggerKind::Published, [1; 4], 100_000, FEE_MAX);
-            let trigger = IThings::Trigger { thing: fleet, subject: fleet, ..trigger };
-            cases.push(
-                case("things.publishBatch", "256 messages, 32 triggers", StorageLoop::Load)
-                    .before(vec![encoded(&IThings::createTriggerCall { trigger }); 32])
-                    .calls(1, things.chunks(batch).map(publish)),
-            );
-        }
-    }
+    let register = registration(0);
+    let fleet = keccak256((caller, register.id.clone()).abi_encode_params());
+    let assign = IThings::assignGatewaysCall { thing: fleet, gateways: vec![caller] };
+    let set_trust = IThings::setMinTrustLevelCall { thing: fleet, minimum: TrustLevel::Quorum };
+    bench.call(THINGS_ADDRESS, &[encoded(&register), encoded(&assign), encoded(&set_trust)], 1)?;
+    let values: Vec<_> = (0..ENROLLMENTS * ENROLL_INSTANCES_MAX).map(|device| vec![device.to_string()]).collect();
+    let name = |values: &Vec<String>| instance_name(fleet, &register.id.replace("{{N}}", &values[0]));
+    let things: Vec<_> = values.iter().map(name).collect();
+    let enroll = |chunk: &[Vec<String>]| encoded(&IThings::enrollCall { fleet, instances: chunk.to_vec() });
+    let message = |thing: &B256| IThings::Message {
+        thing: *thing,
+        sequence: 1,
+        observedAtMs: 1,
+        mappingId: B256::ZERO,
+        payload: Bytes::new(),
+        signature: Bytes::new(),
+    };
+    let batch = BATCH_MESSAGES_MAX;
+    let publish =
+        |chunk: &[B256]| encoded(&IThings::publishBatchCall { messages: chunk.iter().map(message).collect() });
+    let instances_of = |chunk: &[B256]| encoded(&IThings::instancesOfCall { things: chunk.to_vec() });
+    let describe = |thing: &B256| encoded(&IThings::thingOfCall { thing: *thing });
+    cases
+        .push(case("things.enroll", "96", StorageLoop::Fill).calls(1, values.chunks(ENROLL_INSTANCES_MAX).map(enroll)));
+    cases.push(
+        case("things.publishBatch", "256 fleet messages", StorageLoop::Load)
+            .calls(1, things.chunks(batch).map(publish)),
+    );
+    cases.push(case("things.instancesOf", "256", StorageLoop::Load).calls(1, things.chunks(batch).map(instances_of)));
+    cases.push(
+        case("things.thingOf", "instance, 16 KB of braces", StorageLoop::Load)
+            .calls(16, things[..64].iter().map(describe)),
+    );
+    // A trigger that ignores a message takes a step without any storage access, which is the cheapest in gas.
+    let trigger = IThings::Trigger::new(IThings::TriggerKind::Published, [1; 4], 100_000, FEE_MAX);
+    let trigger = IThings::Trigger { thing: fleet, subject: fleet, ..trigger };
+    cases.push(
+        case("things.publishBatch", "256 messages, 32 triggers", StorageLoop::Load)
+            .before(vec![encoded(&IThings::createTriggerCall { trigger }); 32])
+            .calls(1, things.chunks(batch).map(publish)),
+    );
     Ok(cases)
 }
 
-fn encoded(call: &impl SolCall) -> Bytes {
+pub(super) fn encoded(call: &impl SolCall) -> Bytes {
     call.abi_encode().into()
 }

@@ -6,7 +6,7 @@
 //! ```text
 //! state of N accounts ──► reference loops ───────────► ns/gas: the baseline
 //!                    └──► cases of each precompile ──► ns/gas ──► ratio
-//! journey::worst_case ──► inputs found by a search ──► ns/gas ──► ratio
+//! searches over arguments, payloads and mappings ────► ns/gas ──► ratio
 //! ```
 mod attestation;
 mod bench_chain;
@@ -14,6 +14,8 @@ mod database;
 mod fleets;
 mod freight;
 mod governance;
+mod ingest;
+mod search;
 mod semantics;
 mod size;
 mod solidity;
@@ -23,6 +25,7 @@ mod triggers;
 use crate::{journey::worst_case, load::table};
 use alloy_primitives::{Address, Bytes};
 use bench_chain::{GasBench, Measurement, StorageLoop};
+use search::ArgumentSearch;
 use std::{path::PathBuf, time::Duration};
 
 /// The maximum ratio of a function's time per gas to that of the reference loop.
@@ -42,7 +45,7 @@ pub struct GasOptions {
     /// Measure only the functions whose name contains this string, or `triggers` for the gas of evaluating them
     #[arg(long, default_value = "")]
     pub only: String,
-    /// Time to search for worst-case inputs of the Semantics precompile, in seconds
+    /// Approximate time for each of the two searches for worst-case inputs, in seconds
     #[arg(long, default_value_t = 60)]
     pub search_seconds: u64,
     /// Seed of the search
@@ -74,6 +77,8 @@ struct GasCase {
     by_voter: bool,
     /// Whether the calls revert. A revert can skip the storage costs that would otherwise hide underpriced work.
     reverts: bool,
+    /// Whether each call is a transaction of its own, which is measured as a whole.
+    is_direct: bool,
 }
 
 impl GasCase {
@@ -88,6 +93,7 @@ impl GasCase {
             per_transaction: 1,
             by_voter: false,
             reverts: false,
+            is_direct: false,
         }
     }
 
@@ -104,6 +110,11 @@ impl GasCase {
 
     fn reverts(mut self) -> Self {
         self.reverts = true;
+        self
+    }
+
+    fn direct(mut self) -> Self {
+        self.is_direct = true;
         self
     }
 
@@ -172,10 +183,11 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     );
     println!("{}\n", print_loops(&reference));
     let (mut rows, mut failures) = (Vec::new(), 0);
-    for cases in [database::cases, semantics::cases, things::cases, governance::cases] {
+    let mut search = ArgumentSearch::new(options.seed, Duration::from_secs(options.search_seconds))?;
+    for cases in [database::cases, semantics::cases, things::cases, ingest::cases, governance::cases] {
         for case in cases(&mut bench)? {
             if case.function.contains(&options.only) {
-                match run(&mut bench, &reference, case) {
+                match run(&mut bench, &reference, &mut search, case) {
                     Ok(row) => rows.push(row),
                     Err(error) => {
                         println!("not measured: {error:#}");
@@ -193,6 +205,15 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     }
     let mut underpriced: Vec<_> = rows.iter().filter(|row| row.ratio > RATIO_MAX).map(CaseResult::name).collect();
     if options.only.is_empty() && options.search_seconds > 0 {
+        println!("worst-case arguments of every function, without the time to commit");
+        for (signature, worst) in search.finish(&bench)? {
+            let name = signature.split('(').next().unwrap_or_default();
+            let ratio = worst.ns_per_gas / reference.load.ns_per_gas();
+            println!("{ratio:>5.2} {name:<24} {:>9} gas {:>7} bytes", worst.gas, worst.bytes);
+            if ratio > RATIO_MAX {
+                underpriced.push(format!("{name} (found): {ratio:.1}"));
+            }
+        }
         let found = worst_case::search(options.seed, Duration::from_secs(options.search_seconds));
         println!(
             "worst-case Semantics inputs after a search of {} s with seed {}",
@@ -214,11 +235,19 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     Ok(())
 }
 
-fn run(bench: &mut GasBench, reference: &ReferenceLoops, mut case: GasCase) -> eyre::Result<CaseResult> {
+fn run(
+    bench: &mut GasBench,
+    reference: &ReferenceLoops,
+    search: &mut ArgumentSearch,
+    mut case: GasCase,
+) -> eyre::Result<CaseResult> {
     eprint!("\r\x1b[K{} ({})", case.function, case.input);
     let before = std::mem::take(&mut case.before);
     if !before.is_empty() {
         bench.call(case.to, &before, case.per_transaction)?;
+    }
+    if let Some(input) = case.calls.first().filter(|_| !case.is_direct) {
+        search.explore(bench, if case.by_voter { bench.voter } else { bench.caller }, case.to, input)?;
     }
     let caller = if case.reverts {
         bench.deploy_tolerant_caller()?
@@ -227,9 +256,11 @@ fn run(bench: &mut GasBench, reference: &ReferenceLoops, mut case: GasCase) -> e
     } else {
         bench.caller
     };
-    let measured = bench
-        .measure_by(caller, case.to, &case.calls, case.per_transaction)
-        .map_err(|error| error.wrap_err(format!("{} ({})", case.function, case.input)))?;
+    let measured = match case.is_direct {
+        true => bench.transactions(case.to, case.calls.clone()),
+        false => bench.measure_by(caller, case.to, &case.calls, case.per_transaction),
+    };
+    let measured = measured.map_err(|error| error.wrap_err(format!("{} ({})", case.function, case.input)))?;
     let measured = if case.against == StorageLoop::Load { measured.read_only() } else { measured };
     let ratio = measured.ns_per_gas() / reference.get(case.against).ns_per_gas();
     Ok(CaseResult { case, measured, ratio })

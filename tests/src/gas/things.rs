@@ -2,7 +2,7 @@
 use super::{
     GasCase,
     attestation::{cose_key, identifier},
-    bench_chain::{CHAIN_ID, GasBench, StorageLoop},
+    bench_chain::{GasBench, StorageLoop},
     database::bytes,
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256, keccak256};
@@ -17,7 +17,7 @@ use pervade_chainspec::params::{
 use pervade_contracts::{
     Custody, DeviceMessage, IContractDatabase,
     IThings::{self, Aggregation, KeyType, Operation, TriggerKind},
-    Register, SignedResponse, ThingResponse, digest,
+    Register, SignedResponse, SigningDomain, ThingResponse, digest, thing_name,
 };
 
 const TO: Address = THINGS_ADDRESS;
@@ -36,16 +36,23 @@ const UNREACHABLE: u16 = 2;
 struct Device {
     id: String,
     signer: PrivateKeySigner,
+    owner: Address,
+    domain: SigningDomain,
 }
 
 impl Device {
-    fn new(number: u64) -> eyre::Result<Self> {
+    fn new(bench: &GasBench, number: u64) -> eyre::Result<Self> {
         let signer = PrivateKeySigner::from_bytes(&keccak256(number.to_be_bytes()))?;
-        Ok(Self { id: format!("urn:example:device:{number}"), signer })
+        Ok(Self {
+            id: format!("urn:example:device:{number}"),
+            signer,
+            owner: bench.caller,
+            domain: bench.chain.spec.signing_domain(),
+        })
     }
 
     fn thing(&self) -> B256 {
-        keccak256(&self.id)
+        thing_name(self.owner, &self.id)
     }
 
     fn key(&self) -> Bytes {
@@ -88,7 +95,7 @@ impl Device {
     }
 
     fn registration_with(&self, owner: Address, description: Bytes) -> eyre::Result<Bytes> {
-        let possession = sign(&self.signer, digest(&Register { id: self.id.clone(), owner }, CHAIN_ID))?;
+        let possession = sign(&self.signer, digest(&Register { id: self.id.clone(), owner }, self.domain))?;
         let call = IThings::registerCall {
             id: self.id.clone(),
             keyType: KeyType::Secp256k1,
@@ -109,7 +116,7 @@ impl Device {
             mappingId: B256::ZERO,
             payloadHash: keccak256(&payload),
         };
-        let signature = sign(&self.signer, digest(&signed, CHAIN_ID))?;
+        let signature = sign(&self.signer, digest(&signed, self.domain))?;
         Ok(IThings::Message {
             thing,
             sequence,
@@ -129,8 +136,8 @@ fn sign(signer: &PrivateKeySigner, digest: B256) -> eyre::Result<Bytes> {
 /// Payable functions are called without value.
 pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     bench.fund_caller()?;
-    let mut cases = registry(bench.caller)?;
-    cases.extend(validations()?);
+    let mut cases = registry(bench)?;
+    cases.extend(validations(bench)?);
     cases.extend(messages(bench)?);
     cases.extend(super::fleets::cases(bench)?);
     cases.extend(requests(bench)?);
@@ -147,8 +154,8 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
 }
 
 /// Returns registrations that validate a description and then revert, because they are signed for another owner.
-fn validations() -> eyre::Result<Vec<GasCase>> {
-    let device = Device::new(4_000)?;
+fn validations(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
+    let device = Device::new(bench, 4_000)?;
     let case = |schema| {
         let call = device.registration_with(Address::ZERO, device.description_of_schemas(schema))?;
         let case = GasCase::new("things.register", format!("16 KiB of {schema}, reverted"), StorageLoop::Load, TO);
@@ -157,15 +164,16 @@ fn validations() -> eyre::Result<Vec<GasCase>> {
     ["{}", r#"{"":0}"#, r#"{"enum":[1,2,3,4,5,6,7,8,9]}"#, r#"{"minItems":1e4096}"#].into_iter().map(case).collect()
 }
 
-fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
-    let devices = (1_000..1_000 + THINGS).map(Device::new).collect::<eyre::Result<Vec<_>>>()?;
+fn registry(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
+    let owner = bench.caller;
+    let devices = (1_000..1_000 + THINGS).map(|n| Device::new(bench, n)).collect::<eyre::Result<Vec<_>>>()?;
     let full = |from: u64| {
         (from..from + THINGS)
-            .map(|n| Device::new(n)?.registration(owner, DESCRIPTION_BYTES_MAX))
+            .map(|n| Device::new(bench, n)?.registration(owner, DESCRIPTION_BYTES_MAX))
             .collect::<eyre::Result<Vec<_>>>()
     };
     let crowded = (3_000..3_000 + THINGS).map(|n| {
-        let device = Device::new(n)?;
+        let device = Device::new(bench, n)?;
         device.registration_with(owner, device.crowded_description())
     });
     let crowded = crowded.collect::<eyre::Result<Vec<_>>>()?;
@@ -190,7 +198,11 @@ fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
         IThings::grantCall { thing: device.thing(), consumer: owner, operations: 7, expiry: LATER }.abi_encode()
     };
     let grant_of = |device: &Device| IThings::grantOfCall { thing: device.thing(), consumer: owner }.abi_encode();
-    let transfer = |device: &Device| IThings::transferThingCall { thing: device.thing(), owner }.abi_encode();
+    let resolve = |device: &Device| IThings::resolveCall { owner, id: device.id.clone() }.abi_encode();
+    let offer = |device: &Device| IThings::offerTransferCall { thing: device.thing(), to: owner }.abi_encode();
+    let accept = |device: &Device| {
+        IThings::acceptTransferCall { thing: device.thing(), offer: 1, description: device.description(0) }.abi_encode()
+    };
     Ok(vec![
         case("things.register", "small", StorageLoop::Fill).calls(16, register),
         case("things.register", "8 KiB", StorageLoop::Fill).calls(8, full(2_000)?),
@@ -204,14 +216,18 @@ fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
             .calls(16, each(&|device| IThings::gatewaysOfCall { thing: device.thing() }.abi_encode())),
         case("things.grantOf", "", StorageLoop::Load).calls(16, each(&grant_of)),
         case("things.rotateKey", "", StorageLoop::Overwrite).calls(32, each(&rotate)),
-        case("things.transferThing", "", StorageLoop::Overwrite).calls(32, each(&transfer)),
+        case("things.resolve", "", StorageLoop::Load).calls(16, each(&resolve)),
+        case("things.offerTransfer", "", StorageLoop::Fill).calls(32, each(&offer)),
+        case("things.transferOfferOf", "", StorageLoop::Load)
+            .calls(16, each(&|device| IThings::transferOfferOfCall { thing: device.thing() }.abi_encode())),
+        case("things.acceptTransfer", "64 gateways", StorageLoop::Overwrite).calls(16, each(&accept)),
         case("things.retire", "", StorageLoop::Overwrite)
             .calls(32, each(&|device| IThings::retireCall { thing: device.thing() }.abi_encode())),
     ])
 }
 
 fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
-    let device = Device::new(1)?;
+    let device = Device::new(bench, 1)?;
     bench.call(TO, &[device.registration(bench.caller, 0)?], 1)?;
     let publish = |from: u64, length: usize, count: u64| -> eyre::Result<Vec<Bytes>> {
         let call = |n| Ok(IThings::publishCall { message: device.message(n, bytes(n, length))? }.abi_encode().into());
@@ -244,33 +260,44 @@ fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         .map(|n| Ok(PrivateKeySigner::from_bytes(&keccak256((n, "gateway").abi_encode()))?))
         .collect::<eyre::Result<Vec<_>>>()?;
     let mut before = Vec::new();
-    let devices = [Device::new(2)?, Device::new(3)?];
+    let devices = [Device::new(bench, 2)?, Device::new(bench, 3)?, Device::new(bench, 5)?];
     for device in &devices {
         let accounts = gateways.iter().map(|gateway| gateway.address()).collect();
         before.push(device.registration(bench.caller, 0)?);
         before.push(IThings::assignGatewaysCall { thing: device.thing(), gateways: accounts }.abi_encode().into());
     }
     bench.call(TO, &before, 1)?;
-    let [small, large] = &devices;
+    let [small, large, answered] = &devices;
     let ids = 1..=REQUESTS;
     let request = |device: &Device, input: usize| -> Vec<Bytes> {
         let call = IThings::requestCall { request_: read(device, input) }.abi_encode();
         vec![call.into(); REQUESTS as usize]
+    };
+    // Signatures depend on the block that created a request, so the requests that get responses must exist first.
+    bench.call(TO, &request(answered, 0), 5)?;
+    let (spec, view) = (&bench.chain.spec, bench.chain.storage.latest_view());
+    let domain = spec.signing_domain();
+    let hash_of = |id: U256| match pervade_evm_ext::things::request(spec, &view, view.number(), id)? {
+        Some(request) => Ok(request.request_hash),
+        None => Err(eyre::eyre!("request {id} does not exist")),
     };
     let each =
         |call: &dyn Fn(U256) -> Vec<u8>| -> Vec<Bytes> { ids.clone().map(|id| call(U256::from(id)).into()).collect() };
     let custody = ids.clone().map(|id| {
         let id = U256::from(id);
         let Some(gateway) = gateways.first() else { eyre::bail!("no gateways") };
-        let signature = sign(gateway, digest(&Custody { requestId: id }, CHAIN_ID))?;
+        let signature = sign(gateway, digest(&Custody { requestHash: hash_of(id)? }, domain))?;
         Ok(IThings::queueCall { requestId: id, signature }.abi_encode().into())
     });
     // More than two thirds of the gateways report that the thing is unreachable.
     let signers = gateways.get(..gateways.len() * 2 / 3 + 1).unwrap_or_default();
     let report = (1..=REQUESTS / 2).map(|id| {
         let id = U256::from(id);
-        let responses =
-            signers.iter().map(|signer| unreachable_response(signer, id)).collect::<eyre::Result<Vec<_>>>()?;
+        let request_hash = hash_of(id)?;
+        let responses = signers
+            .iter()
+            .map(|signer| unreachable_response(signer, domain, id, request_hash))
+            .collect::<eyre::Result<Vec<_>>>()?;
         let proof = (bench.caller, responses).abi_encode_params().into();
         Ok(IThings::reportCall { requestId: id, code: UNREACHABLE, result: Bytes::new(), proof }.abi_encode().into())
     });
@@ -282,12 +309,14 @@ fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let pending =
         IThings::pendingCall { thing: small.thing(), cursor: U256::ZERO, limit: U256::from(256) }.abi_encode();
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
-    let request_of = |id| IThings::requestOfCall { requestId: id + U256::from(REQUESTS) }.abi_encode();
+    let request_of = |id| IThings::requestOfCall { requestId: id + U256::from(2 * REQUESTS) }.abi_encode();
     Ok(vec![
         case("things.quote", "8 KiB", StorageLoop::Load).calls(1, vec![quote.into(); 60]),
         case("things.request", "small", StorageLoop::Fill).calls(5, request(small, 0)),
         case("things.request", "8 KiB", StorageLoop::Fill).calls(5, request(large, REQUEST_INPUT_BYTES_MAX)),
         case("things.requestOf", "8 KiB", StorageLoop::Load).calls(10, each(&request_of)),
+        case("things.challengeOf", "8 KiB", StorageLoop::Load)
+            .calls(10, each(&|id| IThings::challengeOfCall { requestId: id + U256::from(2 * REQUESTS) }.abi_encode())),
         case("things.statusOf", "", StorageLoop::Load)
             .calls(40, each(&|id| IThings::statusOfCall { requestId: id }.abi_encode())),
         case("things.resultOf", "none", StorageLoop::Load)
@@ -301,7 +330,7 @@ fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
 
 /// Returns the cases for the Contract Database functions that create requests.
 fn fetches(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
-    let device = Device::new(4)?;
+    let device = Device::new(bench, 4)?;
     let gateways = vec![bench.voter];
     let (kind, policy) = (IContractDatabase::ProviderKind::Signed, Bytes::new());
     let set = IContractDatabase::setProviderCall { kind, thing: device.thing(), keys: vec![cose_key(1)?], policy };
@@ -341,17 +370,28 @@ fn read(device: &Device, input: usize) -> IThings::Request {
     }
 }
 
-fn unreachable_response(signer: &PrivateKeySigner, id: U256) -> eyre::Result<SignedResponse> {
+fn unreachable_response(
+    signer: &PrivateKeySigner,
+    domain: SigningDomain,
+    id: U256,
+    request_hash: B256,
+) -> eyre::Result<SignedResponse> {
     let result_hash = keccak256([]);
-    let signed =
-        ThingResponse { requestId: id, attempt: 1, code: UNREACHABLE, resultHash: result_hash, observedAtMs: 1_000 };
+    let signed = ThingResponse {
+        requestId: id,
+        requestHash: request_hash,
+        attempt: 1,
+        code: UNREACHABLE,
+        resultHash: result_hash,
+        observedAtMs: 1_000,
+    };
     Ok(SignedResponse {
         attempt: 1,
         code: UNREACHABLE,
         result: Bytes::new(),
         resultHash: result_hash,
         observedAtMs: 1_000,
-        signature: sign(signer, digest(&signed, CHAIN_ID))?,
+        signature: sign(signer, digest(&signed, domain))?,
     })
 }
 

@@ -137,7 +137,7 @@ impl ArchiveTestbed {
         let config = format!("[[ipfs]]\nurl = \"http://{HOST}:{port}\"\n\n{}", allow("http", HOST, "127.0.0.1", port));
         let gateway = GatewayProcess::start(&dir.join("gateway"), 0, node.rpc.url(), &config).await?;
         let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
-        let thing = SimulatedDevice::new("object-store");
+        let thing = SimulatedDevice::new(&owner, "object-store");
         let form = json!({ "href": format!("http://{HOST}:{port}/ipfs/{{cid}}"), "contentType": "text/plain" });
         let property = json!({ "type": "string", "uriVariables": { "cid": { "type": "string" } }, "forms": [form] });
         let affordances = json!({ "properties": { "file": property } });

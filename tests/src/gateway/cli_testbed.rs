@@ -79,8 +79,17 @@ impl CliTestbed {
     /// # Errors
     /// Returns an error if the node fails to restart.
     pub async fn restart(&mut self) -> eyre::Result<()> {
+        self.restart_with(&[]).await
+    }
+
+    /// Like [`Self::restart`], but with additional arguments for this run of the node.
+    ///
+    /// # Errors
+    /// Returns an error if the node fails to restart.
+    pub async fn restart_with(&mut self, arguments: &[&str]) -> eyre::Result<()> {
         self.node.kill()?;
-        self.node = RunningNode::start_at(&self.options, self.node.ports).await?;
+        let options = arguments.iter().fold(self.options.clone(), |options, argument| options.arg(*argument));
+        self.node = RunningNode::start_at(&options, self.node.ports).await?;
         Ok(())
     }
 

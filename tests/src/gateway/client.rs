@@ -23,6 +23,8 @@ const GAS: u64 = 8_000_000;
 pub struct AccountClient {
     /// The connection to the node.
     pub rpc: Rpc,
+    /// The domain of the signatures of devices and gateways on the node's chain.
+    pub domain: pervade_contracts::SigningDomain,
     key: PrivateKeySigner,
     nonce: u64,
 }
@@ -35,7 +37,7 @@ impl AccountClient {
     pub async fn new(url: &str, key: PrivateKeySigner) -> eyre::Result<Self> {
         let rpc = Rpc::new(url);
         let nonce = rpc.call("eth_getTransactionCount", json!([key.address(), "pending"])).await?;
-        Ok(Self { rpc, key, nonce: parse_quantity(&nonce)?.to() })
+        Ok(Self { domain: rpc.signing_domain().await?, rpc, key, nonce: parse_quantity(&nonce)?.to() })
     }
 
     /// Returns the account's address.

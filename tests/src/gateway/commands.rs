@@ -128,7 +128,7 @@ async fn send_commands(owner: &mut AccountClient, lockers: Address, port: u16, c
     let accounts: Vec<_> = (0..GATEWAYS).map(|index| gateway_key(index).address()).collect();
     let mut sent = 0;
     while sent < count {
-        let wall = SimulatedDevice::new(&format!("wall-{sent}"));
+        let wall = SimulatedDevice::new(owner, &format!("wall-{sent}"));
         let href = format!("http://lockers.test:{port}/{sent}/open");
         let affordances = json!({ "actions": { "open": { "forms": [{ "href": href }] } } });
         wall.register(owner, &affordances, &accounts).await?;

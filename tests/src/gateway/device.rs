@@ -1,10 +1,9 @@
 //! A simulated device with a key and a Thing Description, which signs its messages.
 use super::AccountClient;
-use crate::harness::DEV_CHAIN_ID;
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_contracts::{DeviceMessage, IThings, Register, digest};
+use pervade_contracts::{DeviceMessage, IThings, Register, SigningDomain, digest, thing_name};
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -16,13 +15,15 @@ const FOREVER: u64 = u64::MAX;
 pub struct SimulatedDevice {
     name: String,
     key: PrivateKeySigner,
+    owner: Address,
+    domain: SigningDomain,
 }
 
 impl SimulatedDevice {
-    /// Creates the device `urn:dev:NAME`, with a key that is derived from its name.
-    pub fn new(name: &str) -> Self {
+    /// Creates the device `urn:dev:NAME` of `owner`, with a key that is derived from its name.
+    pub fn new(owner: &AccountClient, name: &str) -> Self {
         let key = PrivateKeySigner::from_bytes(&keccak256(name)).expect("a hash is a key");
-        Self { name: name.to_owned(), key }
+        Self { name: name.to_owned(), key, owner: owner.address(), domain: owner.domain }
     }
 
     /// Returns the `id` of the device's Thing Description.
@@ -32,7 +33,7 @@ impl SimulatedDevice {
 
     /// Returns the device's on-chain thing ID.
     pub fn id(&self) -> B256 {
-        keccak256(self.urn())
+        thing_name(self.owner, &self.urn())
     }
 
     /// Returns the compressed public key (33 bytes).
@@ -63,18 +64,18 @@ impl SimulatedDevice {
         description.to_string().into_bytes().into()
     }
 
-    /// Returns the call with which `owner` registers the device.
+    /// Returns the call with which its owner registers the device.
     ///
     /// # Errors
     /// Returns an error if signing fails, which does not happen with an in-memory key.
-    pub fn registration(&self, owner: &AccountClient, affordances: &Value) -> eyre::Result<IThings::registerCall> {
-        let signed = Register { id: self.urn(), owner: owner.address() };
+    pub fn registration(&self, affordances: &Value) -> eyre::Result<IThings::registerCall> {
+        let signed = Register { id: self.urn(), owner: self.owner };
         Ok(IThings::registerCall {
             id: self.urn(),
             keyType: IThings::KeyType::Secp256k1,
             key: self.public_key().into(),
             description: self.description(affordances),
-            possession: self.sign(digest(&signed, DEV_CHAIN_ID))?.into(),
+            possession: self.sign(digest(&signed, self.domain))?.into(),
         })
     }
 
@@ -88,10 +89,21 @@ impl SimulatedDevice {
         affordances: &Value,
         gateways: &[Address],
     ) -> eyre::Result<()> {
-        let registration = self.registration(owner, affordances)?;
+        let registration = self.registration(affordances)?;
         owner.things(&registration).await?;
         let assign = IThings::assignGatewaysCall { thing: self.id(), gateways: gateways.to_vec() };
         owner.things(&assign).await.map(drop)
+    }
+
+    /// Lets the results of requests that one of its gateways attests update the device's latest values.
+    ///
+    /// # Errors
+    /// Returns an error if the transaction reverts.
+    pub async fn trust_gateways(&self, owner: &mut AccountClient) -> eyre::Result<()> {
+        owner
+            .things(&IThings::setMinTrustLevelCall { thing: self.id(), minimum: IThings::TrustLevel::Gateway })
+            .await
+            .map(drop)
     }
 
     /// Grants `consumer` all operations on the device.
@@ -132,7 +144,7 @@ impl SimulatedDevice {
             observedAtMs: observed_at_ms,
             mappingId: mapping_id,
             payload: Bytes::copy_from_slice(payload),
-            signature: self.sign(digest(&signed, DEV_CHAIN_ID)).expect("a key in memory signs").into(),
+            signature: self.sign(digest(&signed, self.domain)).expect("a key in memory signs").into(),
         }
     }
 }

@@ -47,7 +47,8 @@ pub async fn encounter(dir: &Path) -> eyre::Result<EncounterReport> {
     let model = include_str!("../../../contracts/examples/encounter.model.json");
     let mapping = include_str!("../../../contracts/examples/encounter.mapping.json");
     let (model, mapping) = testbed.owner.define(model, mapping).await?;
-    let (courier, door) = (SimulatedDevice::new("courier"), SimulatedDevice::new("door"));
+    let (courier, door) =
+        (SimulatedDevice::new(&testbed.owner, "courier"), SimulatedDevice::new(&testbed.owner, "door"));
     testbed.register(&[&courier, &door]).await?;
     let arguments = (model, courier.id(), door.id(), testbed.supplier).abi_encode_params();
     let code = include_str!("../../contracts/Encounter.hex");
@@ -65,7 +66,8 @@ pub async fn encounter(dir: &Path) -> eyre::Result<EncounterReport> {
     testbed.publish_and_wait(&[stale, received]).await?;
     ensure!(testbed.firings(contract).await? == 0, "a one-sided report counted as an encounter");
     // Another device forges the door's report.
-    let mut forged = radio.sighting(&SimulatedDevice::new("attacker"), "d1", (&courier, "c1"), now_ms());
+    let mut forged =
+        radio.sighting(&SimulatedDevice::new(&testbed.owner, "attacker"), "d1", (&courier, "c1"), now_ms());
     forged["thing"] = json!(door.id());
     testbed.publish_and_wait(&[forged]).await?;
     ensure!(testbed.firings(contract).await? == 0, "a forged report counted as the door's");

@@ -140,20 +140,24 @@ impl Factory {
         let code = hex::encode(deploy(&commander(ACTION, &stop.abi_encode())));
         let contract = testbed.owner.deploy(&code, Vec::new(), U256::ZERO).await?;
 
-        let reading = |form: Value| json!({ "reading": { "forms": [form] } });
+        let reading = |machine: &Machine, form: Value| json!({ "reading": { "pervade:mapping": machine.mapping, "forms": [form] } });
         let href =
             |scheme: &str, host: &str, port: u16| json!({ "href": format!("{scheme}://{host}.test:{port}/now") });
         let descriptions = [
             json!({
-                "properties": reading(href("http", "press", press_service.address.port())),
+                "properties": reading(&press, href("http", "press", press_service.address.port())),
                 "actions": { "stop": { "forms": [href("http", "control", control.address.port())] } },
             }),
-            json!({ "properties": reading(href("coap", "lathe", lathe_server.port)) }),
-            json!({ "events": reading(BrokerProtocol::Amqp.form(testbed.link.port, QUEUE)) }),
+            json!({ "properties": reading(&lathe, href("coap", "lathe", lathe_server.port)) }),
+            json!({ "events": reading(&mill, BrokerProtocol::Amqp.form(testbed.link.port, QUEUE)) }),
         ];
         for (Machine { device, .. }, description) in [&press, &lathe, &mill].into_iter().zip(&descriptions) {
             device.register(&mut testbed.owner, description, &[gateway_key(0).address()]).await?;
             device.grant(&mut testbed.owner, contract).await?;
+        }
+        // The press and the lathe do not sign their responses.
+        for Machine { device, .. } in [&press, &lathe] {
+            device.trust_gateways(&mut testbed.owner).await?;
         }
         testbed.fund(contract, FUNDS).await?;
         let trigger = above(press.device.id(), model, TEMPERATURE, LIMIT);
@@ -235,7 +239,7 @@ async fn machine(
     program: &str,
 ) -> eyre::Result<Machine> {
     let mapping = testbed.owner.define_mapping(model, format, program).await?;
-    Ok(Machine { device: SimulatedDevice::new(name), mapping })
+    Ok(Machine { device: SimulatedDevice::new(&testbed.owner, name), mapping })
 }
 
 /// Returns the JSON payload for a temperature in Fahrenheit, such as `{"temp":185.00}` for 85 °C.

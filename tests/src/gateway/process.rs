@@ -101,6 +101,7 @@ fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
     let log = File::options().create(true).append(true).open(dir.join("gateway.log"))?;
     let mut command = Command::new(pervade_binary()?);
     command.current_dir(dir).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
+    command.args(["--journal-dir", "journal"]);
     command.args(["--password", PASSWORD_FILE, "--metrics", &format!("127.0.0.1:{metrics}")]);
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
 }

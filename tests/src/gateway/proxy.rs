@@ -1,5 +1,5 @@
 //! A TCP proxy that simulates an unreliable link between a gateway and a server.
-use std::io;
+use std::{io, net::SocketAddr};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -9,7 +9,7 @@ use tokio::{
 /// A proxy that forwards connections to a local port and can be cut. It stops when dropped.
 #[derive(Debug)]
 pub struct LinkProxy {
-    /// The proxy's port on 127.0.0.1.
+    /// The port that the proxy listens on.
     pub port: u16,
     is_up: watch::Sender<bool>,
     task: JoinHandle<()>,
@@ -21,7 +21,15 @@ impl LinkProxy {
     /// # Errors
     /// Returns an error if no local port is available.
     pub async fn start(port: u16) -> io::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        Self::start_at(SocketAddr::from(([127, 0, 0, 1], 0)), port).await
+    }
+
+    /// Starts a proxy that listens on `address` and forwards to `port`.
+    ///
+    /// # Errors
+    /// Returns an error if the address is in use.
+    pub async fn start_at(address: SocketAddr, port: u16) -> io::Result<Self> {
+        let listener = TcpListener::bind(address).await?;
         let listen_port = listener.local_addr()?.port();
         let (is_up, states) = watch::channel(true);
         let task = tokio::spawn(async move {

@@ -15,6 +15,7 @@ use std::{
 
 /// The timeout for starting and stopping, both of which are slow.
 const READY_MAX: Duration = Duration::from_secs(90);
+const ATTEMPT_MAX: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(100);
 const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
 /// The delivery mode of a message that survives a broker restart.
@@ -48,7 +49,13 @@ impl RabbitMq {
 
     async fn wait(&mut self) -> eyre::Result<()> {
         let started = Instant::now();
-        while let Err(error) = self.connect().await {
+        // An attempt can hang while the broker is starting.
+        loop {
+            let error = match tokio::time::timeout(ATTEMPT_MAX, self.connect()).await {
+                Ok(Ok(_)) => return Ok(()),
+                Ok(Err(error)) => error.to_string(),
+                Err(elapsed) => elapsed.to_string(),
+            };
             if let Some(status) = self.child.try_wait()? {
                 bail!("RabbitMQ exited ({status}); see {}", self.dir.join("rabbitmq.log").display());
             }
@@ -57,7 +64,6 @@ impl RabbitMq {
             }
             tokio::time::sleep(POLL).await;
         }
-        Ok(())
     }
 
     async fn connect(&self) -> Result<Connection, lapin::Error> {

@@ -19,6 +19,8 @@ pub struct ServiceState {
     pub delay: Duration,
     /// The number of requests for each path.
     pub requests: BTreeMap<String, u64>,
+    /// The request line and headers of each request.
+    pub heads: Vec<String>,
     /// The number of requests with each idempotency key.
     pub keys: BTreeMap<String, u64>,
     /// The number of executions for each path and body. A request is executed once per idempotency key.
@@ -72,13 +74,14 @@ impl Drop for HttpService {
 
 async fn serve(stream: TcpStream, state: &Mutex<ServiceState>) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let mut line = String::new();
-    stream.read_line(&mut line).await?;
-    let path = line.split(' ').nth(1).unwrap_or_default().to_owned();
+    let mut request_head = String::new();
+    stream.read_line(&mut request_head).await?;
+    let path = request_head.split(' ').nth(1).unwrap_or_default().to_owned();
     let (mut length, mut key) = (0usize, None);
     loop {
         let mut header = String::new();
         stream.read_line(&mut header).await?;
+        request_head += &header;
         let Some((name, value)) = header.trim_end().split_once(':') else { break };
         match name.to_ascii_lowercase().as_str() {
             "content-length" => length = value.trim().parse().unwrap_or_default(),
@@ -90,6 +93,7 @@ async fn serve(stream: TcpStream, state: &Mutex<ServiceState>) -> io::Result<()>
     stream.read_exact(&mut body).await?;
     let (status, text, delay) = {
         let mut state = state.lock();
+        state.heads.push(request_head);
         *state.requests.entry(path.clone()).or_default() += 1;
         if let Some(key) = key {
             let times = state.keys.entry(key).or_default();

@@ -73,7 +73,7 @@ pub async fn shipping_cost(dir: &Path) -> eyre::Result<ShippingReport> {
     cluster.start_with(&[0, 1, 2, 3], &GATEWAY_ARGUMENTS).await?;
 
     let mut owner = AccountClient::new(cluster.node(0).rpc.url(), dev_account(0)).await?;
-    let carrier = SimulatedDevice::new("carrier");
+    let carrier = SimulatedDevice::new(&owner, "carrier");
     let href = format!("http://carrier.test:{port}/ShipmentCost{{?device}}");
     let affordances = json!({ "properties": { "shipmentCost": {
         "type": "integer", "readOnly": true, "uriVariables": { "device": { "type": "string" } },

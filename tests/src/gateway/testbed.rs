@@ -78,7 +78,7 @@ impl GatewayTestbed {
         let config = allow(protocol.scheme(), BROKER_HOST, "127.0.0.1", link.port) + &large_budget() + extra_config;
         let gateway = GatewayProcess::start(&dir.join("gateway"), 0, node.rpc.url(), &config).await?;
         let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
-        let station = SimulatedDevice::new("station");
+        let station = SimulatedDevice::new(&owner, "station");
         let form = protocol.form(link.port, TOPIC);
         station.register(&mut owner, &json!({ "events": { "received": { "forms": [form] } } }), &[account()]).await?;
         let supplier = dev_account(3).address();

@@ -128,7 +128,7 @@ pub async fn throughput(dir: &Path, options: ThroughputOptions) -> eyre::Result<
         let measured = attested(&dir.join(format!("attested-{}", messages.len())), count, devices).await?;
         messages.push((format!("gateway-attested, from a fleet of {devices}"), measured));
     }
-    let signature_s = check_signatures(&SimulatedDevice::new("meter"), 1_000)? / 1_000.0;
+    let signature_s = check_signatures(1_000)? / 1_000.0;
     let requests = requests(&dir.join("requests"), options.requests, options.period_ms).await?;
     Ok(ThroughputReport { messages, signature_s, requests })
 }
@@ -137,7 +137,7 @@ pub async fn throughput(dir: &Path, options: ThroughputOptions) -> eyre::Result<
 async fn signed(dir: &Path, count: u64) -> eyre::Result<MessageThroughput> {
     let mut testbed = GatewayTestbed::start(dir, BrokerProtocol::Mqtt).await?;
     let (model, mapping) = testbed.owner.define(MODEL, MAPPING).await?;
-    let meter = SimulatedDevice::new("meter");
+    let meter = SimulatedDevice::new(&testbed.owner, "meter");
     testbed.register(&[&meter]).await?;
     // The readings are one millisecond and one watt-hour apart, and the last one has the current time.
     let first_ms = now_ms() - count;
@@ -207,8 +207,7 @@ async fn attested(dir: &Path, count: u64, devices: u64) -> eyre::Result<MessageT
     let measured = publish_range(devices + 1, devices + count).await?;
     let mut counted = 0;
     for block in (before + 1..=head().await?.to()).map(U256::from) {
-        let filter =
-            json!({ "fromBlock": block, "toBlock": block, "topics": [IThings::GatewayAttested::SIGNATURE_HASH] });
+        let filter = json!({ "fromBlock": block, "toBlock": block, "topics": [ISemantics::Observed::SIGNATURE_HASH] });
         counted += testbed.owner.rpc.call("eth_getLogs", json!([filter])).await?.as_array().map_or(0, Vec::len);
     }
     ensure!(counted as u64 == count, "the blocks contain {counted} of {count} messages");
@@ -246,10 +245,13 @@ async fn measure(
 }
 
 /// Verifies `count` signatures on one core in the same way as the chain, and returns the elapsed seconds.
-fn check_signatures(device: &SimulatedDevice, count: u64) -> eyre::Result<f64> {
-    let key = PublicKey::from_raw(KeyType::Secp256k1, &device.public_key())?;
+fn check_signatures(count: u64) -> eyre::Result<f64> {
+    let signer = dev_account(0);
+    let key = PublicKey::from_raw(KeyType::Secp256k1, signer.public_key().as_slice())?;
     let digests = (0..count).map(|number| keccak256(number.to_be_bytes()));
-    let signed = digests.map(|digest| Ok((digest, device.sign(digest)?))).collect::<eyre::Result<Vec<_>>>()?;
+    let signed = digests
+        .map(|digest| Ok((digest, alloy_signer::SignerSync::sign_hash_sync(&signer, &digest)?.as_bytes())))
+        .collect::<eyre::Result<Vec<_>>>()?;
     let mut meter = CountingMeter::default();
     let started = Instant::now();
     for (digest, signature) in &signed {
@@ -269,7 +271,7 @@ async fn requests(dir: &Path, count: u64, period_ms: u64) -> eyre::Result<Reques
     let options = GATEWAY_ARGUMENTS.iter().fold(options, |options, argument| options.arg(argument));
     let node = RunningNode::start(&options.arg("--dev.period").arg(format!("{period_ms}ms"))).await?;
     let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
-    let carrier = SimulatedDevice::new("carrier");
+    let carrier = SimulatedDevice::new(&owner, "carrier");
     let href = format!("http://carrier.test:{}/ShipmentCost{{?device}}", service.address.port());
     let property = json!({ "uriVariables": { "device": { "type": "string" } }, "forms": [{ "href": href }] });
     let affordances = json!({ "properties": { "shipmentCost": property } });

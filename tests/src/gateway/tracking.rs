@@ -54,7 +54,8 @@ pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
     let model = include_str!("../../../contracts/models/position/model.json");
     let mapping = include_str!("../../../contracts/models/position/owntracks.mapping.json");
     let (_, mapping) = testbed.owner.define(model, mapping).await?;
-    let (container, retailer) = (SimulatedDevice::new("container"), SimulatedDevice::new("retailer"));
+    let (container, retailer) =
+        (SimulatedDevice::new(&testbed.owner, "container"), SimulatedDevice::new(&testbed.owner, "retailer"));
     testbed.register(&[&container, &retailer]).await?;
     let arguments =
         (container.id(), retailer.id(), testbed.supplier, now_ms() / 1_000 + REFUND_AFTER_S).abi_encode_params();
@@ -69,7 +70,7 @@ pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
     testbed.publish_and_wait(&[here, stale.clone()]).await?;
     let apart = tracker.at(&container, 1_000.0, now_ms());
     testbed.publish_and_wait(&[apart]).await?;
-    let mut forged = tracker.at(&SimulatedDevice::new("attacker"), 10.0, now_ms());
+    let mut forged = tracker.at(&SimulatedDevice::new(&testbed.owner, "attacker"), 10.0, now_ms());
     forged["thing"] = json!(container.id());
     let mut renumbered = stale.clone();
     tracker.sequence += 1;

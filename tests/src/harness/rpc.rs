@@ -74,6 +74,18 @@ impl Rpc {
         result_of(response)
     }
 
+    /// Returns the domain of the signatures of devices and gateways.
+    ///
+    /// # Errors
+    /// Returns an error if the call fails or its result is malformed.
+    pub async fn signing_domain(&self) -> eyre::Result<pervade_contracts::SigningDomain> {
+        let domain = self.call("pervade_signingDomain", Value::Array(Vec::new())).await?;
+        Ok(pervade_contracts::SigningDomain {
+            chain_id: serde_json::from_value(domain["chainId"].clone())?,
+            genesis_hash: serde_json::from_value(domain["salt"].clone())?,
+        })
+    }
+
     /// Sends several calls in one batch, and returns their results in the same order.
     ///
     /// # Errors

@@ -12,13 +12,14 @@ use pervade_chainspec::{
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource, canonical::value_json};
 use pervade_node::{ledger::Ledger, observer::Observer};
 use pervade_storage::{
-    HistoryMode, ObservationFilter, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageOptions, Transaction,
+    HistoryMode, ObservationFilter, ObservationOrigin, ObservationQuery, ObservationRecord, Receipt, Storage,
+    StorageOptions, Transaction,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 use tempfile::TempDir;
 
 /// The chain ID.
-pub(super) const CHAIN_ID: u64 = 77;
+const CHAIN_ID: u64 = 77;
 /// The gas limit of every transaction, which is close to the protocol's maximum.
 const GAS: u64 = 16_000_000;
 /// The initial balance of each party, in wei.
@@ -86,6 +87,11 @@ impl InProcessChain {
     /// Returns the data directory.
     pub fn dir(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// Returns the domain of the signatures of devices and gateways.
+    pub fn domain(&self) -> pervade_contracts::SigningDomain {
+        self.ledger.spec().signing_domain()
     }
 
     /// Returns the storage.
@@ -219,13 +225,13 @@ impl InProcessChain {
     /// # Panics
     /// Panics if the index cannot be read.
     pub fn asset_history(&self, subject: B256) -> Vec<HistoryEntry> {
-        let mut filter = ObservationFilter { subjects: vec![subject], last: u64::MAX, ..ObservationFilter::default() };
+        let mut query = ObservationQuery::new(ObservationFilter { subjects: vec![subject], ..Default::default() }, 3);
         let mut history = Vec::new();
         loop {
-            let page = self.storage().observations(&filter, 3).expect("the index is readable");
-            history.extend(page.found.iter().map(|(position, record)| HistoryEntry::new(position.block, record)));
+            let page = self.storage().observations(&query).expect("the index is readable");
+            history.extend(page.found.iter().map(|found| HistoryEntry::new(found.block, &found.record)));
             match page.next {
-                Some(next) => filter.from = next,
+                Some(next) => query.cursor = Some(next),
                 None => return history,
             }
         }

@@ -1,45 +1,41 @@
 //! Signs device messages and gateway responses for the in-process chain.
 use super::{
+    InProcessChain,
     abi::IThings::{self, KeyType},
-    chain::CHAIN_ID,
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
-use pervade_contracts::{DeviceMessage, Register, SignedResponse, ThingResponse, digest};
+use pervade_contracts::{DeviceMessage, Register, SignedResponse, SigningDomain, ThingResponse, digest, thing_name};
 
 /// A device with its own key.
 #[derive(Debug, Clone)]
 pub struct SigningDevice {
     key: PrivateKeySigner,
+    owner: Address,
     id: String,
-    chain_id: u64,
+    domain: SigningDomain,
 }
 
 impl SigningDevice {
-    /// Creates a device for a [`super::InProcessChain`], with a key that is derived from `id`.
-    pub fn new(id: &str) -> Self {
-        Self::on(CHAIN_ID, id)
-    }
-
-    /// Creates a device for the chain with the given chain ID.
+    /// Creates a device that `owner` registers, with a key that is derived from `id`.
     ///
     /// # Panics
     /// Panics if the hash of `id` is not a valid key, which is negligibly unlikely.
-    pub fn on(chain_id: u64, id: &str) -> Self {
+    pub fn new(domain: SigningDomain, owner: Address, id: &str) -> Self {
         let key = PrivateKeySigner::from_bytes(&keccak256(id)).expect("a hash is a key");
-        Self { key, id: id.to_owned(), chain_id }
+        Self { key, owner, id: id.to_owned(), domain }
     }
 
     /// Returns the device's on-chain thing ID.
     pub fn thing(&self) -> B256 {
-        keccak256(&self.id)
+        thing_name(self.owner, &self.id)
     }
 
-    /// Returns the call with which `owner` registers the device. It has the property `reading` and the action `stop`.
-    pub fn register(&self, owner: Address) -> IThings::registerCall {
-        let id = &self.id;
+    /// Returns the call with which the owner registers the device. It has the property `reading` and the action `stop`.
+    pub fn register(&self) -> IThings::registerCall {
+        let (id, owner) = (&self.id, self.owner);
         let description = format!(
             r#"{{"@context":"https://www.w3.org/2022/wot/td/v1.1","id":"{id}","title":"Machine",
             "securityDefinitions":{{"n":{{"scheme":"nosec"}}}},"security":"n",
@@ -51,7 +47,7 @@ impl SigningDevice {
             keyType: KeyType::Secp256k1,
             key: self.key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into(),
             description: description.into_bytes().into(),
-            possession: sign(&self.key, digest(&Register { id: id.clone(), owner }, self.chain_id)),
+            possession: sign(&self.key, digest(&Register { id: id.clone(), owner }, self.domain)),
         }
     }
 
@@ -78,22 +74,28 @@ impl SigningDevice {
                 observedAtMs: observed_at_ms,
                 mappingId: mapping_id,
                 payload: Bytes::copy_from_slice(payload),
-                signature: sign(&self.key, digest(&signed, self.chain_id)),
+                signature: sign(&self.key, digest(&signed, self.domain)),
             },
         }
     }
 }
 
 /// Returns the call with which a gateway reports the success of a request with `Gateway` aggregation.
+///
+/// # Panics
+/// Panics if the request does not exist.
 pub fn success_report(
+    chain: &InProcessChain,
     gateway: &PrivateKeySigner,
     request_id: U256,
     result: &[u8],
     observed_at_ms: u64,
 ) -> IThings::reportCall {
-    let result_hash = keccak256(result);
+    let (result_hash, view) = (keccak256(result), chain.storage().latest_view());
+    let request = pervade_evm_ext::things::request(chain.ledger.spec(), &view, view.number(), request_id);
     let response = ThingResponse {
         requestId: request_id,
+        requestHash: request.ok().flatten().expect("the request exists").request_hash,
         attempt: 1,
         code: 0,
         resultHash: result_hash,
@@ -105,7 +107,7 @@ pub fn success_report(
         result: Bytes::new(),
         resultHash: result_hash,
         observedAtMs: observed_at_ms,
-        signature: sign(gateway, digest(&response, CHAIN_ID)),
+        signature: sign(gateway, digest(&response, chain.domain())),
     };
     let proof = (gateway.address(), vec![signed]).abi_encode_params().into();
     IThings::reportCall { requestId: request_id, code: 0, result: Bytes::copy_from_slice(result), proof }

@@ -1,5 +1,10 @@
 //! Runs small versions of the gateway scenarios. The `gateway` binary runs them at full size.
+mod delivery;
 mod devices;
+mod flaws;
+mod permissions;
+mod signed_responses;
+mod streams;
 mod tenants;
 mod time;
 mod triggers;

@@ -1,6 +1,6 @@
 //! Attacks by one member on the gateway and the things of another, with a real node and broker.
-use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use alloy_sol_types::{SolEvent, SolValue};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use pervade_tests::{
@@ -18,7 +18,6 @@ alloy_sol_types::sol! {
     contract ILockers {
         function open(bytes32 wall, uint256 first, uint256 count) external;
         function done() external view returns (uint256);
-        function failed() external view returns (uint256);
     }
 }
 
@@ -44,14 +43,17 @@ impl Member {
     }
 
     /// Registers a thing without a key that names the gateway, and grants the member's contract access to it.
-    async fn register(&mut self, name: &str, affordances: &Value, possession: Bytes) -> eyre::Result<B256> {
-        let device = SimulatedDevice::new(name);
+    async fn register(&mut self, name: &str, affordances: &Value) -> eyre::Result<B256> {
+        let device = SimulatedDevice::new(&self.client, name);
         let (id, description) = (device.urn(), device.description(affordances));
-        let own = keccak256((self.client.address(), id.clone()).abi_encode_params());
-        let thing = B256::try_from(&possession[..]).unwrap_or(own);
-        let (key, minimum) = (Bytes::new(), IThings::TrustLevel::Gateway);
+        let (key, possession) = (Bytes::new(), Bytes::new());
         let register = IThings::registerCall { id, keyType: IThings::KeyType::None, key, description, possession };
         self.client.things(&register).await?;
+        self.connect(device.id()).await
+    }
+
+    async fn connect(&mut self, thing: B256) -> eyre::Result<B256> {
+        let minimum = IThings::TrustLevel::Gateway;
         self.client.things(&IThings::setMinTrustLevelCall { thing, minimum }).await?;
         self.client.things(&IThings::assignGatewaysCall { thing, gateways: vec![gateway_key(0).address()] }).await?;
         self.client
@@ -98,7 +100,8 @@ impl Site {
 
     /// Returns the number of a thing's messages that are on chain.
     async fn messages(&self, thing: B256) -> eyre::Result<usize> {
-        let topics = [IThings::GatewayAttested::SIGNATURE_HASH, thing];
+        let kinds = [IThings::MessageAttested::SIGNATURE_HASH, pervade_contracts::ISemantics::Observed::SIGNATURE_HASH];
+        let topics = json!([kinds, thing]);
         let logs = self.node.rpc.call("eth_getLogs", json!([{ "fromBlock": "0x0", "topics": topics }])).await?;
         Ok(logs.as_array().map_or(0, Vec::len))
     }
@@ -125,28 +128,32 @@ async fn copied_or_pushed_thing_neither_commands_the_valve_nor_costs_gas() -> ey
         "securityDefinitions": { "token": { "scheme": "bearer" } }, "security": "token",
         "actions": { "open": { "forms": [{ "href": format!("http://valve.test:{port}/open") }] } },
     });
-    let thing = site.attacker.register("copy", &description, Bytes::new()).await?;
+    let thing = site.attacker.register("copy", &description).await?;
     site.attacker.open(thing).await?;
     site.wait_for("failures", &format!("owner {outsider} is not a tenant")).await?;
 
-    site.attacker.client.things(&IThings::transferThingCall { thing, owner }).await?;
+    site.attacker.client.things(&IThings::offerTransferCall { thing, to: owner }).await?;
     site.attacker.open(thing).await?;
-    site.wait_for("failures", &format!("owner {owner} is not known to have registered")).await?;
+    let unknown = site.run(&format!("thing show urn:dev:copy --owner {owner}"))?;
+    assert!(unknown.contains("owns no thing with the ID"), "{unknown}");
     assert_eq!(site.gateway_transactions().await?, "0x0");
     assert!(valve.state.lock().requests.is_empty());
 
-    // The new owner consents by registering the thing again, which does not revive the attacker's open requests.
-    site.victim.client.things(&IThings::retireCall { thing }).await?;
-    site.victim.register("copy", &description, thing.into()).await?;
+    // The tenant accepts the thing, which does not revive the attacker's open requests.
+    let file = dir.path().join("valve.json");
+    fs::write(&file, SimulatedDevice::new(&site.victim.client, "copy").description(&description))?;
+    let accepted = site.run(&format!("thing accept urn:dev:copy --offer 1 --description {}", file.display()))?;
+    let shown = site.run(&format!("thing show urn:dev:copy --owner {owner}"))?;
+    assert!(shown.contains("generation 2") && !shown.contains("granted"), "{accepted}{shown}");
+    site.victim.client = AccountClient::new(site.node.rpc.url(), dev_account(0)).await?;
+    site.victim.connect(thing).await?;
     site.victim.open(thing).await?;
     site.victim.wait_until_done().await?;
     // A restart makes the gateway list all open requests again.
     site.node.kill()?;
     site.node = RunningNode::start_at(&node_options(dir.path()), site.node.ports).await?;
-    let Member { client, contract } = &site.attacker;
-    let failed = async || Ok(client.view(*contract, &ILockers::failedCall {}).await? == U256::from(2));
-    wait_until("the failure of both old requests", failed).await?;
-    site.wait_for("failures", "no longer has a grant").await?;
+    site.wait_for("failures", "was transferred").await?;
+    assert_eq!(site.gateway_transactions().await?, "0x1", "only the tenant's own request is reported");
     assert_eq!(valve.state.lock().requests["/open"], 1);
     Ok(())
 }
@@ -165,10 +172,10 @@ async fn tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyre::Re
     let mut site = Site::start(dir.path(), &config).await?;
     let url = |topic: &str| format!("mqtt://127.0.0.1:{port}/{topic}");
     let on = |topic: &str| json!({ "events": { "e": { "forms": [{ "href": url(topic), "op": "subscribeevent" }] } } });
-    let copy = site.attacker.register("copy", &on("victim/level"), Bytes::new()).await?;
+    let copy = site.attacker.register("copy", &on("victim/level")).await?;
     site.wait_for("subscriptionErrors", &format!("not on the allow list for owner {attacker}")).await?;
-    let flood = site.attacker.register("flood", &on("attacker/flood"), Bytes::new()).await?;
-    site.attacker.register("more", &on("attacker/more"), Bytes::new()).await?;
+    let flood = site.attacker.register("flood", &on("attacker/flood")).await?;
+    site.attacker.register("more", &on("attacker/more")).await?;
     site.wait_for("subscriptionErrors", "has used its share of 1 subscriptions").await?;
     wait_until("the end of the budget", async || {
         broker.publish("attacker/flood", vec![b"1".to_vec()]).await?;
@@ -178,7 +185,7 @@ async fn tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyre::Re
     let published = site.messages(flood).await?;
     broker.publish("attacker/flood", vec![b"2".to_vec(); 50]).await?;
 
-    let level = site.victim.register("level", &on("victim/level"), Bytes::new()).await?;
+    let level = site.victim.register("level", &on("victim/level")).await?;
     wait_until("a reading", async || {
         broker.publish("victim/level", vec![b"3".to_vec()]).await?;
         Ok(site.messages(level).await? > 0)
@@ -191,8 +198,11 @@ async fn tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyre::Re
     assert_eq!(tenant(owner).unwrap()["problem"], "");
 
     // A thing that leaves the tenant loses its subscription.
-    site.victim.client.things(&IThings::transferThingCall { thing: level, owner: attacker }).await?;
-    site.wait_for("subscriptionErrors", &format!("owner {attacker} is not known to have registered")).await?;
+    let offered = site.run(&format!("thing offer urn:dev:level {attacker}"))?;
+    assert!(offered.contains(&format!("thing accept {level} --offer 1")), "{offered}");
+    let description = SimulatedDevice::new(&site.attacker.client, "level").description(&on("victim/level"));
+    site.attacker.client.things(&IThings::acceptTransferCall { thing: level, offer: 1, description }).await?;
+    site.attacker.connect(level).await?;
     wait_until("the end of the subscription", async || Ok(site.status().await?["subscriptions"] == 1)).await?;
 
     let denied = format!("not on the allow list for owner {owner}");
@@ -202,5 +212,40 @@ async fn tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyre::Re
     let shown = site.run(&format!("thing show {flood}"))?;
     assert!(added.contains(&denied) && tried.contains(&denied), "{added}{tried}");
     assert!(shown.contains("has used its budget"), "{shown}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenant_that_must_pay_is_served_beyond_its_budget_once_it_does() -> eyre::Result<()> {
+    const BUDGET: u64 = 60_000;
+    let dir = tempfile::tempdir()?;
+    let broker = Broker::start(BrokerProtocol::Mqtt, &dir.path().join("broker")).await?;
+    let (port, owner, gateway) = (broker.port(), dev_account(0).address(), gateway_key(0).address());
+    let tenant = format!("[[tenant]]\naccount = '{owner}'\ngas = {BUDGET}\nperiod_seconds = 86400\nmust_pay = true\n");
+    let mut site = Site::start(dir.path(), &(allow("mqtt", "127.0.0.1", "127.0.0.1", port) + &tenant)).await?;
+    let form = json!({ "href": format!("mqtt://127.0.0.1:{port}/level"), "op": "subscribeevent" });
+    let level = site.victim.register("level", &json!({ "events": { "e": { "forms": [form] } } })).await?;
+    wait_until("a waiting message", async || {
+        broker.publish("level", vec![b"1".to_vec()]).await?;
+        Ok(site.status().await?["messages"].as_u64() > Some(0))
+    })
+    .await?;
+    site.wait_for("tenants", "has no funded allowance").await?;
+    assert_eq!(site.gateway_transactions().await?, "0x0");
+
+    let balance = async || -> eyre::Result<U256> {
+        Ok(serde_json::from_value(site.node.rpc.call("eth_getBalance", json!([gateway, "latest"])).await?)?)
+    };
+    let before = balance().await?;
+    let granted = site.run(&format!("gateway allowance {gateway} 2ether"))?;
+    assert!(granted.contains("allowance") && granted.contains("ether"), "{granted}");
+    // Each of these batches costs more than the whole budget.
+    for round in 1..=3 {
+        broker.publish("level", vec![b"2".to_vec(); 20]).await?;
+        wait_until("the messages", async || Ok(site.messages(level).await? > round * 20)).await?;
+    }
+    // The gateway paid no tip, and only a small part of the gas.
+    let spent = before - balance().await?;
+    assert!(spent < U256::from(BUDGET * pervade_chainspec::params::BASE_FEE_MINIMUM_DEFAULT), "{spent} wei");
     Ok(())
 }

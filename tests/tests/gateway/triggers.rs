@@ -2,7 +2,7 @@
 use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
 use alloy_sol_types::{SolEvent, SolValue};
 use eyre::ContextCompat;
-use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     IThings::{self, TrustLevel},
     fleet::instance_name,
@@ -232,7 +232,7 @@ impl Network {
     }
 
     async fn published(&self, device: &Device) -> eyre::Result<usize> {
-        Ok(self.events::<IThings::GatewayAttested>(THINGS_ADDRESS, Some(device.thing)).await?.len())
+        Ok(self.events::<pervade_contracts::ISemantics::Observed>(SEMANTICS_ADDRESS, Some(device.thing)).await?.len())
     }
 
     /// Returns a contract's events of one type, optionally only those about `thing`.

@@ -49,7 +49,7 @@ impl House {
         let mapping = chain.define_mapping(&owner, model, Format::Json, PROGRAM);
         let look_alike_mapping = chain.define_mapping(&attacker, look_alike, Format::Json, PROGRAM);
         let subject_mapping = chain.define_mapping(&attacker, model, Format::Json, SUBJECT_PROGRAM);
-        let sensor = SigningDevice::new("urn:example:room:sensor");
+        let sensor = SigningDevice::new(chain.domain(), owner.address(), "urn:example:room:sensor");
         let contract = chain.create(&owner, &commander(ACTION, &stop(sensor.thing(), chain.now_s() + 100_000)));
         connect(&mut chain, &owner, &sensor, &gateway, contract);
         let create = IThings::createTriggerCall { trigger: above(sensor.thing(), model, "urn:example:t", 30) };
@@ -94,8 +94,8 @@ fn attacker_cannot_change_a_triggers_input_or_fire_it() {
         receipts.extend(house.chain.send(&house.attacker, SEMANTICS_ADDRESS, &record));
     }
     // The attacker's own thing reports a value with the sensor as its subject.
-    let other = SigningDevice::new("urn:example:attacker");
-    receipts.extend(house.chain.send(&house.attacker, THINGS_ADDRESS, &other.register(house.attacker.address())));
+    let other = SigningDevice::new(house.chain.domain(), house.attacker.address(), "urn:example:attacker");
+    receipts.extend(house.chain.send(&house.attacker, THINGS_ADDRESS, &other.register()));
     let payload = format!("{{\"about\":\"{thing}\",\"t\":99}}");
     let message = other.message(1, house.chain.now_ms(), house.subject_mapping, payload.as_bytes());
     receipts.extend(house.chain.send(&house.attacker, THINGS_ADDRESS, &message));

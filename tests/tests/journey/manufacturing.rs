@@ -40,7 +40,10 @@ impl Factory {
             ("urn:example:mill", Format::Binary, rule(r#"{"offset":0,"bits":16,"signed":true,"scale":"1/10"}"#)),
         ];
         let machines = machines.map(|(id, format, program)| {
-            (SigningDevice::new(id), chain.define_mapping(&owner, model, format, &program))
+            (
+                SigningDevice::new(chain.domain(), owner.address(), id),
+                chain.define_mapping(&owner, model, format, &program),
+            )
         });
         let hot = machines[1].0.thing();
         let contract = chain.create(&owner, &commander(ACTION, &stop(hot, chain.now_s() + 100_000)));
@@ -124,7 +127,7 @@ fn crossing_the_threshold_stops_the_machine_once() {
 
     // The gateway submits its report twice, as it would after a lost RPC response.
     let now_ms = factory.chain.now_ms();
-    let report = success_report(&factory.gateway, U256::from(1), b"stopped", now_ms);
+    let report = success_report(&factory.chain, &factory.gateway, U256::from(1), b"stopped", now_ms);
     let settled = factory.chain.send(&factory.gateway, THINGS_ADDRESS, &report);
     assert_eq!(Factory::statuses(&settled), [Status::Settled, Status::Fulfilled]);
     let again = factory.chain.try_send(&factory.owner, TxKind::Call(THINGS_ADDRESS), U256::ZERO, report.abi_encode());

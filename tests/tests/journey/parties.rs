@@ -27,7 +27,7 @@ pub fn connect(
     consumer: Address,
 ) {
     let thing = device.thing();
-    chain.send(owner, THINGS_ADDRESS, &device.register(owner.address()));
+    chain.send(owner, THINGS_ADDRESS, &device.register());
     let gateways = vec![gateway.address()];
     chain.send(owner, THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways });
     let (invoke, watch) = (1 << Operation::InvokeAction as u8, 1 << 3);

@@ -5,7 +5,9 @@ use alloy_primitives::{Address, B256, Bytes, FixedBytes, TxKind, U256, keccak256
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent, SolValue, sol};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_storage::{HistoryMode, ObservationFilter, ObservationOrigin, ObservationPage};
+use pervade_storage::{
+    ExecutedBlock, HistoryMode, IndexedObservation, ObservationFilter, ObservationOrigin, ObservationQuery, Storage,
+};
 use pervade_tests::journey::{
     InProcessChain, SigningDevice,
     abi::ISemantics::{self, Format},
@@ -75,8 +77,8 @@ impl Companies {
         chain.send(&retailer, SEMANTICS_ADDRESS, &bind);
 
         let sensor_mapping = chain.define_mapping(&carrier, model, Format::Json, SENSOR);
-        let sensor = SigningDevice::new("urn:example:sensor");
-        chain.send(&carrier, THINGS_ADDRESS, &sensor.register(carrier.address()));
+        let sensor = SigningDevice::new(chain.domain(), carrier.address(), "urn:example:sensor");
+        chain.send(&carrier, THINGS_ADDRESS, &sensor.register());
         Self {
             chain,
             carrier: (carrier, of_carrier),
@@ -184,11 +186,19 @@ fn bind_event(
     chain.send(deployer, SEMANTICS_ADDRESS, &call);
 }
 
-fn all_observations(chain: &InProcessChain) -> ObservationPage {
-    let all = ObservationFilter { last: u64::MAX, ..ObservationFilter::default() };
-    let page = chain.storage().observations(&all, 10_000).unwrap();
+fn all_observations(chain: &InProcessChain) -> Vec<IndexedObservation> {
+    let page = chain.storage().observations(&ObservationQuery::new(ObservationFilter::default(), 10_000)).unwrap();
     assert_eq!(page.next, None);
-    page
+    page.found
+}
+
+/// Builds the index again, without any in-memory state.
+fn reindex(chain: InProcessChain) -> InProcessChain {
+    chain.storage().sync().unwrap();
+    chain.storage().clear_observations().unwrap();
+    let mut chain = chain.reopen();
+    while chain.observer.advance().unwrap().is_some() {}
+    chain
 }
 
 #[test]
@@ -252,15 +262,58 @@ fn follower_builds_the_same_asset_history() {
 }
 
 #[test]
-fn pruned_node_drops_old_observations_and_keeps_using_old_bindings() {
-    let mut companies = Companies::new(HistoryMode::Window { blocks: 4 });
+fn asset_history_is_kept_and_rebuilt_without_old_state() {
+    let mut companies = Companies::new(HistoryMode::Window { blocks: 1 });
     let expected = companies.travel();
-    companies.assert_journey(&expected[5..]);
-    let before = all_observations(&companies.chain);
-    companies.chain.storage().sync().unwrap();
-    companies.chain.storage().clear_observations().unwrap();
-    companies.chain = companies.chain.reopen();
-    while companies.chain.observer.advance().unwrap().is_some() {}
-    assert_eq!(all_observations(&companies.chain), before);
-    assert_eq!(companies.chain.storage().first_indexed_block(), companies.chain.storage().first_state());
+    companies.assert_journey(&expected);
+    companies.chain = reindex(companies.chain);
+    assert_eq!(companies.chain.storage().first_state(), companies.chain.ledger.head().number());
+    companies.assert_journey(&expected);
+}
+
+#[test]
+fn node_without_early_blocks_uses_their_bindings_and_indexes_them_after_a_backfill() {
+    let mut companies = Companies::new(HistoryMode::Window { blocks: 1 });
+    let setup = companies.chain.ledger.head().number();
+    companies.load(OTHER, 300);
+    let storage = companies.chain.storage();
+    let early: Vec<_> = (1..=setup + 1).rev().map(|number| (stored_block(storage, number), Bytes::new())).collect();
+    companies.travel();
+    // This replaces a binding from the early blocks with one that decodes the event differently.
+    let model = companies.chain.define_model(&companies.carrier.0, MODEL);
+    let other =
+        companies.chain.define_mapping(&companies.carrier.0, model, Format::AbiEvent, &CARRIER.replace("[degF]", "K"));
+    bind_event(&mut companies.chain, &companies.carrier.0, companies.carrier.1, Loaded::SIGNATURE_HASH, other, 0);
+    // The 256 ancestors of the oldest state are never pruned.
+    while companies.chain.ledger.head().number() < setup + 2 + 256 {
+        companies.chain.produce(Vec::new());
+    }
+    let whole = all_observations(&companies.chain);
+    assert_eq!(companies.chain.storage().prune_blocks(1).unwrap(), setup + 2);
+    let retained: Vec<_> = whole.iter().filter(|found| found.block >= setup + 2).cloned().collect();
+    assert!(retained.len() < whole.len());
+    assert_eq!(all_observations(&companies.chain), retained);
+
+    // Neither the blocks nor the state show the carrier's first binding anymore, and the second one must not apply.
+    let mut chain = reindex(companies.chain);
+    let carrier = companies.carrier.1.into_word();
+    let decodable = |found: &&IndexedObservation| found.block < setup + 2 || found.record.source != carrier;
+    assert_eq!(all_observations(&chain), retained.iter().filter(decodable).cloned().collect::<Vec<_>>());
+
+    chain.storage().backfill(&early).unwrap();
+    while chain.observer.advance_backfill().unwrap() {}
+    assert_eq!(chain.storage().retained_history().unwrap(), None);
+    assert_eq!(all_observations(&chain), whole.iter().filter(decodable).cloned().collect::<Vec<_>>());
+    assert_eq!(all_observations(&reindex(chain)), whole);
+}
+
+/// Returns a stored block as a peer would serve it for a backfill.
+fn stored_block(storage: &Storage, number: u64) -> ExecutedBlock {
+    ExecutedBlock {
+        block: storage.block(number).unwrap().unwrap(),
+        receipts: storage.receipts(number).unwrap().unwrap(),
+        state: Arc::new(storage.latest_view().update(&Default::default()).unwrap()),
+        total_difficulty: storage.total_difficulty(number).unwrap().unwrap(),
+        next_validators: None,
+    }
 }

@@ -123,8 +123,9 @@ async fn travel(cluster: &LocalCluster) -> u64 {
     let bind = ISemantics::bindCallCall { target: receiver, selector, mappingId: mapping, deployment };
     retailer.call(cluster, SEMANTICS_ADDRESS, &bind).await;
     let reads = carrier.map(cluster, model, Format::Json, SENSOR).await;
-    let sensor = SigningDevice::on(DEV_CHAIN_ID, "urn:example:sensor");
-    carrier.call(cluster, THINGS_ADDRESS, &sensor.register(carrier.key.address())).await;
+    let domain = cluster.node(0).rpc.signing_domain().await.unwrap();
+    let sensor = SigningDevice::new(domain, carrier.key.address(), "urn:example:sensor");
+    carrier.call(cluster, THINGS_ADDRESS, &sensor.register()).await;
 
     carrier.call(cluster, loading, &load(OTHER, 500)).await;
     carrier.call(cluster, loading, &load(CONTAINER, 410)).await;

@@ -14,7 +14,7 @@ pub(super) fn event(text: &str) -> Result<Event, &'static str> {
     event.ok_or("expected a signature such as 'Opened(address indexed by, uint256 door)'")
 }
 
-pub(super) fn amount(text: &str) -> Result<U256, &'static str> {
+pub(crate) fn amount(text: &str) -> Result<U256, &'static str> {
     let amount = DynSolType::Uint(256).coerce_str(text).ok().and_then(|amount| amount.as_uint());
     amount.map(|(wei, _)| wei).ok_or("expected an amount such as 0.01ether, 5gwei or 100")
 }

@@ -1,9 +1,9 @@
 //! The device file, which stores a device's key and the block that it trusts.
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::ChainSpec;
 use pervade_client::{
-    ChainIdentity, Device, Ed25519Key, Key, KeyError, P256Key, Secp256k1Key, contracts::IThings::KeyType,
+    ChainIdentity, Device, Ed25519Key, Key, KeyError, P256Key, Secp256k1Key, SigningDomain, contracts::IThings::KeyType,
 };
 use pervade_node::{NodeError, keys::random_bytes};
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,13 @@ pub struct NewArgs {
     /// ID of the device, as a URI
     #[arg(long, value_name = "URI")]
     pub id: String,
+    /// Account that will register and own the device. Without one, the device can verify but not sign
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
+    /// On-chain ID, if the device is a transferred thing or an instance of a fleet [default: derived from --owner and
+    /// --id]
+    #[arg(long, value_name = "HASH", requires = "owner")]
+    pub thing: Option<B256>,
     /// Genesis file of the chain, which the device uses as its root of trust
     #[arg(long, value_name = "FILE")]
     pub from_genesis: PathBuf,
@@ -51,7 +58,11 @@ pub enum KeyKind {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct DeviceFile {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<Address>,
     pub(super) id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    thing: Option<B256>,
     key_type: KeyKind,
     key: B256,
     chain_id: u64,
@@ -76,7 +87,16 @@ impl DeviceFile {
 
     /// Returns a [`Device`] that signs with this file's key.
     pub(super) fn device(&self) -> Result<Device<MemoryKey>, NodeError> {
-        Ok(Device::new(&self.id, MemoryKey::new(self.key_type, &self.key)?, self.chain_id))
+        let domain = SigningDomain { chain_id: self.chain_id, genesis_hash: self.genesis_hash };
+        let owner = self.owner.ok_or_else(|| NodeError::Argument {
+            name: "DEVICE",
+            reason: "the device has no owner; create it with `pervade device new --owner ADDRESS`".into(),
+        })?;
+        let device = Device::new(owner, &self.id, MemoryKey::new(self.key_type, &self.key)?, domain);
+        Ok(match self.thing {
+            Some(thing) => device.with_thing(thing),
+            None => device,
+        })
     }
 }
 
@@ -133,7 +153,9 @@ pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
         }
     };
     let file = DeviceFile {
+        owner: args.owner,
         id: args.id.clone(),
+        thing: args.thing,
         key_type: args.key,
         key: secret,
         chain_id: spec.chain_id(),
@@ -150,9 +172,10 @@ pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
         .map_err(NodeError::file("create", &args.device))?;
     written.write_all(json.as_bytes()).map_err(NodeError::file("write", &args.device))?;
     written.sync_all().map_err(NodeError::file("write", &args.device))?;
-    let device = file.device()?;
-    println!("device     {}", device.id());
-    println!("thing      {}", device.thing());
+    println!("device     {}", file.id);
+    if file.owner.is_some() {
+        println!("thing      {}", file.device()?.thing());
+    }
     println!("public key {}", MemoryKey::new(args.key, &secret)?.public_key());
     println!("file       {}", args.device.display());
     Ok(())
@@ -172,7 +195,8 @@ mod tests {
             let (public_key, meter) =
                 (PublicKey::from_raw(key_type, &key.public_key()).unwrap(), &mut CountingMeter::default());
             let [raw, cose] = [SignatureFormat::Raw, SignatureFormat::Cose].map(|format| {
-                let device = Device::new("urn:example:7", &key, 1337).with_format(format);
+                let device =
+                    Device::new(Address::ZERO, "urn:example:7", &key, SigningDomain::default()).with_format(format);
                 device
                     .message(pervade_client::MessageNumber { generation: 1, sequence: 5 }, 0, B256::ZERO, b"21.5")
                     .unwrap()

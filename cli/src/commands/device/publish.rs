@@ -32,7 +32,7 @@ pub struct PublishArgs {
     /// ID of the mapping that decodes the payload
     #[arg(long, value_name = "ID", default_value_t = B256::ZERO)]
     pub mapping: B256,
-    /// Generation of the thing, which is the number of times that it has been registered
+    /// Generation of the thing, which grows each time that it is registered or transferred
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub generation: u64,
     /// Sign with COSE_Sign1 (RFC 9052) instead of a raw signature

@@ -23,7 +23,11 @@ pub(super) fn run(args: &RegisterArgs) -> Result<(), NodeError> {
     let description = std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?;
     let (file, mut chain) = args.device.open()?;
     let (device, owner) = (file.device()?, args.owner.open(file.chain().chain_id)?);
-    let registration = device.registration(owner.address(), &description)?;
+    if owner.address() != device.owner() {
+        let reason = format!("the device belongs to {}, not to {}; use that account", device.owner(), owner.address());
+        return Err(NodeError::Argument { name: "DEVICE", reason });
+    }
+    let registration = device.registration(&description)?;
     let transaction = transact(&mut chain, &owner, Call::function(THINGS_ADDRESS, &registration, 0))?.0;
     println!("thing       {}", device.thing());
     println!("owner       {}", owner.address());

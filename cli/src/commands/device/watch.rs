@@ -4,7 +4,10 @@ use alloy_json_abi::Event;
 use alloy_primitives::Address;
 use clap::Args;
 use pervade_client::{ClientError, LogWatch};
+use pervade_contracts::ISemantics::{Observation, Observed};
 use pervade_node::NodeError;
+use pervade_semantics::{TimeSource, ValueKind, json, write_rfc3339};
+use serde_json::{Value, json};
 use std::{io::Write, num::NonZeroU64, thread::sleep, time::Duration};
 
 const POLL: Duration = Duration::from_millis(250);
@@ -19,7 +22,7 @@ pub struct WatchArgs {
     pub device: DeviceArgs,
     /// Address of the contract
     pub address: Address,
-    /// Event signature, such as 'Opened(address indexed by, uint256 door)'. If omitted, all logs are printed in hex
+    /// Event signature, such as 'Opened(address indexed by, uint256 door)'. If omitted, all logs are printed: readings as values, and others in hex
     #[arg(value_parser = abi::event)]
     pub event: Option<Event>,
     /// First block to read [default: the next block]
@@ -49,7 +52,10 @@ pub(super) fn run(args: &WatchArgs) -> Result<(), NodeError> {
             logs => logs?,
         };
         for found in logs {
-            let event = abi::log(args.event.as_ref(), &found.log);
+            let event = match Observed::from_log(&found.log).filter(|_| args.event.is_none()) {
+                Some(observed) => readings(&observed).to_string(),
+                None => abi::log(args.event.as_ref(), &found.log),
+            };
             let is_closed = writeln!(std::io::stdout(), "{} {} {event}", found.block, found.transaction).is_err();
             remaining -= 1;
             if is_closed || remaining == 0 {
@@ -59,5 +65,62 @@ pub(super) fn run(args: &WatchArgs) -> Result<(), NodeError> {
         if watch.next_block > chain.light().header().number {
             sleep(POLL);
         }
+    }
+}
+
+/// Describes an `Observed` log as a JSON object.
+fn readings(observed: &Observed) -> Value {
+    let describe = |found: Observation| {
+        let observation = pervade_semantics::Observation {
+            subject: found.subject,
+            property: found.property,
+            kind: ValueKind::ALL.get(usize::from(found.kind as u8)).copied().unwrap_or(ValueKind::Bytes),
+            number: found.number,
+            exponent: found.exponent,
+            data: found.data.into(),
+            unit: found.unit,
+            time_ms: found.timeMs,
+            time_source: TimeSource::Message,
+        };
+        // The value is a string, so that a number keeps all its digits.
+        let value = observation
+            .to_value("")
+            .get("value")
+            .map(|value| value.as_text().map_or_else(|| json::write(value), str::to_owned));
+        json!({ "property": observation.property, "value": value, "unit": observation.unit })
+    };
+    json!({
+        "source": observed.source,
+        "subject": observed.subject,
+        "time": write_rfc3339(observed.timeMs),
+        "trustLevel": format!("{:?}", observed.trustLevel).to_lowercase(),
+        "possibleDuplicate": observed.possibleDuplicate,
+        "values": observed.observations().into_iter().map(describe).collect::<Vec<_>>(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::{B256, I256};
+    use pervade_contracts::ISemantics as abi;
+
+    #[test]
+    fn describes_readings_with_unit_and_trust_level() {
+        let (property, unit) = (B256::repeat_byte(3), B256::right_padding_from(b"Cel"));
+        let number = I256::try_from(-325).unwrap();
+        let described = readings(&Observed {
+            source: B256::ZERO,
+            subject: B256::ZERO,
+            mappingId: B256::ZERO,
+            timeMs: 0,
+            timeSource: abi::TimeSource::Message,
+            trustLevel: abi::TrustLevel::Quorum,
+            possibleDuplicate: false,
+            values: vec![abi::Value { property, kind: abi::ValueKind::Number, number, exponent: -2, unit }],
+            data: Vec::new(),
+        });
+        assert_eq!(described["values"], json!([{ "property": property, "value": "-3.25", "unit": "Cel" }]));
+        assert_eq!(described["trustLevel"], "quorum");
     }
 }

@@ -1,14 +1,21 @@
 //! `pervade gateway`: runs a standalone gateway against any node, or tests the connection to a device.
+mod allowance;
 mod probe;
 
+pub use allowance::AllowanceArgs;
 pub use probe::TryArgs;
 
 use clap::{Args, Subcommand};
 use pervade_gateway::{
-    Tenant,
+    JOURNAL_MEGABYTES_DEFAULT, Tenant,
     service::{Gateway, StatusBoard, http_node},
 };
-use pervade_node::{NodeError, gateway::bindings, keys, metrics, shutdown::Shutdown};
+use pervade_node::{
+    NodeError,
+    gateway::{bindings, open_journal},
+    keys, metrics,
+    shutdown::Shutdown,
+};
 use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 /// Arguments of `pervade gateway`.
@@ -42,6 +49,18 @@ pub struct GatewayArgs {
     /// File whose first line is the keystore password. If unset, prompt for it
     #[arg(long, env = "PERVADE_GATEWAY_PASSWORD", value_name = "FILE")]
     pub password: Option<PathBuf>,
+    /// Directory in which device messages are kept until they are on chain. It must survive restarts
+    #[arg(long, env = "PERVADE_GATEWAY_JOURNAL_DIR", value_name = "DIR", required = true)]
+    pub journal_dir: Option<PathBuf>,
+    /// Megabytes of device messages that the journal holds before the gateway stops acknowledging them
+    #[arg(
+        long,
+        env = "PERVADE_GATEWAY_JOURNAL_SIZE",
+        value_name = "MB",
+        default_value_t = JOURNAL_MEGABYTES_DEFAULT,
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
+    pub journal_size: u64,
     /// Serve /metrics, /status and /health on this address
     #[arg(long, env = "PERVADE_METRICS", value_name = "ADDR:PORT")]
     pub metrics: Option<SocketAddr>,
@@ -52,16 +71,19 @@ pub struct GatewayArgs {
 pub enum GatewayCommand {
     /// Test one exchange with a device without a chain: show the selected form, whether it is allowed, and the response
     Try(TryArgs),
+    /// As the owner of things, set or show how much a gateway may charge you for the gas of their messages
+    Allowance(AllowanceArgs),
 }
 
 /// Runs `pervade gateway` until it receives a signal.
 ///
 /// # Errors
-/// Returns an error if a file is invalid or the metrics address cannot be bound. Requests to an unreachable node are
+/// Returns an error if a file is invalid, the journal cannot be opened or the metrics address cannot be bound. Requests to an unreachable node are
 /// retried.
 pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
     match &args.command {
         Some(GatewayCommand::Try(args)) => super::block_on(probe::run(args))?,
+        Some(GatewayCommand::Allowance(args)) => super::block_on(allowance::run(args))?,
         None => super::block_on(serve(args))?,
     }
 }
@@ -70,8 +92,9 @@ async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
     let bindings = bindings(args.config.as_deref(), &args.allow, &args.tenants)?;
-    let missing = || NodeError::Setting { setting: "key", reason: "is required".into() };
-    let keystore = args.key.as_deref().ok_or_else(missing)?;
+    let missing = |setting| NodeError::Setting { setting, reason: "is required".into() };
+    let keystore = args.key.as_deref().ok_or_else(|| missing("key"))?;
+    let journal_dir = args.journal_dir.as_deref().ok_or_else(|| missing("journal-dir"))?;
     let key = keys::read_keystore(keystore, &keys::read_password(args.password.as_deref())?)?;
     let node = http_node(&args.rpc).map_err(|error| NodeError::Gateway(Box::new(error)))?;
     let status = StatusBoard::default();
@@ -80,7 +103,8 @@ async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
         let bound = metrics::serve_gateway(addr, status.clone(), shutdown.clone()).await?;
         tracing::info!(metrics = %bound, "metrics server started");
     }
-    let gateway = Gateway::new(Arc::new(node), bindings, key, status);
+    let journal = open_journal(journal_dir, args.journal_size, key.address()).await?;
+    let gateway = Gateway::new(Arc::new(node), bindings, key, journal, status);
     tracing::info!(account = %gateway.account(), rpc = pervade_client::rpc::redact_url(&args.rpc), "gateway started");
     tokio::select! {
         () = shutdown.triggered() => {}

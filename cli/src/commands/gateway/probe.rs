@@ -162,8 +162,7 @@ async fn exchange(
     let mut messages = bindings.subscribe(thing, operation, &args.affordance, &key.to_string()).await?;
     println!("waiting    for a message, up to {} s", MESSAGE_TIME_MAX.as_secs());
     let next = tokio::time::timeout(MESSAGE_TIME_MAX, messages.next()).await;
-    let silent =
-        || Failure { code: FailureCode::Timeout, reason: "the device sent no message".to_owned(), transient: true };
+    let silent = || Failure::new(FailureCode::Timeout, "the device sent no message");
     let message = next.ok().flatten().unwrap_or_else(|| Err(silent()))?;
     message.ack_handle.accept();
     Ok((message.content_type, message.body.to_vec()))

@@ -2,8 +2,8 @@
 use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
-    Activation, BaseFeeRule, BeneficiaryRule, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig,
-    params,
+    Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations,
+    ValidatorConfig, params,
 };
 use std::path::PathBuf;
 
@@ -17,6 +17,10 @@ pub struct NewArgs {
     /// validator
     #[arg(long = "validator", value_name = "ACCOUNT:PUBKEY[:POWER]", required = true, value_parser = validator)]
     pub validators: Vec<ValidatorConfig>,
+    /// Name of a member, its admin account, and its other accounts and the peer IDs of its nodes, separated by commas;
+    /// repeat for each member
+    #[arg(long = "member", value_name = "NAME:ADMIN[,ACCOUNT|PEER]...", value_parser = member)]
+    pub members: Vec<MemberConfig>,
     /// Account and its initial balance in ether; repeat for each account
     #[arg(long = "fund", value_name = "ADDRESS=ETHER", value_parser = funded)]
     pub funded: Vec<(Address, U256)>,
@@ -33,7 +37,7 @@ pub struct NewArgs {
     #[arg(long, value_name = "GAS", default_value_t = params::TRANSACTION_GAS_MAX)]
     pub transaction_gas_limit: u64,
     /// Base fee rule in wei per gas: dynamic, dynamic:MINIMUM, fixed:VALUE or zero
-    #[arg(long, value_name = "RULE", default_value = "dynamic", value_parser = base_fee)]
+    #[arg(long, value_name = "RULE", default_value = BASE_FEE_DEFAULT, value_parser = base_fee)]
     pub base_fee: BaseFeeRule,
     /// Percentage of the block gas limit for system transactions
     #[arg(long, value_name = "PERCENT", default_value_t = params::SYSTEM_GAS_SHARE_PERCENT_DEFAULT)]
@@ -95,6 +99,7 @@ impl NewArgs {
     pub fn into_network(self, now: u64) -> NetworkParams {
         let mut network = NetworkParams::new(self.chain_id, self.validators);
         network.timestamp = self.timestamp.unwrap_or(now);
+        network.members = self.members;
         network.funded = self.funded;
         network.gas_limit = self.gas_limit;
         network.transaction_gas_limit = self.transaction_gas_limit;
@@ -138,6 +143,21 @@ pub(crate) fn validator(text: &str) -> Result<ValidatorConfig, String> {
     Ok(ValidatorConfig { account: address(account)?, public_key, power })
 }
 
+/// Parses `NAME:ADMIN[,ACCOUNT|PEER]...`.
+fn member(text: &str) -> Result<MemberConfig, String> {
+    let (name, keys) =
+        text.split_once(':').ok_or("expected NAME:ADMIN, optionally followed by accounts and peer IDs")?;
+    let mut keys = keys.split(',');
+    let mut member = MemberConfig::new(name, address(keys.next().unwrap_or_default())?);
+    for key in keys {
+        match key.starts_with("0x") {
+            true => member.accounts.push(address(key)?),
+            false => member.nodes.push(crate::commands::governance::node_id(key)?),
+        }
+    }
+    Ok(member)
+}
+
 fn funded(text: &str) -> Result<(Address, U256), String> {
     let (account, amount) = text.split_once('=').ok_or("expected ADDRESS=ETHER")?;
     let digits = amount.chars().filter(char::is_ascii_digit).count();
@@ -151,7 +171,10 @@ fn funded(text: &str) -> Result<(Address, U256), String> {
     Ok((address(account)?, wei))
 }
 
-fn base_fee(text: &str) -> Result<BaseFeeRule, String> {
+/// [`BaseFeeRule::GENERATED`] as a value of `--base-fee`.
+pub(crate) const BASE_FEE_DEFAULT: &str = "fixed:1000000";
+
+pub(crate) fn base_fee(text: &str) -> Result<BaseFeeRule, String> {
     let wei = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number of wei"));
     match text.split_once(':') {
         None if text == "dynamic" => Ok(BaseFeeRule::default()),

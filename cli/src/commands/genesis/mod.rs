@@ -2,7 +2,7 @@
 mod args;
 mod summary;
 
-pub(crate) use args::validator;
+pub(crate) use args::{BASE_FEE_DEFAULT, base_fee, validator};
 pub use args::{CheckArgs, NewArgs};
 
 use pervade_chainspec::{ChainSpec, NetworkParams};
@@ -85,6 +85,11 @@ mod tests {
 
     fn network(more: &[&str]) -> NetworkParams {
         parse(more).unwrap().into_network(1_000)
+    }
+
+    #[test]
+    fn default_fee_rule_is_that_of_generated_networks() {
+        assert_eq!(network(&[]).base_fee, pervade_chainspec::BaseFeeRule::GENERATED);
     }
 
     #[test]

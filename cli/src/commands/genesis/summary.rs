@@ -1,7 +1,9 @@
 //! A human-readable summary of a chain specification.
+use alloy_primitives::keccak256;
 use pervade_chainspec::{
     BaseFeeRule, BeneficiaryRule, ChainSpec, ForkCondition, PermissionRule, PervadeConfig, validator_set_hash,
 };
+use serde_json::json;
 use std::fmt::Write;
 
 /// Formats the chain's identity, rules and forks.
@@ -56,9 +58,16 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         PermissionRule::Off => "off",
         PermissionRule::On => "on",
     };
+    let names: Vec<_> = pervade.members.iter().map(|member| member.name.as_str()).collect();
+    let members = match names.is_empty() {
+        true => "none".to_owned(),
+        // The genesis hash does not cover the members, so operators compare this one.
+        false => format!("{} ({})", names.join(", "), keccak256(json!(pervade.members).to_string())),
+    };
     vec![
         ("validators", format!("{}, power {power}", pervade.validators.len())),
         ("validator set", validator_set_hash(&pervade.validators).to_string()),
+        ("members", members),
         ("block period", format!("{} ms, {empty}", pervade.block_period_ms)),
         ("transactions", format!("up to {} gas", pervade.transaction_gas_limit)),
         ("base fee", base_fee),

@@ -33,7 +33,7 @@ pub enum GovernanceCommand {
     Vote(VoteArgs),
     /// List the open and the most recent closed proposals
     List(ListArgs),
-    /// Show a proposal with its votes and next steps, or, without a number, the validators and all parameters
+    /// Show a proposal with its votes and next steps, or, without a number, the validators, members and parameters
     Show(ShowArgs),
 }
 
@@ -226,6 +226,11 @@ pub struct ShowArgs {
 }
 
 impl Permission {
+    /// Returns the on-chain mask of these permissions.
+    pub(super) fn mask(permissions: &[Self]) -> u8 {
+        permissions.iter().fold(0, |bits, permission| bits | permission.bit())
+    }
+
     /// Returns the permission's bit in the on-chain mask.
     fn bit(self) -> u8 {
         match self {
@@ -253,7 +258,7 @@ impl ProposeCommand {
                 (GovernanceChange::Gateway { account: args.account, serves: !args.remove }, args.proposal)
             }
             Self::Permission(args) => {
-                let permissions = args.permissions.iter().fold(0, |bits, permission| bits | permission.bit());
+                let permissions = Permission::mask(&args.permissions);
                 (GovernanceChange::Permission { account: args.account, permissions }, args.proposal)
             }
             Self::Fork(args) => {

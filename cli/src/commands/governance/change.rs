@@ -2,6 +2,7 @@
 use super::units::{Unit, format_duration};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
+use pervade_chainspec::NodeId;
 use pervade_contracts::IGovernance::Action;
 
 /// The names and descriptions of the permissions, in bit order.
@@ -37,6 +38,15 @@ pub(super) enum GovernanceChange {
         name: String,
         time_s: u64,
     },
+    Admission {
+        name: String,
+        admin: Address,
+        permissions: u8,
+        nodes: Vec<NodeId>,
+    },
+    Expulsion {
+        name: String,
+    },
     /// An action from a later protocol version.
     Unknown,
 }
@@ -56,6 +66,11 @@ impl GovernanceChange {
                 (Action::SetPermission, (*account, u64::from(*permissions)).abi_encode_params())
             }
             Self::Fork { name, time_s } => (Action::ScheduleFork, (name.clone(), *time_s).abi_encode_params()),
+            Self::Admission { name, admin, permissions, nodes } => {
+                let nodes: Vec<_> = nodes.iter().map(|node| node.0).collect();
+                (Action::AdmitMember, (name.clone(), *admin, u64::from(*permissions), nodes).abi_encode_params())
+            }
+            Self::Expulsion { name } => (Action::ExpelMember, (name.clone(),).abi_encode_params()),
             Self::Unknown => (Action::__Invalid, Vec::new()),
         };
         (action, arguments.into())
@@ -78,6 +93,14 @@ impl GovernanceChange {
             Action::ScheduleFork => {
                 <(String, u64)>::abi_decode_params(arguments).map(|(name, time_s)| Self::Fork { name, time_s })
             }
+            Action::AdmitMember => {
+                <(String, Address, u64, Vec<B256>)>::abi_decode_params(arguments).map(|(name, admin, bits, nodes)| {
+                    let (permissions, nodes) =
+                        (u8::try_from(bits).unwrap_or_default(), nodes.into_iter().map(NodeId).collect());
+                    Self::Admission { name, admin, permissions, nodes }
+                })
+            }
+            Action::ExpelMember => <(String,)>::abi_decode_params(arguments).map(|(name,)| Self::Expulsion { name }),
             Action::__Invalid => return Self::Unknown,
         };
         change.unwrap_or(Self::Unknown)
@@ -105,11 +128,13 @@ impl GovernanceChange {
                 _ => format!("{name} becomes {value}"),
             },
             Self::Permission { account, permissions } => {
-                let allowed = PERMISSIONS.iter().enumerate().filter(|(bit, _)| permissions & (1 << bit) != 0);
-                let allowed: Vec<_> = allowed.map(|(_, (_, description))| *description).collect();
-                let allowed = if allowed.is_empty() { "do nothing".to_owned() } else { allowed.join(", ") };
-                format!("{account} may {allowed}")
+                format!("{account} may {}", describe_permissions(*permissions))
             }
+            Self::Admission { name, admin, permissions, nodes } => {
+                let nodes: String = nodes.iter().map(|node| format!(", node {node}")).collect();
+                format!("admit member {name} with admin {admin}{nodes}; it may {}", describe_permissions(*permissions))
+            }
+            Self::Expulsion { name } => format!("expel member {name}"),
             Self::Fork { name, time_s } if *time_s > now_s => {
                 format!("{name} activates in {}", format_duration(time_s - now_s))
             }
@@ -117,6 +142,13 @@ impl GovernanceChange {
             Self::Unknown => "an action that this version of pervade does not support".to_owned(),
         }
     }
+}
+
+/// Lists what a permission mask allows, to follow the word "may".
+pub(super) fn describe_permissions(permissions: u8) -> String {
+    let allowed = PERMISSIONS.iter().enumerate().filter(|(bit, _)| permissions & (1 << bit) != 0);
+    let allowed: Vec<_> = allowed.map(|(_, (_, description))| *description).collect();
+    if allowed.is_empty() { "do nothing".to_owned() } else { allowed.join(", ") }
 }
 
 #[cfg(test)]
@@ -136,6 +168,16 @@ mod tests {
                 "emptyBlockPeriodMs becomes 5 s",
             ),
             (GovernanceChange::Permission { account, permissions: 5 }, "may send transactions, register things"),
+            (
+                GovernanceChange::Admission {
+                    name: "acme".into(),
+                    admin: account,
+                    permissions: 1,
+                    nodes: vec![NodeId(B256::ZERO)],
+                },
+                "admit member acme with admin 0x0101010101010101010101010101010101010101, node 12D3KooW",
+            ),
+            (GovernanceChange::Expulsion { name: "acme".into() }, "expel member acme"),
             (GovernanceChange::Fork { name: "things".into(), time_s: 100_000 }, "things activates in 5 hours"),
             (GovernanceChange::Fork { name: "things".into(), time_s: 70_000 }, "things activated 3 hours ago"),
         ] {

@@ -2,12 +2,17 @@
 mod args;
 mod ballot;
 mod change;
+mod members;
 mod quorum;
 mod rotate;
 mod rules;
 mod units;
 
 pub use args::{GovernanceCommand, ProposeCommand};
+pub(super) use members::all as all_members;
+pub(crate) use members::node_id;
+pub use members::{MemberCommand, run as run_member};
+pub(crate) use units::format_wei;
 
 use super::print_field;
 use crate::{

@@ -2,7 +2,7 @@
 use super::change::GovernanceChange;
 use crate::remote::Remote;
 use pervade_node::NodeError;
-use pervade_rpc_types::{MemberStatus, NodeStatus};
+use pervade_rpc_types::{NodeStatus, ValidatorStatus};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -14,13 +14,13 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Returns whether the validator signed or proposed `block` or a later block, or whether no certificates are available.
-fn is_seen_since(member: &MemberStatus, block: u64) -> bool {
-    member.last_blocks == 0 || member.last_seen_block >= block
+fn is_seen_since(validator: &ValidatorStatus, block: u64) -> bool {
+    validator.last_blocks == 0 || validator.last_seen_block >= block
 }
 
 /// Returns whether the validator has been absent for too many blocks to be merely slow.
-fn is_offline(member: &MemberStatus) -> bool {
-    member.signed_blocks == 0 && member.last_seen_block == 0 && member.last_blocks >= BLOCKS_MIN
+fn is_offline(validator: &ValidatorStatus) -> bool {
+    validator.signed_blocks == 0 && validator.last_seen_block == 0 && validator.last_blocks >= BLOCKS_MIN
 }
 
 /// Rejects a change after which the online validators would have two thirds of the power or less.
@@ -36,13 +36,14 @@ pub(super) async fn ensure_quorum(node: &Remote, change: &GovernanceChange) -> R
     }
     let (started, mut head) = (Instant::now(), None);
     loop {
-        let NodeStatus { members, .. } = node.call("pervade_nodeStatus", json!([])).await?;
+        let NodeStatus { validator_set: validators, .. } = node.call("pervade_nodeStatus", json!([])).await?;
         let is_first = head.is_none();
-        let head = *head.get_or_insert(members.iter().map(|member| member.last_seen_block).max().unwrap_or_default());
-        let Some(reason) = quorum_problem(&members, change, |member| is_seen_since(member, head)) else {
+        let head =
+            *head.get_or_insert(validators.iter().map(|validator| validator.last_seen_block).max().unwrap_or_default());
+        let Some(reason) = quorum_problem(&validators, change, |validator| is_seen_since(validator, head)) else {
             return Ok(());
         };
-        let definite = quorum_problem(&members, change, |member| !is_offline(member));
+        let definite = quorum_problem(&validators, change, |validator| !is_offline(validator));
         if let Some(reason) = definite.or((started.elapsed() > WAIT_MAX).then_some(reason)) {
             return Err(NodeError::Setting { setting: "force", reason });
         }
@@ -54,23 +55,24 @@ pub(super) async fn ensure_quorum(node: &Remote, change: &GovernanceChange) -> R
 }
 
 fn quorum_problem(
-    members: &[MemberStatus],
+    validators: &[ValidatorStatus],
     change: &GovernanceChange,
-    is_online: impl Fn(&MemberStatus) -> bool,
+    is_online: impl Fn(&ValidatorStatus) -> bool,
 ) -> Option<String> {
     let GovernanceChange::Validator { account, power, .. } = change else { return None };
-    let others = || members.iter().filter(|member| member.account != *account);
+    let others = || validators.iter().filter(|validator| validator.account != *account);
     // A new validator counts as online, because it must vote before the change takes effect.
-    let is_changed_online = members.iter().find(|member| member.account == *account).is_none_or(&is_online);
-    let total = others().map(|member| member.power).fold(*power, u64::saturating_add);
-    let online = others().filter(|member| is_online(member)).map(|member| member.power);
+    let is_changed_online = validators.iter().find(|validator| validator.account == *account).is_none_or(&is_online);
+    let total = others().map(|validator| validator.power).fold(*power, u64::saturating_add);
+    let online = others().filter(|validator| is_online(validator)).map(|validator| validator.power);
     let online = online.fold(if is_changed_online { *power } else { 0 }, u64::saturating_add);
     // The chain itself rejects removing the last validator.
     if total == 0 || u128::from(online) * 3 > u128::from(total) * 2 {
         return None;
     }
-    let offline = members.iter().filter(|member| !is_online(member) && (member.account != *account || *power > 0));
-    let offline: Vec<_> = offline.map(|member| member.account.to_string()).collect();
+    let offline =
+        validators.iter().filter(|validator| !is_online(validator) && (validator.account != *account || *power > 0));
+    let offline: Vec<_> = offline.map(|validator| validator.account.to_string()).collect();
     Some(format!(
         "no block could be decided after this change: only power {online} of {total} would be online, and more than two \
          thirds are needed. {} signed none of the last blocks: restore or remove it first, or use --force to proceed anyway",
@@ -83,28 +85,28 @@ mod tests {
     use super::*;
     use alloy_primitives::{Address, Bytes};
 
-    fn member(number: u8, signed_blocks: u64) -> MemberStatus {
+    fn validator(number: u8, signed_blocks: u64) -> ValidatorStatus {
         let last_seen_block = signed_blocks;
-        MemberStatus {
+        ValidatorStatus {
             account: Address::repeat_byte(number),
             power: 1,
             signed_blocks,
             last_blocks: 32,
             last_seen_block,
-            ..MemberStatus::default()
+            ..ValidatorStatus::default()
         }
     }
 
-    fn quorum_problem(members: &[MemberStatus], change: &GovernanceChange) -> Option<String> {
-        super::quorum_problem(members, change, |member| !is_offline(member))
+    fn quorum_problem(validators: &[ValidatorStatus], change: &GovernanceChange) -> Option<String> {
+        super::quorum_problem(validators, change, |validator| !is_offline(validator))
     }
 
     #[test]
     fn waits_for_validator_that_missed_latest_block() {
-        let members = [member(1, 32), member(2, 32), member(3, 32), member(4, 31)];
-        let now = |change| super::quorum_problem(&members, &change, |member| is_seen_since(member, 32));
-        assert_eq!(quorum_problem(&members, &change(3, 0)), None);
-        assert!(now(change(3, 0)).unwrap().contains(&members[3].account.to_string()));
+        let validators = [validator(1, 32), validator(2, 32), validator(3, 32), validator(4, 31)];
+        let now = |change| super::quorum_problem(&validators, &change, |validator| is_seen_since(validator, 32));
+        assert_eq!(quorum_problem(&validators, &change(3, 0)), None);
+        assert!(now(change(3, 0)).unwrap().contains(&validators[3].account.to_string()));
         assert_eq!((now(change(4, 0)), now(change(5, 1))), (None, None));
     }
 
@@ -114,19 +116,20 @@ mod tests {
 
     #[test]
     fn rejects_removing_online_validator_before_offline_one() {
-        let members = [member(1, 32), member(2, 30), member(3, 32), member(4, 0)];
-        let reason = quorum_problem(&members, &change(3, 0)).unwrap();
-        assert!(reason.contains("power 2 of 3") && reason.contains(&members[3].account.to_string()), "{reason}");
-        assert_eq!(quorum_problem(&members, &change(4, 0)), None);
-        assert_eq!(quorum_problem(&members, &change(5, 1)), None, "four of five");
-        assert!(quorum_problem(&members, &change(4, 2)).is_some(), "three of five");
-        assert_eq!(quorum_problem(&members, &change(1, 3)), None, "five of six");
+        let validators = [validator(1, 32), validator(2, 30), validator(3, 32), validator(4, 0)];
+        let reason = quorum_problem(&validators, &change(3, 0)).unwrap();
+        assert!(reason.contains("power 2 of 3") && reason.contains(&validators[3].account.to_string()), "{reason}");
+        assert_eq!(quorum_problem(&validators, &change(4, 0)), None);
+        assert_eq!(quorum_problem(&validators, &change(5, 1)), None, "four of five");
+        assert!(quorum_problem(&validators, &change(4, 2)).is_some(), "three of five");
+        assert_eq!(quorum_problem(&validators, &change(1, 3)), None, "five of six");
     }
 
     #[test]
     fn allows_change_without_enough_signature_history() {
-        let members = [1, 2, 3, 4].map(|number| MemberStatus { last_blocks: BLOCKS_MIN - 1, ..member(number, 0) });
-        assert_eq!(quorum_problem(&members, &change(3, 0)), None);
+        let validators =
+            [1, 2, 3, 4].map(|number| ValidatorStatus { last_blocks: BLOCKS_MIN - 1, ..validator(number, 0) });
+        assert_eq!(quorum_problem(&validators, &change(3, 0)), None);
         assert_eq!(quorum_problem(&[], &change(3, 1)), None);
     }
 }

@@ -1,15 +1,18 @@
-//! `pervade governance show` without a proposal: lists the chain's validators, gateways and parameters.
-use super::{ballot, print_field, units::PARAMETERS};
+//! `pervade governance show` without a proposal: lists the chain's validators, members, gateways and parameters.
+use super::{ballot, members, print_field, units::PARAMETERS};
 use crate::remote::Remote;
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
 use pervade_node::NodeError;
 
-/// Prints the validators, the gateways, and each parameter with its allowed range.
+/// Prints the validators, the members, the gateways, and each parameter with its allowed range.
 pub(super) async fn show(node: &Remote) -> Result<(), NodeError> {
     for seat in ballot::current_validators(node).await? {
         print_field("validator", &format!("{}, power {}", seat.account, seat.power));
+    }
+    for member in members::all(node).await? {
+        print_field("member", &format!("{}; admin {}", members::summary(&member), member.admin));
     }
     for gateway in node.view(None, GOVERNANCE_ADDRESS, &IGovernance::gatewaysCall {}).await? {
         print_field("gateway", &gateway.to_string());

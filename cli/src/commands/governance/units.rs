@@ -89,7 +89,7 @@ impl Unit {
 }
 
 /// Formats an amount in the largest denomination that shows it exactly with few decimals.
-pub(super) fn format_wei(wei: u128) -> String {
+pub(crate) fn format_wei(wei: u128) -> String {
     for (name, decimals) in DENOMINATIONS {
         let one = 10u128.pow(u32::try_from(decimals).unwrap_or_default());
         let (integer, rest) = (wei / one, wei % one);

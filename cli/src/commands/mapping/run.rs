@@ -4,16 +4,19 @@ use super::{
     files::{file_error, load, mapping_error, read_payload},
 };
 use alloy_primitives::B256;
+use pervade_gateway::decompress;
 use pervade_node::NodeError;
 use pervade_semantics::{
-    DecodedPayload, Error, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json, subject,
+    DecodedPayload, Error, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json,
+    limits::PAYLOAD_BYTES_MAX, subject,
 };
 use std::{collections::BTreeSet, path::Path, time::SystemTime};
 
 pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     let file = &args.mapping.file;
     let (mapping, _) = load(file, args.mapping.model.as_deref())?;
-    let payload = with_port(&mapping, read_payload(&args.payload)?, args.port)?;
+    let shown = Path::new(if args.payload.len() > 64 { "payload" } else { &args.payload });
+    let payload = with_port(&mapping, unpacked(read_payload(&args.payload)?, shown)?, args.port)?;
     let subject_id = match args.subject.as_str() {
         "" => B256::ZERO,
         digits if digits.starts_with("0x") && digits.len() == 66 => digits.parse().map_err(|_| NodeError::Setting {
@@ -29,7 +32,6 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     if args.explain {
         explain(&explained);
     }
-    let shown = Path::new(if args.payload.len() > 64 { "payload" } else { &args.payload });
     // Like `translate` on chain, a translation keeps timestamps of any age.
     let translated = args.to.as_ref().map(|_| mapping.read(subject_id, &payload, now_ms, &mut WorkCounter::default()));
     let decoded = match translated.as_ref().unwrap_or(&explained.result) {
@@ -58,6 +60,15 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     }
     eprintln!("{} observations, {} rejected, {} gas", decoded.observations.len(), decoded.rejected.len(), counter.work);
     Ok(())
+}
+
+/// Unpacks a compressed payload as a gateway does.
+fn unpacked(payload: Vec<u8>, shown: &Path) -> Result<Vec<u8>, NodeError> {
+    let plain = decompress(&payload, PAYLOAD_BYTES_MAX).map_err(|failure| file_error(shown, failure.reason))?;
+    if let Some(plain) = &plain {
+        eprintln!("unpacked {} compressed bytes to {}, as a gateway does", payload.len(), plain.len());
+    }
+    Ok(plain.unwrap_or(payload))
 }
 
 /// Prepends the LoRaWAN port if the mapping expects it. A missing port would shift all offsets by one byte.

@@ -10,6 +10,7 @@ use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::params::{DESCRIPTION_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::IThings;
+use pervade_gateway::limits::NAME_LEVELS_MAX;
 use pervade_node::NodeError;
 use pervade_rpc_types::GatewayStatus;
 use serde_json::json;
@@ -46,6 +47,10 @@ pub struct AddArgs {
     /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
     #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
     pub cipher: Option<String>,
+    /// For a fleet: the number of topic levels that a device's name may span, as in zigbee2mqtt/floor1/office
+    /// [default: 1]
+    #[arg(long, value_name = "COUNT", requires = "mqtt", value_parser = clap::value_parser!(u8).range(1..=NAME_LEVELS_MAX as i64))]
+    pub name_levels: Option<u8>,
     /// The MQTT last will of the device.
     #[command(flatten)]
     pub will: WillArgs,
@@ -93,6 +98,9 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
     {
         let reason = "a thing has a single ID and topic; use `pervade fleet add` for placeholders and wildcards".into();
         return Err(NodeError::Argument { name: "ID", reason });
+    }
+    if args.name_levels.is_some() {
+        return Err(NodeError::Setting { setting: "name-levels", reason: "is only for `pervade fleet add`".into() });
     }
     let (account, thing) = describe_and_register(args).await?;
     connect(&account, thing, args).await?;
@@ -162,7 +170,7 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
     };
     description::check_will(&args.id, &args.will)?;
     let (cipher, will) = (args.cipher.as_deref(), Some(&args.will));
-    let source = BrokerEndpoint { url, property, has_login: args.login, cipher, will };
+    let source = BrokerEndpoint { url, property, has_login: args.login, cipher, will, name_levels: args.name_levels };
     Ok(description::from_source(&args.id, &source, mapping))
 }
 
@@ -172,7 +180,11 @@ async fn register(account: &Account, id: &str, description: String) -> Result<B2
         let reason = format!("has {} bytes, but the limit is {DESCRIPTION_BYTES_MAX}", description.len());
         return Err(NodeError::Setting { setting: "description", reason });
     }
-    let known = names::get(&account.node, names::keyless_id(account.address(), id)).await?;
+    // If the ID does not resolve for any reason other than being unknown, the registration fails and reports it.
+    let known = match names::find(&account.node, id, Some(account.address())).await {
+        Ok(thing) => names::get(&account.node, thing).await?,
+        Err(_) => None,
+    };
     let label = if names::is_fleet(id) { "fleet" } else { "thing" };
     if known.is_none() && names::is_fleet(id) {
         let register = IThings::registerFleetCall { id: id.to_owned(), model: description.into_bytes().into() };
@@ -212,7 +224,14 @@ pub(in crate::commands) async fn register_station(
     topic: &str,
     gateway: Option<Address>,
 ) -> Result<(), NodeError> {
-    let source = BrokerEndpoint { url: topic, property: "messages", has_login: false, cipher: None, will: None };
+    let source = BrokerEndpoint {
+        url: topic,
+        property: "messages",
+        has_login: false,
+        cipher: None,
+        will: None,
+        name_levels: None,
+    };
     let thing = register(account, id, description::from_source(id, &source, None)).await?;
     let gateways = match gateway {
         Some(gateway) => vec![gateway],

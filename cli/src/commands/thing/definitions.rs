@@ -4,8 +4,9 @@ use crate::{account::Account, commands::mapping::load, remote::Remote};
 use alloy_primitives::B256;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
+use pervade_gateway::service::compile_mapping;
 use pervade_node::NodeError;
-use pervade_semantics::{Error, Format, Mapping, Property, SemanticModel, ValueKind};
+use pervade_semantics::{Error, Format, Mapping, SemanticModel, ValueKind};
 use std::path::Path;
 
 /// Defines the mapping in `file` and its model if they do not exist yet. Returns the mapping ID.
@@ -73,16 +74,7 @@ async fn define_compiled(
 pub(super) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
     let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
     let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
-    let property = |found: ISemantics::Property| {
-        let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = found;
-        Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
-    };
-    let compile = || {
-        let model =
-            SemanticModel::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
-        Mapping::compile(&model, *Format::ALL.get(mapping.format as usize)?, &mapping.program).ok()
-    };
-    compile().ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
+    compile_mapping(&mapping, model).ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
 }
 
 fn kind(kind: ValueKind) -> ISemantics::ValueKind {

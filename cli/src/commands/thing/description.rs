@@ -3,7 +3,7 @@ use super::{add::WillArgs, names::is_fleet};
 use alloy_primitives::B256;
 use pervade_contracts::fleet;
 use pervade_gateway::{
-    CIPHER_TERM, MAPPING_TERM, Operation, Thing, WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM,
+    CIPHER_TERM, MAPPING_TERM, NAME_LEVELS_TERM, Operation, Thing, WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM,
 };
 use pervade_node::NodeError;
 use serde_json::{Value, json};
@@ -21,6 +21,8 @@ pub(super) struct BrokerEndpoint<'a> {
     pub(super) cipher: Option<&'a str>,
     /// The device's last will, if any.
     pub(super) will: Option<&'a WillArgs>,
+    /// The number of topic levels that the name of a fleet's device may span, if it is not 1.
+    pub(super) name_levels: Option<u8>,
 }
 
 /// Builds the description of a thing with one property that is delivered through a broker.
@@ -42,6 +44,9 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
                 form[term] = value.as_str().into();
             }
         }
+    }
+    if let Some(levels) = source.name_levels {
+        form[NAME_LEVELS_TERM] = levels.into();
     }
     let mut property = json!({
         "readOnly": true, "observable": true,
@@ -68,7 +73,11 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
 /// Builds the description that `pervade thing add` or `pervade fleet add` would generate for a URL.
 pub(in crate::commands) fn from_url(url: &str, property: &str) -> String {
     let id = if is_fleet(url) || url.contains('+') { "urn:example:{{THING}}" } else { "urn:example:thing" };
-    from_source(id, &BrokerEndpoint { url, property, has_login: false, cipher: None, will: None }, None)
+    from_source(
+        id,
+        &BrokerEndpoint { url, property, has_login: false, cipher: None, will: None, name_levels: None },
+        None,
+    )
 }
 
 /// Checks that a URL has the form `SCHEME://broker/name`, with or without TLS, and contains no credentials.
@@ -80,6 +89,11 @@ pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeE
     let rest = url.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://").or(rest.strip_prefix("s://")));
     match rest.and_then(|rest| rest.split_once('/')) {
         Some((broker, name)) if !broker.is_empty() && !name.is_empty() => Ok(()),
+        _ if scheme == "mqtt" && url.starts_with("ws") => invalid(
+            "MQTT over WebSocket is not supported: use the broker's TCP port, or relay it as described under \
+             \"MQTT over WebSocket\" in docs/reference/gateway.md"
+                .into(),
+        ),
         _ if scheme == "mqtt" => invalid("expected mqtt://broker/topic or mqtts://broker/topic".into()),
         _ => invalid("expected amqp://broker/vhost/queue or amqps://broker/vhost/queue".into()),
     }
@@ -192,6 +206,7 @@ mod tests {
             has_login: false,
             cipher: None,
             will: None,
+            name_levels: None,
         };
         let description = from_source(ID, &source, Some(mapping));
         check_description(ID, description.as_bytes()).unwrap();

@@ -114,6 +114,9 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     }
     show_quota(&account.node, fleet).await?;
     add::connect(&account, fleet, &args.thing).await?;
+    if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() {
+        print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
+    }
     println!("\nList its devices: pervade fleet show '{}'", args.thing.id);
     Ok(())
 }

@@ -3,15 +3,18 @@ mod add;
 mod definitions;
 pub(super) mod description;
 pub mod fleet;
+mod history;
 mod names;
 mod rejections;
 mod show;
 mod tenancy;
+mod transfer;
 mod watch;
 
 pub(super) use add::register_station;
 pub use add::{AddArgs, WillArgs};
 pub(super) use definitions::{define, define_text};
+pub use history::{HistoryArgs, LatestArgs};
 pub use show::ListArgs;
 
 use super::print_field;
@@ -36,8 +39,16 @@ pub enum ThingCommand {
     Show(NameArgs),
     /// Stream the observations of a thing or fleet, and the reasons for rejected messages
     Watch(NameArgs),
+    /// Show the latest value of each property of a thing
+    Latest(LatestArgs),
+    /// List or aggregate the past observations of a thing or fleet
+    History(HistoryArgs),
     /// Grant or revoke a contract's access to a thing or a whole fleet
     Grant(GrantArgs),
+    /// Offer a thing or fleet to another account, which must accept it
+    Offer(transfer::OfferArgs),
+    /// Accept an offered thing or fleet. It arrives without the previous owner's key, grants, gateways and description
+    Accept(transfer::AcceptArgs),
     /// Retire a thing, or a fleet with all its devices. The ID stays reserved for the last owner
     Remove(RemoveArgs),
 }
@@ -48,6 +59,9 @@ pub struct NameArgs {
     /// URI of the thing, or its 0x-prefixed on-chain ID
     #[arg(value_name = "THING")]
     pub thing: String,
+    /// Owner of the thing, which is needed if several accounts use the URI
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
     /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
     #[arg(
         long,
@@ -132,6 +146,8 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::List(args) => show::list(&args).await,
             ThingCommand::Show(args) => show::show(&args).await.map(drop),
             ThingCommand::Watch(args) => watch::run(&args).await,
+            ThingCommand::Latest(args) => history::latest(&args).await,
+            ThingCommand::History(args) => history::history(&args).await,
             ThingCommand::Grant(args) => {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
@@ -145,6 +161,8 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
                 print_field("granted", &format!("{}  binding until {}", args.consumer, args.until));
                 Ok(())
             }
+            ThingCommand::Offer(args) => transfer::offer(&args).await,
+            ThingCommand::Accept(args) => transfer::accept(&args).await,
             ThingCommand::Remove(args) => {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;

@@ -1,7 +1,7 @@
 //! Resolves a thing's URI to its on-chain ID, and queries the registry.
 use crate::remote::Remote;
-use alloy_primitives::{Address, B256, Bytes, U64, keccak256};
-use alloy_sol_types::{SolEvent, SolValue};
+use alloy_primitives::{Address, B256, Bytes, U64};
+use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use pervade_node::NodeError;
@@ -26,36 +26,16 @@ pub(super) fn is_fleet(id: &str) -> bool {
     pervade_contracts::fleet::split_placeholder(id).is_some()
 }
 
-/// Returns the on-chain ID of a keyless thing that `owner` registers.
-pub(super) fn keyless_id(owner: Address, id: &str) -> B256 {
-    keccak256((owner, id.to_owned()).abi_encode_params())
-}
-
 /// Returns a registered thing, or `None` if it does not exist.
 pub(super) async fn get(node: &Remote, thing: B256) -> Result<Option<RegisteredThing>, NodeError> {
     node.call("pervade_getThing", json!([thing])).await
 }
 
-/// Resolves a URI or an on-chain ID to a registered thing. A thing of the account `own` takes priority.
-pub(super) async fn find(node: &Remote, name: &str, own: Option<Address>) -> Result<B256, NodeError> {
-    if let Some(thing) = name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok()) {
-        return Ok(thing);
-    }
-    for thing in own.map(|own| keyless_id(own, name)).into_iter().chain([keccak256(name)]) {
-        if get(node, thing).await?.is_some() {
-            return Ok(thing);
-        }
-    }
-    let mut found = registered(node, name).await?;
-    found.retain(|thing| thing.id == name);
-    let invalid = |reason| Err(NodeError::Argument { name: "THING", reason });
-    match found.as_slice() {
-        [] => invalid(format!("no thing {name} is registered: run `pervade thing list` to see all things")),
-        [thing] => Ok(thing.thing),
-        many => {
-            let all: Vec<_> = many.iter().map(|thing| format!("{} of {}", thing.thing, thing.owner)).collect();
-            invalid(format!("several things have the URI {name}; specify one by its on-chain ID: {}", all.join(", ")))
-        }
+/// Resolves a URI or an on-chain ID to a thing. Without an owner, the URI must be unique on the chain.
+pub(super) async fn find(node: &Remote, name: &str, owner: Option<Address>) -> Result<B256, NodeError> {
+    match name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok()) {
+        Some(thing) => Ok(thing),
+        None => node.call("pervade_resolveThing", json!([name, owner])).await,
     }
 }
 
@@ -74,22 +54,33 @@ pub(super) async fn registered(node: &Remote, text: &str) -> Result<Vec<ThingSum
 }
 
 /// Reconstructs a thing's grants from the node's logs, as the operation bits and expiry of each account.
-pub(super) async fn grants(node: &Remote, thing: B256) -> Result<BTreeMap<Address, (u8, u64)>, NodeError> {
+pub(super) async fn grants(
+    node: &Remote,
+    thing: B256,
+    fleet: Option<B256>,
+) -> Result<BTreeMap<Address, (u8, u64)>, NodeError> {
     let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
     let mut grants = BTreeMap::new();
+    let kinds = [
+        IThings::Granted::SIGNATURE_HASH,
+        IThings::ThingRegistered::SIGNATURE_HASH,
+        IThings::ThingTransferred::SIGNATURE_HASH,
+    ];
     for from in (node.oldest_log_block().await?..=head).step_by(usize::try_from(LOG_BLOCKS_MAX).unwrap_or(usize::MAX)) {
         let to = from.saturating_add(LOG_BLOCKS_MAX - 1).min(head);
         let filter = json!({
             "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
-            "topics": [[IThings::Granted::SIGNATURE_HASH, IThings::ThingRegistered::SIGNATURE_HASH], thing],
+            "topics": [kinds, Vec::from_iter(fleet.into_iter().chain([thing]))],
         });
         let logs: Vec<Log> = node.call("eth_getLogs", json!([filter])).await?;
         for log in logs {
             let (Some(kind), Some(consumer)) = (log.topics.first(), log.topics.get(2)) else { continue };
-            // A new generation starts without grants.
-            if *kind == IThings::ThingRegistered::SIGNATURE_HASH {
+            // A new generation of the thing or of its fleet starts without grants.
+            if *kind != IThings::Granted::SIGNATURE_HASH {
                 grants.clear();
-            } else if let Ok(grant) = IThings::Granted::abi_decode_data(&log.data) {
+            } else if log.topics.get(1) == Some(&thing)
+                && let Ok(grant) = IThings::Granted::abi_decode_data(&log.data)
+            {
                 grants.insert(Address::from_word(*consumer), grant);
             }
         }

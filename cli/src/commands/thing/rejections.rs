@@ -5,10 +5,10 @@ use crate::remote::Remote;
 use alloy_primitives::{B256, Bytes, U64};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{ISemantics, IThings};
-use pervade_gateway::service::rejection_reason;
+use pervade_contracts::{ISemantics, IThings, batch};
+use pervade_gateway::service::with_advice;
 use pervade_node::NodeError;
-use pervade_semantics::{Error, EventTime, Mapping, WorkCounter};
+use pervade_semantics::{EventTime, Mapping, WorkCounter};
 use serde::Deserialize;
 use serde_json::json;
 use std::{
@@ -30,7 +30,7 @@ pub(super) async fn between(
 ) -> Result<Vec<String>, NodeError> {
     let mut kinds = vec![ISemantics::ValueRejected::SIGNATURE_HASH, IThings::MessageRejected::SIGNATURE_HASH];
     if !has_values {
-        kinds.extend([IThings::GatewayAttested::SIGNATURE_HASH, IThings::Published::SIGNATURE_HASH]);
+        kinds.extend([IThings::MessageAttested::SIGNATURE_HASH, IThings::Published::SIGNATURE_HASH]);
     }
     let filter = json!({
         "address": [SEMANTICS_ADDRESS, THINGS_ADDRESS], "fromBlock": U64::from(from), "toBlock": U64::from(to),
@@ -59,20 +59,12 @@ pub(super) async fn between(
 
 /// Describes a rejection from its log alone.
 fn describe_log(log: &Log) -> Option<String> {
-    if let Ok(skipped) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) {
-        return Some(format!("message rejected: {}", rejection_reason(skipped.code)));
-    }
-    if let Ok(IThings::GatewayAttested { gateway, trustLevel: trust_level, .. }) =
-        IThings::GatewayAttested::decode_raw_log(&log.topics, &log.data)
-    {
-        let line = format!(
-            "attested by gateway {gateway}: the message is accepted once more than two thirds of the gateways \
-                 attest it"
-        );
-        return (trust_level == IThings::TrustLevel::None).then_some(line);
+    let explain = |reason: Bytes| pervade_contracts::explain_revert(&reason).unwrap_or_else(|| reason.to_string());
+    if let Ok(rejected) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) {
+        return Some(format!("message rejected: {}", explain(rejected.reason)));
     }
     let rejected = ISemantics::ValueRejected::decode_raw_log(&log.topics, &log.data).ok()?;
-    let reason = pervade_contracts::explain_revert(&rejected.reason).unwrap_or_else(|| rejected.reason.to_string());
+    let reason = explain(rejected.reason);
     Some(format!("value rejected in transaction {}: {reason}", log.transaction_hash))
 }
 
@@ -83,6 +75,20 @@ async fn messages(node: &Remote, hash: B256) -> Result<Vec<IThings::Message>, No
         input: Bytes,
     }
     let Transaction { input } = node.call("eth_getTransactionByHash", json!([hash])).await?;
+    if let Ok(call) = IThings::ingestCall::abi_decode(&input) {
+        let message = |entry: batch::Entry| IThings::Message {
+            thing: entry.device.thing(),
+            observedAtMs: entry.time_ms,
+            mappingId: entry.mapping,
+            payload: entry.payload,
+            ..IThings::Message::default()
+        };
+        return Ok(batch::Batch::decode(&call.batch)
+            .into_iter()
+            .flat_map(|batch| batch.entries)
+            .map(message)
+            .collect());
+    }
     let batch = IThings::publishBatchCall::abi_decode(&input).map(|call| call.messages);
     Ok(batch.or_else(|_| IThings::publishCall::abi_decode(&input).map(|call| vec![call.message])).unwrap_or_default())
 }
@@ -102,13 +108,4 @@ fn reasons(mapping: &Mapping, message: &IThings::Message) -> Vec<String> {
         return vec![format!("no value: the mapping decodes nothing from {text}; see `pervade mapping run --explain`")];
     }
     decoded.rejected.iter().map(|rejection| format!("value rejected: {}", with_advice(&rejection.reason))).collect()
-}
-
-fn with_advice(error: &Error) -> String {
-    match error {
-        Error::TimeAhead { .. } | Error::TimeTooOld { .. } => {
-            format!("{error}; check the device's clock and the mapping's `zone`")
-        }
-        _ => error.to_string(),
-    }
 }

@@ -38,7 +38,7 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
 
 pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     let node = node(args);
-    let name = names::find(&node, &args.thing, None).await?;
+    let name = names::find(&node, &args.thing, args.owner).await?;
     let unknown = || node.error(format!("no thing is registered as {name}"));
     let thing = names::get(&node, name).await?.ok_or_else(unknown)?;
     print_field("id", &thing.id);
@@ -62,7 +62,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
             print_field("subscribed", &format!("{affordance}, {mapping}"));
         }
     }
-    for (consumer, (operations, _)) in names::grants(&node, name).await? {
+    for (consumer, (operations, _)) in names::grants(&node, name, thing.fleet).await? {
         let all = [Operation::Read, Operation::Write, Operation::Invoke, Operation::Watch];
         let allowed: Vec<_> = all
             .iter()
@@ -71,7 +71,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
             .collect();
         print_field("granted", &format!("{consumer} {}", allowed.join(", ").to_lowercase()));
     }
-    let gateway_problems = watch::gateway_problems(&node, thing.fleet.unwrap_or(name)).await?;
+    let gateway_problems = watch::gateway_problems(&node, name).await?;
     gateway_problems.new_since(&Default::default()).iter().for_each(|line| print_field("problem", line));
     if let Some(problem) = time_problem(&node, name).await {
         print_field("problem", &problem);
@@ -82,7 +82,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
 /// Describes the thing's recent observations whose time was replaced, if there are any and the node has an index.
 async fn time_problem(node: &Remote, thing: B256) -> Option<String> {
     let limit = U64::from(RECENT_OBSERVATIONS);
-    let filter = json!({ "source": thing, "fromBlock": "0x0", "order": "newestFirst", "limit": limit });
+    let filter = json!({ "source": thing, "fromBlock": "earliest", "order": "newestFirst", "limit": limit });
     let ObservationPage { observations, .. } = node.call("pervade_getObservations", json!([filter])).await.ok()?;
     let replaced: Vec<_> =
         observations.iter().filter(|entry| entry.observation.time_source == TimeSource::Fallback).collect();
@@ -102,6 +102,6 @@ fn describe_trust_level(trust_level: &str) -> &'static str {
         "gateway" => "gateway: one gateway's attestation is enough",
         "quorum" => "quorum: more than two thirds of the gateways must attest",
         "device" => "device: only data that the device signs is accepted",
-        _ => "none: messages must be signed, and requests follow their own aggregation",
+        _ => "none: messages must be signed, and so must responses if the thing has a key",
     }
 }

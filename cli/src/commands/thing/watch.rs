@@ -3,11 +3,11 @@ use super::{NameArgs, names, node, rejections};
 use crate::remote::Remote;
 use alloy_primitives::{B256, U64};
 use alloy_sol_types::SolEvent;
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings;
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{ISemantics, IThings};
 use pervade_gateway::{MAPPING_TERM, Tenants, Thing};
 use pervade_node::NodeError;
-use pervade_rpc_types::{GatewayStatus, KeyType, ObservationEntry, ObservationPage, TimeSource};
+use pervade_rpc_types::{GatewayStatus, KeyType, MessageRejection, ObservationEntry, ObservationPage, TimeSource};
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
@@ -23,7 +23,7 @@ pub(super) const FALLBACK_REMARK: &str = "the device's time is missing or implau
 /// The problems that the node's embedded gateway reports for a thing.
 #[derive(Default, PartialEq)]
 pub(super) struct GatewayProblems {
-    /// The number of rejected messages, by reason.
+    /// The number of rejected messages, by reason and origin.
     rejections: BTreeMap<String, u64>,
     /// The subscription errors, by property or event name.
     subscription_errors: BTreeMap<String, String>,
@@ -36,14 +36,13 @@ pub(super) struct GatewayProblems {
 /// Prints each observation with its time and trust level until interrupted.
 pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
     let node = node(args);
-    let thing = names::find(&node, &args.thing, None).await?;
+    let thing = names::find(&node, &args.thing, args.owner).await?;
     let mut next: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to::<u64>().saturating_add(1);
     let registered = names::get(&node, thing).await?;
     let is_fleet = registered.as_ref().is_some_and(|registered| names::is_fleet(&registered.id));
-    let source = registered.as_ref().and_then(|registered| registered.fleet).unwrap_or(thing);
     let mut instances = BTreeMap::new();
     let mut known =
-        GatewayProblems { rejections: gateway_problems(&node, source).await?.rejections, ..GatewayProblems::default() };
+        GatewayProblems { rejections: gateway_problems(&node, thing).await?.rejections, ..GatewayProblems::default() };
     println!("watching {thing} for new messages:");
     if let Some(registered) = registered
         && registered.key_type == KeyType::None
@@ -52,7 +51,7 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
         println!("{advice}");
     }
     loop {
-        let now = gateway_problems(&node, source).await?;
+        let now = gateway_problems(&node, thing).await?;
         now.new_since(&known).iter().for_each(|line| println!("{line}"));
         now.waiting.difference(&known.waiting).for_each(|id| println!("{id} is waiting for `pervade fleet enroll`"));
         known = now;
@@ -105,14 +104,16 @@ async fn active_instances(
     labels: &mut BTreeMap<B256, Option<String>>,
 ) -> Result<Vec<(B256, String)>, NodeError> {
     let kinds = [
-        IThings::GatewayAttested::SIGNATURE_HASH,
+        ISemantics::Observed::SIGNATURE_HASH,
+        ISemantics::ValueRejected::SIGNATURE_HASH,
+        IThings::MessageAttested::SIGNATURE_HASH,
         IThings::Published::SIGNATURE_HASH,
         IThings::MessageRejected::SIGNATURE_HASH,
     ];
     let mut things = BTreeSet::new();
     // Query one block at a time, because the logs of several blocks may exceed the node's response limit.
     for block in (from..=to).map(U64::from) {
-        let filter = json!({ "address": THINGS_ADDRESS, "topics": [kinds], "fromBlock": block, "toBlock": block });
+        let filter = json!({ "address": [THINGS_ADDRESS, SEMANTICS_ADDRESS], "topics": [kinds], "fromBlock": block, "toBlock": block });
         let logs: Vec<names::Log> = node.call("eth_getLogs", json!([filter])).await?;
         things.extend(logs.iter().filter_map(|log| log.topics.get(1).copied()));
     }
@@ -139,11 +140,15 @@ fn advice(description: &str) -> Option<&'static str> {
     (!description.contains(MAPPING_TERM)).then_some(advice)
 }
 
+/// Returns the problems of a thing, of a fleet with all its devices, or of one device and its fleet as a whole.
 pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<GatewayProblems, NodeError> {
     let status: Option<GatewayStatus> = node.call("pervade_gatewayStatus", json!([])).await?;
     let Some(status) = status else { return Ok(GatewayProblems::default()) };
-    let mut problems = GatewayProblems::from_status(&status, thing);
-    if let Some(registered) = names::get(node, thing).await?
+    let registered = names::get(node, thing).await?;
+    let instance = registered.as_ref().and_then(|registered| Some((registered.fleet?, registered.id.as_str())));
+    let (source, device) = instance.map_or((thing, None), |(fleet, id)| (fleet, Some(id)));
+    let mut problems = GatewayProblems::from_status(&status, source, device);
+    if let Some(registered) = registered
         && registered.gateways.contains(&status.account)
     {
         problems.tenant = match status.tenant_of(registered.owner) {
@@ -156,14 +161,20 @@ pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<Gatew
 }
 
 impl GatewayProblems {
-    /// Extracts one thing's problems from the gateway status.
-    fn from_status(status: &GatewayStatus, thing: B256) -> Self {
+    /// Extracts one thing's problems from the gateway status. With `device`, those of other devices are omitted.
+    fn from_status(status: &GatewayStatus, thing: B256, device: Option<&str>) -> Self {
         let waiting = status.waiting.values().filter(|device| device.fleet == thing);
         let rejections = status.rejections.iter().filter(|rejection| rejection.thing == thing);
+        let rejections = rejections.filter(|one| one.device.is_empty() || device.is_none_or(|id| id == one.device));
+        let describe = |one: &MessageRejection| {
+            let labeled =
+                |label: &str, text: &str| if text.is_empty() { String::new() } else { format!("; {label} {text}") };
+            format!("{}{}{}", one.reason, labeled("device", &one.device), labeled("topic", &one.topic))
+        };
         let errors = status.subscription_errors.iter().filter(|error| error.thing == thing);
         Self {
             waiting: waiting.map(|device| device.id.clone()).collect(),
-            rejections: rejections.map(|rejection| (rejection.reason.clone(), rejection.messages)).collect(),
+            rejections: rejections.map(|rejection| (describe(rejection), rejection.messages)).collect(),
             subscription_errors: errors.map(|error| (error.affordance.clone(), error.reason.clone())).collect(),
             tenant: None,
         }
@@ -188,7 +199,7 @@ impl GatewayProblems {
 
 /// Formats an observation with its time, property, value and trust level. The date is included unless it is that of
 /// `now_ms`, and the subject unless it is the thing itself.
-fn line(entry: &ObservationEntry, now_ms: u64) -> String {
+pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     let observation = &entry.observation;
     let timestamp = write_rfc3339(observation.time_ms.to());
     let (date, time) = timestamp.split_once('T').unwrap_or_default();
@@ -208,7 +219,9 @@ fn line(entry: &ObservationEntry, now_ms: u64) -> String {
         (Some(trust_level), None) => format!("  ({trust_level})"),
         _ => String::new(),
     };
-    format!("{date}{time} UTC  {property}  {} {}{subject}{trust_level}{remark}", observation.value, observation.unit)
+    let duplicate = if entry.possible_duplicate { "  [possible duplicate]" } else { "" };
+    let (value, unit) = (&observation.value, &observation.unit);
+    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{duplicate}")
 }
 
 #[cfg(test)]
@@ -219,19 +232,25 @@ mod tests {
     fn reports_only_new_problems() {
         let thing = B256::repeat_byte(1);
         let status = |messages: u64| {
-            let rejection = json!({"thing": thing, "reason": "unsigned", "messages": messages});
+            let rejection =
+                json!({"thing": thing, "device": "urn:a", "topic": "x/a", "reason": "unsigned", "messages": messages});
+            let sibling = json!({"thing": thing, "device": "urn:b", "reason": "too large", "messages": 1});
             let other = json!({"thing": B256::ZERO, "reason": "another", "messages": 1});
             let subscription_errors = json!({"thing": thing, "affordance": "power", "reason": "on no allow list"});
-            let status = json!({"rejections": [rejection, other], "subscriptionErrors": [subscription_errors]});
-            GatewayProblems::from_status(&serde_json::from_value(status).unwrap(), thing)
+            let status =
+                json!({"rejections": [rejection, sibling, other], "subscriptionErrors": [subscription_errors]});
+            GatewayProblems::from_status(&serde_json::from_value(status).unwrap(), thing, Some("urn:a"))
         };
         let first = status(1).new_since(&GatewayProblems::default());
         assert_eq!(
             first,
-            ["the gateway cannot subscribe to power: on no allow list", "message rejected (1 so far): unsigned"]
+            [
+                "the gateway cannot subscribe to power: on no allow list",
+                "message rejected (1 so far): unsigned; device urn:a; topic x/a"
+            ]
         );
         assert_eq!(status(1).new_since(&status(1)), [""; 0]);
-        assert_eq!(status(2).new_since(&status(1)), ["message rejected (2 so far): unsigned"]);
+        assert_eq!(status(2).new_since(&status(1)), ["message rejected (2 so far): unsigned; device urn:a; topic x/a"]);
     }
 
     #[test]
@@ -262,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn line_shows_other_date_other_subject_and_replaced_time() {
+    fn line_shows_other_date_other_subject_replaced_time_and_possible_duplicate() {
         let subject = B256::repeat_byte(7);
         let observation = pervade_rpc_types::ObservedValue {
             subject,
@@ -274,8 +293,10 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            line(&ObservationEntry { observation, ..Default::default() }, 86_400_000),
-            format!("1970-01-01 00:00:04 UTC  urn:t  25 Cel  subject {subject}  [{FALLBACK_REMARK}]")
+            line(&ObservationEntry { observation, possible_duplicate: true, ..Default::default() }, 86_400_000),
+            format!(
+                "1970-01-01 00:00:04 UTC  urn:t  25 Cel  subject {subject}  [{FALLBACK_REMARK}]  [possible duplicate]"
+            )
         );
     }
 }

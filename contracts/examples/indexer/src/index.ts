@@ -1,6 +1,6 @@
-import { hexToBigInt } from 'viem';
+import { hexToBigInt, hexToString } from 'viem';
 import { ponder } from 'ponder:registry';
-import { shipment } from 'ponder:schema';
+import { reading, shipment } from 'ponder:schema';
 import { readField, readRow } from './columns';
 
 ponder.on('ContractDatabase:Written', async ({ event, context }) => {
@@ -14,4 +14,18 @@ ponder.on('ContractDatabase:FieldWritten', async ({ event, context }) => {
 
 ponder.on('ContractDatabase:Removed', async ({ event, context }) => {
   await context.db.delete(shipment, { id: hexToBigInt(event.args.key) });
+});
+
+/** `ISemantics.ValueKind.Number`. */
+const NUMBER = 0;
+
+ponder.on('Semantics:Observed', async ({ event, context }) => {
+  const { source, subject, timeMs, trustLevel, possibleDuplicate, values } = event.args;
+  for (const [index, { property, kind, number, exponent, unit }] of values.entries()) {
+    if (kind !== NUMBER) continue;
+    await context.db.insert(reading).values({
+      id: `${event.id}-${index}`, source, subject, property, timeMs, trustLevel, possibleDuplicate,
+      value: Number(`${number}e${exponent}`), unit: hexToString(unit).replaceAll('\0', ''),
+    });
+  }
 });

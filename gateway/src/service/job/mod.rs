@@ -95,6 +95,11 @@ impl Job {
         self.window(now).is_some_and(|window| self.is_attempt_due(window, now))
     }
 
+    /// Returns whether an attempt is running.
+    pub(crate) fn is_running(&self) -> bool {
+        self.running
+    }
+
     /// Returns whether a retry is running.
     pub(crate) fn is_retrying(&self) -> bool {
         self.running && self.attempted.is_some_and(|window| window > 0)
@@ -312,6 +317,7 @@ impl Job {
         let response = match self_proof {
             SelfProof::SignedByThing { observed_at_ms, signature } => Some(GatewayResponse {
                 request: self.request.request_id,
+                request_hash: self.request.request_hash,
                 attempt: 0,
                 code: outcome.code,
                 result: outcome.result.clone(),

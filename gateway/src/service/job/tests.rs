@@ -61,8 +61,15 @@ impl GatewayGroup {
         self.jobs[gateway].attempt_done(attempt, outcome, |code, result| {
             GatewayResponse::sign(
                 &key,
-                1,
-                ResponseBody { request: id, attempt, code, result, observed_at_ms: u64::from(attempt) },
+                Default::default(),
+                ResponseBody {
+                    request: id,
+                    request_hash: B256::ZERO,
+                    attempt,
+                    code,
+                    result,
+                    observed_at_ms: u64::from(attempt),
+                },
             )
         });
     }
@@ -210,8 +217,9 @@ fn repeats_read_but_not_command_after_rejected_reports() {
         let mut group = GatewayGroup::new(Aggregation::Gateway, 16, 2);
         group.jobs[1].request.operation = operation;
         let (request, result) = (U256::from(11), Bytes::from_static(b"made up"));
-        let response = ResponseBody { request, attempt: 1, code: 0, result, observed_at_ms: 7 };
-        let response = GatewayResponse::sign(&group.keys[0], 1, response).unwrap();
+        let response =
+            ResponseBody { request, request_hash: B256::ZERO, attempt: 1, code: 0, result, observed_at_ms: 7 };
+        let response = GatewayResponse::sign(&group.keys[0], Default::default(), response).unwrap();
         group.broadcast(0, &response);
         let mut all = (0..40_000).step_by(5).flat_map(|seconds| group.attempts(seconds));
         assert_eq!(all.any(|(gateway, _)| gateway == 1), attempts, "{operation:?}");
@@ -381,9 +389,10 @@ fn ignores_unassigned_gateways_invalid_attempts_and_stale_responses() {
     let response = |key: &PrivateKeySigner, attempt, bytes: &'static [u8]| {
         GatewayResponse::sign(
             key,
-            1,
+            Default::default(),
             ResponseBody {
                 request: U256::from(11),
+                request_hash: B256::ZERO,
                 attempt,
                 code: 0,
                 result: Bytes::from_static(bytes),

@@ -1,289 +1,155 @@
 use super::*;
-use crate::{
-    Tenant,
-    service::limits::MAILBOX_MAX,
-    subscription::{AckWindow, Settlement},
-};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 const THING: B256 = B256::repeat_byte(1);
+const BAD_SIGNATURE: u16 = 4;
+const NONE: [u64; 0] = [];
 
-fn message(sequence: u64, bytes: usize) -> IThings::Message {
-    IThings::Message {
-        thing: THING,
-        sequence,
-        observedAtMs: 1,
-        mappingId: B256::ZERO,
-        payload: vec![0; bytes].into(),
-        signature: vec![0; 64].into(),
-    }
-}
-
-/// The mailbox of a thing's only gateway, and the broker's side of the connection.
+/// The mailbox of a thing's only gateway. Entries are numbered from 1.
 struct MailboxFixture {
     mailbox: Mailbox,
-    broker: AckWindow,
+    last_number: u64,
     now: Instant,
 }
 
 impl MailboxFixture {
-    fn new() -> Self {
-        Self { mailbox: Mailbox::default(), broker: AckWindow::new(), now: Instant::now() }
+    /// Queues messages with the given sequence numbers and equal payloads.
+    fn with(sequences: impl IntoIterator<Item = u64>) -> Self {
+        let mut fixture = Self { mailbox: Mailbox::default(), last_number: 0, now: Instant::now() };
+        sequences.into_iter().for_each(|sequence| fixture.put(sequence, 1, 0));
+        fixture
     }
 
-    fn put(&mut self, message: IThings::Message, maybe_duplicate: bool) {
-        let ack_handle = self.broker.put(bytes::Bytes::new(), None).ack_handle;
-        let own = Address::repeat_byte(1);
-        let rank = message_rank((message.thing, message.sequence), &[own], own);
-        self.mailbox.put(message, ack_handle, rank, self.now, maybe_duplicate);
+    fn put(&mut self, sequence: u64, bytes: usize, rank: u32) {
+        let (payload, signature) = (vec![0; bytes].into(), vec![0; 64].into());
+        let message =
+            IThings::Message { thing: THING, sequence, observedAtMs: 1, mappingId: B256::ZERO, payload, signature };
+        let slot = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        self.last_number += 1;
+        self.mailbox.put(HeldMessage { number: self.last_number, message, _slot: slot }, rank, self.now);
     }
 
+    fn batch(&mut self) -> Batch {
+        self.mailbox.batch(self.now, BATCH_MESSAGES_MAX, Duration::ZERO)
+    }
+
+    /// Sends the next batch and returns its entry numbers.
     fn send(&mut self) -> Vec<u64> {
-        let batch = self.mailbox.batch(self.now, BATCH_MESSAGES_MAX).messages;
-        let keys: Vec<MessageKey> = batch.iter().map(|message| (message.thing, message.sequence)).collect();
-        self.mailbox.set_sent(&keys);
-        keys.into_iter().map(|(_, sequence)| sequence).collect()
+        let numbers = self.batch().numbers;
+        self.mailbox.set_sent(&numbers);
+        numbers
+    }
+
+    fn reject(&mut self, sequence: u64, code: u16) -> RejectionHandling {
+        self.mailbox.on_chain_rejection((THING, sequence), code, self.now)
     }
 }
 
-#[tokio::test]
-async fn acknowledges_message_only_after_inclusion() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.put(message(2, 10), false);
-    assert_eq!(fixture.send(), [1, 2]);
-    assert_eq!(fixture.send(), [0u64; 0], "both are in flight");
-    assert!(fixture.mailbox.published((THING, 2)));
-    assert_eq!(fixture.broker.settled().await, Settlement { number: 1, bytes: 0, accepted: true });
-    assert_eq!(fixture.mailbox.len(), 1);
-    assert!(!fixture.mailbox.published((THING, 2)), "it was already removed");
+#[test]
+fn sends_in_order_of_arrival_and_finishes_only_after_inclusion() {
+    let mut fixture = MailboxFixture::with([9, 3, 7]);
+    assert_eq!(fixture.send(), [1, 2, 3]);
+    assert_eq!((fixture.send(), fixture.mailbox.finished.len()), (vec![], 0), "all are in flight");
+    assert!(fixture.mailbox.published((THING, 3)) && !fixture.mailbox.published((THING, 3)));
+    assert_eq!((fixture.mailbox.finished, fixture.mailbox.messages.len()), (vec![2], 2));
 }
 
-#[tokio::test]
-async fn duplicate_delivery_is_sent_once_and_acknowledged_twice() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.put(message(1, 10), false);
-    assert_eq!(fixture.send(), [1]);
+#[test]
+fn copies_are_sent_once_and_finished_together() {
+    let mut fixture = MailboxFixture::with([1, 1]);
+    assert_eq!([fixture.send(), fixture.send()], [vec![1], vec![]]);
     fixture.mailbox.published((THING, 1));
-    for number in [0, 1] {
-        assert_eq!(fixture.broker.settled().await, Settlement { number, bytes: 0, accepted: true });
+    assert_eq!((fixture.send(), fixture.mailbox.finished), (vec![], vec![1, 2]));
+}
+
+#[test]
+fn later_messages_do_not_overtake_those_of_a_failed_or_forgotten_transaction() {
+    for is_mined in [true, false] {
+        let mut fixture = MailboxFixture::with([1]);
+        let sent = fixture.send();
+        match is_mined {
+            true => fixture.mailbox.requeue(&sent, fixture.now),
+            false => fixture.mailbox.requeue_all(fixture.now),
+        }
+        fixture.put(2, 1, 0);
+        assert_eq!(fixture.send(), NONE);
+        fixture.now += TAKEOVER;
+        assert_eq!((fixture.batch().is_retried, fixture.send()), (is_mined, vec![1, 2]));
+        fixture.put(3, 1, 0);
+        assert!(!fixture.batch().is_retried);
     }
-}
-
-#[tokio::test]
-async fn acknowledges_permanent_rejection_and_resends_future_message() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.put(message(2, 10), false);
-    assert_eq!(
-        fixture.mailbox.on_chain_rejection((THING, 1), 4, fixture.now),
-        RejectionHandling::Unknown,
-        "this gateway has not sent it"
-    );
-    fixture.send();
-    assert_eq!(fixture.mailbox.on_chain_rejection((THING, 1), 4, fixture.now), RejectionHandling::Permanent);
-    assert_eq!(fixture.broker.settled().await, Settlement { number: 0, bytes: 0, accepted: true });
-    assert_eq!(fixture.mailbox.on_chain_rejection((THING, 2), FUTURE, fixture.now), RejectionHandling::TooEarly);
-    assert!(fixture.send().is_empty());
-    fixture.now += FUTURE_RETRY_DELAY;
-    assert_eq!(fixture.send(), [2]);
-}
-
-#[test]
-fn checks_and_resends_messages_of_failed_transaction() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.send();
-    fixture.mailbox.requeue(&[(THING, 1)], fixture.now);
-    fixture.now += TAKEOVER;
-    assert!(fixture.send().is_empty(), "it may already be on chain");
-    assert_eq!(fixture.mailbox.possible_duplicates(fixture.now), [((THING, 1), DuplicateRisk::Sent)]);
-    fixture.mailbox.mark_new((THING, 1));
-    fixture.put(message(2, 10), false);
-    assert!(fixture.mailbox.batch(fixture.now, BATCH_MESSAGES_MAX).is_retried);
-    assert_eq!(fixture.send(), [1, 2]);
-    fixture.put(message(3, 10), false);
-    assert!(!fixture.mailbox.batch(fixture.now, BATCH_MESSAGES_MAX).is_retried, "this message has not failed");
-}
-
-#[test]
-fn checks_possible_duplicates_before_sending() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), true);
-    assert!(fixture.send().is_empty());
-    assert_eq!(fixture.mailbox.possible_duplicates(fixture.now), [((THING, 1), DuplicateRisk::Sent)]);
 }
 
 #[test]
 fn fallback_gateways_wait_for_their_turn() {
     let gateways: Vec<_> = (1..=4).map(Address::repeat_byte).collect();
-    let now = Instant::now();
-    let due = |seconds: u64, sequence: u64| {
-        let later = now + Duration::from_secs(seconds);
-        let due_count = |own: &Address| {
-            let (mut mailbox, mut broker) = (Mailbox::default(), AckWindow::new());
-            let ack_handle = broker.put(bytes::Bytes::new(), None).ack_handle;
-            mailbox.put(message(sequence, 1), ack_handle, message_rank((THING, sequence), &gateways, *own), now, false);
-            mailbox.possible_duplicates(later).len() + mailbox.batch(later, 1).messages.len()
+    let senders = |delay: Duration| {
+        let send = |own: &Address| {
+            let mut fixture = MailboxFixture::with([]);
+            fixture.put(1, 1, message_rank(THING, &gateways, *own));
+            fixture.now += delay;
+            fixture.send().len()
         };
-        gateways.iter().map(due_count).sum::<usize>()
+        gateways.iter().map(send).sum::<usize>()
     };
-    for sequence in 0..20 {
-        assert_eq!(due(0, sequence), 1, "one gateway sends immediately");
-        assert_eq!(due(TAKEOVER.as_secs(), sequence), 2, "the next gateway takes over");
-        assert_eq!(due(3 * TAKEOVER.as_secs(), sequence), 4);
-    }
+    assert_eq!([0, 1, 3].map(|turns| senders(TAKEOVER * turns)), [1, 2, 4]);
 }
 
 #[test]
 fn enforces_batch_count_and_size_limits() {
-    let mut fixture = MailboxFixture::new();
-    let limit = u64::try_from(BATCH_MESSAGES_MAX).unwrap();
-    for sequence in 0..=limit {
-        fixture.put(message(sequence, 1), false);
-    }
-    assert_eq!(fixture.send().len(), BATCH_MESSAGES_MAX);
-    assert_eq!(fixture.send(), [limit]);
-
-    let mut fixture = MailboxFixture::new();
-    let large = BATCH_BYTES_MAX / 4 - 9 * 32 - 64;
-    for sequence in 0..5 {
-        fixture.put(message(sequence, large), false);
-    }
-    assert_eq!(fixture.send(), [0, 1, 2, 3]);
-    assert_eq!(fixture.send(), [4]);
+    let mut fixture = MailboxFixture::with(0..=BATCH_MESSAGES_MAX as u64);
+    assert_eq!([fixture.send().len(), fixture.send().len()], [BATCH_MESSAGES_MAX, 1]);
+    let mut fixture = MailboxFixture::with([]);
+    (0..5).for_each(|sequence| fixture.put(sequence, BATCH_BYTES_MAX / 4 - 9 * 32 - 64, 0));
+    assert_eq!([fixture.send(), fixture.send()], [vec![1, 2, 3, 4], vec![5]]);
 }
 
 #[test]
-fn enforces_capacity_limit() {
-    let (mut mailboxes, mut broker) = (Mailboxes::default(), AckWindow::new());
-    let limit = u64::try_from(MAILBOX_MAX).unwrap();
-    for sequence in 0..limit {
-        assert!(mailboxes.capacity() > 0);
-        let ack_handle = broker.put(bytes::Bytes::new(), None).ack_handle;
-        mailboxes.of(Tenant::Anyone).put(message(sequence, 1), ack_handle, 0, Instant::now(), false);
-    }
-    assert_eq!(mailboxes.capacity(), 0);
-    mailboxes.published((THING, 0));
-    assert!(mailboxes.capacity() > 0);
-}
-
-#[tokio::test]
-async fn postpones_and_eventually_drops_message_rejected_by_node() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.now += Duration::from_secs(1);
-    fixture.put(message(2, 10), false);
-    let next = |fixture: &MailboxFixture| {
-        let batch = fixture.mailbox.batch(fixture.now, 1).messages;
-        batch.first().map(|message| message.sequence)
-    };
-    assert_eq!(next(&fixture), Some(1));
-    assert!(!fixture.mailbox.rejected((THING, 1), true, fixture.now), "the node is busy");
-    assert_eq!(next(&fixture), Some(2));
-    fixture.now += TAKEOVER;
+fn postpones_and_eventually_drops_message_rejected_by_node() {
+    let mut fixture = MailboxFixture::with([1, 2]);
     for _ in 1..REJECTIONS_MAX {
-        assert!(!fixture.mailbox.rejected((THING, 1), false, fixture.now));
-        assert_eq!(next(&fixture), Some(2));
+        assert_eq!(fixture.batch().numbers, [1, 2]);
+        assert!(!fixture.mailbox.rejected(1, fixture.now));
+        assert_eq!(fixture.batch().numbers, [2]);
         fixture.now += REJECTED_RETRY_DELAY;
     }
-    assert!(fixture.mailbox.rejected((THING, 1), false, fixture.now));
-    assert_eq!(fixture.broker.settled().await, Settlement { number: 0, bytes: 0, accepted: true });
-    assert_eq!((fixture.mailbox.len(), next(&fixture)), (1, Some(2)));
+    assert!(fixture.mailbox.rejected(1, fixture.now));
+    assert_eq!((fixture.send(), fixture.mailbox.finished), (vec![2], vec![1]));
 }
 
 #[test]
-fn orders_by_due_time_not_sequence_number() {
-    let mut fixture = MailboxFixture::new();
-    for sequence in [9, 3, 7] {
-        fixture.put(message(sequence, 10), true);
-        fixture.now += Duration::from_secs(1);
-    }
-    let candidates: Vec<u64> =
-        fixture.mailbox.possible_duplicates(fixture.now).into_iter().map(|((_, sequence), _)| sequence).collect();
-    assert_eq!(candidates, [9, 3, 7]);
-    candidates.into_iter().for_each(|sequence| fixture.mailbox.mark_new((THING, sequence)));
-    assert_eq!(fixture.send(), [9, 3, 7]);
-}
-
-#[tokio::test]
-async fn rejected_forgery_makes_way_for_genuine_message() {
-    let mut fixture = MailboxFixture::new();
-    let accepted = |number: u64| Settlement { number, bytes: 0, accepted: true };
-    let bytes = |fixture: &MailboxFixture| fixture.mailbox.message((THING, 1)).map(|message| message.payload.len());
-    for length in [10, 20, 20, 30] {
-        fixture.put(message(1, length), false);
-    }
-    assert_eq!((fixture.mailbox.len(), bytes(&fixture)), (1, Some(10)), "the first message is not replaced");
+fn rejected_forgery_makes_way_for_genuine_message() {
+    let mut fixture = MailboxFixture::with([1, 1]);
+    fixture.put(1, 20, 0);
+    assert_eq!(fixture.reject(1, BAD_SIGNATURE), RejectionHandling::Unknown, "this gateway has not sent it");
     assert_eq!(fixture.send(), [1]);
-    assert_eq!(fixture.mailbox.on_chain_rejection((THING, 1), 4, fixture.now), RejectionHandling::Permanent);
-    assert_eq!(fixture.broker.settled().await, accepted(0));
-    assert_eq!((fixture.send(), bytes(&fixture)), (vec![1], Some(20)));
-    assert!(fixture.mailbox.published((THING, 1)));
-    for number in 1..=3 {
-        assert_eq!(fixture.broker.settled().await, accepted(number));
-    }
-    assert_eq!(fixture.mailbox.len(), 0);
+    assert!(matches!(fixture.reject(1, BAD_SIGNATURE), RejectionHandling::Permanent(_)));
+    assert_eq!((fixture.send(), fixture.mailbox.finished), (vec![3], vec![1, 2]));
 }
 
 #[test]
-fn future_forgery_does_not_block_genuine_message() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
-    fixture.put(message(1, 20), false);
-    for length in [20, 10] {
-        fixture.send();
-        assert_eq!(fixture.mailbox.on_chain_rejection((THING, 1), FUTURE, fixture.now), RejectionHandling::TooEarly);
-        assert_eq!(fixture.mailbox.message((THING, 1)).unwrap().payload.len(), length);
-        fixture.now += FUTURE_RETRY_DELAY;
-    }
-}
-
-#[tokio::test]
-async fn releases_conflicting_messages_beyond_limit() {
-    let mut fixture = MailboxFixture::new();
-    for length in 0..=CONFLICTS_MAX {
-        fixture.put(message(1, length), false);
-    }
-    fixture.put(message(1, CONFLICTS_MAX + 1), false);
-    let number = u64::try_from(CONFLICTS_MAX).unwrap() + 1;
-    assert_eq!(fixture.broker.settled().await, Settlement { number, bytes: 0, accepted: false });
-}
-
-#[test]
-fn resends_future_message_with_exponential_backoff() {
-    let mut fixture = MailboxFixture::new();
-    fixture.put(message(1, 10), false);
+fn resends_future_message_with_backoff_and_lets_others_pass() {
+    let mut fixture = MailboxFixture::with([1]);
     for delay in [FUTURE_RETRY_DELAY, FUTURE_RETRY_DELAY * 2, FUTURE_RETRY_DELAY * 4] {
         assert_eq!(fixture.send(), [1]);
-        assert_eq!(fixture.mailbox.on_chain_rejection((THING, 1), FUTURE, fixture.now), RejectionHandling::TooEarly);
+        assert_eq!(fixture.reject(1, FUTURE), RejectionHandling::TooEarly);
         fixture.now += delay - Duration::from_millis(1);
-        assert!(fixture.send().is_empty());
+        assert_eq!(fixture.send(), NONE);
         fixture.now += Duration::from_millis(1);
     }
-}
-
-#[test]
-fn new_message_does_not_inherit_delay_of_forgery() {
-    let mut fixture = MailboxFixture::new();
-    let first = |fixture: &MailboxFixture| fixture.mailbox.message((THING, 1)).map(|message| message.payload.len());
-    fixture.put(message(1, 10), false);
     fixture.send();
-    fixture.put(message(1, 20), false);
-    assert_eq!(first(&fixture), Some(10), "the first message is in flight");
-    fixture.mailbox.on_chain_rejection((THING, 1), FUTURE, fixture.now);
-    assert_eq!(first(&fixture), Some(20));
-    fixture.put(message(1, 30), false);
-    assert_eq!((first(&fixture), fixture.send()), (Some(30), vec![1]));
+    fixture.reject(1, FUTURE);
+    fixture.put(1, 20, 0);
+    assert_eq!(fixture.send(), [2], "the first message may be a forgery");
 }
 
 #[test]
 fn batch_is_ready_when_full_or_after_linger() {
-    let (mut fixture, linger) = (MailboxFixture::new(), Duration::from_millis(10));
-    assert!(!fixture.mailbox.has_batch(fixture.now, 1, Duration::ZERO));
-    fixture.put(message(1, 10), false);
-    assert!(!fixture.mailbox.has_batch(fixture.now + linger - Duration::from_nanos(1), 2, linger));
-    assert!(fixture.mailbox.has_batch(fixture.now + linger, 2, linger));
-    fixture.put(message(2, 10), false);
-    assert!(fixture.mailbox.has_batch(fixture.now, 2, linger));
+    let (mut fixture, linger) = (MailboxFixture::with([1]), Duration::from_millis(10));
+    let size =
+        |fixture: &mut MailboxFixture, delay| fixture.mailbox.batch(fixture.now + delay, 2, linger).numbers.len();
+    assert_eq!([size(&mut fixture, linger - Duration::from_nanos(1)), size(&mut fixture, linger)], [0, 1]);
+    fixture.put(2, 1, 0);
+    assert_eq!(size(&mut fixture, Duration::ZERO), 2);
 }

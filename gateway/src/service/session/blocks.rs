@@ -4,17 +4,22 @@ use crate::{
     GatewayError,
     service::{
         chain::{RequestStatus, ThingsLog},
+        diagnosis::RejectedMessage,
         keys::KeyCache,
         limits::{JOBS_MAX, LOG_BLOCKS_MAX},
         mailbox::RejectionHandling,
         rejections::rejection_reason,
         status::count_messages,
+        transactions::Replacement,
     },
 };
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, explain_revert};
 use std::{collections::BTreeSet, time::Instant};
+
+/// The rejection code for a payload that the mapping cannot decode.
+pub(super) const UNDECODABLE: u16 = 5;
 
 impl Session {
     /// Processes the blocks that were added since the last call.
@@ -31,7 +36,8 @@ impl Session {
                 self.list_requests(state).await?;
                 self.keys = KeyCache::default();
                 state.fleets.forget();
-                state.mailbox.recheck_all(Instant::now());
+                self.streams.invalidate(|_| true);
+                state.mailbox.requeue_all(Instant::now());
                 state.subscriptions.scan_all(self.chain.clone());
             }
             Err(error) => return Err(error),
@@ -40,13 +46,20 @@ impl Session {
         self.recheck_unverified(state);
         let balance = self.chain.balance(state.own).await?;
         self.status.update(|status| status.balance = balance);
+        self.transactions.set_balance(balance);
         for purpose in self.transactions.advance(&self.chain, &self.head).await? {
-            if let TransactionPurpose::Publish(tenant, keys) = purpose {
-                state.mailbox.of(tenant).requeue(&keys, Instant::now());
+            match purpose {
+                TransactionPurpose::Publish(tenant, numbers) => {
+                    state.mailbox.of(tenant).requeue(&numbers, Instant::now())
+                }
+                TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
+                TransactionPurpose::Report | TransactionPurpose::Custody => {}
             }
         }
+        for Replacement { replaced, replacement } in self.transactions.take_replacements() {
+            state.usage.replace(replaced, replacement);
+        }
         self.settle_gas(state).await?;
-        state.ownership.keep_up(&self.chain, to).await?;
         if self.has_more && state.jobs.len() < JOBS_MAX / 2 {
             self.list_requests(state).await?;
         } else if self.has_more {
@@ -62,7 +75,6 @@ impl Session {
             IThings::StatusChanged::SIGNATURE_HASH,
             IThings::Published::SIGNATURE_HASH,
             IThings::MessageRejected::SIGNATURE_HASH,
-            IThings::GatewayAttested::SIGNATURE_HASH,
             IThings::MinTrustLevelSet::SIGNATURE_HASH,
             IThings::ThingRegistered::SIGNATURE_HASH,
             IThings::Enrolled::SIGNATURE_HASH,
@@ -84,7 +96,8 @@ impl Session {
                 }
                 IThings::StatusChanged::SIGNATURE_HASH => status_changed(self, state, subject.into(), &log),
                 IThings::ThingTransferred::SIGNATURE_HASH => {
-                    self.on_transferred(state, subject);
+                    // Stop at once. The old subscription's messages must not become the new owner's data.
+                    state.subscriptions.set(subject, None);
                     changed.insert(subject);
                 }
                 IThings::Published::SIGNATURE_HASH => {
@@ -92,10 +105,10 @@ impl Session {
                         count_messages("published", 1);
                     }
                 }
-                IThings::GatewayAttested::SIGNATURE_HASH => on_attested(state, subject, &log),
                 IThings::MessageRejected::SIGNATURE_HASH => self.on_rejected(state, subject, &log),
                 IThings::Enrolled::SIGNATURE_HASH => {
                     self.status.enrolled(subject);
+                    state.fleets.enrolled(subject);
                     instances.insert(subject);
                 }
                 // Retiring a fleet retires all of its instances.
@@ -109,6 +122,7 @@ impl Session {
             }
         }
         self.keys.forget(&changed);
+        self.streams.invalidate(|source| changed.contains(source));
         changed.union(&instances).for_each(|thing| state.fleets.changed(*thing));
         state.subscriptions.refresh(self.chain.clone(), &changed - &instances);
         Ok(true)
@@ -120,37 +134,22 @@ impl Session {
         let Some(&TransactionPurpose::Publish(tenant, _)) = self.transactions.purpose(log.transaction_hash) else {
             return;
         };
-        let mailbox = state.mailbox.of(tenant);
-        let Ok(rejection) = IThings::MessageRejected::abi_decode_data(&log.data) else { return };
-        let (code, sequence) = (rejection.0, sequence(log));
-        let source = mailbox.source((thing, sequence));
-        match mailbox.on_chain_rejection((thing, sequence), code, Instant::now()) {
+        let Ok((_, code, reason)) = IThings::MessageRejected::abi_decode_data(&log.data) else { return };
+        match state.mailbox.of(tenant).on_chain_rejection((thing, sequence(log)), code, Instant::now()) {
             RejectionHandling::Unknown => {}
-            RejectionHandling::TooEarly => {
-                count_messages("too-early", 1);
-                if let Some(arrival_ms) = mailbox.arrival_time_mut((thing, sequence)) {
-                    *arrival_ms = self.clock.correct_arrival(Instant::now()).min(*arrival_ms);
-                }
-            }
-            RejectionHandling::Permanent => {
+            RejectionHandling::TooEarly => count_messages("too-early", 1),
+            RejectionHandling::Permanent(message) => {
                 count_messages("rejected-on-chain", 1);
-                state.rejections.count(source, rejection_reason(code), &self.status, Instant::now());
+                self.diagnoser.explain(RejectedMessage {
+                    thing,
+                    mapping: message.mappingId,
+                    payload: message.payload,
+                    observed_at_ms: message.observedAtMs,
+                    reason: explain_revert(&reason).unwrap_or_else(|| rejection_reason(code).to_owned()),
+                    is_decoding: code == UNDECODABLE,
+                });
             }
         }
-    }
-}
-
-/// Handles a `GatewayAttested` log. A queued message is complete if the attestation is our own or if one attestation
-/// suffices.
-fn on_attested(state: &mut ServiceState, thing: B256, log: &ThingsLog) {
-    let (Some(payload), Some(gateway)) = (log.topics.get(2), log.topics.get(3)) else { return };
-    let Ok((trust_level, sequence)) = IThings::GatewayAttested::abi_decode_data(&log.data) else { return };
-    let is_done = match Address::from_word(*gateway) == state.own {
-        true => state.mailbox.published((thing, sequence)),
-        false => trust_level == IThings::TrustLevel::Gateway && state.mailbox.attested_by_other(thing, *payload),
-    };
-    if is_done {
-        count_messages("published", 1);
     }
 }
 

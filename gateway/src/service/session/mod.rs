@@ -1,11 +1,11 @@
 //! The service loop. A [`Session`] lasts until a call to the node fails, and [`ServiceState`] holds the state that
 //! outlives it.
 mod blocks;
-mod duplicates;
 mod fleets;
 mod messages;
 mod sending;
 mod signatures;
+mod streams;
 mod tenants;
 
 use super::{
@@ -13,32 +13,39 @@ use super::{
     attempt::{AttemptOutcome, attempt},
     chain::{Chain, ChainHead, RequestOperation},
     clock::{ChainClock, host_seconds},
+    diagnosis::Diagnoser,
     funds::FundsMonitor,
+    intake::Destinations,
     job::{JobAction, JobTime},
     keys::KeyCache,
-    limits::{BUSY_POLL, IDLE, INCOMING_MAX, LINGER, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
-    mailbox::{Mailboxes, MessageKey},
+    limits::{BUSY_POLL, IDLE, LINGER, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
+    mailbox::Mailboxes,
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
-    ownership::{OwnedThing, Ownership},
-    rejections::RejectionLog,
+    ownership::Ownership,
+    publisher::BatchId,
     response::{GatewayResponse, ResponseBody},
     status::{AttemptFailure, StatusBoard, count_attempt},
-    subscriptions::{SubscriptionEvents, SubscriptionManager},
+    subscriptions::{LookedUp, SubscriptionManager},
     transactions::Transactions,
     usage::{AttemptPermit, Usage},
 };
-use crate::{Bindings, GatewayError, Tenant};
-use alloy_primitives::{Address, B256, U256};
+use crate::{
+    Bindings, GatewayError, Tenant,
+    journal::{Journal, JournalError},
+};
+use alloy_primitives::{Address, U256};
 use alloy_signer_local::PrivateKeySigner;
 use fleets::Fleets;
 use messages::MessageGas;
-use signatures::SignedMessage;
+use parking_lot::Mutex;
+use signatures::SignedMessages;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
+use streams::Streams;
 use tokio::task::JoinSet;
 
 /// The maximum number of requests per `pervade_getResponses` call.
@@ -49,8 +56,10 @@ const RESPONSES_PAGE: usize = 256;
 enum TransactionPurpose {
     Report,
     Custody,
-    Enroll,
-    Publish(Tenant, Vec<MessageKey>),
+    /// A batch of signed messages, with their entry numbers.
+    Publish(Tenant, Vec<u64>),
+    /// A batch of unsigned messages.
+    Ingest(BatchId),
 }
 
 /// A finished attempt.
@@ -68,44 +77,40 @@ pub(super) struct ServiceState {
     evicted: EvictedJobs,
     running: JoinSet<FinishedAttempt>,
     subscriptions: SubscriptionManager,
-    events: SubscriptionEvents,
-    /// The messages whose signatures have not been checked yet.
-    signed: VecDeque<SignedMessage>,
-    /// The messages whose signatures do not match the known key of their thing.
-    unverified: VecDeque<SignedMessage>,
+    looked_up: LookedUp,
+    journal: Journal,
+    signed: SignedMessages,
     mailbox: Mailboxes,
-    rejections: RejectionLog,
-    message_cache: MessageCache,
+    message_cache: Arc<Mutex<MessageCache>>,
     fleets: Fleets,
-    /// The last sequence number of an attested message. It tracks the time in microseconds, so numbers are not reused
-    /// after a restart.
-    last_number: u64,
     funds: FundsMonitor,
     ownership: Ownership,
     usage: Usage,
 }
 
 impl ServiceState {
-    pub(super) fn new(bindings: Arc<Bindings>, own: Address, status: StatusBoard) -> Self {
+    pub(super) fn new(bindings: Arc<Bindings>, own: Address, journal: Journal, status: StatusBoard) -> Self {
+        journal.set_tenants(bindings.tenants().limits().len());
         let ownership = Ownership::new(bindings.tenants().clone());
-        let (subscriptions, events) = SubscriptionManager::new(own, bindings.clone(), ownership.clone(), status);
+        let destinations = Destinations { journal: journal.clone(), cache: Arc::default(), status };
+        let message_cache = destinations.cache.clone();
+        let (subscriptions, looked_up) =
+            SubscriptionManager::new(own, bindings.clone(), ownership.clone(), destinations);
         Self {
             own,
             ownership,
             usage: Usage::new(bindings.tenants(), Instant::now()),
+            signed: SignedMessages::new(bindings.tenants()),
             bindings,
             jobs: Jobs::new(),
             evicted: EvictedJobs::default(),
             running: JoinSet::new(),
             subscriptions,
-            events,
-            signed: VecDeque::new(),
-            unverified: VecDeque::new(),
+            looked_up,
+            journal,
             mailbox: Mailboxes::default(),
-            rejections: RejectionLog::default(),
-            message_cache: MessageCache::default(),
+            message_cache,
             fleets: Fleets::default(),
-            last_number: 0,
             funds: FundsMonitor::default(),
         }
     }
@@ -117,7 +122,7 @@ pub(super) struct Session {
     key: PrivateKeySigner,
     transactions: Transactions<TransactionPurpose>,
     status: StatusBoard,
-    started: Instant,
+    diagnoser: Diagnoser,
     head: ChainHead,
     clock: ChainClock,
     /// The number of the last processed block.
@@ -129,10 +134,7 @@ pub(super) struct Session {
     listed: (Instant, Option<U256>),
     message_gas: BTreeMap<Tenant, MessageGas>,
     keys: KeyCache,
-    /// The latest block when the session started.
-    opened_at: u64,
-    /// A cache of the block in which this gateway last attested for each thing before the session started.
-    last_attested: BTreeMap<B256, u64>,
+    streams: Streams,
 }
 
 impl Session {
@@ -144,15 +146,17 @@ impl Session {
         state: &mut ServiceState,
     ) -> Result<Self, GatewayError> {
         let chain = Chain::open(node).await?;
+        state.journal.bind(chain.domain.genesis_hash).await?;
         let head = chain.head().await?;
-        let transactions = Transactions::open(&chain, &head, key.clone()).await?;
+        state.journal.see_block(head.timestamp.to());
+        let transactions = Transactions::open(&chain, &head, key.clone(), state.bindings.fees()).await?;
         let now = Instant::now();
         let mut session = Self {
+            diagnoser: Diagnoser::start(chain.clone(), status.clone()),
             chain,
             key,
             transactions,
             status,
-            started: now,
             head,
             clock: ChainClock::new(head.timestamp.to(), host_seconds(), now),
             processed_block: head.number.to(),
@@ -160,12 +164,13 @@ impl Session {
             listed: (now, None),
             message_gas: BTreeMap::new(),
             keys: KeyCache::default(),
-            opened_at: head.number.to(),
-            last_attested: BTreeMap::new(),
+            streams: Streams::default(),
         };
+        // A new journal must follow the chain from before its first message.
+        unless_disk_failed(session.open_publisher(state).await)?;
         session.list_requests(state).await?;
         // Blocks since the previous session are skipped, so query the current state instead.
-        state.mailbox.recheck_all(now);
+        state.mailbox.requeue_all(now);
         state.fleets.forget();
         state.subscriptions.scan_all(session.chain.clone());
         session.status.update(|status| {
@@ -186,46 +191,38 @@ impl Session {
 
     /// Waits for an event and then runs one iteration of the service loop.
     pub(super) async fn step(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (mut ended, mut arrived) = (Vec::new(), Vec::new());
-        let capacity = state
-            .mailbox
-            .capacity()
-            .saturating_sub(state.fleets.len())
-            .min(INCOMING_MAX)
-            .saturating_sub(state.signed.len());
+        let mut ended = Vec::new();
+        let is_healthy = state.journal.summary().failure.is_none();
         let delay = match self.transactions.waiting() {
-            _ if !state.signed.is_empty() || state.fleets.has_work() => Duration::ZERO,
+            _ if is_healthy && state.signed.has_work() => Duration::ZERO,
             0 => IDLE,
             _ => BUSY_POLL,
         };
         tokio::select! {
             () = self.chain.wait_for_activity() => {}
-            () = tokio::time::sleep(delay) => {}
+            () = tokio::time::sleep(delay.min(self.streams.delay())) => {}
             Some(done) = state.running.join_next() => ended.push(done),
-            Some(message) = state.events.arrivals.recv(), if capacity > 0 => arrived.push(message),
-            Some((id, thing)) = state.events.looked_up.recv() => self.on_looked_up(state, id, thing),
+            () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
+            Some((id, thing)) = state.looked_up.recv() => state.subscriptions.set(id, thing),
         }
         // Wait briefly, so that a burst of events is handled in one iteration.
         tokio::time::sleep(LOOP_INTERVAL_MIN).await;
         while let Some(done) = state.running.try_join_next() {
             ended.push(done);
         }
-        while let Ok((id, thing)) = state.events.looked_up.try_recv() {
-            self.on_looked_up(state, id, thing);
-        }
-        while arrived.len() < capacity
-            && let Ok(message) = state.events.arrivals.try_recv()
-        {
-            arrived.push(message);
+        while let Ok((id, thing)) = state.looked_up.try_recv() {
+            state.subscriptions.set(id, thing);
         }
         state.usage.renew(Instant::now());
-        self.receive(state, arrived).await;
-        self.process_fleet_messages(state).await?;
+        self.check_allowances(state).await?;
         for done in ended {
             self.attempt_ended(state, done);
         }
+        unless_disk_failed(self.check_entries(state).await)?;
+        unless_disk_failed(self.check_signatures(state).await)?;
         if self.chain.head_number().await? != self.head.number {
             self.head = self.chain.head().await?;
+            state.journal.see_block(self.head.timestamp.to());
             if self.clock.see(self.head.timestamp.to(), Instant::now()) {
                 // The clock was ahead, so requests may have been dropped as expired by mistake.
                 self.has_more = true;
@@ -235,6 +232,8 @@ impl Session {
         self.collect_responses(state).await?;
         self.run_jobs(state).await?;
         self.publish(state, if self.transactions.waiting() > 0 { LINGER } else { Duration::ZERO }).await?;
+        unless_disk_failed(state.mailbox.remove_finished(&state.journal).await.map_err(GatewayError::from))?;
+        unless_disk_failed(self.drive_streams(state).await)?;
         self.update_status(state);
         Ok(())
     }
@@ -272,9 +271,8 @@ impl Session {
         }
         let (page, next) = self.chain.open_requests(own, cursor).await?;
         self.listed = (now.own, next);
-        let (open, tenants) = self.served_requests(state, page).await?;
-        state.evicted.readmit(&mut state.jobs, open.into_iter(), own, now);
-        state.assign_tenants(&tenants);
+        let open = self.served_requests(state, page).await?;
+        state.evicted.readmit(&mut state.jobs, open, own, now);
         Ok(())
     }
 
@@ -290,8 +288,9 @@ impl Session {
                 else {
                     continue;
                 };
-                let Some(job) = state.jobs.get_mut(&response.request) else { continue };
-                if let Some(gateway) = response.signer(self.chain.id).filter(|gateway| *gateway != state.own) {
+                let job = state.jobs.get_mut(&response.request);
+                let Some(job) = job.filter(|job| job.request.request_hash == response.request_hash) else { continue };
+                if let Some(gateway) = response.signer(self.chain.domain).filter(|gateway| *gateway != state.own) {
                     job.record_response(gateway, response);
                 }
             }
@@ -338,8 +337,8 @@ impl Session {
         let is_current = |cached: &&CachedMessage| {
             is_plain_read && cached.feed.is_some_and(|feed| state.subscriptions.is_current_version(feed))
         };
-        let cached =
-            state.message_cache.get(&(request.thing, request.affordance.as_str().into())).filter(is_current).cloned();
+        let property = (request.thing, request.affordance.as_str().into());
+        let cached = state.message_cache.lock().get(&property).filter(is_current).cloned();
         state.running.spawn(async move {
             let _permit = permit;
             let outcome = match ownership.authorize(&chain, &request, tenant).await {
@@ -383,20 +382,23 @@ impl Session {
             observed_at_ms = observed_at_ms.min(cached.at_ms);
             if cached.feed.is_none() {
                 let property = (job.request.thing, job.request.affordance.as_str().into());
-                observed_at_ms = state.message_cache.put(property, CachedMessage { at_ms: observed_at_ms, ..cached });
+                observed_at_ms =
+                    state.message_cache.lock().put(property, CachedMessage { at_ms: observed_at_ms, ..cached });
             }
         }
+        let request_hash = job.request.request_hash;
         job.attempt_done(attempt, &outcome, |code, result| {
             GatewayResponse::sign(
                 &self.key,
-                self.chain.id,
-                ResponseBody { request, attempt, code, result, observed_at_ms },
+                self.chain.domain,
+                ResponseBody { request, request_hash, attempt, code, result, observed_at_ms },
             )
         });
     }
 
     fn update_status(&self, state: &ServiceState) {
         self.status.set_tenants(state.tenant_statuses());
+        self.status.set_journal(&state.journal);
         self.status.update(|status| {
             status.lookups = state.subscriptions.lookups();
             status.head = self.processed_block;
@@ -404,9 +406,16 @@ impl Session {
             status.attempts = state.running.len();
             status.transactions = self.transactions.waiting();
             status.subscriptions = state.subscriptions.len();
-            status.messages =
-                [state.mailbox.len(), state.signed.len(), state.unverified.len(), state.fleets.len()].iter().sum();
         });
+    }
+}
+
+/// Ignores a storage error of the journal, which reports and repairs it by itself. Requests do not need the journal,
+/// so they are served in the meantime.
+fn unless_disk_failed(result: Result<(), GatewayError>) -> Result<(), GatewayError> {
+    match result {
+        Err(GatewayError::Journal(JournalError::Storage(_))) => Ok(()),
+        other => other,
     }
 }
 

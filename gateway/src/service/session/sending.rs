@@ -63,14 +63,16 @@ impl Session {
     }
 
     pub(super) async fn take_custody(&mut self, state: &mut ServiceState, id: U256) -> Result<(), GatewayError> {
-        let Some(tenant) = state.jobs.get(&id).map(|job| job.tenant) else { return Ok(()) };
+        let Some(job) = state.jobs.get(&id) else { return Ok(()) };
+        let (tenant, request_hash) = (job.tenant, job.request.request_hash);
         if !self.has_request_capacity() || !state.usage.has_budget(tenant) {
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.defer_custody();
             }
             return Ok(());
         }
-        let Ok(signature) = self.key.sign_hash_sync(&digest(&Custody { requestId: id }, self.chain.id)) else {
+        let Ok(signature) = self.key.sign_hash_sync(&digest(&Custody { requestHash: request_hash }, self.chain.domain))
+        else {
             return Ok(());
         };
         let call = IThings::queueCall { requestId: id, signature: signature.as_bytes().to_vec().into() };
@@ -92,17 +94,27 @@ impl Session {
         if !self.transactions.has_capacity() || !state.usage.has_budget(label.tenant) {
             return Ok(false);
         }
-        match self.transactions.send(&self.chain, &self.head, call, purpose).await {
-            Ok(hash) => {
-                tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
-                count_report("sent");
-                let gas = self.transactions.gas_limit_of(hash).unwrap_or_default();
-                state.usage.reserve(hash, Reservation { tenant: label.tenant, gas });
-                state.funds.clear_shortage(&self.status);
-                Ok(true)
-            }
+        match self.send(state, call, purpose, label).await {
+            Ok(()) => Ok(true),
             Err(error) => self.not_sent(state, error, label).map(|()| false),
         }
+    }
+
+    /// Sends a transaction and reserves its gas in the tenant's budget.
+    pub(super) async fn send(
+        &mut self,
+        state: &mut ServiceState,
+        call: Call,
+        purpose: TransactionPurpose,
+        label: TransactionLabel,
+    ) -> Result<(), GatewayError> {
+        let hash = self.transactions.send(&self.chain, &self.head, call, purpose).await?;
+        tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
+        count_report("sent");
+        let gas = self.transactions.gas_limit_of(hash).unwrap_or_default();
+        state.usage.reserve(hash, Reservation { tenant: label.tenant, gas });
+        state.funds.clear_shortage(&self.status);
+        Ok(())
     }
 
     /// Logs and counts a transaction that the node rejected. Any other error is returned.

@@ -1,18 +1,17 @@
-//! Applies tenancy to the service loop: admits only the requests of tenants, charges budgets and handles transfers.
-use super::{OwnedThing, ServiceState, Session, Usage};
+//! Applies tenancy to the service loop: admits only the requests of tenants and charges budgets.
+use super::{ServiceState, Session, Usage};
 use crate::{
     FailureCode, GatewayError, Tenant,
     service::{
+        admission::ServedRequest,
         chain::ThingRequest,
         job::JobTime,
-        status::{AttemptFailure, TenantStatus, count_messages},
+        status::{AttemptFailure, TenantStatus},
     },
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::U256;
+use pervade_contracts::IThings;
 use std::{collections::BTreeMap, time::Instant};
-
-/// The rejection reason for a message that was still waiting when its thing left the tenant.
-const TRANSFERRED: &str = "the thing changed its owner before the message was published";
 
 impl Session {
     /// Returns the open requests that this gateway serves, and the tenant of each.
@@ -22,13 +21,13 @@ impl Session {
         &self,
         state: &ServiceState,
         requests: Vec<ThingRequest>,
-    ) -> Result<(Vec<ThingRequest>, BTreeMap<U256, Tenant>), GatewayError> {
-        let (mut served, mut tenants, mut known) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    ) -> Result<Vec<ServedRequest>, GatewayError> {
+        let (mut served, mut known) = (Vec::new(), BTreeMap::new());
         for request in requests {
             if !request.is_open() || !request.gateways.contains(&state.own) {
                 continue;
             }
-            let (request_id, key) = (request.request_id, (request.thing, request.requester));
+            let (request_id, key) = (request.request_id, (request.thing, request.generation, request.requester));
             let tenant = match (state.jobs.get(&request_id), known.get(&key)) {
                 (Some(job), _) => Ok(job.tenant),
                 (None, Some(tenant)) => Result::clone(tenant),
@@ -38,10 +37,7 @@ impl Session {
                 }
             };
             match tenant {
-                Ok(tenant) => {
-                    tenants.insert(request_id, tenant);
-                    served.push(request);
-                }
+                Ok(tenant) => served.push(ServedRequest { request, tenant }),
                 Err(failure) => {
                     tracing::debug!(request = %request_id, %failure, "ignoring request");
                     let (code, reason) = (failure.code as u16, failure.reason);
@@ -49,7 +45,7 @@ impl Session {
                 }
             }
         }
-        Ok((served, tenants))
+        Ok(served)
     }
 
     /// Admits those of `requests` that this gateway serves.
@@ -58,12 +54,11 @@ impl Session {
         state: &mut ServiceState,
         requests: Vec<ThingRequest>,
     ) -> Result<(), GatewayError> {
-        let (requests, tenants) = self.served_requests(state, requests).await?;
+        let requests = self.served_requests(state, requests).await?;
         let now = self.now();
         for request in requests {
             self.has_more |= !state.evicted.admit(&mut state.jobs, request, state.own, now);
         }
-        state.assign_tenants(&tenants);
         Ok(())
     }
 
@@ -82,64 +77,34 @@ impl Session {
         }
     }
 
-    /// Charges the transactions that are no longer pending to their tenants.
-    pub(super) async fn settle_gas(&self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        for hash in state.usage.pending() {
-            if !self.transactions.is_own(hash) {
-                state.usage.settle(hash, self.chain.gas_used(hash).await?);
-            }
+    /// Reads the allowances of the tenants that must pay for their messages.
+    pub(super) async fn check_allowances(&self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        for owner in state.usage.allowances_to_check(Instant::now()) {
+            let allowance = self.chain.view(&IThings::allowanceOfCall { owner, gateway: state.own }).await?;
+            state.usage.set_allowance(owner, allowance.available);
         }
         Ok(())
     }
 
-    /// Ends a tenant's use of a thing or fleet at once. Its queued messages must not become the new owner's data.
-    pub(super) fn on_transferred(&self, state: &mut ServiceState, thing: B256) {
-        let Some(tenant @ Tenant::Account(_)) = state.subscriptions.tenant(thing) else { return };
-        state.subscriptions.set(thing, None);
-        self.release_messages(state, thing, tenant);
-    }
-
-    /// Drops the attestations that are queued for a thing that has left `tenant`.
-    pub(super) fn release_messages(&self, state: &mut ServiceState, thing: B256, tenant: Tenant) {
-        for _ in 0..state.mailbox.of(tenant).release_attestations(thing) {
-            self.count_transferred(state, thing);
+    /// Charges the transactions that are no longer pending to their tenants.
+    pub(super) async fn settle_gas(&self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        for hash in state.usage.pending() {
+            if !self.transactions.is_own(hash) {
+                state.usage.settle(hash, self.chain.unrefunded_gas(hash).await?);
+            }
         }
-    }
-
-    /// Counts a message that is not published because its thing has left the tenant that received it.
-    pub(super) fn count_transferred(&self, state: &mut ServiceState, thing: B256) {
-        count_messages("rejected", 1);
-        state.rejections.count(thing, TRANSFERRED, &self.status, Instant::now());
-    }
-
-    /// Applies the result of a thing's lookup to its subscriptions.
-    pub(super) fn on_looked_up(&self, state: &mut ServiceState, id: B256, thing: Option<OwnedThing>) {
-        let tenant = thing.as_ref().map(|thing| thing.principal.as_ref().ok().map(|principal| principal.tenant));
-        // This also covers a transfer in blocks whose logs were skipped.
-        if let (Some(before), Some(now)) = (state.subscriptions.tenant(id), tenant)
-            && now != Some(before)
-        {
-            self.release_messages(state, id, before);
-        }
-        state.subscriptions.set(id, thing);
+        Ok(())
     }
 }
 
 impl ServiceState {
-    /// Sets the tenants of newly admitted jobs.
-    pub(super) fn assign_tenants(&mut self, tenants: &BTreeMap<U256, Tenant>) {
-        for (id, tenant) in tenants {
-            if let Some(job) = self.jobs.get_mut(id) {
-                job.tenant = *tenant;
-            }
-        }
-    }
-
     pub(crate) fn tenant_statuses(&self) -> Vec<TenantStatus> {
-        let subscriptions = self.subscriptions.counts();
+        let (subscriptions, backlogs) = (self.subscriptions.counts(), self.journal.summary().backlogs);
         let complete = |(tenant, status): (Tenant, TenantStatus)| TenantStatus {
             subscriptions: subscriptions.get(&tenant).copied().unwrap_or_default(),
-            messages: status.messages_max.saturating_sub(self.subscriptions.free_message_slots(tenant)),
+            messages: backlogs.get(&tenant).map_or(0, |backlog| backlog.entries as usize),
+            journal_bytes: backlogs.get(&tenant).map_or(0, |backlog| backlog.bytes),
+            journal_bytes_max: self.journal.share(),
             ..status
         };
         self.usage.statuses().map(complete).collect()

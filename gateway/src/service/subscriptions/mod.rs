@@ -1,74 +1,68 @@
 //! Maintains subscriptions to the events and properties of all things that name this gateway.
 mod shares;
+mod task;
 
 use super::{
-    chain::{Chain, RegisteredThing, TrustLevel},
-    limits::{INCOMING_MAX, LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, REPEAT_LOG_INTERVAL, RESUBSCRIBE_DELAY},
-    outages::{GapStart, OutageTracker},
+    chain::{Chain, RegisteredThing},
+    intake::Destinations,
+    limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
     ownership::{OwnedThing, Ownership},
     status::{StatusBoard, SubscriptionError},
 };
-use crate::{
-    AckHandle, Bindings, Delivery, Failure, FailureCode, GatewayError, Operation, Presence, Subscription, Thing,
-    Variables,
-};
-use crate::{DescriptionOrigin, Principal, Tenant};
-use alloy_primitives::{Address, B256, Bytes};
-use pervade_contracts::{OFFLINE_MAPPING, fleet};
+use crate::{Bindings, DescriptionOrigin, GatewayError, Operation, Principal, Tenant, Thing, journal::FeedId};
+use alloy_primitives::{Address, B256, keccak256};
+use pervade_contracts::fleet;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::ControlFlow,
-    sync::Arc,
-    time::{Duration, Instant},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
 };
-use tokio::{
-    sync::{Semaphore, mpsc},
-    task::AbortHandle,
-};
-
-/// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
-pub(crate) const ONLINE_PAYLOAD: &[u8] = b"pervade:online";
-
-/// A received message that has not been parsed yet.
-#[derive(Debug)]
-pub(crate) struct ReceivedMessage {
-    pub(crate) feed: Arc<Feed>,
-    /// The thing that published the message, or its fleet until the instance is identified.
-    pub(crate) thing: B256,
-    pub(crate) variables: Variables,
-    /// A warning that explains why other messages may have been lost.
-    pub(crate) loss: Option<&'static str>,
-    pub(crate) body: Bytes,
-    pub(crate) presence: Option<Presence>,
-    pub(crate) received_at: Instant,
-    pub(crate) delivery: Delivery,
-    /// The start of the gap, if the subscription had a recent outage in which other gateways may have published this
-    /// message.
-    pub(crate) missed: Option<GapStart>,
-    /// The mapping that the description specifies, which applies if the message is an unsigned payload.
-    pub(crate) mapping: B256,
-    pub(crate) ack_handle: AckHandle,
-}
+use task::SubscriptionTask;
+use tokio::{sync::mpsc, task::AbortHandle};
 
 /// The data that all messages of one subscription share.
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
+    /// The name under which the journal keeps the subscription's state.
+    pub(crate) key: FeedId,
     /// The thing or fleet that the subscription belongs to.
     pub(crate) source: B256,
+    /// The URI of the thing, or that of the fleet with its placeholders.
+    pub(crate) id: String,
+    pub(crate) is_fleet: bool,
     /// The tenant that pays for the messages.
     pub(crate) tenant: Tenant,
-    pub(crate) fleet: Option<FleetTemplate>,
+    pub(crate) owner: Address,
     pub(crate) affordance: Arc<str>,
+    /// The mapping that the description specifies, which applies to unsigned payloads.
+    pub(crate) mapping: B256,
     /// The version of the source's description, if the subscription's last message can serve read requests.
     pub(crate) cache_version: Option<u64>,
+    /// Whether the source's trust level currently allows gateway attestations.
+    pub(crate) accepts_unsigned: AtomicBool,
+    /// The time before which every message of the source has been journaled or will never arrive, in Unix milliseconds.
+    pub(crate) complete_until_ms: AtomicU64,
 }
 
-/// The template that identifies the devices of a fleet.
-#[derive(Debug)]
-pub(crate) struct FleetTemplate {
-    /// The fleet's ID, which contains placeholders.
-    pub(crate) id: String,
-    pub(crate) variables: Vec<String>,
+/// A running subscription. Dropping it stops its task.
+struct RunningFeed {
+    feed: Arc<Feed>,
+    task: AbortHandle,
+}
+
+impl RunningFeed {
+    fn is_finished(&self) -> bool {
+        self.task.is_finished()
+    }
+}
+
+impl Drop for RunningFeed {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
 }
 
 /// A thing and its subscription tasks.
@@ -78,15 +72,9 @@ struct SubscribedThing {
     registered: RegisteredThing,
     principal: Principal,
     /// One task for each event or property, in the order of [`Thing::subscribed`].
-    tasks: Vec<AbortHandle>,
+    tasks: Vec<RunningFeed>,
     /// Whether all subscriptions fit within the limit.
     is_complete: bool,
-}
-
-impl Drop for SubscribedThing {
-    fn drop(&mut self) {
-        self.tasks.iter().for_each(AbortHandle::abort);
-    }
 }
 
 /// The manager of this gateway's subscriptions.
@@ -94,7 +82,7 @@ pub(crate) struct SubscriptionManager {
     own: Address,
     bindings: Arc<Bindings>,
     things: BTreeMap<B256, SubscribedThing>,
-    arrivals: mpsc::Sender<ReceivedMessage>,
+    destinations: Destinations,
     looked_up: mpsc::Sender<(B256, Option<OwnedThing>)>,
     status: StatusBoard,
     /// The background task that looks up all things.
@@ -102,41 +90,44 @@ pub(crate) struct SubscriptionManager {
     /// The last description version that was assigned.
     last_version: u64,
     ownership: Ownership,
-    /// Each tenant's slots for messages that are not on chain yet.
-    message_slots: BTreeMap<Tenant, Arc<Semaphore>>,
     /// A token of which each refresh and each subscription holds a clone until its policy check is done.
     in_progress: Arc<()>,
 }
 
-/// The channels through which subscription and lookup tasks deliver results to the service.
-pub(crate) struct SubscriptionEvents {
-    pub(crate) arrivals: mpsc::Receiver<ReceivedMessage>,
-    pub(crate) looked_up: mpsc::Receiver<(B256, Option<OwnedThing>)>,
-}
+/// The channel through which lookup tasks deliver things to the service.
+pub(crate) type LookedUp = mpsc::Receiver<(B256, Option<OwnedThing>)>;
 
 impl SubscriptionManager {
     pub(crate) fn new(
         own: Address,
         bindings: Arc<Bindings>,
         ownership: Ownership,
-        status: StatusBoard,
-    ) -> (Self, SubscriptionEvents) {
-        let (arrivals, arrived) = mpsc::channel(INCOMING_MAX);
+        destinations: Destinations,
+    ) -> (Self, LookedUp) {
         let (looked_up, found) = mpsc::channel(LOOKED_UP_MAX);
         let subscriptions = Self {
             own,
-            message_slots: shares::message_slots(bindings.tenants()),
             bindings,
             things: BTreeMap::new(),
-            arrivals,
+            status: destinations.status.clone(),
+            destinations,
             looked_up,
-            status,
             scan: None,
             last_version: 0,
             ownership,
             in_progress: Arc::default(),
         };
-        (subscriptions, SubscriptionEvents { arrivals: arrived, looked_up: found })
+        (subscriptions, found)
+    }
+
+    /// Returns, for each subscribed thing or fleet, the time before which all of its messages have been journaled or
+    /// will never arrive. It is in Unix milliseconds, and 0 while it is unknown.
+    pub(crate) fn progress(&self) -> BTreeMap<B256, u64> {
+        let complete_until_ms = |subscribed: &SubscribedThing| {
+            let feeds = subscribed.tasks.iter().map(|running| running.feed.complete_until_ms.load(Ordering::Relaxed));
+            feeds.min().unwrap_or_default()
+        };
+        self.things.iter().map(|(id, subscribed)| (*id, complete_until_ms(subscribed))).collect()
     }
 
     /// Returns the number of active subscriptions.
@@ -154,15 +145,15 @@ impl SubscriptionManager {
         self.things.get(&name).is_some_and(|subscribed| fleet::split_placeholder(&subscribed.registered.id).is_some())
     }
 
+    /// Returns the topic of a fleet's messages with a mapping, with the given placeholder values.
+    pub(crate) fn topic(&self, fleet: B256, mapping: B256, variables: &[(String, String)]) -> Option<String> {
+        let topic = super::diagnosis::topic_of(&self.things.get(&fleet)?.registered.description, mapping)?;
+        Some(variables.iter().fold(topic, |topic, (name, value)| topic.replace(&format!("{{{{{name}}}}}"), value)))
+    }
+
     /// Returns the gateways of a subscribed thing.
     pub(crate) fn gateways(&self, thing: B256) -> &[Address] {
         self.things.get(&thing).map(|subscribed| subscribed.registered.gateways.as_slice()).unwrap_or_default()
-    }
-
-    /// Returns the minimum trust level of a subscribed thing, which determines whether this gateway may attest its
-    /// messages.
-    pub(crate) fn trust_level(&self, thing: B256) -> TrustLevel {
-        self.things.get(&thing).map(|subscribed| subscribed.registered.trust_level).unwrap_or_default()
     }
 
     /// Looks up all registered things in the background, canceling any earlier scan. Subscribed things are looked up
@@ -230,6 +221,12 @@ impl SubscriptionManager {
             if let Some(subscribed) = self.things.get_mut(&id) {
                 (subscribed.registered.gateways, subscribed.registered.trust_level) =
                     (registered.gateways, registered.trust_level);
+                for running in &subscribed.tasks {
+                    running
+                        .feed
+                        .accepts_unsigned
+                        .store(registered.trust_level.accepts_attestations(), Ordering::Relaxed);
+                }
             }
         } else {
             let before = self.tenant(id);
@@ -266,11 +263,10 @@ impl SubscriptionManager {
 
     /// Spawns the tasks for a thing's missing subscriptions. Returns them and whether the thing now has all of its
     /// tasks.
-    fn spawn_missing(&self, id: B256, subscribed: &SubscribedThing) -> (Vec<AbortHandle>, bool) {
+    fn spawn_missing(&self, id: B256, subscribed: &SubscribedThing) -> (Vec<RunningFeed>, bool) {
         let mut tasks = Vec::new();
         let Ok(thing) = Thing::parse(subscribed.registered.description.as_bytes()) else { return (tasks, true) };
         let tenant = subscribed.principal.tenant;
-        let Some(slots) = self.message_slots.get(&tenant) else { return (tasks, true) };
         let free = self.free_subscriptions(tenant);
         for (operation, affordance) in thing.subscribable().into_iter().skip(subscribed.tasks.len()) {
             if tasks.len() >= free {
@@ -278,157 +274,37 @@ impl SubscriptionManager {
                 return (tasks, false);
             }
             self.status.clear_subscription_errors(id, Some(&affordance));
-            let RegisteredThing { id: fleet_id, description, .. } = &subscribed.registered;
-            let variables = fleet::variables(fleet_id, description).into_iter().map(str::to_owned).collect();
             let cache_version = operation == Operation::ObserveProperty && thing.is_read_via_subscription(&affordance);
-            let subscription_task = SubscriptionTask {
-                feed: Arc::new(Feed {
-                    source: id,
-                    tenant,
-                    fleet: thing.is_model().then(|| FleetTemplate { id: fleet_id.clone(), variables }),
-                    affordance: affordance.as_str().into(),
-                    cache_version: cache_version.then_some(subscribed.version),
-                }),
+            // Include the thing ID, because a description does not need to have an `id`. Include the tenant, so that a
+            // new owner does not inherit the previous one's session and queued messages.
+            let gateway = format!("{} {id} {tenant}", self.own);
+            let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
+            let feed = Arc::new(Feed {
+                key: FeedId(name.first_chunk().copied().unwrap_or_default()),
+                source: id,
+                id: subscribed.registered.id.clone(),
+                is_fleet: thing.is_model(),
+                tenant,
+                owner: subscribed.principal.owner,
+                affordance: affordance.as_str().into(),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
+                cache_version: cache_version.then_some(subscribed.version),
+                accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
+                complete_until_ms: AtomicU64::new(0),
+            });
+            let subscription_task = SubscriptionTask {
+                feed: feed.clone(),
                 thing: thing.clone().with_origin(DescriptionOrigin::Owner(subscribed.principal)),
                 operation,
-                // Include the thing ID, because a description does not need to have an `id`. Include the tenant,
-                // so that a new owner does not inherit the previous one's session and queued messages.
-                gateway: format!("{} {id} {tenant}", self.own),
-                slots: slots.clone(),
+                gateway,
                 in_progress: Some(self.in_progress.clone()),
                 bindings: self.bindings.clone(),
-                arrivals: self.arrivals.clone(),
+                to: self.destinations.clone(),
                 delay: RESUBSCRIBE_DELAY,
-                status: self.status.clone(),
             };
-            let task = tokio::spawn(subscription_task.run());
-            tasks.push(task.abort_handle());
+            tasks.push(RunningFeed { feed, task: tokio::spawn(subscription_task.run()).abort_handle() });
         }
         (tasks, true)
-    }
-}
-
-/// The task that forwards the messages of one event or property to the service.
-struct SubscriptionTask {
-    feed: Arc<Feed>,
-    mapping: B256,
-    thing: Thing,
-    operation: Operation,
-    gateway: String,
-    /// The tenant's slots for messages. Without a free one, further messages wait at the broker.
-    slots: Arc<Semaphore>,
-    in_progress: Option<Arc<()>>,
-    bindings: Arc<Bindings>,
-    arrivals: mpsc::Sender<ReceivedMessage>,
-    delay: Duration,
-    status: StatusBoard,
-}
-
-impl SubscriptionTask {
-    /// Runs the subscription until the service stops, or until it fails in a way that only a new description or
-    /// configuration can fix. External failures, such as a rejected login or a malformed packet, are retried.
-    async fn run(mut self) {
-        let mut in_progress = self.in_progress.take();
-        let Self { bindings, thing, operation, feed, gateway, .. } = &self;
-        let (mut throttle, mut outages) = (LogThrottle::default(), OutageTracker::default());
-        loop {
-            let messages = match bindings.subscribe(thing, *operation, &feed.affordance, gateway).await {
-                Ok(messages) => messages,
-                Err(failure) => return self.warn(&failure, &mut throttle),
-            };
-            drop(in_progress.take());
-            outages.on_outage(Instant::now());
-            if self.forward(messages, &mut throttle, &mut outages).await.is_break() {
-                return;
-            }
-            tokio::time::sleep(self.delay).await;
-        }
-    }
-
-    /// Forwards messages until the subscription ends or the service stops.
-    async fn forward(
-        &self,
-        mut messages: Subscription,
-        throttle: &mut LogThrottle,
-        outages: &mut OutageTracker,
-    ) -> ControlFlow<()> {
-        let mut telegram_throttle = LogThrottle::default();
-        while let Some(next) = messages.next().await {
-            match next {
-                Ok(mut message) => {
-                    message.ack_handle.slot = self.slots.clone().acquire_owned().await.ok();
-                    if std::mem::take(throttle).0.is_some() {
-                        self.status.clear_subscription_errors(self.feed.source, Some(&self.feed.affordance));
-                    }
-                    let (body, mapping) = match message.presence {
-                        Some(Presence::Offline) => (Bytes::new(), OFFLINE_MAPPING),
-                        Some(Presence::Online) => (Bytes::from_static(ONLINE_PAYLOAD), B256::ZERO),
-                        // Copy the body, because a slice would keep the connection's whole buffer alive.
-                        None => (Bytes::copy_from_slice(&message.body), self.mapping),
-                    };
-                    let arrived = ReceivedMessage {
-                        thing: self.feed.source,
-                        feed: self.feed.clone(),
-                        variables: message.variables,
-                        loss: message.loss,
-                        body,
-                        presence: message.presence,
-                        received_at: message.received_at,
-                        delivery: message.delivery,
-                        missed: outages.on_message(self.status.head(), Instant::now()),
-                        mapping,
-                        ack_handle: message.ack_handle,
-                    };
-                    if self.arrivals.send(arrived).await.is_err() {
-                        return ControlFlow::Break(());
-                    }
-                }
-                // A radio receiver also picks up neighboring meters, so log these rejections only occasionally.
-                Err(failure) if failure.is_rejected_telegram() => {
-                    if telegram_throttle.is_new("", Instant::now()) {
-                        self.warn(&failure, throttle);
-                    }
-                }
-                Err(failure) => {
-                    // A bad message is not an outage. Otherwise anyone who can publish to the topic could get valid
-                    // messages treated as duplicates.
-                    if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed) {
-                        outages.on_outage(Instant::now());
-                    }
-                    self.warn(&failure, throttle);
-                }
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn warn(&self, failure: &Failure, throttle: &mut LogThrottle) {
-        if throttle.is_new(&failure.to_string(), Instant::now()) {
-            let (thing, affordance) = (self.feed.source, &*self.feed.affordance);
-            tracing::warn!(%thing, affordance, %failure, "subscription failed");
-            self.status.set_subscription_error(SubscriptionError {
-                thing,
-                affordance: affordance.to_owned(),
-                reason: failure.to_string(),
-            });
-        }
-    }
-}
-
-/// The last logged error of a subscription and when it was logged.
-#[derive(Debug, Default)]
-struct LogThrottle(Option<(String, Instant)>);
-
-impl LogThrottle {
-    /// Returns whether an error should be logged, because it differs from the last one or enough time has passed.
-    fn is_new(&mut self, error: &str, now: Instant) -> bool {
-        let logged = self.0.as_ref().filter(|(logged, _)| logged == error);
-        let is_new = logged.is_none_or(|(_, when)| now.saturating_duration_since(*when) >= REPEAT_LOG_INTERVAL);
-        if is_new {
-            self.0 = Some((error.to_owned(), now));
-        }
-        is_new
     }
 }
 

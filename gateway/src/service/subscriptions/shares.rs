@@ -1,14 +1,8 @@
-//! Divides the subscriptions and the queued messages among the tenants.
+//! Divides the subscriptions among the tenants.
 use super::{RegisteredThing, SubscriptionError, SubscriptionManager};
-use crate::{Failure, Tenant, Tenants, Thing};
+use crate::{Failure, Tenant, Thing};
 use alloy_primitives::B256;
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::Semaphore;
-
-/// Creates each tenant's slots for messages that are not on chain yet.
-pub(super) fn message_slots(tenants: &Tenants) -> BTreeMap<Tenant, Arc<Semaphore>> {
-    tenants.limits().iter().map(|(tenant, limits)| (*tenant, Arc::new(Semaphore::new(limits.messages)))).collect()
-}
 
 impl SubscriptionManager {
     /// Returns the tenant of a subscribed thing or fleet.
@@ -24,11 +18,6 @@ impl SubscriptionManager {
             *count = count.saturating_add(subscribed.tasks.iter().filter(|task| !task.is_finished()).count());
         }
         counts
-    }
-
-    /// Returns the number of messages that a tenant may still queue.
-    pub(crate) fn free_message_slots(&self, tenant: Tenant) -> usize {
-        self.message_slots.get(&tenant).map_or(0, |slots| slots.available_permits())
     }
 
     /// Returns the number of refreshes and policy checks whose results are not in the status yet.

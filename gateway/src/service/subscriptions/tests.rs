@@ -1,6 +1,9 @@
-use super::*;
-use crate::service::limits::SUBSCRIPTIONS_MAX;
-use std::{net::IpAddr, pin::Pin};
+use super::{task::LogThrottle, *};
+use crate::{
+    Journal,
+    service::limits::{REPEAT_LOG_INTERVAL, SUBSCRIPTIONS_MAX},
+};
+use std::{net::IpAddr, pin::Pin, time::Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[test]
@@ -13,7 +16,7 @@ fn logs_error_once_until_it_changes_or_persists() {
     assert!(throttle.is_new("rejected", start));
 }
 
-/// A mock node that responds only to `eth_chainId`.
+/// A mock node that responds only to `pervade_signingDomain`.
 struct HangingNode;
 
 #[async_trait::async_trait]
@@ -24,7 +27,9 @@ impl crate::service::NodeRpc for HangingNode {
         _: serde_json::Value,
     ) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
         match method {
-            "eth_chainId" => Ok(serde_json::value::to_raw_value("0x1").unwrap()),
+            "pervade_signingDomain" => {
+                Ok(serde_json::value::to_raw_value(&pervade_rpc_types::TypedDataDomain::default()).unwrap())
+            }
             _ => std::future::pending().await,
         }
     }
@@ -32,16 +37,25 @@ impl crate::service::NodeRpc for HangingNode {
     async fn wait_for_activity(&self) {}
 }
 
-fn subscriptions() -> (SubscriptionManager, SubscriptionEvents) {
+fn destinations(status: StatusBoard) -> Destinations {
+    Destinations { journal: Journal::in_memory(), cache: Arc::default(), status }
+}
+
+fn subscriptions() -> (SubscriptionManager, LookedUp) {
     subscriptions_of(&[Tenant::Anyone])
 }
 
-fn subscriptions_of(tenants: &[Tenant]) -> (SubscriptionManager, SubscriptionEvents) {
+fn subscriptions_of(tenants: &[Tenant]) -> (SubscriptionManager, LookedUp) {
     let mut config = crate::GatewayConfig::default();
     config.allow_url("mqtt://elsewhere.test", tenants).unwrap();
     let bindings = Bindings::new(config, crate::SystemResolver).unwrap();
     let ownership = Ownership::new(bindings.tenants().clone());
-    SubscriptionManager::new(Address::repeat_byte(1), Arc::new(bindings), ownership, StatusBoard::default())
+    SubscriptionManager::new(
+        Address::repeat_byte(1),
+        Arc::new(bindings),
+        ownership,
+        destinations(StatusBoard::default()),
+    )
 }
 
 #[tokio::test]
@@ -153,16 +167,13 @@ async fn retries_broker_errors_but_not_policy_rejections() {
         let config = crate::GatewayConfig::read(&file).unwrap();
         SubscriptionTask {
             feed: Arc::new(Feed { affordance: "e".into(), ..Feed::default() }),
-            mapping: B256::ZERO,
             thing: Thing::parse(thing("broker.test").as_bytes()).unwrap(),
             operation: Operation::SubscribeEvent,
             gateway: "g".to_owned(),
-            slots: Arc::new(Semaphore::new(1)),
             in_progress: None,
             bindings: Arc::new(Bindings::new(config, PrivateResolver(calls.clone())).unwrap()),
-            arrivals: mpsc::channel(1).0,
             delay: Duration::from_millis(1),
-            status: board.clone(),
+            to: destinations(board.clone()),
         }
     };
     // The task ends if the allow list does not cover the form.

@@ -6,6 +6,7 @@ use crate::{
         SnapshotReader,
         import::{decode, put, read_head},
         message::SnapshotOffer,
+        proof::Anchor,
         sources::HeadReader,
     },
 };
@@ -13,7 +14,10 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use pervade_storage::{Restore, SnapshotHead, StateItem};
-use std::{collections::BTreeSet, time::Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 use tokio::{runtime::Handle, sync::mpsc};
 
 /// The number of pieces requested ahead of the one being stored. They are buffered in memory.
@@ -23,6 +27,8 @@ const PIECES_AHEAD: usize = 16;
 const SLOW_FACTOR: usize = 30;
 /// The number of pieces by which an alternative table may exceed twice the size of the downloaded one.
 const EXTRA_PIECES_MAX: usize = 16;
+/// The time for which an offer waits for a peer that has the headers between its block and the checkpoint.
+const HEADERS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The name of a piece in error messages.
 const PIECE: &str = "snapshot piece";
 
@@ -35,7 +41,23 @@ struct OpenRestore {
 impl SnapshotJoin {
     /// Downloads the offered snapshot. Returns `false` if it is forged or no longer offered. Verified pieces are kept.
     pub(super) async fn download(&mut self, offer: SnapshotOffer) -> Result<bool, NodeError> {
-        let Some(head) = self.head(&offer).await? else { return Ok(false) };
+        let mut anchor = None;
+        if let Some(ancestry) = &mut self.ancestry {
+            if !ancestry.download(&self.network, offer.number, Some(HEADERS_TIMEOUT)).await? {
+                tracing::warn!(
+                    height = offer.number,
+                    "no peer has the headers that link the snapshot to the checkpoint"
+                );
+                return Ok(false);
+            }
+            if !ancestry.allows(offer.number, offer.block_hash)? {
+                self.sources.ban_all(&offer, "its block does not lead to the checkpoint");
+                return Ok(false);
+            }
+            let checkpoint = ancestry.checkpoint();
+            anchor = ancestry.next_validators().map(|next_validators| Anchor { checkpoint, next_validators });
+        }
+        let Some(head) = self.head(&offer, anchor).await? else { return Ok(false) };
         let Some(table) = self.sources.table(&offer).await else { return Ok(false) };
         let block = &head.block.block;
         let (datadir, options, open) = (self.datadir.clone(), self.options.clone(), self.open.clone());
@@ -60,20 +82,23 @@ impl SnapshotJoin {
             restore.finish(&spec, &head)
         })
         .await??;
+        if let Some(ancestry) = &self.ancestry {
+            ancestry.on_head(offer.number);
+        }
         tracing::info!(height = offer.number, block_hash = %hash, "snapshot download complete; syncing the remaining blocks");
         Ok(true)
     }
 
     /// Downloads and verifies the snapshot's head from one peer. Returns `None` if that fails.
-    async fn head(&self, offer: &SnapshotOffer) -> Result<Option<SnapshotHead>, NodeError> {
+    async fn head(&self, offer: &SnapshotOffer, anchor: Option<Anchor>) -> Result<Option<SnapshotHead>, NodeError> {
         let Ok(lease) = self.sources.choose(offer, None).await else { return Ok(None) };
         let input = HeadReader::new(self.sources.clone(), lease.peer, offer.number, Handle::current());
         let spec = self.spec.clone();
         let read = blocking(move || {
-            read_head(&spec, &mut SnapshotReader::open(input, "the peer's snapshot", &spec.genesis_hash())?)
+            read_head(&spec, anchor, &mut SnapshotReader::open(input, "the peer's snapshot", &spec.genesis_hash())?)
         });
         match read.await? {
-            Ok(head) if head.block.block.hash == offer.block_hash => {
+            Ok(head) if (head.block.block.number(), head.block.block.hash) == (offer.number, offer.block_hash) => {
                 lease.succeed();
                 return Ok(Some(head));
             }

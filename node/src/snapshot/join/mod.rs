@@ -9,12 +9,13 @@
 //! ```
 //!
 //! - Each piece is verified against the state root before the next one is stored. Claims by peers are never trusted.
+//! - With a [checkpoint](crate::checkpoint), the snapshot's block must be its ancestor, or be proved from its validators.
 //! - A peer that sends forged data is banned. Pieces that were already verified are kept.
 //! - No proof shows that a snapshot contains all blobs. Extra blobs that any peer offers are therefore downloaded too.
 mod download;
 
 use super::sources::SnapshotPeers;
-use crate::{NodeError, blobs, datadir::DataDir, shutdown::Shutdown};
+use crate::{NodeError, blobs, checkpoint::Ancestry, datadir::DataDir, shutdown::Shutdown};
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
@@ -49,6 +50,8 @@ pub struct SnapshotJoin {
     /// The QUIC socket address, if the node's main network will reuse it.
     socket: Option<SocketAddr>,
     sources: Arc<SnapshotPeers>,
+    /// The trusted checkpoint, with those of its ancestors that an offer has needed so far.
+    ancestry: Option<Ancestry>,
     status: Arc<Mutex<JoinStatus>>,
     shutdown: Shutdown,
     /// The block hash of the partially downloaded snapshot, and the time of the last progress.
@@ -84,7 +87,26 @@ impl SnapshotJoin {
         tokio::spawn(async move { while events.recv().await.is_some() {} });
         let (sources, (open, closed)) = (SnapshotPeers::new(network.clone()), mpsc::channel(1));
         let status = Arc::default();
-        Ok(Self { spec, datadir, options, network, socket, sources, status, shutdown, partial, open, closed })
+        Ok(Self {
+            spec,
+            datadir,
+            options,
+            network,
+            socket,
+            sources,
+            ancestry: None,
+            status,
+            shutdown,
+            partial,
+            open,
+            closed,
+        })
+    }
+
+    /// Accepts only a snapshot of an ancestor or a descendant of a checkpoint.
+    #[must_use]
+    pub fn with_ancestry(self, ancestry: Option<Ancestry>) -> Self {
+        Self { ancestry, ..self }
     }
 
     /// Returns a shared handle to the download progress.

@@ -104,12 +104,11 @@ const MAPPING_TERM: &str = "pervade:mapping";
 
 /// Looks up an affordance in the `properties`, `actions` or `events` of a validated description.
 ///
-/// Returns `None` if it does not exist, and otherwise whether it allows `mapping`. An affordance that lists no mappings
-/// allows all.
+/// Returns `None` if it does not exist, and otherwise whether it lists `mapping`.
 pub(super) fn affordance(document: &[u8], kind: &str, name: &str, mapping: B256) -> Option<bool> {
     let thing = json::parse(document, DESCRIPTION_DEPTH_MAX).ok()?;
     let affordance = thing.get(kind)?.get(name)?;
-    let Some(named) = affordance.get(MAPPING_TERM) else { return Some(true) };
+    let Some(named) = affordance.get(MAPPING_TERM) else { return Some(false) };
     let is_it = |named: &DocumentValue| named.as_text().and_then(|text| text.parse().ok()) == Some(mapping);
     Some(is_it(named) || named.as_array().is_some_and(|list| list.iter().any(is_it)))
 }

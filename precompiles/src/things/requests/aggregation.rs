@@ -1,17 +1,16 @@
 //! Verifies the proof of a report according to the request's aggregation.
 //!
-//! A proof is `abi.encode(address relayer, SignedResponse[] responses)`. Each response is signed as the EIP-712 struct
-//! `ThingResponse(uint256 requestId,uint32 attempt,uint16 code,bytes32 resultHash,uint64 observedAtMs)`.
-use super::{CODE_MAX, NO_QUORUM, Request};
+//! A proof is `abi.encode(address relayer, SignedResponse[] responses)`. Gateways sign the EIP-712 struct
+//! [`ThingResponse`], and devices sign [`DeviceResponse`]. Both contain the request's hash (`challenge.rs`).
+use super::{CODE_MAX, NO_QUORUM, Request, current_thing, invalid_report};
 use crate::{
     Frame, PrecompileError,
     meter::{GasMeter, verified},
     prices,
     semantics::PayloadDecoder,
     things::{
-        IThings::{self, Aggregation},
+        IThings::{self, Aggregation, ReportFault},
         Result, custom,
-        entry::Thing,
         observations::latest_ms,
         signatures::{digest_in, signed_by, signer},
     },
@@ -20,8 +19,8 @@ use alloy_primitives::{Address, B256, I256, KECCAK256_EMPTY};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
 use num_bigint::BigInt;
 use pervade_attestation::{Claims, Sign1};
-use pervade_chainspec::params::{REQUEST_GATEWAYS_MAX, SIGNATURE_BYTES_MAX};
-use pervade_contracts::{SignedResponse, ThingResponse};
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, REQUEST_GATEWAYS_MAX, SIGNATURE_BYTES_MAX};
+use pervade_contracts::{DeviceResponse, SignedResponse, ThingResponse};
 use pervade_semantics::ValueKind;
 use std::collections::BTreeMap;
 
@@ -59,6 +58,12 @@ impl Proof {
     }
 }
 
+/// A request and the hash that its responses sign.
+struct BoundRequest<'a> {
+    stored: &'a Request,
+    hash: B256,
+}
+
 fn invalid() -> PrecompileError {
     custom(&IThings::InvalidProof {})
 }
@@ -70,7 +75,8 @@ pub(super) fn signers(
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
-    match request.aggregation() {
+    let request = &BoundRequest { stored: request, hash: request.binding(frame)?.requestHash };
+    match request.stored.aggregation() {
         Aggregation::Gateway => by_one_gateway(frame, request, call, proof),
         Aggregation::Identical if call.code == NO_QUORUM => no_quorum(frame, request, proof),
         Aggregation::Median if call.code == NO_QUORUM => no_quorum(frame, request, proof),
@@ -85,13 +91,14 @@ pub(super) fn signers(
     }
 }
 
-/// Validates the attempt number and time of a response, and returns its digest.
-fn digest_of(frame: &mut Frame<'_>, request: &Request, response: &SignedResponse) -> Result<B256> {
-    if u64::from(response.attempt) > request.max_attempts() || response.observedAtMs > latest_ms(frame) {
+/// Validates the attempt number and time of a gateway's response, and returns its digest.
+fn digest_of(frame: &mut Frame<'_>, request: &BoundRequest<'_>, response: &SignedResponse) -> Result<B256> {
+    if u64::from(response.attempt) > request.stored.max_attempts() || response.observedAtMs > latest_ms(frame) {
         return Err(invalid());
     }
     let signed = ThingResponse {
-        requestId: request.id,
+        requestId: request.stored.id,
+        requestHash: request.hash,
         attempt: response.attempt,
         code: response.code,
         resultHash: response.resultHash,
@@ -111,7 +118,7 @@ fn only<'p>(frame: &mut Frame<'_>, call: &IThings::reportCall, proof: &'p Proof)
 
 fn by_one_gateway(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
@@ -120,9 +127,9 @@ fn by_one_gateway(
 }
 
 /// Recovers the signer of a response, which must be one of the request's gateways.
-fn gateway_of(frame: &mut Frame<'_>, request: &Request, response: &SignedResponse) -> Result<Address> {
+fn gateway_of(frame: &mut Frame<'_>, request: &BoundRequest<'_>, response: &SignedResponse) -> Result<Address> {
     let digest = digest_of(frame, request, response)?;
-    let gateways = request.gateways(frame)?;
+    let gateways = request.stored.gateways(frame)?;
     let gateway = signer(frame, digest, &response.signature)?;
     gateway.filter(|gateway| gateways.contains(gateway)).ok_or_else(invalid)
 }
@@ -130,7 +137,7 @@ fn gateway_of(frame: &mut Frame<'_>, request: &Request, response: &SignedRespons
 /// Returns the responses by signer. A gateway may sign only one of them.
 fn by_gateway<'p>(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     proof: &'p Proof,
 ) -> Result<BTreeMap<Address, &'p SignedResponse>> {
     let mut by_gateway = BTreeMap::new();
@@ -150,14 +157,14 @@ fn is_quorum(count: usize, total: usize) -> bool {
 
 fn by_identical(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
     let hash = frame.keccak(&call.result)?;
     let responses = by_gateway(frame, request, proof)?;
     let same = responses.values().all(|response| response.code == call.code && response.resultHash == hash);
-    let gateways = request.gateways(frame)?.len();
+    let gateways = request.stored.gateways(frame)?.len();
     match same && is_quorum(responses.len(), gateways) {
         true => Ok(responses.into_keys().collect()),
         false => Err(invalid()),
@@ -170,12 +177,12 @@ fn by_identical(
 /// codes can differ, and the report must carry the lower median.
 fn by_failure_quorum(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
     let responses = by_gateway(frame, request, proof)?;
-    let gateways = request.gateways(frame)?.len();
+    let gateways = request.stored.gateways(frame)?.len();
     let mut codes: Vec<u16> =
         responses.values().filter(|response| is_failure(response)).map(|response| response.code).collect();
     codes.sort_unstable();
@@ -194,11 +201,11 @@ fn is_failure(response: &SignedResponse) -> bool {
 /// Verifies that no group of equal responses can exceed two thirds, even if all remaining gateways joined it.
 ///
 /// With `Median` aggregation the numbers may differ, so all successful responses form one group.
-fn no_quorum(frame: &mut Frame<'_>, request: &Request, proof: &Proof) -> Result<Vec<Address>> {
+fn no_quorum(frame: &mut Frame<'_>, request: &BoundRequest<'_>, proof: &Proof) -> Result<Vec<Address>> {
     let responses = by_gateway(frame, request, proof)?;
-    let gateways = request.gateways(frame)?.len();
+    let gateways = request.stored.gateways(frame)?.len();
     let missing = gateways.saturating_sub(responses.len());
-    let is_median = request.aggregation() == Aggregation::Median;
+    let is_median = request.stored.aggregation() == Aggregation::Median;
     let mut groups: BTreeMap<(u16, B256), usize> = BTreeMap::new();
     for response in responses.values() {
         let hash = if is_median && response.code == 0 { B256::ZERO } else { response.resultHash };
@@ -214,16 +221,16 @@ fn no_quorum(frame: &mut Frame<'_>, request: &Request, proof: &Proof) -> Result<
 
 fn by_median(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
     let responses = by_gateway(frame, request, proof)?;
-    let gateways = request.gateways(frame)?.len();
+    let gateways = request.stored.gateways(frame)?.len();
     if !is_quorum(responses.len(), gateways) {
         return Err(invalid());
     }
-    let mapping = request.mapping(frame)?;
+    let mapping = request.stored.mapping(frame)?;
     let decoder = if mapping.is_zero() { None } else { Some(PayloadDecoder::load(frame, mapping)?) };
     let mut numbers = Vec::with_capacity(responses.len());
     for response in responses.values() {
@@ -272,25 +279,30 @@ fn at_exponent(number: I256, exponent: i8, smallest: i8) -> BigInt {
     BigInt::from_signed_bytes_be(&number.to_be_bytes::<32>()) * factor
 }
 
-/// Loads the request's thing, which must still have the generation that the request was created for.
-fn thing_of(frame: &mut Frame<'_>, request: &Request) -> Result<Thing> {
-    let id = request.thing(frame)?;
-    let thing = Thing::load(frame, id)?;
-    match request.generation(frame)? == thing.generation() {
-        true => Ok(thing),
-        false => Err(invalid()),
+/// Validates the attempt number and time of a device's response, and returns its digest.
+///
+/// The response must not be older than the request, but a device's clock may be behind the chain's by as much as it may
+/// be ahead. Gateways have no such bound, because they may respond with a message that they received earlier.
+fn device_digest(frame: &mut Frame<'_>, request: &BoundRequest<'_>, response: &SignedResponse) -> Result<B256> {
+    let SignedResponse { attempt, code, resultHash, observedAtMs, .. } = *response;
+    if attempt != 0 || observedAtMs > latest_ms(frame) {
+        return Err(invalid());
     }
+    if observedAtMs.saturating_add(OBSERVED_AHEAD_MS_MAX) < request.stored.created(frame)?.saturating_mul(1_000) {
+        return Err(invalid_report(ReportFault::StaleResponse));
+    }
+    digest_in(frame, &DeviceResponse { requestHash: request.hash, code, resultHash, observedAtMs })
 }
 
 fn by_device(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
     let response = only(frame, call, proof)?;
-    let digest = digest_of(frame, request, response)?;
-    let key = thing_of(frame, request)?.key(frame)?.ok_or_else(invalid)?;
+    let digest = device_digest(frame, request, response)?;
+    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?;
     match signed_by(frame, &key, digest, &response.signature)? {
         true => Ok(Vec::new()),
         false => Err(invalid()),
@@ -301,16 +313,16 @@ fn by_device(
 /// digest as its nonce.
 fn by_attestation(
     frame: &mut Frame<'_>,
-    request: &Request,
+    request: &BoundRequest<'_>,
     call: &IThings::reportCall,
     proof: &Proof,
 ) -> Result<Vec<Address>> {
     let response = only(frame, call, proof)?;
-    let digest = digest_of(frame, request, response)?;
+    let digest = device_digest(frame, request, response)?;
     if response.signature.len() > SIGNATURE_BYTES_MAX {
         return Err(invalid());
     }
-    let key = thing_of(frame, request)?.key(frame)?.ok_or_else(invalid)?;
+    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?;
     let now_s = frame.call().block_timestamp;
     let mut meter = GasMeter(frame);
     let Some(token) = verified(Sign1::parse(&response.signature, &mut meter))? else { return Err(invalid()) };

@@ -69,20 +69,22 @@ fn create(
     if !arguments.mappingId.is_zero() && !semantics::is_defined(frame, arguments.mappingId)? {
         return invalid(RequestFault::UnknownMapping);
     }
-    let (generation, gateways, updates_latest) = match source {
+    let (generation, gateways, listed_in) = match source {
         RequestSource::Content(_) if arguments.thing.is_zero() => {
             let number = frame.call().block_number;
-            (0, governance::gateways_at(frame, number)?, false)
+            (0, governance::gateways_at(frame, number)?, 0)
         }
         _ => {
             let thing = Thing::load(frame, arguments.thing)?;
             if !thing.allows(frame, requester, arguments.operation as u8)? {
                 return Err(not_authorized(requester));
             }
-            let updates_latest = check_affordance(frame, &thing, &arguments)?;
-            // The content of a file is not an observation of the thing that hosts it.
-            let is_from_thing = !matches!(source, RequestSource::Content(_));
-            (thing.generation(), thing.gateways(frame)?, updates_latest && is_from_thing)
+            let is_listed = check_affordance(frame, &thing, &arguments)?;
+            // The result speaks for the thing only if the requester had no say in it. An input can select another unit,
+            // time or channel, a provider decides which bytes are decoded, and a file is no observation of its host.
+            let updates_latest = is_listed && arguments.input.is_empty() && *source == RequestSource::Thing;
+            let listed_in = if updates_latest { thing.description_revision(frame)? } else { 0 };
+            (thing.generation(), thing.gateways(frame)?, listed_in)
         }
     };
     if let RequestSource::Content(range) = source {
@@ -100,7 +102,7 @@ fn create(
     balances::reserve(frame, requester, wei.0)?;
     let id = frame.load(THINGS_ADDRESS, REQUEST_COUNT)?.saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, REQUEST_COUNT, id)?;
-    let origin = RequestContext { requester, generation, gateways: &gateways, wei, updates_latest, source };
+    let origin = RequestContext { requester, generation, gateways: &gateways, wei, listed_in, source };
     let request = Request::create(frame, id, &arguments, &origin)?;
     list::open(frame, &request)?;
     // The request expires in the first second after its deadline.
@@ -160,7 +162,7 @@ fn check(frame: &Frame<'_>, arguments: &IThings::Request, source: &RequestSource
     Ok(())
 }
 
-/// Checks that the thing has the affordance, and returns whether the affordance allows the request's mapping.
+/// Checks that the thing has the affordance, and returns whether the affordance lists the request's mapping.
 fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::Request) -> Result<bool> {
     let document = thing.description(frame)?;
     description::charge(frame, &document)?;
@@ -169,7 +171,7 @@ fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::R
         _ => ("properties", RequestFault::UnknownProperty),
     };
     match description::affordance(&document, kind, &arguments.affordance, arguments.mappingId) {
-        Some(updates_latest) => Ok(updates_latest && !arguments.mappingId.is_zero()),
+        Some(is_listed) => Ok(is_listed && !arguments.mappingId.is_zero()),
         None => invalid(missing),
     }
 }

@@ -1,8 +1,9 @@
 //! The open requests of each thing, in order of creation.
 //!
-//! They form a doubly linked list, so that any request can be removed without a scan. `thing + 7` holds the count (bits
-//! 0-63), the first request (64-159) and the last request (160-255). `thing + 9` maps each requester to its number of
-//! open requests.
+//! They form a doubly linked list, so that any request can be removed without a scan. Each generation of the thing
+//! has its own list, so the requests of a previous owner take no room from the next. `thing + 7` maps the generation to
+//! the count (bits 0-63), the first request (64-159) and the last request (160-255). `thing + 9` maps the generation and
+//! a requester to its number of open requests.
 use super::Request;
 use crate::{
     Frame,
@@ -10,7 +11,7 @@ use crate::{
     slots::{Field, offset},
     things::{
         IThings, OPEN_REQUESTS_OF, REQUEST_COUNT, Result, THINGS,
-        entry::{OPEN_REQUESTS, REQUESTERS},
+        entry::{OPEN_REQUESTS, REQUESTERS, Thing},
         shares,
     },
 };
@@ -29,14 +30,22 @@ const LAST: Field = Field::new(160, 96);
 const PREVIOUS: Field = Field::new(0, 128);
 const NEXT: Field = Field::new(128, 128);
 
-fn list_slot(frame: &mut Frame<'_>, thing: B256) -> Result<U256> {
-    Ok(offset(frame.mapping(THINGS, thing)?, OPEN_REQUESTS))
+/// Returns the slot of one generation of a thing in the mapping at offset `field` of its entry.
+fn generation_slot(frame: &mut Frame<'_>, thing: B256, field: u64, generation: u64) -> Result<U256> {
+    let slot = frame.mapping(THINGS, thing)?;
+    frame.mapping_of(offset(slot, field), U256::from(generation))
 }
 
-/// Returns the slot that counts a requester's open requests to a thing.
-fn share_slot(frame: &mut Frame<'_>, thing: B256, requester: Address) -> Result<U256> {
-    let slot = frame.mapping(THINGS, thing)?;
-    frame.mapping_of_account(offset(slot, REQUESTERS), requester)
+fn list_slot(frame: &mut Frame<'_>, request: &Request) -> Result<U256> {
+    let (thing, generation) = (request.thing(frame)?, request.generation(frame)?);
+    generation_slot(frame, thing, OPEN_REQUESTS, generation)
+}
+
+/// Returns the slot that counts the open requests of this request's requester to its thing.
+fn share_slot(frame: &mut Frame<'_>, request: &Request) -> Result<U256> {
+    let (thing, generation) = (request.thing(frame)?, request.generation(frame)?);
+    let requesters = generation_slot(frame, thing, REQUESTERS, generation)?;
+    frame.mapping_of_account(requesters, request.requester())
 }
 
 /// Appends a request to its thing's list.
@@ -48,12 +57,12 @@ pub(super) fn open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     }
     frame.store(THINGS_ADDRESS, requester_slot, open.saturating_add(U256::ONE))?;
     let thing = request.thing(frame)?;
-    let slot = list_slot(frame, thing)?;
+    let slot = list_slot(frame, request)?;
     let list = frame.load(THINGS_ADDRESS, slot)?;
     let count = COUNT.get_u64(list);
     // Content requests without a thing are bounded only by the limit per requester.
     if !thing.is_zero() {
-        let own_slot = share_slot(frame, thing, request.requester())?;
+        let own_slot = share_slot(frame, request)?;
         let own: u64 = frame.load(THINGS_ADDRESS, own_slot)?.saturating_to();
         shares::check(own, count, THING_REQUESTS_MAX, Limit::ThingRequests)?;
         frame.store(THINGS_ADDRESS, own_slot, U256::from(own.saturating_add(1)))?;
@@ -78,11 +87,11 @@ pub(super) fn close(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     frame.store(THINGS_ADDRESS, requester_slot, open.saturating_sub(U256::ONE))?;
     let thing = request.thing(frame)?;
     if !thing.is_zero() {
-        let own_slot = share_slot(frame, thing, request.requester())?;
+        let own_slot = share_slot(frame, request)?;
         let own = frame.load(THINGS_ADDRESS, own_slot)?;
         frame.store(THINGS_ADDRESS, own_slot, own.saturating_sub(U256::ONE))?;
     }
-    let slot = list_slot(frame, thing)?;
+    let slot = list_slot(frame, request)?;
     let mut list = frame.load(THINGS_ADDRESS, slot)?;
     let links = request.links(frame)?;
     let (previous, next) = (PREVIOUS.get(links), NEXT.get(links));
@@ -139,13 +148,14 @@ pub(in crate::things) fn of_gateway(
 /// first one.
 pub(in crate::things) fn pending(frame: &mut Frame<'_>, call: IThings::pendingCall) -> Result<IThings::pendingReturn> {
     let entries = call.limit.saturating_to::<usize>().min(PAGE_ENTRIES_MAX);
-    let slot = list_slot(frame, call.thing)?;
+    let generation = Thing::at(frame, call.thing)?.generation();
+    let slot = generation_slot(frame, call.thing, OPEN_REQUESTS, generation)?;
     let list = frame.load(THINGS_ADDRESS, slot)?;
     let mut next = FIRST.get(list);
     if !call.cursor.is_zero()
         && let Some(request) = Request::find(frame, call.cursor)?
         && request.is_open()
-        && request.thing(frame)? == call.thing
+        && list_slot(frame, &request)? == slot
     {
         next = call.cursor;
     }

@@ -10,6 +10,7 @@
 //! Creating a request reserves its maximum cost: the callback's gas at `maxFeePerGas`, plus the fetch fee. The report
 //! distributes the fee, and the callback pays for the gas that it uses. The rest is released when the request ends.
 mod aggregation;
+mod challenge;
 mod create;
 mod list;
 mod record;
@@ -17,6 +18,8 @@ mod report;
 mod response;
 mod source;
 
+pub(super) use challenge::challenge_of;
+pub use challenge::keep_parent_hash;
 pub(crate) use create::fetch;
 pub(super) use create::{quote, request};
 pub(super) use list::{of_gateway, pending};
@@ -27,8 +30,9 @@ pub(crate) use source::RequestSource;
 
 use super::{
     CALLBACK_OVERHEAD_GAS_WORST,
-    IThings::{self, Status},
+    IThings::{self, ReportFault, Status},
     Result, balances, custom,
+    entry::Thing,
     queue::{self, ScheduledCall},
     quotas,
     signatures::{digest_in, signer},
@@ -58,6 +62,17 @@ pub(super) const CODE_MAX: u16 = 9;
 
 fn wrong_status(status: Status) -> PrecompileError {
     custom(&IThings::WrongStatus { status })
+}
+
+fn invalid_report(fault: ReportFault) -> PrecompileError {
+    custom(&IThings::InvalidReport { fault })
+}
+
+/// Loads the request's thing. Reverts if the generation that the request was created for has ended.
+fn current_thing(frame: &mut Frame<'_>, request: &Request) -> Result<Thing> {
+    let (name, generation) = (request.thing(frame)?, request.generation(frame)?);
+    let thing = Thing::find(frame, name)?.filter(|thing| thing.generation() == generation);
+    thing.ok_or_else(|| invalid_report(ReportFault::Superseded))
 }
 
 fn transition(frame: &mut Frame<'_>, request: &mut Request, status: Status) -> Result<()> {
@@ -94,7 +109,11 @@ pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<I
     if request.status() != Status::Pending {
         return Err(wrong_status(request.status()));
     }
-    let digest = digest_in(frame, &Custody { requestId: call.requestId })?;
+    if !request.thing(frame)?.is_zero() {
+        current_thing(frame, &request)?;
+    }
+    let signed = Custody { requestHash: request.binding(frame)?.requestHash };
+    let digest = digest_in(frame, &signed)?;
     let gateways = request.gateways(frame)?;
     match signer(frame, digest, &call.signature)? {
         Some(gateway) if gateways.contains(&gateway) => {}
@@ -133,7 +152,10 @@ pub(super) fn retry_callback_with_gas(
     }
     request.set_callback_gas(frame, call.callbackGas)?;
     let (caller, value) = (frame.call().caller, frame.call().value);
-    // A third party must not spend the requester's funds.
+    // A third party must not spend the requester's quota or funds.
+    if !quotas::may_spend(frame, caller, request.requester())? {
+        return Err(not_authorized(caller));
+    }
     let price = request.callback_price(frame)?;
     if caller != request.requester() && value < price {
         return Err(custom(&IThings::Underfunded { needed: price }));
@@ -221,9 +243,24 @@ pub(super) fn start_call(frame: &mut Frame<'_>, id: U256) -> Result<Option<(Requ
             input.extend((id, U256::from(code)).abi_encode_params());
             input
         }
-        Callback::None => return Ok(None),
+        Callback::None => return finish_withheld(frame, &mut request).map(|()| None),
     };
     Ok(Some((request, input.into())))
+}
+
+/// Cancels the callback of a request whose system transaction is planned, because the requester may not run it.
+pub(super) fn withhold_callback(frame: &mut Frame<'_>, id: U256) -> Result<()> {
+    Request::load(frame, id)?.set_callback(frame, Callback::None)
+}
+
+/// Closes a request whose callback was withheld as if the callback had failed, so that a result can still be retried.
+fn finish_withheld(frame: &mut Frame<'_>, request: &mut Request) -> Result<()> {
+    release(frame, request, U256::ZERO)?;
+    match (request.status(), request.outcome(frame)?.0) {
+        (Status::Settled, 0) => park(frame, request),
+        (Status::Settled, _) => transition(frame, request, Status::Failed),
+        _ => Ok(()),
+    }
 }
 
 /// Finishes the request's system transaction. `wei` is the cost of its gas. Returns the part that the reservation
@@ -267,6 +304,11 @@ pub(super) fn request_of(frame: &mut Frame<'_>, call: IThings::requestOfCall) ->
 /// Returns the data source of a request.
 pub(super) fn source_of(frame: &mut Frame<'_>, id: U256) -> Result<RequestSource> {
     Request::load(frame, id)?.source(frame)
+}
+
+/// Returns the generation of the thing that a request was created for.
+pub(super) fn generation_of(frame: &mut Frame<'_>, id: U256) -> Result<u64> {
+    Request::load(frame, id)?.generation(frame)
 }
 
 /// Returns the gateways that a request was created with.

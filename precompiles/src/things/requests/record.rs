@@ -3,8 +3,7 @@
 //! ```text
 //! Request at keccak256(id . 14):
 //!   +0   bits 0-159 requester, 160 status (8), 168 operation (8), 176 aggregation (8), 184 minGateways (8),
-//!        192 maxAttempts (8), 200 pending callback (8), 208-223 failure code, 224 updates the thing's latest values,
-//!        232 kind of source (8; source.rs)
+//!        192 maxAttempts (8), 200 pending callback (8), 208-223 failure code, 232 kind of source (8; source.rs)
 //!   +1   thing, +2 mapping
 //!   +3   bits 0-63 deadline, 64-127 created, 128-159 maxResultBytes, 160-191 callbackGas, 192-223 input length,
 //!        224-255 result length
@@ -12,7 +11,8 @@
 //!   +5   string affordance, +6 input, +7 result (both inline or as a blob); +8 keccak256 of the result
 //!   +9   bits 0-127 reserved wei, 128-255 the part of it that is the fetch fee
 //!   +10  address[] gateways at the time of creation
-//!   +11  bits 0-63 generation of the thing, 64-127 parked until (Unix seconds)
+//!   +11  bits 0-63 generation of the thing, 64-127 parked until (Unix seconds), 128-191 the creating block,
+//!        192-255 the revision of the description, if the result updates the thing's latest values
 //!   +12  bits 0-127 previous open request of the thing, 128-255 next one
 //!   +13, +14 the provider or content range, if any (source.rs)
 //! ```
@@ -40,7 +40,6 @@ const MIN_GATEWAYS: Field = Field::new(184, 8);
 const MAX_ATTEMPTS: Field = Field::new(192, 8);
 const CALLBACK: Field = Field::new(200, 8);
 const CODE: Field = Field::new(208, 16);
-const UPDATES_LATEST: Field = Field::new(224, 8);
 const SOURCE: Field = Field::new(232, 8);
 const DEADLINE: Field = Field::new(0, 64);
 const CREATED: Field = Field::new(64, 64);
@@ -55,6 +54,8 @@ const RESERVED: Field = Field::new(0, 128);
 const FETCH_FEE: Field = Field::new(128, 128);
 const GENERATION: Field = Field::new(0, 64);
 const PARKED_UNTIL: Field = Field::new(64, 64);
+const BLOCK: Field = Field::new(128, 64);
+const LISTED_IN: Field = Field::new(192, 64);
 
 /// The callback that is scheduled for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,8 +73,9 @@ pub(super) struct RequestContext<'a> {
     pub(super) gateways: &'a [Address],
     /// The total reserved wei, and the part of it that is the fetch fee.
     pub(super) wei: (U256, U256),
-    /// Whether the result updates the thing's latest values. This requires a mapping that the affordance allows.
-    pub(super) updates_latest: bool,
+    /// The revision of the description that lists the request's mapping, or zero if the result must not update the
+    /// thing's latest values.
+    pub(super) listed_in: u64,
     pub(super) source: &'a RequestSource,
 }
 
@@ -104,7 +106,6 @@ impl Request {
     ) -> Result<Self> {
         let slot = frame.mapping_of(REQUESTS, id)?;
         let head = REQUESTER.set_address(U256::ZERO, origin.requester);
-        let head = UPDATES_LATEST.set_u64(head, origin.updates_latest.into());
         let head = SOURCE.set_u64(head, origin.source.kind());
         let head = STATUS.set_u64(head, u64::from(Status::Pending as u8));
         let head = OPERATION.set_u64(head, u64::from(arguments.operation as u8));
@@ -131,7 +132,8 @@ impl Request {
         let wei = FETCH_FEE.set(RESERVED.set(U256::ZERO, reserved), fetch_fee);
         frame.store(THINGS_ADDRESS, offset(slot, 9), wei)?;
         write_accounts(frame, offset(slot, 10), origin.gateways)?;
-        frame.store(THINGS_ADDRESS, offset(slot, 11), GENERATION.set_u64(U256::ZERO, origin.generation))?;
+        let created = BLOCK.set_u64(GENERATION.set_u64(U256::ZERO, origin.generation), frame.call().block_number);
+        frame.store(THINGS_ADDRESS, offset(slot, 11), LISTED_IN.set_u64(created, origin.listed_in))?;
         if *origin.source != RequestSource::Thing {
             frame.store(THINGS_ADDRESS, offset(slot, 13), origin.source.word())?;
         }
@@ -172,7 +174,7 @@ impl Request {
         self.set_head(frame, head)
     }
 
-    fn operation(&self) -> Operation {
+    pub(super) fn operation(&self) -> Operation {
         Operation::try_from(OPERATION.get(self.head).byte(0)).unwrap_or(Operation::__Invalid)
     }
 
@@ -201,9 +203,9 @@ impl Request {
         Ok(self.field(frame, 2)?.into())
     }
 
-    /// Returns whether the result updates the thing's latest values.
-    pub(super) fn updates_latest(&self) -> bool {
-        !UPDATES_LATEST.get(self.head).is_zero()
+    /// See [`RequestContext::listed_in`].
+    pub(super) fn listed_in(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        Ok(LISTED_IN.get_u64(self.field(frame, 11)?))
     }
 
     pub(in crate::things) fn source(&self, frame: &mut Frame<'_>) -> Result<RequestSource> {
@@ -225,6 +227,20 @@ impl Request {
 
     pub(super) fn generation(&self, frame: &mut Frame<'_>) -> Result<u64> {
         Ok(GENERATION.get_u64(self.field(frame, 11)?))
+    }
+
+    /// Returns the number of the block that created the request.
+    pub(super) fn block(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        Ok(BLOCK.get_u64(self.field(frame, 11)?))
+    }
+
+    pub(super) fn affordance(&self, frame: &mut Frame<'_>) -> Result<String> {
+        Ok(String::from_utf8(frame.load_bytes(THINGS_ADDRESS, offset(self.slot, 5))?).unwrap_or_default())
+    }
+
+    pub(super) fn input(&self, frame: &mut Frame<'_>) -> Result<Bytes> {
+        let length = INPUT_BYTES.get(self.field(frame, 3)?).saturating_to();
+        frame.load_value(THINGS_ADDRESS, offset(self.slot, 6), length)
     }
 
     pub(super) fn deadline(&self, frame: &mut Frame<'_>) -> Result<u64> {
@@ -341,13 +357,11 @@ impl Request {
     /// Returns the arguments that the request was created with.
     pub(super) fn to_abi(self, frame: &mut Frame<'_>) -> Result<IThings::Request> {
         let times = self.field(frame, 3)?;
-        let affordance = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, 5))?;
-        let input_bytes = INPUT_BYTES.get(times).saturating_to();
         Ok(IThings::Request {
             thing: self.thing(frame)?,
             operation: self.operation(),
-            affordance: String::from_utf8(affordance).unwrap_or_default(),
-            input: frame.load_value(THINGS_ADDRESS, offset(self.slot, 6), input_bytes)?,
+            affordance: self.affordance(frame)?,
+            input: self.input(frame)?,
             mappingId: self.field(frame, 2)?.into(),
             aggregation: self.aggregation(),
             minGateways: MIN_GATEWAYS.get(self.head).byte(0),

@@ -1,6 +1,6 @@
 //! Settles a request. Any account can submit the report, because only the proof matters.
 use super::{
-    CODE_MAX, NO_QUORUM, Request, aggregation, list,
+    CODE_MAX, NO_QUORUM, Request, aggregation, current_thing, invalid_report, list,
     record::Callback,
     release,
     response::{self, RequestOutcome},
@@ -11,7 +11,7 @@ use crate::{
     error::check_limit,
     things::{
         IThings::{self, Aggregation, ReportFault, Status},
-        Result, balances, custom,
+        Result, balances,
         queue::{self, ScheduledCall},
         triggers::Inbox,
     },
@@ -39,6 +39,9 @@ pub(in crate::things) fn report(
     let (signers, observed_at_ms) = if proves_itself {
         (Vec::new(), frame.call().block_timestamp.saturating_mul(1_000))
     } else {
+        if call.code == 0 {
+            current_thing(frame, &request)?;
+        }
         (aggregation::signers(frame, &request, &call, &proof)?, proof.observed_at_ms())
     };
     let outcome = match call.code {
@@ -61,7 +64,7 @@ pub(in crate::things) fn report(
     } else {
         queue::push(frame, request.requester(), ScheduledCall::Request(request.id))?;
     }
-    response::record(frame, &request, &outcome, &signers, observed_at_ms, inbox)?;
+    response::record(frame, &request, &outcome, observed_at_ms, inbox)?;
     Ok(IThings::reportReturn {})
 }
 
@@ -72,10 +75,10 @@ fn check_outcome(
     proves_itself: bool,
 ) -> Result<()> {
     if call.code > CODE_MAX || (call.code != 0 && !call.result.is_empty()) {
-        return Err(custom(&IThings::InvalidReport { fault: ReportFault::MalformedFailure }));
+        return Err(invalid_report(ReportFault::MalformedFailure));
     }
     if call.code == NO_QUORUM && !matches!(request.aggregation(), Aggregation::Identical | Aggregation::Median) {
-        return Err(custom(&IThings::InvalidReport { fault: ReportFault::UnexpectedNoQuorum }));
+        return Err(invalid_report(ReportFault::UnexpectedNoQuorum));
     }
     let max_bytes = match proves_itself {
         true => CONTENT_PROOF_BYTES_MAX,

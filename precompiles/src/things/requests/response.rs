@@ -7,20 +7,19 @@
 //!
 //! Gateways decode with [`READ_AT_SECONDS`] as the current time. The chain shifts such timestamps so that they are
 //! relative to the median of the gateways' observation times, and then applies the mapping's tolerances.
-use super::{MAPPING_FAILED, Request, TOO_LARGE, source::RequestSource};
+use super::{MAPPING_FAILED, Request, TOO_LARGE, current_thing, source::RequestSource};
 use crate::{
     Frame, prices,
-    semantics::{self, PayloadDecoder},
+    semantics::{self, PayloadDecoder, Provenance},
     things::{
         IThings::{self, Aggregation},
         Result, TrustLevel, custom,
-        entry::Thing,
         observations::{ThingObservations, load_decoder, message_time, unless_reverted},
         triggers::{AcceptedMessage, Inbox},
     },
 };
-use alloy_primitives::{Address, Bytes};
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, READ_AT_SECONDS, THINGS_ADDRESS};
+use alloy_primitives::Bytes;
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, READ_AT_SECONDS};
 use pervade_semantics::{DecodedPayload, Error, EventTime, TimeSource, ValueRejected};
 
 const READ_AT_MS: u64 = READ_AT_SECONDS * 1_000;
@@ -50,7 +49,7 @@ pub(super) fn resolve(
     let source = request.source(frame)?;
     let payload = match &source {
         RequestSource::Thing => result.clone(),
-        other => other.data(frame, request.id, result)?,
+        other => other.data(frame, request, result)?,
     };
     let mapping = request.mapping(frame)?;
     let max_bytes = usize::try_from(request.max_result_bytes(frame)?).unwrap_or(usize::MAX);
@@ -87,12 +86,11 @@ fn read_on_chain(
 ) -> Result<Option<ThingObservations>> {
     let (thing, mapping) = (request.thing(frame)?, request.mapping(frame)?);
     let Some(decoder) = load_decoder(frame, mapping)? else { return Ok(None) };
-    let payload_hash = frame.keccak(payload)?;
     if *source == RequestSource::Thing {
-        return ThingObservations::read(frame, thing, decoder, payload, payload_hash, observed_at_ms);
+        return unless_reverted(ThingObservations::read(frame, thing, decoder, payload, observed_at_ms));
     }
     let decoded = unless_reverted(decoder.read_document(frame, thing, payload, observed_at_ms))?;
-    Ok(decoded.map(|payload| ThingObservations { decoder, payload, payload_hash }))
+    Ok(decoded.map(|payload| ThingObservations { decoder, payload }))
 }
 
 /// Validates observations that gateways decoded. A non-canonical encoding is an invalid proof, however many gateways
@@ -132,27 +130,25 @@ fn read_by_gateways(
             }
         }
     }
-    let payload_hash = frame.keccak(encoded)?;
     let is_usable = payload.rejected.is_empty() || !payload.observations.is_empty();
-    Ok(is_usable.then_some(ThingObservations { decoder, payload, payload_hash }))
+    Ok(is_usable.then_some(ThingObservations { decoder, payload }))
 }
 
 /// Stores the outcome's observations as the thing's latest values and passes them on to its triggers.
 ///
-/// This does nothing if the affordance does not allow the mapping, the thing was registered again since the request was
-/// created, the trust level is below the thing's minimum, or the result rests on gateways that have changed since.
+/// This does nothing unless the thing's current description chose how the response is read. It also does nothing if the
+/// trust level is below the thing's minimum, or if the result rests on gateways that have changed since the request.
 pub(super) fn record(
     frame: &mut Frame<'_>,
     request: &Request,
     outcome: &RequestOutcome,
-    signers: &[Address],
     observed_at_ms: u64,
     inbox: &mut Inbox,
 ) -> Result<()> {
-    let Some(decoded) = outcome.decoded.as_ref().filter(|_| request.updates_latest()) else { return Ok(()) };
-    let id = request.thing(frame)?;
-    let Some(thing) = Thing::find(frame, id)? else { return Ok(()) };
-    if thing.generation() != request.generation(frame)? {
+    let listed_in = request.listed_in(frame)?;
+    let Some(decoded) = outcome.decoded.as_ref().filter(|_| listed_in != 0) else { return Ok(()) };
+    let (id, thing) = (request.thing(frame)?, current_thing(frame, request)?);
+    if thing.description_revision(frame)? != listed_in {
         return Ok(());
     }
     let trust_level = match request.aggregation() {
@@ -160,26 +156,20 @@ pub(super) fn record(
         Aggregation::Identical | Aggregation::Median => TrustLevel::Quorum,
         _ => TrustLevel::Device,
     };
-    if (trust_level as u8) < thing.trust_level() as u8 {
+    // The requester chooses the aggregation. It must not replace the signature of a thing that has a key with the word
+    // of a gateway, unless the owner has chosen to trust gateways.
+    let minimum = match thing.trust_level() {
+        TrustLevel::None if thing.key_type() != IThings::KeyType::None => TrustLevel::Device,
+        minimum => minimum,
+    };
+    if (trust_level as u8) < minimum as u8 {
         return Ok(());
     }
-    if trust_level != TrustLevel::Device {
-        // Otherwise an owner could open a request for its own gateways, and forge readings under a later binding grant.
-        if request.gateways(frame)? != thing.gateways(frame)? {
-            return Ok(());
-        }
-        let gateway = if trust_level == TrustLevel::Gateway { signers.first().copied() } else { None };
-        let (gateway, payload_hash) = (gateway.unwrap_or_default(), decoded.payload_hash);
-        let event = IThings::GatewayAttested {
-            thing: id,
-            payloadHash: payload_hash,
-            gateway,
-            trustLevel: trust_level,
-            sequence: 0,
-        };
-        frame.emit(THINGS_ADDRESS, &event)?;
+    // Otherwise an owner could open a request for its own gateways, and forge readings under a later binding grant.
+    if trust_level != TrustLevel::Device && request.gateways(frame)? != thing.gateways(frame)? {
+        return Ok(());
     }
-    decoded.record(frame, id, trust_level)?;
+    decoded.record(frame, id, Provenance { trust_level, possible_duplicate: false })?;
     let (mapping, time_ms) = (request.mapping(frame)?, message_time(frame, observed_at_ms).ms);
     inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(decoded));
     Ok(())

@@ -59,11 +59,12 @@ impl RequestSource {
     }
 
     /// Verifies the source's proof in a result, and returns the data that it contains.
-    pub(super) fn data(&self, frame: &mut Frame<'_>, request: U256, result: &Bytes) -> Result<Bytes> {
+    pub(super) fn data(&self, frame: &mut Frame<'_>, request: &Request, result: &Bytes) -> Result<Bytes> {
         match self {
             Self::Thing => Ok(result.clone()),
             Self::Provider(provider) => {
-                let nonce = digest_in(frame, &Fetch { requestId: request })?;
+                let signed = Fetch { requestHash: request.binding(frame)?.requestHash };
+                let nonce = digest_in(frame, &signed)?;
                 database::proved_data(frame, *provider, nonce, result)
             }
             Self::Content(range) => database::content_data(frame, range, result),

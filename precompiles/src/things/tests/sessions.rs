@@ -1,4 +1,7 @@
 //! Runs random calls by owners, consumers, gateways and other accounts against a simple model of the access rules.
+//!
+//! This model predicts the outcome of every call. `tests/precompiles/things/permissions` checks what members can do to
+//! each other.
 use super::host;
 use crate::{
     memory_host::{MemoryHost, NOW},
@@ -8,9 +11,9 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use alloy_sol_types::{SolCall, SolEvent, SolStruct, SolValue};
-use pervade_chainspec::params::{SAME_MESSAGE_SECONDS, THINGS_ADDRESS};
-use pervade_contracts::{DeviceMessage, Register, Takeover, digest};
+use alloy_sol_types::{SolCall, SolStruct, SolValue};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{DeviceMessage, Register, SigningDomain, digest, thing_name};
 use proptest::{prelude::*, test_runner::TestRunner};
 use secp256k1::{Message, PublicKey, Secp256k1, SecretKey, SignOnly};
 use std::{
@@ -45,7 +48,7 @@ fn public(key: u8) -> Bytes {
 }
 
 fn signed(key: u8, statement: &impl SolStruct) -> Bytes {
-    let message = Message::from_digest(digest(statement, 0).0);
+    let message = Message::from_digest(digest(statement, SigningDomain::default()).0);
     CURVE.sign_ecdsa(message, &secret(key)).serialize_compact().into()
 }
 
@@ -56,6 +59,7 @@ struct ModelThing {
     generation: u64,
     is_registered: bool,
     owner: Address,
+    offered_to: Option<Address>,
     key: Option<u8>,
     /// The minimum [`TrustLevel`].
     minimum: u8,
@@ -83,26 +87,18 @@ struct ModelTrigger {
     settled: u64,
 }
 
-/// The attestations of one payload: the time of the last one, the count per gateway, and the acceptances per trust
-/// level.
-#[derive(Default)]
-struct Attestations {
-    last: u64,
-    by_gateway: BTreeMap<Address, usize>,
-    accepted: BTreeMap<u8, usize>,
-}
-
 struct Session {
     host: MemoryHost,
     now: u64,
     things: BTreeMap<B256, ModelThing>,
     triggers: Vec<ModelTrigger>,
-    attestations: BTreeMap<(B256, u64, Vec<Address>, u8), Attestations>,
+    /// The thing with each ID that each account last received by transfer.
+    received: BTreeMap<(Address, String), B256>,
 }
 
 impl Session {
     fn new() -> Self {
-        Self { host: host(), now: NOW, things: BTreeMap::new(), triggers: Vec::new(), attestations: BTreeMap::new() }
+        Self { host: host(), now: NOW, things: BTreeMap::new(), triggers: Vec::new(), received: BTreeMap::new() }
     }
 
     fn call<C: SolCall>(&mut self, caller: Address, call: &C) -> Option<C::Return> {
@@ -110,10 +106,10 @@ impl Session {
         output.ok().map(|output| C::abi_decode_returns(&output).unwrap())
     }
 
-    /// Returns the name of a thing. It depends on the ID and, for a thing without a key, on the registering account.
-    fn name(target: u8, registrar: Address, has_key: bool) -> B256 {
-        let id = IDS[usize::from(target) % IDS.len()];
-        if has_key { keccak256(id) } else { keccak256((registrar, id.to_owned()).abi_encode_params()) }
+    /// Returns the name that an ID has for an account: that of the thing it received, or else one of its own.
+    fn name(&self, owner: Address, id: &str) -> B256 {
+        let received = self.received.get(&(owner, id.to_owned())).filter(|name| self.things[*name].owner == owner);
+        received.copied().unwrap_or_else(|| thing_name(owner, id))
     }
 
     /// Picks one of the known names, or zero if there is none.
@@ -133,43 +129,29 @@ impl Session {
             11 => self.resume_trigger(by, target),
             12..=14 => self.publish_signed(by, self.any(target), variant),
             15..=17 => self.publish_attested(by, self.any(target), variant),
-            18 => self.now += u64::from(variant),
+            18 | 19 => self.accept(by, self.any(target)),
+            20 => self.now += u64::from(variant),
             _ => self.run_actions(),
         }
     }
 
     fn register(&mut self, by: Address, target: u8, variant: u8) {
         let key = (variant & 1 == 0).then_some(variant >> 1 & 1);
-        // Without a key, the caller can instead name a retired thing that it owned last.
-        let named = (key.is_none() && variant & 2 != 0).then(|| self.any(variant >> 2));
         let id = IDS[usize::from(target) % IDS.len()].to_owned();
-        let thing = named.unwrap_or_else(|| Self::name(target, by, key.is_some()));
+        let thing = self.name(by, &id);
         let known = self.things.entry(thing).or_default();
         let next = known.generation + 1;
-        // The signature is either the correct one, or one that was made for another owner or generation.
-        let other = account(variant >> 4);
-        let possession = key.map(|key| match variant >> 2 & 3 {
-            0 => signed(key, &Register { id: id.clone(), owner: by }),
-            1 => signed(key, &Takeover { id: id.clone(), owner: by, generation: next }),
-            2 => signed(key, &Takeover { id: id.clone(), owner: by, generation: known.generation }),
-            _ => signed(key, &Register { id: id.clone(), owner: other }),
-        });
-        let is_free = known.generation == 0 || known.owner == by;
-        let is_authorized = match (key, variant >> 2 & 3) {
-            (None, _) if named.is_some() => known.generation > 0 && known.owner == by && known.id == id,
-            (None, _) => is_free,
-            (Some(_), 0) => is_free,
-            (Some(_), 1) => !is_free && known.key == key,
-            (Some(_), 2) => false,
-            (Some(_), _) => is_free && other == by,
-        };
-        let may = !known.is_registered && is_authorized;
+        // The signature is sometimes made for another owner.
+        let owner = if variant & 4 == 0 { by } else { account(variant >> 4) };
+        let possession = key.map(|key| signed(key, &Register { id: id.clone(), owner }));
+        let is_free = !known.is_registered && (known.generation == 0 || known.owner == by);
+        let may = is_free && (key.is_none() || owner == by);
         let call = abi::registerCall {
             id,
             keyType: if key.is_some() { KeyType::Secp256k1 } else { KeyType::None },
             key: key.map(public).unwrap_or_default(),
             description: DESCRIPTION.into(),
-            possession: possession.or(named.map(Bytes::from)).unwrap_or_default(),
+            possession: possession.unwrap_or_default(),
         };
         if may {
             let id = call.id.clone();
@@ -190,7 +172,7 @@ impl Session {
         if let Some(known) = known {
             match operation {
                 3 => known.key = key,
-                4 => known.owner = owner,
+                4 => known.offered_to = Some(owner),
                 _ => known.is_registered = false,
             }
         }
@@ -200,11 +182,28 @@ impl Session {
                 let key = key.map(public).unwrap_or_default();
                 self.call(by, &abi::rotateKeyCall { thing, keyType: key_type, key }).is_some()
             }
-            4 => self.call(by, &abi::transferThingCall { thing, owner }).is_some(),
+            4 => self.call(by, &abi::offerTransferCall { thing, to: owner }).is_some(),
             _ => self.call(by, &abi::retireCall { thing }).is_some(),
         };
-        assert_eq!(done, may, "rotateKey, transferThing, retire");
-        if may {
+        assert_eq!(done, may, "rotateKey, offerTransfer, retire");
+        if may && operation != 4 {
+            self.review_triggers(thing, None);
+        }
+    }
+
+    fn accept(&mut self, by: Address, thing: B256) {
+        let offered = self.things.get(&thing).filter(|known| known.is_registered && known.offered_to == Some(by));
+        let next = offered.map(|known| (known.id.clone(), known.generation + 1)).filter(|(id, _)| {
+            let own = self.name(by, id);
+            own == thing || !self.things.get(&own).is_some_and(|known| known.is_registered && known.owner == by)
+        });
+        let offer = self.call(by, &abi::transferOfferOfCall { thing }).map_or(0, |offered| offered.offer);
+        let done = self.call(by, &abi::acceptTransferCall { thing, offer, description: DESCRIPTION.into() });
+        assert_eq!(done.is_some(), next.is_some(), "acceptTransfer");
+        if let Some((id, generation)) = next {
+            self.received.insert((by, id.clone()), thing);
+            self.things
+                .insert(thing, ModelThing { id, generation, is_registered: true, owner: by, ..ModelThing::default() });
             self.review_triggers(thing, None);
         }
     }
@@ -232,7 +231,7 @@ impl Session {
                 && owner.is_none_or(|owner| owner == trigger.owner)
         };
         for trigger in self.triggers.iter_mut().filter(is_affected) {
-            if !known.is_registered {
+            if !known.is_registered || known.generation != trigger.generation {
                 trigger.status = TriggerStatus::Ended;
             } else if !known.allows_watch(trigger.owner, self.now) {
                 trigger.status = TriggerStatus::Suspended;
@@ -358,35 +357,13 @@ impl Session {
         let accepted = self.call(by, &abi::publishCall { message }).is_some();
         let known = self.things.entry(thing).or_default();
         let minimum = known.minimum;
-        let counts_by_rule = [TrustLevel::Gateway as u8, TrustLevel::Quorum as u8].contains(&minimum);
-        let may = known.is_registered && counts_by_rule && known.gateways.contains(&by);
-        assert!(may || !accepted, "an account that may not attest published a message");
-        if !accepted {
-            // A gateway can be rejected for repeating a payload, but not if it is the only gateway.
-            assert!(!may || known.gateways.len() > 1, "publish by the only gateway");
-            return;
+        let is_enough =
+            minimum == TrustLevel::Gateway as u8 || (minimum == TrustLevel::Quorum as u8 && known.gateways.len() == 1);
+        let may = known.is_registered && is_enough && known.gateways.contains(&by);
+        assert_eq!(accepted, may, "publish, unsigned");
+        if may {
+            self.expect_firings(thing, minimum);
         }
-        let needed = if minimum == TrustLevel::Gateway as u8 { 1 } else { known.gateways.len() * 2 / 3 + 1 };
-        let attestations =
-            self.attestations.entry((thing, known.generation, known.gateways.clone(), payload)).or_default();
-        if self.now > attestations.last + SAME_MESSAGE_SECONDS {
-            // By now, the same payload is a new message.
-            *attestations = Attestations::default();
-        }
-        attestations.last = self.now;
-        *attestations.by_gateway.entry(by).or_default() += 1;
-        let attested =
-            self.host.logs.iter().find(|(topics, _)| topics[0] == abi::GatewayAttested::SIGNATURE_HASH).unwrap();
-        let attested = abi::GatewayAttested::decode_raw_log(attested.0.iter().copied(), &attested.1).unwrap();
-        if attested.trustLevel == TrustLevel::None {
-            return;
-        }
-        assert_eq!(attested.trustLevel as u8, minimum);
-        let accepted = attestations.accepted.entry(minimum).or_default();
-        *accepted += 1;
-        let agree = attestations.by_gateway.values().filter(|by_gateway| **by_gateway >= *accepted).count();
-        assert!(agree >= needed, "{agree} of {needed} gateways attested acceptance number {accepted}");
-        self.expect_firings(thing, minimum);
     }
 
     /// Updates the model's triggers for a message that was accepted with this trust level.
@@ -425,11 +402,13 @@ impl Session {
             let known = &self.things[&thing];
             assert_eq!(output.is_some(), known.is_registered);
             let Some(output) = output else { continue };
+            let resolve = abi::resolveCall { owner: known.owner, id: known.id.clone() };
             let key = known.key.map(public).unwrap_or_default();
             assert_eq!((output.owner, output.generation, output.key), (known.owner, known.generation, key));
             let (minimum, gateways) = (known.minimum, known.gateways.clone());
             let grants: Vec<_> =
                 (0..ACCOUNTS).map(|target| known.grants.get(&account(target)).copied().unwrap_or_default()).collect();
+            assert_eq!(self.call(anyone, &resolve), Some(thing));
             assert_eq!(self.call(anyone, &abi::minTrustLevelOfCall { thing }).unwrap() as u8, minimum);
             assert_eq!(self.call(anyone, &abi::gatewaysOfCall { thing }).unwrap(), gateways);
             for (target, grant) in (0..ACCOUNTS).zip(grants) {
@@ -447,7 +426,7 @@ impl Session {
 }
 
 fn check_many(sessions: u32) {
-    let choice = (0u8..20, 0..ACCOUNTS, any::<u8>(), any::<u8>());
+    let choice = (0u8..22, 0..ACCOUNTS, any::<u8>(), any::<u8>());
     let mut runner = TestRunner::new(ProptestConfig { cases: sessions, ..ProptestConfig::default() });
     let checked = runner.run(&prop::collection::vec(choice, 1..200), |choices| {
         let mut session = Session::new();

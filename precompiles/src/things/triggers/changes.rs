@@ -2,7 +2,8 @@
 //!
 //! The triggers on the thing itself, and on the fleet of an instance, are notified at once. A fleet can have any number
 //! of triggers on its instances, so those compare the fleet's *revision* with their own before they evaluate anything.
-//! A retired fleet has no further messages, so a *sweep* in the end-of-block phase ends them instead.
+//! They receive no further messages once the fleet is retired or transferred, so a *sweep* in the end-of-block phase
+//! ends them instead.
 use super::{
     list::{TriggerList, Watched},
     record::Trigger,
@@ -43,13 +44,13 @@ pub(in crate::things) fn granted(frame: &mut Frame<'_>, name: B256, thing: &Thin
     }
 }
 
-/// Ends the triggers on a thing or fleet that has just been retired.
-pub(in crate::things) fn retired(frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Result<()> {
+/// Ends the triggers on a thing or fleet that has just been retired or transferred. `thing` has the old generation.
+pub(in crate::things) fn generation_ended(frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Result<()> {
     visit(frame, own_list(name, thing), None, None)?;
     visit(frame, Watched::fleet_of(thing), None, Some(name))?;
     if thing.kind() == EntryKind::Fleet {
-        let number = thing.fleet_number(frame)?;
-        continue_sweep(frame, thing.owner(), number)?;
+        let key = sweep_key(frame, thing)?;
+        continue_sweep(frame, thing.owner(), key)?;
     }
     Ok(())
 }
@@ -88,25 +89,31 @@ pub(super) fn inherited_revision(frame: &mut Frame<'_>, thing: &Thing) -> Result
     Ok(frame.load(THINGS_ADDRESS, slot)?.saturating_to())
 }
 
+/// Returns the key of the triggers on a fleet's instances: its number, with its generation in bits 64-127.
+fn sweep_key(frame: &mut Frame<'_>, thing: &Thing) -> Result<U256> {
+    Ok(thing.fleet_number(frame)? | U256::from(thing.settings().generation()).wrapping_shl(64))
+}
+
 /// Records a new trigger on an instance for the sweep.
 pub(super) fn add_instance_trigger(frame: &mut Frame<'_>, instance: &Thing, id: U256) -> Result<()> {
-    let slot = fleet_slot(frame, INSTANCE_TRIGGERS, instance)?;
+    let key = sweep_key(frame, instance)?;
+    let slot = frame.mapping_of(INSTANCE_TRIGGERS, key)?;
     let (length, first) = (frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>(), frame.elements(slot)?);
     frame.store(THINGS_ADDRESS, offset(first, length), id)?;
     frame.store(THINGS_ADDRESS, slot, U256::from(length.saturating_add(1)))
 }
 
-fn continue_sweep(frame: &mut Frame<'_>, payer: Address, fleet_number: U256) -> Result<()> {
-    let slot = frame.mapping_of(INSTANCE_TRIGGERS, fleet_number)?;
+fn continue_sweep(frame: &mut Frame<'_>, payer: Address, key: U256) -> Result<()> {
+    let slot = frame.mapping_of(INSTANCE_TRIGGERS, key)?;
     if frame.load(THINGS_ADDRESS, slot)?.is_zero() {
         return Ok(());
     }
-    queue::push(frame, payer, QueueEntry::Sweep(fleet_number))
+    queue::push(frame, payer, QueueEntry::Sweep(key))
 }
 
-/// Ends one trigger on the instances of a retired fleet, and queues the next step of the sweep.
-pub(in crate::things) fn sweep(frame: &mut Frame<'_>, payer: Address, fleet_number: U256) -> Result<()> {
-    let slot = frame.mapping_of(INSTANCE_TRIGGERS, fleet_number)?;
+/// Ends one trigger on the instances of a retired or transferred fleet, and queues the next step of the sweep.
+pub(in crate::things) fn sweep(frame: &mut Frame<'_>, payer: Address, key: U256) -> Result<()> {
+    let slot = frame.mapping_of(INSTANCE_TRIGGERS, key)?;
     let length = frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>().saturating_sub(1);
     let last = offset(frame.elements(slot)?, length);
     let id = frame.load(THINGS_ADDRESS, last)?;
@@ -116,5 +123,5 @@ pub(in crate::things) fn sweep(frame: &mut Frame<'_>, payer: Address, fleet_numb
         trigger.catch_up(frame)?;
         trigger.save(frame)?;
     }
-    continue_sweep(frame, payer, fleet_number)
+    continue_sweep(frame, payer, key)
 }

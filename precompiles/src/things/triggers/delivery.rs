@@ -87,6 +87,20 @@ impl Trigger {
         self.save(frame)
     }
 
+    /// Stops the trigger without a notice, because its owner may not run scheduled calls. A suspended trigger keeps its
+    /// queue until it is resumed.
+    pub(in crate::things) fn forbid(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        match self.status {
+            TriggerStatus::Active => self.suspend(frame, SuspensionReason::NotAuthorized)?,
+            TriggerStatus::Ended => {
+                self.outbox.discard();
+            }
+            _ => {}
+        }
+        (self.outbox.is_held, self.outbox.closing) = (true, Closing::None);
+        Ok(())
+    }
+
     /// Stops delivering the queue, because the owner cannot pay for its next call.
     fn hold(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         match self.status {

@@ -19,7 +19,7 @@ use crate::{
     Access, Frame, PrecompileError,
     things::{
         IThings::{self, SuspensionReason},
-        Result, balances,
+        Result, balances, quotas,
     },
 };
 use alloy_primitives::{Address, Bytes, Log, U256};
@@ -82,6 +82,8 @@ struct Evaluation {
 struct Bill {
     /// The owner's free balance in wei before the evaluation.
     balance: U256,
+    /// The gas left in the owner's quota before the evaluation. The owner's first step loads it.
+    quota: Option<u64>,
     gas: u64,
 }
 
@@ -158,7 +160,7 @@ impl Evaluation {
         let before = frame.gas_left();
         let trigger = Trigger::load(frame, id)?;
         if let Entry::Vacant(entry) = self.bills.entry(trigger.owner) {
-            entry.insert(Bill { balance: balances::load(frame, trigger.owner)?.0, gas: SETTLEMENT_GAS });
+            entry.insert(Bill { balance: balances::load(frame, trigger.owner)?.0, quota: None, gas: SETTLEMENT_GAS });
             self.reserved = self.reserved.saturating_add(SETTLEMENT_GAS);
         }
         self.reserved = self.reserved.saturating_add(SKIP_GAS);
@@ -172,9 +174,14 @@ impl Evaluation {
         }
     }
 
-    fn can_pay(&self, frame: &Frame<'_>, owner: Address) -> bool {
-        let needed = |bill: &Bill| cost(bill.gas.saturating_add(EVALUATION_BALANCE_GAS), frame.call().base_fee);
-        self.bills.get(&owner).is_some_and(|bill| bill.balance >= needed(bill))
+    fn can_pay(&mut self, frame: &mut Frame<'_>, owner: Address) -> Result<bool> {
+        let Some(bill) = self.bills.get_mut(&owner) else { return Ok(false) };
+        let quota = match bill.quota {
+            Some(quota) => quota,
+            None => *bill.quota.insert(quotas::evaluation_left(frame, owner)?),
+        };
+        let gas = bill.gas.saturating_add(EVALUATION_BALANCE_GAS);
+        Ok(gas <= quota && bill.balance >= cost(gas, frame.call().base_fee))
     }
 
     fn run(&mut self, frame: &mut Frame<'_>, jobs: Vec<Job<'_>>) -> Result<()> {
@@ -183,7 +190,7 @@ impl Evaluation {
             let before = frame.gas_left();
             let has_budget = self.fits(frame, STEP_GAS_MAX, EVALUATION_GAS_MAX);
             if has_budget {
-                let can_pay = self.can_pay(frame, job.trigger.owner);
+                let can_pay = self.can_pay(frame, job.trigger.owner)?;
                 job.step(frame, can_pay)?;
             } else {
                 let (thing, messages) = (job.trigger.config.thing, job.messages_left());
@@ -206,6 +213,7 @@ impl Evaluation {
         let (mut billed_gas, mut paid) = (0u64, U256::ZERO);
         for (owner, bill) in &self.bills {
             billed_gas = billed_gas.saturating_add(bill.gas);
+            quotas::take_evaluation(frame, *owner, bill.gas)?;
             let wei = cost(bill.gas, frame.call().base_fee).min(bill.balance);
             if balances::take(frame, *owner, wei)? {
                 paid = paid.saturating_add(wei);

@@ -126,7 +126,7 @@ pub(in crate::things) fn resume_trigger(
     let Some(things) = trigger.things(frame)?.filter(|_| trigger.status == TriggerStatus::Suspended) else {
         return Err(custom(&IThings::TriggerEnded { triggerId: id }));
     };
-    if !trigger.may_watch(frame, &things)? {
+    if !trigger.may_watch(frame, &things)? || !quotas::may_run(frame, owner)? {
         return Err(not_authorized(owner));
     }
     check_fee_cap(frame, &trigger.config)?;

@@ -86,7 +86,7 @@ fn check(name: &str, model: &Path, program: String, payload: Bytes) {
     let message = IThings::Message { observedAtMs: NOW * 1_000, payload, ..message(thing, mapping, "") };
     assert_eq!(attest(&mut harness, RELAYER, &message).0, 0, "{name}");
     let observed = harness.logs.iter().filter_map(|log| ISemantics::Observed::decode_log(log).ok());
-    let mut values: Vec<_> = observed.map(|event| event.data.observation).collect();
+    let mut values: Vec<_> = observed.flat_map(|event| event.observations()).collect();
     assert!(!values.is_empty(), "{name}");
     // Check one value of each subject and kind.
     let mut seen = BTreeSet::new();

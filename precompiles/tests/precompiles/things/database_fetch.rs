@@ -1,6 +1,7 @@
 //! Tests that the Contract Database verifies fetched data before it reaches the callback.
 use super::{
     Device, OTHER, OWNER, RELAYER,
+    mapped_responses::{PROGRAM, define_listed, latest},
     requests::{gateway, invalid_proof, read, report, response, run_scheduled, status},
     revert_of, send,
 };
@@ -18,7 +19,7 @@ use pervade_contracts::{
     IThings::{self, Aggregation, Status},
     digest,
 };
-use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, START, forwarder};
+use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, START, forwarder};
 
 /// A contract that forwards its calldata to the Contract Database.
 const FETCHER: Address = Address::repeat_byte(0xc2);
@@ -139,6 +140,19 @@ fn callback_receives_payload_of_signed_message() {
 }
 
 #[test]
+fn consumers_provider_cannot_choose_what_the_thing_reports() {
+    let (mut harness, device) = prepared();
+    let (model, mapping) = define_listed(&mut harness, &device, PROGRAM);
+    let own = Provider::new(1);
+    let provider = set_provider(&mut harness, ProviderKind::Signed, device.thing(), vec![own.cose_key()], Bytes::new());
+    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
+    let id = fetch(&mut harness, provider, params).unwrap();
+    deliver(&mut harness, id, &own.sign(br#"{"t": 99}"#)).unwrap();
+    assert_eq!(status(&mut harness, id), (Status::Settled, 0));
+    assert_eq!(latest(&mut harness, device.thing(), model), None);
+}
+
+#[test]
 fn quorum_provider_needs_more_than_two_thirds_of_its_keys() {
     let (mut harness, device) = prepared();
     let providers: Vec<_> = (1..=4).map(Provider::new).collect();
@@ -165,14 +179,12 @@ fn attestation_is_bound_to_request_and_yields_its_claims() {
     let first = fetch(&mut harness, provider, read(&device, Aggregation::Gateway)).unwrap();
     let second = fetch(&mut harness, provider, read(&device, Aggregation::Gateway)).unwrap();
     // {10: nonce, 100: 21}
-    let claims = |id| {
-        let nonce = digest(&Fetch { requestId: id }, CHAIN_ID);
-        [&hex!("a20a5820")[..], nonce.as_slice(), &hex!("186415")].concat()
-    };
-    let token = enclave.sign(&claims(first));
+    let nonce = digest(&Fetch { requestHash: harness.request_hash(first) }, DOMAIN);
+    let claims = [&hex!("a20a5820")[..], nonce.as_slice(), &hex!("186415")].concat();
+    let token = enclave.sign(&claims);
     assert_eq!(deliver(&mut harness, second, &token), Err(invalid_evidence()), "the token is for another request");
     deliver(&mut harness, first, &token).unwrap();
-    assert_eq!(run_scheduled(&mut harness, true), [callback(first, &claims(first))]);
+    assert_eq!(run_scheduled(&mut harness, true), [callback(first, &claims)]);
 }
 
 #[test]

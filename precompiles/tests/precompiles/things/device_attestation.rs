@@ -3,21 +3,21 @@ use super::{
     CONTRACT, Device, OWNER,
     database_fetch::Provider,
     harness,
-    requests::{invalid_proof, read, report, response, status, submit},
+    requests::{device_response, invalid_proof, read, report_signed, status, submit},
     send,
 };
-use alloy_primitives::{U256, hex, keccak256};
+use alloy_primitives::{U256, hex};
 use ed25519_dalek::Signer as _;
 use pervade_contracts::{
     IThings::{self, Aggregation, Status},
-    Register, SignedResponse, ThingResponse, digest,
+    Register, SignedResponse, digest,
 };
-use pervade_evm_ext::test_utils::{CHAIN_ID, Harness, START};
+use pervade_evm_ext::test_utils::{DOMAIN, Harness, START};
 
 /// Registers a device with this key and lets the contract read it.
 fn registered(harness: &mut Harness, key: &Provider) -> Device {
     let device = Device::new(7);
-    let possession = digest(&Register { id: device.id.clone(), owner: OWNER }, CHAIN_ID);
+    let possession = digest(&Register { id: device.id.clone(), owner: OWNER }, DOMAIN);
     let registration = IThings::registerCall {
         keyType: IThings::KeyType::Ed25519,
         key: key.0.verifying_key().as_bytes().to_vec().into(),
@@ -31,18 +31,11 @@ fn registered(harness: &mut Harness, key: &Provider) -> Device {
 }
 
 /// Returns a response whose signature is an attestation token with the claims `{4: expiry, 10: nonce}`.
-fn attested(device: &Device, key: &Provider, id: U256, expires_s: u64) -> SignedResponse {
-    let base = response(&device.signer, id, 0, b"on");
-    let signed = ThingResponse {
-        requestId: id,
-        attempt: base.attempt,
-        code: 0,
-        resultHash: keccak256(b"on"),
-        observedAtMs: base.observedAtMs,
-    };
-    let nonce = digest(&signed, CHAIN_ID);
+fn attested(harness: &mut Harness, device: &Device, key: &Provider, id: U256, expires_s: u64) -> SignedResponse {
+    let base = device_response(&device.signer, id, 0, b"on");
+    let nonce = base.digest(harness.request_hash(id));
     let claims = [&hex!("a2041b")[..], &expires_s.to_be_bytes(), &hex!("0a5820"), nonce.as_slice()].concat();
-    SignedResponse { signature: key.sign(&claims).into(), ..base }
+    SignedResponse { signature: key.sign(&claims).into(), ..base.fields }
 }
 
 #[test]
@@ -52,17 +45,17 @@ fn accepts_attested_response_until_token_expires() {
     let device = registered(&mut harness, &key);
     let id = submit(&mut harness, read(&device, Aggregation::Attested)).unwrap();
     let other = submit(&mut harness, read(&device, Aggregation::Attested)).unwrap();
-    let expired = attested(&device, &key, id, START);
-    assert_eq!(report(&mut harness, id, 0, b"on", vec![expired]), Err(invalid_proof()));
-    let wrong_key = attested(&device, &Provider::new(4), id, START + 1);
-    assert_eq!(report(&mut harness, id, 0, b"on", vec![wrong_key]), Err(invalid_proof()));
-    let good = attested(&device, &key, id, START + 1);
+    let expired = attested(&mut harness, &device, &key, id, START);
+    assert_eq!(report_signed(&mut harness, id, 0, b"on", vec![expired]), Err(invalid_proof()));
+    let wrong_key = attested(&mut harness, &device, &Provider::new(4), id, START + 1);
+    assert_eq!(report_signed(&mut harness, id, 0, b"on", vec![wrong_key]), Err(invalid_proof()));
+    let good = attested(&mut harness, &device, &key, id, START + 1);
     assert_eq!(
-        report(&mut harness, other, 0, b"on", vec![good.clone()]),
+        report_signed(&mut harness, other, 0, b"on", vec![good.clone()]),
         Err(invalid_proof()),
         "the token is for another request"
     );
-    assert_eq!(report(&mut harness, id, 0, b"off", vec![good.clone()]), Err(invalid_proof()), "another result");
-    report(&mut harness, id, 0, b"on", vec![good]).unwrap();
+    assert_eq!(report_signed(&mut harness, id, 0, b"off", vec![good.clone()]), Err(invalid_proof()), "another result");
+    report_signed(&mut harness, id, 0, b"on", vec![good]).unwrap();
     assert_eq!(status(&mut harness, id), (Status::Settled, 0));
 }

@@ -1,12 +1,12 @@
 //! Tests of the time that messages and their observations get.
 use super::{
     Device, OWNER, RELAYER,
-    gateway_attestation::{GATEWAYS, attest, message, sensor},
+    gateway_attestation::{attest, message, sensor},
     harness,
     mapped_responses::define,
     send,
 };
-use alloy_primitives::{Address, B256, U256, keccak256};
+use alloy_primitives::{B256, U256, keccak256};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     ISemantics::{self, TimeSource},
@@ -72,47 +72,4 @@ fn signed_message_from_a_reset_clock_gets_the_block_time() {
     };
     assert_eq!(publish(1, NOW_MS - 5, br#"{"t": 4}"#), (4, NOW_MS - 5, TimeSource::Message));
     assert_eq!(publish(2, 4_000, br#"{"t": 25}"#), (25, NOW_MS, TimeSource::Fallback));
-}
-
-#[test]
-fn dishonest_gateways_cannot_move_the_quorum_time_outside_the_honest_arrival_times() {
-    // Ten gateways need seven votes, whose times span two words.
-    for (count, quorum, dishonest) in [(4u8, 3u64, 1), (10, 7, 3)] {
-        for (lie_ms, first_liar) in
-            [0, NOW_MS + 30_000].into_iter().flat_map(|lie| (0..quorum).map(move |at| (lie, at)))
-        {
-            let mut harness = harness();
-            let (model, mapping) = define(&mut harness, UNTIMED);
-            let gateways: Vec<_> = (0..count).map(|index| Address::repeat_byte(0xe0 + index)).collect();
-            let thing = sensor(&mut harness, &gateways, TrustLevel::Quorum);
-            let honest = NOW_MS - 5_000..NOW_MS - 5_000 + quorum;
-            for (gateway, index) in gateways.iter().zip(0..quorum) {
-                let lies = (index + quorum - first_liar) % quorum < dishonest;
-                let time_ms = if lies { lie_ms } else { honest.start + index };
-                attest(&mut harness, *gateway, &arrived_at(time_ms, thing, mapping, r#"{"t": 4}"#));
-                harness.next_block(3);
-            }
-            let (_, time_ms, source) = latest(&mut harness, thing, model);
-            assert!(honest.contains(&time_ms), "{time_ms} with {lie_ms} from vote {first_liar} of {quorum}");
-            assert_eq!(source, TimeSource::Message);
-        }
-    }
-}
-
-#[test]
-fn quorum_time_keeps_the_order_of_messages_despite_clock_skew() {
-    let mut harness = harness();
-    let (model, mapping) = define(&mut harness, UNTIMED);
-    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
-    let mut vote = |voters: &[usize], time_ms, payload| {
-        for voter in voters {
-            attest(&mut harness, GATEWAYS[*voter], &arrived_at(time_ms, thing, mapping, payload));
-        }
-        latest(&mut harness, thing, model)
-    };
-    assert_eq!(vote(&[0, 1, 2], NOW_MS, r#"{"t": 1}"#), (1, NOW_MS, TimeSource::Message));
-    assert_eq!(vote(&[0, 1, 2], NOW_MS - 500, r#"{"t": 2}"#), (2, NOW_MS, TimeSource::Message));
-    vote(&[0, 1], NOW_MS + 900, r#"{"t": 3}"#);
-    vote(&[0, 1, 2], NOW_MS + 400, r#"{"t": 4}"#);
-    assert_eq!(vote(&[3], NOW_MS + 900, r#"{"t": 3}"#), (4, NOW_MS + 400, TimeSource::Message));
 }

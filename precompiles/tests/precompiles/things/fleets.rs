@@ -75,15 +75,15 @@ fn instances_are_transferred_and_retired_with_their_fleet() {
     let name = fleet(&mut harness, &[RELAYER], TrustLevel::Gateway);
     let thing = enroll(&mut harness, OWNER, name, "1").unwrap();
     assert!(
-        revert_of(&mut harness, OWNER, &IThings::transferThingCall { thing, owner: OTHER }).reason().contains("fleet")
+        revert_of(&mut harness, OWNER, &IThings::offerTransferCall { thing, to: OTHER }).reason().contains("fleet")
     );
     send(&mut harness, OWNER, &IThings::retireCall { thing: name }).unwrap();
     assert_eq!(fleet(&mut harness, &[RELAYER], TrustLevel::Gateway), name);
     assert!(revert_of(&mut harness, OWNER, &IThings::thingOfCall { thing }).is(&IThings::UnknownThing { thing }));
     assert_eq!(enroll(&mut harness, OWNER, name, "1"), Some(thing));
-    send(&mut harness, OWNER, &IThings::transferThingCall { thing: name, owner: OTHER }).unwrap();
+    super::transfer(&mut harness, name, OWNER, OTHER);
     let found = send(&mut harness, OWNER, &IThings::thingOfCall { thing }).unwrap();
-    assert_eq!((found.owner, found.generation), (OTHER, 2));
+    assert_eq!((found.owner, found.generation), (OTHER, 4), "two enrollments, and two later generations of the fleet");
     assert!(
         revert_of(&mut harness, OWNER, &IThings::retireCall { thing })
             .is(&IPrecompile::NotAuthorized { caller: OWNER })
@@ -114,9 +114,9 @@ fn quorum_trust_level_requires_quorum_to_enroll() {
     let mut harness = harness();
     let fleet = fleet(&mut harness, &GATEWAYS, TrustLevel::Quorum);
     send(&mut harness, OWNER, &IThings::setEnrollmentQuotaCall { fleet, quota: 9, prefix: String::new() }).unwrap();
-    let enrolled = [3, 3, 3, 0, 1, 2].map(|index| enroll(&mut harness, GATEWAYS[index], fleet, "1").is_some());
-    assert_eq!(enrolled, [false, false, false, false, true, false]);
-    assert_eq!(send(&mut harness, OTHER, &IThings::enrollmentQuotaOfCall { fleet }).unwrap().quota, 8);
+    assert!(
+        revert_of(&mut harness, GATEWAYS[0], &enrollment(fleet, "1")).is(&IThings::QuorumRequired { thing: fleet })
+    );
 }
 
 #[test]

@@ -4,8 +4,8 @@ use super::{
     triggers::run_scheduled,
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
-use alloy_sol_types::{SolEvent, SolValue};
-use pervade_chainspec::params::{SAME_MESSAGE_SECONDS, SEMANTICS_ADDRESS};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     IPrecompile, ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
@@ -50,9 +50,11 @@ pub(super) fn message(thing: B256, mapping: B256, payload: &str) -> IThings::Mes
 /// level.
 pub(super) fn attest(harness: &mut Harness, gateway: Address, message: &IThings::Message) -> (u16, Option<TrustLevel>) {
     let codes = send(harness, gateway, &IThings::publishBatchCall { messages: vec![message.clone()] }).unwrap();
-    let events = harness.logs.iter().filter_map(|log| IThings::GatewayAttested::decode_log(log).ok());
-    let counted = events.map(|event| event.trustLevel).find(|trust_level| *trust_level != TrustLevel::None);
-    (codes[0], counted)
+    let trust_level = |log| match ISemantics::Observed::from_log(log) {
+        Some(observed) => TrustLevel::try_from(observed.trustLevel as u8).ok(),
+        None => IThings::MessageAttested::decode_log(log).ok().map(|event| event.trustLevel),
+    };
+    (codes[0], harness.logs.iter().find_map(trust_level))
 }
 
 fn latest(harness: &mut Harness, thing: B256, model: B256) -> Option<(i64, u64, u8)> {
@@ -65,49 +67,6 @@ fn latest(harness: &mut Harness, thing: B256, model: B256) -> Option<(i64, u64, 
 }
 
 const PROGRAM: &str = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "Cel"}]}"#;
-
-#[test]
-fn keyless_thing_id_is_scoped_to_registering_account() {
-    let mut harness = harness();
-    let call = without_key("urn:example:cellar");
-    let thing = send(&mut harness, OWNER, &call).unwrap();
-    assert_eq!(thing, keccak256((OWNER, "urn:example:cellar".to_owned()).abi_encode_params()));
-    let others = send(&mut harness, OTHER, &call).unwrap();
-    assert_ne!(others, thing);
-    let found = send(&mut harness, OTHER, &IThings::thingOfCall { thing }).unwrap();
-    assert_eq!((found.id.as_str(), found.owner, found.keyType), ("urn:example:cellar", OWNER, KeyType::None));
-    // Only the last owner can register it again.
-    send(&mut harness, OWNER, &IThings::transferThingCall { thing, owner: OTHER }).unwrap();
-    send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
-    assert!(revert_of(&mut harness, OWNER, &call).is(&IPrecompile::NotAuthorized { caller: OWNER }));
-    for wrong in [
-        IThings::registerCall { key: Device::new(1).key(), ..without_key("urn:x:1") },
-        IThings::registerCall { possession: vec![1; 65].into(), ..without_key("urn:x:1") },
-    ] {
-        assert!(revert_of(&mut harness, OWNER, &wrong).is(&IThings::InvalidProof {}));
-    }
-}
-
-#[test]
-fn last_owner_can_reregister_retired_keyless_thing() {
-    let mut harness = harness();
-    let thing = send(&mut harness, OWNER, &without_key("urn:example:cellar")).unwrap();
-    let named = |id: &str, name: B256| IThings::registerCall { possession: name.into(), ..without_key(id) };
-    let again = named("urn:example:cellar", thing);
-    send(&mut harness, OWNER, &IThings::transferThingCall { thing, owner: OTHER }).unwrap();
-    assert!(revert_of(&mut harness, OTHER, &again).is(&IPrecompile::NotAuthorized { caller: OTHER }), "not retired");
-    send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
-    for unauthorized in [OWNER, RELAYER] {
-        assert!(revert_of(&mut harness, unauthorized, &again).is(&IPrecompile::NotAuthorized { caller: unauthorized }));
-    }
-    // Rejected: another ID under this hash, and an unused hash that belongs to the namespace of things with keys.
-    for wrong in [named("urn:example:attic", thing), named("urn:example:attic", keccak256("urn:example:attic"))] {
-        assert!(revert_of(&mut harness, OTHER, &wrong).is(&IThings::InvalidProof {}));
-    }
-    assert_eq!(send(&mut harness, OTHER, &again).unwrap(), thing);
-    let found = send(&mut harness, OWNER, &IThings::thingOfCall { thing }).unwrap();
-    assert_eq!((found.id.as_str(), found.owner, found.generation), ("urn:example:cellar", OTHER, 2));
-}
 
 #[test]
 fn attestation_requires_assigned_gateway_and_owner_consent() {
@@ -148,34 +107,16 @@ fn attested_message_sets_latest_value_and_trust_level() {
 }
 
 #[test]
-fn one_malicious_gateway_of_four_cannot_affect_quorum() {
+fn unsigned_message_needs_a_caller_that_suffices_alone() {
     let mut harness = harness();
-    let (model, mapping) = define(&mut harness, PROGRAM);
     let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
-    let forged = message(thing, mapping, r#"{"t": 99}"#);
-    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
-    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
-    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
-    assert_eq!(latest(&mut harness, thing, model), None);
-    // The malicious gateway's timestamp is also ignored.
-    let genuine = message(thing, mapping, r#"{"t": 20}"#);
-    let ahead = IThings::Message { observedAtMs: NOW_MS + 30_000, ..genuine.clone() };
-    assert_eq!(attest(&mut harness, GATEWAYS[3], &ahead), (0, None));
-    assert_eq!(attest(&mut harness, GATEWAYS[0], &genuine), (0, None));
-    assert_eq!(attest(&mut harness, GATEWAYS[1], &genuine), (0, Some(TrustLevel::Quorum)));
-    assert_eq!(attest(&mut harness, GATEWAYS[2], &genuine), (0, None), "the quorum was already reached");
-    assert_eq!(latest(&mut harness, thing, model), Some((200, genuine.observedAtMs, TrustLevel::Quorum as u8)));
-}
-
-#[test]
-fn duplicate_from_second_gateway_is_ignored_within_window() {
-    let mut harness = harness();
-    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Gateway);
     let unsigned = message(thing, B256::ZERO, "open");
-    assert_eq!(attest(&mut harness, GATEWAYS[0], &unsigned), (0, Some(TrustLevel::Gateway)));
-    assert_eq!(attest(&mut harness, GATEWAYS[1], &unsigned), (0, None));
-    harness.next_block(SAME_MESSAGE_SECONDS + 1);
-    assert_eq!(attest(&mut harness, GATEWAYS[1], &unsigned), (0, Some(TrustLevel::Gateway)));
+    let publish = IThings::publishCall { message: unsigned.clone() };
+    assert!(revert_of(&mut harness, GATEWAYS[0], &publish).is(&IThings::QuorumRequired { thing }));
+    send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }).unwrap();
+    for gateway in GATEWAYS {
+        assert_eq!(attest(&mut harness, gateway, &unsigned), (0, Some(TrustLevel::Gateway)));
+    }
 }
 
 #[test]
@@ -224,80 +165,6 @@ fn attested_reading_fires_threshold_trigger() {
         unsigned.observedAtMs = unsigned.observedAtMs.strict_add_signed(after_ms);
         attest(&mut harness, RELAYER, &unsigned);
         assert_eq!(run_scheduled(&mut harness).len(), alarms, "{degrees} after {after_ms} ms");
-    }
-}
-
-#[test]
-fn quorum_counts_each_message_once_despite_malicious_and_late_gateways() {
-    for seed in 0..40u64 {
-        let mut harness = harness();
-        let (model, mapping) = define(&mut harness, PROGRAM);
-        let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
-        let mut random = (0u64..).map(|step| usize::from(keccak256((seed, step).abi_encode())[0]));
-        let mut below = |limit: usize| random.next().unwrap() % limit;
-        // Send several bursts, so that the floor rises and old entries are freed.
-        for _ in 0..4 {
-            let mut published: Vec<usize> = (0..8).map(|_| below(3)).collect();
-            let (mut next, mut counted) = ([0; 3], Vec::new());
-            while next != [published.len(); 3] {
-                let gateway = below(4);
-                let degrees = match next.get_mut(gateway) {
-                    Some(index) if *index == published.len() => continue,
-                    Some(index) => published[std::mem::replace(index, *index + 1)],
-                    None => below(4),
-                };
-                let message = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
-                counted.extend(attest(&mut harness, GATEWAYS[gateway], &message).1.map(|_| degrees));
-                harness.next_block(below(2) as u64);
-            }
-            assert_eq!(latest(&mut harness, thing, model).unwrap().0, published[7] as i64 * 10, "seed {seed}");
-            published.sort_unstable();
-            counted.sort_unstable();
-            assert_eq!(counted, published, "seed {seed}");
-            harness.next_block(below(90) as u64);
-        }
-    }
-}
-
-#[test]
-fn out_of_order_quorum_does_not_restore_old_value_or_offline_state() {
-    let mut harness = harness();
-    let (model, mapping) = define(&mut harness, PROGRAM);
-    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
-    let published = [(mapping, r#"{"t": 11}"#), (OFFLINE_MAPPING, ""), (mapping, r#"{"t": 22}"#), (B256::ZERO, "open")];
-    for (index, first) in [(0, 0), (1, 0), (3, 2), (2, 0)] {
-        for (mapping, payload) in &published[first..] {
-            attest(&mut harness, GATEWAYS[index], &message(thing, *mapping, payload));
-            harness.next_block(2);
-        }
-    }
-    assert_eq!(latest(&mut harness, thing, model).unwrap().0, 220);
-    assert!(!send(&mut harness, OTHER, &IThings::isOfflineCall { thing }).unwrap());
-}
-
-#[test]
-fn attestations_without_quorum_expire_after_a_minute() {
-    for (pause, counts) in [(SAME_MESSAGE_SECONDS, true), (SAME_MESSAGE_SECONDS + 1, false)] {
-        let mut harness = harness();
-        let open = message(sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum), B256::ZERO, "open");
-        attest(&mut harness, GATEWAYS[0], &open);
-        attest(&mut harness, GATEWAYS[1], &open);
-        harness.next_block(pause);
-        assert_eq!(attest(&mut harness, GATEWAYS[3], &open).1.is_some(), counts);
-    }
-}
-
-#[test]
-fn gateway_that_missed_messages_counts_again_after_a_minute() {
-    for (pause, counts) in [(SAME_MESSAGE_SECONDS, false), (SAME_MESSAGE_SECONDS + 1, true)] {
-        let mut harness = harness();
-        let open = message(sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum), B256::ZERO, "open");
-        for index in [0, 1, 2, 0, 1, 2] {
-            attest(&mut harness, GATEWAYS[index], &open);
-        }
-        harness.next_block(pause);
-        let counted = [0, 1, 3].map(|index| attest(&mut harness, GATEWAYS[index], &open).1.is_some());
-        assert_eq!(counted, [false, false, counts]);
     }
 }
 

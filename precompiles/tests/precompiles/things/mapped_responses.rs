@@ -2,7 +2,9 @@
 //! does.
 use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER, harness,
-    requests::{gateway, invalid_proof, prepared, read, report, response, run_scheduled, status, submit},
+    requests::{
+        device_response, gateway, invalid_proof, prepared, read, report, response, run_scheduled, status, submit,
+    },
     revert_of, send, trigger,
 };
 use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256, keccak256};
@@ -18,7 +20,7 @@ use pervade_precompiles::things::is_due;
 const NOW_MS: u64 = START * 1_000;
 const PROPERTY: &str = "urn:temperature";
 /// A mapping of degrees Fahrenheit with an optional timestamp.
-const PROGRAM: &str = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "[degF]",
+pub(super) const PROGRAM: &str = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "[degF]",
     "time": {"path": "$.ms", "format": "unix-ms", "optional": true}}]}"#;
 
 /// Defines a model of one temperature in tenths of a degree Celsius, and a mapping for it. Returns both IDs.
@@ -39,6 +41,15 @@ pub(super) fn define(harness: &mut Harness, program: &str) -> (B256, B256) {
     (model, harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &define).unwrap())
 }
 
+/// Like [`define`], and lists the mapping in the device's description. The owner also chooses to trust its gateways.
+pub(super) fn define_listed(harness: &mut Harness, device: &Device, program: &str) -> (B256, B256) {
+    let (thing, (model, mapping)) = (device.thing(), define(harness, program));
+    let listed = device.description().replace(r#""forms""#, &format!(r#""pervade:mapping": "{mapping}", "forms""#));
+    send(harness, OWNER, &IThings::updateCall { thing, description: listed.into_bytes().into() }).unwrap();
+    send(harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: IThings::TrustLevel::Gateway }).unwrap();
+    (model, mapping)
+}
+
 /// Decodes a payload as a gateway does, at the fixed reference time that all gateways use.
 fn decode_as_gateway(harness: &mut Harness, mapping: B256, thing: B256, payload: &[u8]) -> Bytes {
     let now = std::mem::replace(&mut harness.evm.ctx.block.timestamp, U256::from(READ_AT_SECONDS));
@@ -49,7 +60,7 @@ fn decode_as_gateway(harness: &mut Harness, mapping: B256, thing: B256, payload:
     encoded(&read)
 }
 
-fn observation(thing: B256, tenths: i64, time_ms: u64) -> ISemantics::Observation {
+pub(super) fn observation(thing: B256, tenths: i64, time_ms: u64) -> ISemantics::Observation {
     ISemantics::Observation {
         subject: thing,
         property: keccak256(PROPERTY),
@@ -68,11 +79,11 @@ fn timed(thing: B256, time_ms: u64, source: ISemantics::TimeSource) -> ISemantic
     ISemantics::Observation { timeSource: source, ..observation(thing, 270, time_ms) }
 }
 
-fn encoded(observations: &[ISemantics::Observation]) -> Bytes {
+pub(super) fn encoded(observations: &[ISemantics::Observation]) -> Bytes {
     (observations.to_vec(),).abi_encode_params().into()
 }
 
-fn latest(harness: &mut Harness, thing: B256, model: B256) -> Option<(I256, u64)> {
+pub(super) fn latest(harness: &mut Harness, thing: B256, model: B256) -> Option<(I256, u64)> {
     let call = ISemantics::latestCall { source: thing, subject: thing, model, property: keccak256(PROPERTY) };
     let latest = harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &call).ok()?;
     Some((latest.number, latest.timeMs))
@@ -103,7 +114,7 @@ fn settle(harness: &mut Harness, id: U256, gateways: &[u8], result: &[u8]) -> By
 fn stores_observations_that_gateways_decoded_and_agree_on() {
     let (mut harness, device) = prepared(4);
     let thing = device.thing();
-    let (model, mapping) = define(&mut harness, PROGRAM);
+    let (model, mapping) = define_listed(&mut harness, &device, PROGRAM);
     watch_above(&mut harness, thing, model, 30);
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Identical) };
     let id = submit(&mut harness, params.clone()).unwrap();
@@ -132,7 +143,7 @@ fn relative_times_are_resolved_against_observation_time() {
     let (mut harness, device) = prepared(1);
     let thing = device.thing();
     let program = PROGRAM.replace("$.ms", "$.ago").replace("unix-ms", "ms-ago");
-    let (model, mapping) = define(&mut harness, &program);
+    let (model, mapping) = define_listed(&mut harness, &device, &program);
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
     for (ago, expected) in [(60_000, NOW_MS - 60_000), (1, NOW_MS - 1), (0, NOW_MS), (-30_000, NOW_MS + 30_000)] {
         let id = submit(&mut harness, params.clone()).unwrap();
@@ -148,7 +159,7 @@ fn relative_times_are_resolved_against_observation_time() {
 fn chain_applies_the_tolerance_to_times_that_gateways_decoded() {
     let (mut harness, device) = prepared(1);
     let program = PROGRAM.replace(r#""optional": true"#, r#""tolerance": {"past": 60}"#);
-    let (thing, (_, mapping)) = (device.thing(), define(&mut harness, &program));
+    let (thing, (_, mapping)) = (device.thing(), define_listed(&mut harness, &device, &program));
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
     let kept = timed(thing, NOW_MS - 60_000, ISemantics::TimeSource::Payload);
     let replaced = timed(thing, NOW_MS, ISemantics::TimeSource::Fallback);
@@ -163,7 +174,7 @@ fn chain_applies_the_tolerance_to_times_that_gateways_decoded() {
 #[test]
 fn rejects_non_canonical_result_despite_quorum() {
     let (mut harness, device) = prepared(4);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Identical) };
     let id = submit(&mut harness, params).unwrap();
     let good = observation(thing, 270, NOW_MS);
@@ -188,7 +199,7 @@ fn rejects_non_canonical_result_despite_quorum() {
 #[test]
 fn median_applies_to_decoded_values() {
     let (mut harness, device) = prepared(4);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Median) };
     let id = submit(&mut harness, params).unwrap();
     let values = [215, 212, 214].map(|tenths| encoded(&[observation(thing, tenths, 0)]));
@@ -202,11 +213,11 @@ fn median_applies_to_decoded_values() {
 #[test]
 fn device_signed_response_is_decoded_on_chain_or_fails_with_code_8() {
     let (mut harness, device) = prepared(0);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Device) };
     let settle = |harness: &mut Harness, payload: &[u8]| {
         let id = submit(harness, params.clone()).unwrap();
-        report(harness, id, 0, payload, vec![response(&device.signer, id, 0, payload)]).unwrap();
+        report(harness, id, 0, payload, vec![device_response(&device.signer, id, 0, payload)]).unwrap();
         id
     };
     let id = settle(&mut harness, br#"{"t": 212}"#);
@@ -228,54 +239,108 @@ fn device_signed_response_is_decoded_on_chain_or_fails_with_code_8() {
 #[test]
 fn oversized_decoded_result_fails_with_code_5() {
     let (mut harness, device) = prepared(0);
-    let (_, mapping) = define(&mut harness, PROGRAM);
+    let (_, mapping) = define_listed(&mut harness, &device, PROGRAM);
     let length = encoded(&[observation(device.thing(), 0, 0)]).len() as u32;
     for (max_bytes, code) in [(length, 0), (length - 1, 5)] {
         let params =
             IThings::Request { mappingId: mapping, maxResultBytes: max_bytes, ..read(&device, Aggregation::Device) };
         let id = submit(&mut harness, params).unwrap();
         let payload = br#"{"t": 212}"#;
-        report(&mut harness, id, 0, payload, vec![response(&device.signer, id, 0, payload)]).unwrap();
+        report(&mut harness, id, 0, payload, vec![device_response(&device.signer, id, 0, payload)]).unwrap();
         assert_eq!(status(&mut harness, id), (Status::Settled, code));
     }
 }
 
+/// Lets the device sign -18 °C in response to a request, and returns the number of scheduled calls that follow.
+fn sign_frozen(harness: &mut Harness, device: &Device, id: U256) -> usize {
+    let payload = br#"{"t": -0.4}"#;
+    report(harness, id, 0, payload, vec![device_response(&device.signer, id, 0, payload)]).unwrap();
+    assert!(
+        !harness.logs.iter().any(|log| log.address == SEMANTICS_ADDRESS),
+        "the response was logged as an observation"
+    );
+    assert_eq!(status(harness, id), (Status::Settled, 0), "the requester still receives its result");
+    run_scheduled(harness, true).len()
+}
+
 #[test]
-fn only_mapping_named_in_description_updates_latest_value() {
-    let (mut harness, device) = prepared(0);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
-    let other = define(&mut harness, &PROGRAM.replace("[degF]", "Cel")).1;
-    let named = device.description().replacen(r#""type": "number""#, &format!(r#""pervade:mapping": "{mapping}""#), 1);
-    let update = IThings::updateCall { thing, description: named.into_bytes().into() };
-    send(&mut harness, OWNER, &update).unwrap();
-    watch_above(&mut harness, thing, model, 90);
-    for (mapping, is_stored) in [(other, false), (mapping, true)] {
-        let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Device) };
-        let id = submit(&mut harness, params).unwrap();
-        let payload = br#"{"t": 200}"#;
-        report(&mut harness, id, 0, payload, vec![response(&device.signer, id, 0, payload)]).unwrap();
-        assert_eq!(status(&mut harness, id), (Status::Settled, 0), "the requester still receives the result");
-        assert_eq!(latest(&mut harness, thing, model).is_some(), is_stored);
-        assert_eq!(run_scheduled(&mut harness, true).len(), if is_stored { 2 } else { 1 });
+fn consumers_own_mapping_shapes_only_its_own_result() {
+    for has_listed_mapping in [false, true] {
+        let (mut harness, device) = prepared(0);
+        let constant = r#"{"observations": [{"property": "urn:temperature", "constant": 99, "unit": "Cel"}]}"#;
+        let (thing, (model, own)) = (device.thing(), define(&mut harness, constant));
+        if has_listed_mapping {
+            define_listed(&mut harness, &device, PROGRAM);
+        }
+        watch_above(&mut harness, thing, model, 30);
+        let id =
+            submit(&mut harness, IThings::Request { mappingId: own, ..read(&device, Aggregation::Device) }).unwrap();
+        assert_eq!(sign_frozen(&mut harness, &device, id), 1, "the callback, but no alarm");
+        let result = send(&mut harness, OTHER, &IThings::resultOfCall { requestId: id }).unwrap();
+        assert_eq!(result, encoded(&[observation(thing, 990, NOW_MS)]));
+        assert_eq!(latest(&mut harness, thing, model), None);
     }
 }
 
 #[test]
-fn result_does_not_update_later_generation() {
-    let (mut harness, device) = prepared(1);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
-    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
-    let id = submit(&mut harness, params).unwrap();
-    send(&mut harness, OWNER, &IThings::retireCall { thing }).unwrap();
-    device.register(&mut harness);
-    settle(&mut harness, id, &[0], &encoded(&[observation(thing, 1, 0)]));
+fn consumers_input_keeps_the_result_from_the_thing() {
+    let (mut harness, device) = prepared(0);
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
+    watch_above(&mut harness, thing, model, -30);
+    for (operation, affordance, input) in [
+        (IThings::Operation::ReadProperty, "temp", r#"{"uriVariables": {"channel": 2}}"#),
+        (IThings::Operation::WriteProperty, "temp", r#"{"data": {"t": -0.4}}"#),
+        (IThings::Operation::InvokeAction, "open", r#"{"data": {"t": -0.4}}"#),
+    ] {
+        let plain = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Device) };
+        let params =
+            IThings::Request { operation, affordance: affordance.into(), input: input.as_bytes().into(), ..plain };
+        let id = submit(&mut harness, params).unwrap();
+        assert_eq!(sign_frozen(&mut harness, &device, id), 1, "{input}");
+    }
     assert_eq!(latest(&mut harness, thing, model), None);
+}
+
+#[test]
+fn mapping_that_the_owner_has_withdrawn_does_not_update_the_thing() {
+    let (mut harness, device) = prepared(0);
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
+    let id =
+        submit(&mut harness, IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Device) }).unwrap();
+    send(&mut harness, OWNER, &IThings::updateCall { thing, description: device.description().into_bytes().into() })
+        .unwrap();
+    sign_frozen(&mut harness, &device, id);
+    assert_eq!(latest(&mut harness, thing, model), None);
+}
+
+#[test]
+fn consumer_cannot_replace_a_devices_signature_with_that_of_a_gateway() {
+    let (mut harness, device) = prepared(1);
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
+    for (minimum, is_stored) in [(IThings::TrustLevel::None, false), (IThings::TrustLevel::Gateway, true)] {
+        send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum }).unwrap();
+        let id = submit(&mut harness, IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) })
+            .unwrap();
+        settle(&mut harness, id, &[0], &encoded(&[observation(thing, 990, 0)]));
+        assert_eq!(latest(&mut harness, thing, model).is_some(), is_stored);
+    }
+}
+
+#[test]
+fn relayer_cannot_change_the_mapping_of_a_signed_message() {
+    let (mut harness, device) = prepared(0);
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let other = define(&mut harness, &PROGRAM.replace("[degF]", "Cel")).1;
+    let message =
+        IThings::Message { mappingId: other, ..device.mapped_message(1, 1, NOW_MS, mapping, br#"{"t": 99}"#) };
+    assert!(revert_of(&mut harness, RELAYER, &IThings::publishCall { message }).is(&IThings::InvalidProof {}));
+    assert_eq!(latest(&mut harness, device.thing(), model), None);
 }
 
 #[test]
 fn result_from_former_gateways_reaches_only_the_requester() {
     let (mut harness, device) = prepared(1);
-    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
     let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
     let id = submit(&mut harness, params).unwrap();
     send(&mut harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![gateway(1).address()] }).unwrap();

@@ -5,13 +5,21 @@ mod device_attestation;
 mod event_time;
 mod fleets;
 mod gateway_attestation;
+mod ingest;
+mod latest_values;
 mod mapped_responses;
+mod members;
+mod names;
+mod permissions;
 mod prices;
 mod publishing;
 mod quotas;
 mod registry;
 mod request_state_machine;
 mod requests;
+mod response_binding;
+mod responses;
+mod transfers;
 mod triggers;
 
 use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
@@ -22,9 +30,9 @@ use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{
     DeviceMessage,
     IThings::{self, Comparison, TriggerKind},
-    Register, digest,
+    Register, digest, thing_name,
 };
-use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, INITIAL_BALANCE, forwarder};
+use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, INITIAL_BALANCE, forwarder};
 
 pub(super) const OWNER: Address = Address::repeat_byte(0xa1);
 pub(super) const OTHER: Address = Address::repeat_byte(0xa2);
@@ -52,7 +60,7 @@ impl Device {
     }
 
     pub(super) fn thing(&self) -> B256 {
-        keccak256(&self.id)
+        thing_name(OWNER, &self.id)
     }
 
     pub(super) fn key(&self) -> Bytes {
@@ -80,7 +88,7 @@ impl Device {
             keyType: IThings::KeyType::Secp256k1,
             key: self.key(),
             description: self.description().into_bytes().into(),
-            possession: self.sign(digest(&Register { id: self.id.clone(), owner }, CHAIN_ID)),
+            possession: self.sign(digest(&Register { id: self.id.clone(), owner }, DOMAIN)),
         }
     }
 
@@ -121,7 +129,7 @@ impl Device {
             observedAtMs: observed_at_ms,
             mappingId: mapping,
             payload: Bytes::copy_from_slice(payload),
-            signature: self.sign(digest(&signed, CHAIN_ID)),
+            signature: self.sign(digest(&signed, DOMAIN)),
         }
     }
 }
@@ -149,6 +157,13 @@ pub(super) fn pay<C: SolCall>(harness: &mut Harness, from: Address, wei: U256, c
 
 pub(super) fn revert_of<C: SolCall>(harness: &mut Harness, from: Address, call: &C) -> Failure {
     send(harness, from, call).map(|_| ()).unwrap_err()
+}
+
+/// Offers a thing or fleet, and accepts it with an unchanged description.
+pub(super) fn transfer(harness: &mut Harness, thing: B256, from: Address, to: Address) {
+    let offer = send(harness, from, &IThings::offerTransferCall { thing, to }).unwrap();
+    let description = send(harness, to, &IThings::thingOfCall { thing }).unwrap().description;
+    send(harness, to, &IThings::acceptTransferCall { thing, offer, description }).unwrap();
 }
 
 #[test]

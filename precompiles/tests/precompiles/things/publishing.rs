@@ -1,11 +1,11 @@
 //! Tests of signed messages: replay protection, ordering and signature verification.
 use super::{CONTRACT, Device, OWNER, RELAYER, harness, revert_of, send, trigger};
-use alloy_primitives::{B256, I256, U256, b256, hex, keccak256};
+use alloy_primitives::{Address, B256, I256, U256, b256, hex, keccak256};
 use pervade_chainspec::params::{
     BATCH_MESSAGES_MAX, OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS,
 };
-use pervade_contracts::{DeviceMessage, IPrecompile, ISemantics, IThings, digest, domain};
-use pervade_evm_ext::test_utils::START;
+use pervade_contracts::{DeviceMessage, IPrecompile, ISemantics, IThings, SigningDomain, digest, thing_name};
+use pervade_evm_ext::test_utils::{DOMAIN, START};
 use pervade_precompiles::things::is_due;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -165,24 +165,37 @@ fn mapped_message_updates_latest_value_and_fires_triggers() {
     assert_eq!((latest.number, latest.exponent, latest.timeMs), (I256::try_from(301).unwrap(), -1, NOW_MS + 1));
 }
 
+#[test]
+fn message_for_another_network_with_the_same_chain_id_is_rejected() {
+    let (mut harness, device) = (harness(), Device::new(7));
+    device.register(&mut harness);
+    let message = device.message(1, 1, START * 1_000, b"21.5");
+    let signed = DeviceMessage::of(&message, 1, keccak256(&message.payload));
+    let elsewhere = device.sign(digest(&signed, SigningDomain { genesis_hash: B256::repeat_byte(1), ..DOMAIN }));
+    let replayed = IThings::publishCall { message: IThings::Message { signature: elsewhere, ..message.clone() } };
+    assert!(revert_of(&mut harness, RELAYER, &replayed).is(&IThings::InvalidProof {}));
+    send(&mut harness, RELAYER, &IThings::publishCall { message }).unwrap();
+}
+
 /// Checks the test vector in `docs/how-to/program-a-device.md`.
 #[test]
 fn signature_matches_documented_test_vector() {
     let device = Device::new(7);
     let signed = DeviceMessage {
-        thing: keccak256("urn:example:device:7"),
+        thing: thing_name(Address::repeat_byte(0x22), &device.id),
         generation: 1,
         sequence: 5,
         observedAtMs: 1_700_000_000_000,
         mappingId: B256::ZERO,
         payloadHash: keccak256("21.5"),
     };
-    let digest = digest(&signed, 1337);
-    assert_eq!(domain(1337).separator(), b256!("b969771ef068a515afaf8d572e42cb7e8cd0d6ccee996408ee372bd761f3a2a8"));
-    assert_eq!(digest, b256!("2aed3f621e4c3615e9173bc1c9dc1b9a730919d2c4daf6ed2a7c5da945c05409"));
+    let domain = SigningDomain { chain_id: 1337, genesis_hash: B256::repeat_byte(0x11) };
+    let digest = digest(&signed, domain);
+    assert_eq!(domain.eip712().separator(), b256!("0e3f6987f67e873b4a260558ff2cf8014d56fdd9618afe9b93ccc7ef6ff5c28a"));
+    assert_eq!(digest, b256!("d5293f07d31f7f28cd6b3df178084bdfe11cc46eedb5456feada16af84784a88"));
     let signature = hex!(
-        "b7f2e479885837080df06b9c0a19700a8a5ded4dff9525342d34708411d6c3b5"
-        "3fe49fbe40dd3ef33dabc307d77eb4576e0f8ff823e43ae056dc6e76f9aa3f6c1c"
+        "985ccee87117886b9dbbcde21cf9ea854f8f6231c7a1c79e02e856d05f4900d7"
+        "1cdb44df335d29932f4067540eda666eac6ab55946ef09be05cde42948c537521b"
     );
     assert_eq!(device.sign(digest)[..], signature);
 }

@@ -1,13 +1,13 @@
 //! Tests of the registry: identity, ownership, grants and gateway assignment.
-use super::{CONTRACT, Device, OTHER, OWNER, RELAYER, harness, revert_of, send};
+use super::{CONTRACT, Device, OTHER, OWNER, RELAYER, harness, revert_of, send, transfer};
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_chainspec::params::{DESCRIPTION_BYTES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX};
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, KeyType},
-    Register, Takeover, digest,
+    Register, digest,
 };
-use pervade_evm_ext::test_utils::CHAIN_ID;
+use pervade_evm_ext::test_utils::DOMAIN;
 
 #[test]
 fn registered_thing_round_trips() {
@@ -18,7 +18,7 @@ fn registered_thing_round_trips() {
     assert_eq!((thing.keyType, thing.key), (KeyType::Secp256k1, device.key()));
     assert_eq!(thing.description[..], *device.description().as_bytes());
     assert!(
-        revert_of(&mut harness, OWNER, &device.registration(OWNER)).is(&IPrecompile::NotAuthorized { caller: OWNER })
+        revert_of(&mut harness, OWNER, &device.registration(OWNER)).is(&IThings::IdInUse { thing: device.thing() })
     );
     let unknown = IThings::thingOfCall { thing: B256::ZERO };
     assert!(revert_of(&mut harness, OWNER, &unknown).is(&IThings::UnknownThing { thing: B256::ZERO }));
@@ -43,7 +43,7 @@ fn registration_requires_proof_of_possession() {
 fn p256_and_ed25519_keys_prove_possession() {
     use ed25519_dalek::Signer as _;
     use p256::ecdsa::signature::hazmat::PrehashSigner as _;
-    let digest = digest(&Register { id: "urn:x:1".into(), owner: OWNER }, CHAIN_ID);
+    let digest = digest(&Register { id: "urn:x:1".into(), owner: OWNER }, DOMAIN);
     let description = Device { id: "urn:x:1".into(), signer: Device::new(1).signer }.description();
     let p256 = p256::ecdsa::SigningKey::from_slice(&[9; 32]).unwrap();
     let p256_signature: p256::ecdsa::Signature = p256.sign_prehash(digest.as_slice()).unwrap();
@@ -126,9 +126,9 @@ fn only_owner_can_change_thing() {
     let (mut harness, device) = (harness(), Device::new(7));
     device.register(&mut harness);
     let thing = device.thing();
-    let transfer = IThings::transferThingCall { thing, owner: OTHER };
-    assert!(revert_of(&mut harness, OTHER, &transfer).is(&IPrecompile::NotAuthorized { caller: OTHER }));
-    send(&mut harness, OWNER, &transfer).unwrap();
+    let offer = IThings::offerTransferCall { thing, to: OTHER };
+    assert!(revert_of(&mut harness, OTHER, &offer).is(&IPrecompile::NotAuthorized { caller: OTHER }));
+    transfer(&mut harness, thing, OWNER, OTHER);
     let rotate = IThings::rotateKeyCall { thing, keyType: KeyType::Secp256k1, key: Device::new(8).key() };
     assert!(revert_of(&mut harness, OWNER, &rotate).is(&IPrecompile::NotAuthorized { caller: OWNER }));
     send(&mut harness, OTHER, &rotate).unwrap();
@@ -152,38 +152,6 @@ fn reregistration_increments_generation_and_clears_grants() {
     assert_eq!(send(&mut harness, OWNER, &grant_of).unwrap().operations, 0);
     let unknown_bit = IThings::grantCall { thing, consumer: OTHER, operations: 16, expiry: 1 };
     revert_of(&mut harness, OWNER, &unknown_bit);
-}
-
-/// Returns a registration in which the retired device's last key authorizes a new owner.
-fn takeover(device: &Device, owner: Address, generation: u64) -> IThings::registerCall {
-    let signed = Takeover { id: device.id.clone(), owner, generation };
-    IThings::registerCall { possession: device.sign(digest(&signed, CHAIN_ID)), ..device.registration(owner) }
-}
-
-#[test]
-fn reregistration_requires_last_key_or_last_owner() {
-    let (mut harness, device) = (harness(), Device::new(7));
-    let thing = device.thing();
-    let retire = IThings::retireCall { thing };
-    device.register(&mut harness);
-    send(&mut harness, OWNER, &retire).unwrap();
-    let impostor = Device { id: device.id.clone(), signer: Device::new(8).signer };
-    let unauthorized = IPrecompile::NotAuthorized { caller: OTHER };
-    assert!(revert_of(&mut harness, OTHER, &impostor.registration(OTHER)).is(&unauthorized));
-    assert!(revert_of(&mut harness, OTHER, &takeover(&impostor, OTHER, 2)).is(&unauthorized));
-    // An ordinary registration signature is not valid for a retired ID.
-    assert!(revert_of(&mut harness, OTHER, &device.registration(OTHER)).is(&IThings::InvalidProof {}));
-    send(&mut harness, OTHER, &takeover(&device, OTHER, 2)).unwrap();
-    assert_eq!(send(&mut harness, OWNER, &IThings::thingOfCall { thing }).unwrap().owner, OTHER);
-
-    // Neither the first owner's signature nor this takeover signature can be replayed.
-    send(&mut harness, OTHER, &IThings::transferThingCall { thing, owner: RELAYER }).unwrap();
-    send(&mut harness, RELAYER, &retire).unwrap();
-    assert!(revert_of(&mut harness, OWNER, &device.registration(OWNER)).is(&IThings::InvalidProof {}));
-    assert!(revert_of(&mut harness, OTHER, &takeover(&device, OTHER, 2)).is(&IThings::InvalidProof {}));
-    // The last owner may register the ID with a different key.
-    send(&mut harness, RELAYER, &impostor.registration(RELAYER)).unwrap();
-    assert_eq!(send(&mut harness, OWNER, &IThings::thingOfCall { thing }).unwrap().generation, 3);
 }
 
 #[test]

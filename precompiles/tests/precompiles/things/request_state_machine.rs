@@ -7,18 +7,13 @@
 //! ```
 use super::{
     CONTRACT, OTHER, OWNER, RELAYER, pay,
-    requests::{gateway, prepared, read, report, response, status},
+    requests::{custody, gateway, prepared, read, report, response, status},
     send,
 };
 use alloy_primitives::{FixedBytes, U256};
-use alloy_signer::SignerSync;
 use pervade_chainspec::params::{PARKED_SECONDS_DEFAULT, THINGS_ADDRESS};
-use pervade_contracts::{
-    Custody,
-    IThings::{self, Aggregation, Status},
-    digest,
-};
-use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, START};
+use pervade_contracts::IThings::{self, Aggregation, Status};
+use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_precompiles::things::{ScheduledCall, finish_call, plan, promote, start_call};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
@@ -251,10 +246,6 @@ proptest! {
             let entry = model.requests.len();
             let id = |request: usize| U256::from(request + 1);
             let exists = |request: &usize| *request < entry;
-            let signed = |request| {
-                let signature = gateway(0).sign_hash_sync(&digest(&Custody { requestId: id(request) }, CHAIN_ID)).unwrap();
-                IThings::queueCall { requestId: id(request), signature: signature.as_bytes().to_vec().into() }
-            };
             let done = |result: Result<(), Failure>| result.is_ok();
             let (found, expected) = match step.clone() {
                 Step::Create { lifetime, has_on_failure } => {
@@ -278,7 +269,8 @@ proptest! {
                     (done(found), allowed)
                 }
                 Step::Queue(request) if exists(&request) => {
-                    let found = send(&mut harness, RELAYER, &signed(request)).map(|_| ());
+                    let queue = custody(&gateway(0), id(request), harness.request_hash(id(request)));
+                    let found = send(&mut harness, RELAYER, &queue).map(|_| ());
                     (done(found), model.queue(request))
                 }
                 Step::Report { request, code } if exists(&request) => {

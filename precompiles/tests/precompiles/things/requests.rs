@@ -1,7 +1,7 @@
 //! Tests of requests from creation to callback, with each aggregation.
+pub(super) use super::responses::{custody, device_response, report, report_signed, response};
 use super::{CONTRACT, Device, OTHER, OTHER_CONTRACT, OWNER, RELAYER, harness, pay, revert_of, send};
-use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256, keccak256};
-use alloy_signer::SignerSync;
+use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{
@@ -9,11 +9,11 @@ use pervade_chainspec::params::{
     THING_REQUESTS_MAX, THINGS_ADDRESS,
 };
 use pervade_contracts::{
-    Custody, IPrecompile,
+    IPrecompile,
     IThings::{self, Aggregation, Operation, Status},
-    SignedResponse, ThingResponse, digest,
+    SignedResponse,
 };
-use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, START};
+use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_precompiles::things::{finish_call, plan, promote, start_call};
 
 pub(super) fn gateway(number: u8) -> PrivateKeySigner {
@@ -53,32 +53,6 @@ pub(super) fn read(device: &Device, aggregation: Aggregation) -> IThings::Reques
 
 pub(super) fn submit(harness: &mut Harness, params: IThings::Request) -> Result<U256, Failure> {
     send(harness, CONTRACT, &IThings::requestCall { request_: params })
-}
-
-pub(super) fn response(signer: &PrivateKeySigner, id: U256, code: u16, result: &[u8]) -> SignedResponse {
-    let signed =
-        ThingResponse { requestId: id, attempt: 1, code, resultHash: keccak256(result), observedAtMs: START * 1_000 };
-    let signature = signer.sign_hash_sync(&digest(&signed, CHAIN_ID)).unwrap();
-    SignedResponse {
-        attempt: 1,
-        code,
-        result: Bytes::copy_from_slice(result),
-        resultHash: signed.resultHash,
-        observedAtMs: signed.observedAtMs,
-        signature: signature.as_bytes().to_vec().into(),
-    }
-}
-
-pub(super) fn report(
-    harness: &mut Harness,
-    id: U256,
-    code: u16,
-    result: &[u8],
-    responses: Vec<SignedResponse>,
-) -> Result<(), Failure> {
-    let proof = (OTHER, responses).abi_encode_params().into();
-    let call = IThings::reportCall { requestId: id, code, result: Bytes::copy_from_slice(result), proof };
-    send(harness, RELAYER, &call).map(|_| ())
 }
 
 pub(super) fn status(harness: &mut Harness, id: U256) -> (Status, u16) {
@@ -172,15 +146,15 @@ fn no_quorum_failure_requires_proof() {
 fn rejects_gateway_signature_with_eip_155_recovery_id() {
     let (mut harness, device) = prepared(1);
     let id = submit(&mut harness, read(&device, Aggregation::Gateway)).unwrap();
-    let valid = response(&gateway(0), id, 0, b"7");
+    let valid = response(&gateway(0), id, 0, b"7").signed_for(harness.request_hash(id));
     let with = |more: u8| {
         let mut signature = valid.signature.to_vec();
         signature[64] += more;
         SignedResponse { signature: signature.into(), ..valid.clone() }
     };
     // The values 35 and 36 are those of EIP-155 transactions with chain ID 0.
-    assert_eq!(report(&mut harness, id, 0, b"7", vec![with(8)]), Err(invalid_proof()));
-    report(&mut harness, id, 0, b"7", vec![with(0)]).unwrap();
+    assert_eq!(report_signed(&mut harness, id, 0, b"7", vec![with(8)]), Err(invalid_proof()));
+    report_signed(&mut harness, id, 0, b"7", vec![with(0)]).unwrap();
 }
 
 #[test]
@@ -199,7 +173,7 @@ fn median_selects_lower_middle_across_exponents() {
         }
     }
     let mut forged = responses();
-    forged[0].result = number(1, 0).into();
+    forged[0].fields.result = number(1, 0).into();
     assert_eq!(report(&mut harness, id, 0, &values[1], forged), Err(invalid_proof()));
     report(&mut harness, id, 0, &values[1], responses()).unwrap();
 }
@@ -209,15 +183,16 @@ fn device_response_is_valid_only_for_same_generation() {
     let (mut harness, device) = prepared(0);
     let first = submit(&mut harness, read(&device, Aggregation::Device)).unwrap();
     let second = submit(&mut harness, read(&device, Aggregation::Device)).unwrap();
-    let results = |id| vec![response(&device.signer, id, 0, b"on")];
+    let results = |id| vec![device_response(&device.signer, id, 0, b"on")];
     assert_eq!(
-        report(&mut harness, first, 0, b"on", vec![response(&gateway(0), first, 0, b"on")]),
+        report(&mut harness, first, 0, b"on", vec![device_response(&gateway(0), first, 0, b"on")]),
         Err(invalid_proof())
     );
     report(&mut harness, first, 0, b"on", results(first)).unwrap();
     send(&mut harness, OWNER, &IThings::retireCall { thing: device.thing() }).unwrap();
     device.register(&mut harness);
-    assert_eq!(report(&mut harness, second, 0, b"on", results(second)), Err(invalid_proof()));
+    let failure = report(&mut harness, second, 0, b"on", results(second)).unwrap_err();
+    assert!(failure.is(&IThings::InvalidReport { fault: IThings::ReportFault::Superseded }));
 }
 
 #[test]
@@ -256,17 +231,7 @@ fn failure_of_signing_device_needs_gateway_quorum_or_device_signature() {
     }
     let (mut harness, device) = prepared(4);
     let id = submit(&mut harness, read(&device, Aggregation::Device)).unwrap();
-    let signed_by = |signer: &PrivateKeySigner| {
-        let signed = ThingResponse {
-            requestId: id,
-            attempt: 0,
-            code: 3,
-            resultHash: keccak256(b""),
-            observedAtMs: START * 1_000,
-        };
-        let signature = signer.sign_hash_sync(&digest(&signed, CHAIN_ID)).unwrap().as_bytes().to_vec().into();
-        vec![SignedResponse { attempt: 0, signature, ..response(signer, id, 3, b"") }]
-    };
+    let signed_by = |signer: &PrivateKeySigner| vec![device_response(signer, id, 3, b"")];
     assert_eq!(
         report(&mut harness, id, 3, b"", signed_by(&gateway(0))),
         Err(invalid_proof()),
@@ -382,10 +347,8 @@ fn funds_are_reserved_and_released() {
 fn gateway_takes_custody_of_request_for_offline_thing() {
     let (mut harness, device) = prepared(1);
     let id = submit(&mut harness, read(&device, Aggregation::Gateway)).unwrap();
-    let custody = |signer: &PrivateKeySigner| {
-        let signature = signer.sign_hash_sync(&digest(&Custody { requestId: id }, CHAIN_ID)).unwrap();
-        IThings::queueCall { requestId: id, signature: signature.as_bytes().to_vec().into() }
-    };
+    let request_hash = harness.request_hash(id);
+    let custody = |signer: &PrivateKeySigner| custody(signer, id, request_hash);
     assert!(revert_of(&mut harness, RELAYER, &custody(&gateway(5))).is(&IThings::InvalidProof {}));
     send(&mut harness, RELAYER, &custody(&gateway(0))).unwrap();
     assert_eq!(status(&mut harness, id), (Status::Queued, 0));

@@ -45,7 +45,15 @@ pub enum ClientError {
     Key(#[from] KeyError),
 }
 
+/// The JSON-RPC error code for pruned history.
+const PRUNED: i32 = 4444;
+
 impl ClientError {
+    /// Returns whether the node has pruned the requested data. A node that keeps more history can answer the request.
+    pub const fn is_pruned(&self) -> bool {
+        matches!(self, Self::Rpc { code: PRUNED, .. })
+    }
+
     pub(super) fn from_error_object(method: &'static str, error: &ErrorObject<'_>) -> Self {
         let data = error.data().and_then(|data| serde_json::from_str(data.get()).ok()).unwrap_or_default();
         Self::Rpc { method, code: error.code(), message: error.message().into(), data }

@@ -128,7 +128,12 @@ impl MockChain {
                 self.arrived.push(message.sequence);
                 continue;
             };
-            let event = IThings::MessageRejected { thing: message.thing, sequence: message.sequence, code };
+            let event = IThings::MessageRejected {
+                thing: message.thing,
+                sequence: message.sequence,
+                code,
+                ..Default::default()
+            };
             logs.push(Log { address: THINGS_ADDRESS, data: event.encode_log_data() });
         }
         logs

@@ -34,7 +34,8 @@ fn call(number: u64) -> Call {
 }
 
 fn message(number: u64) -> IThings::Message {
-    let device = Device::new("urn:example:device", Ed25519Key::new(&B256::repeat_byte(9)), CHAIN_ID);
+    let key = Ed25519Key::new(&B256::repeat_byte(9));
+    let device = Device::new(Default::default(), "urn:example:device", key, Default::default());
     device
         .message(
             MessageNumber { generation: 1, sequence: number },

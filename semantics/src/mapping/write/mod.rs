@@ -159,6 +159,9 @@ impl PayloadBuilder {
                 _ => Err(Error::mapping(format!("{at}/compute"), "cannot encode a computed value")),
             };
         };
+        if operand.aggregate.is_some() {
+            return Err(Error::mapping(format!("{at}/aggregate"), "cannot encode an aggregate"));
+        }
         if operand.part.is_some() || operand.point.is_some() {
             return Err(Error::mapping(format!("{at}/match"), "cannot encode a value with \"match\" or \"point\""));
         }

@@ -11,7 +11,8 @@ contract ThermometerTest is PervadeTest {
 
     function setUp() external {
         _installPervade();
-        thermometer = new Thermometer("urn:example:sensor");
+        things.addThing(address(this), "urn:example:sensor");
+        thermometer = new Thermometer(address(this), "urn:example:sensor");
     }
 
     function test_ReceivesResult() external {
@@ -20,6 +21,14 @@ contract ThermometerTest is PervadeTest {
         require(keccak256(bytes(thermometer.reading())) == keccak256("21.5"), "reading");
         (IThings.Status status,,) = things.statusOf(requestId);
         require(status == IThings.Status.Fulfilled, "status");
+    }
+
+    function test_RejectsTheIdOfAnotherOwner() external {
+        try new Thermometer(address(1), "urn:example:sensor") {
+            revert("deployed");
+        } catch (bytes memory reason) {
+            require(bytes4(reason) == IThings.UnknownId.selector, "error");
+        }
     }
 
     function test_ReceivesFailure() external {

@@ -1,9 +1,9 @@
 //! A chain with contracts that create any number of requests and triggers.
 use crate::components::chain::{BenchChain, Signer};
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, TxKind, U256, hex, keccak256};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, TxKind, U256, hex};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::{BaseFeeRule, PrecompileActivations, params::THINGS_ADDRESS};
-use pervade_contracts::{IThings, Register, digest};
+use pervade_contracts::{IThings, Register, digest, thing_name};
 use pervade_storage::{ExecutedBlock, StorageOptions, Transaction};
 use std::path::Path;
 
@@ -116,23 +116,25 @@ impl ScheduleFixture {
         self.things += 1;
         let id = thing_id(self.things);
         let device = Signer::new(u64::MAX - self.things as u64)?;
-        let chain_id = self.chain.spec.chain_id();
+        let domain = self.chain.spec.signing_domain();
         let register = IThings::registerCall {
             id: id.clone(),
             keyType: IThings::KeyType::Secp256k1,
             key: device.public_key()?,
             description: description(&id).into_bytes().into(),
-            possession: device
-                .sign_digest(digest(&Register { id: id.clone(), owner: self.sender.address }, chain_id))?,
+            possession: device.sign_digest(digest(&Register { id: id.clone(), owner: self.sender.address }, domain))?,
         };
         self.send(TxKind::Call(THINGS_ADDRESS), 0, register.abi_encode().into())?;
-        let assign = IThings::assignGatewaysCall { thing: keccak256(id), gateways: vec![self.sender.address] };
+        let assign = IThings::assignGatewaysCall {
+            thing: thing_name(self.sender.address, &id),
+            gateways: vec![self.sender.address],
+        };
         self.send(TxKind::Call(THINGS_ADDRESS), 0, assign.abi_encode().into())
     }
 
     /// Creates `count` requests from a contract to the most recently registered thing.
     fn request(&mut self, contract: usize, count: usize, after: u64) -> eyre::Result<()> {
-        let thing = keccak256(thing_id(self.things));
+        let thing = thing_name(self.sender.address, &thing_id(self.things));
         let consumer = self.contracts[contract];
         let grant = IThings::grantCall { thing, consumer, operations: 1, expiry: u64::MAX };
         self.send(TxKind::Call(THINGS_ADDRESS), 0, grant.abi_encode().into())?;

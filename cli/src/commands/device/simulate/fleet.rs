@@ -11,7 +11,9 @@ use crate::{
 use alloy_primitives::{Address, B256, U64, keccak256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::{
-    Call, ClientError, Device, Ed25519Key, MessageNumber, PricingPolicy, TransactionSender, contracts::IThings,
+    Call, ClientError, Device, Ed25519Key, MessageNumber, PricingPolicy, SigningDomain, TransactionSender,
+    contracts::{IThings, thing_name},
+    rpc_types::TypedDataDomain,
 };
 use pervade_node::NodeError;
 use serde::Deserialize;
@@ -47,7 +49,8 @@ pub(super) struct SimulatedDevice {
 pub(super) struct Fleet {
     name: String,
     count: u32,
-    chain_id: u64,
+    owner: Address,
+    domain: SigningDomain,
     mappings: Mappings,
 }
 
@@ -70,8 +73,9 @@ impl Fleet {
             )
             .await?,
         };
-        let chain_id = account.node.call::<U64>("eth_chainId", json!([])).await?.to();
-        let fleet = Self { name: args.name.clone(), count: args.devices, chain_id, mappings };
+        let domain: TypedDataDomain = account.node.call("pervade_signingDomain", json!([])).await?;
+        let domain = SigningDomain { chain_id: domain.chain_id, genesis_hash: domain.salt };
+        let fleet = Self { name: args.name.clone(), count: args.devices, owner: account.address(), domain, mappings };
         let known = fleet.registered(account).await?;
         if known < args.devices {
             fleet.register_from(account, known).await?;
@@ -88,7 +92,7 @@ impl Fleet {
 
     /// Returns the on-chain IDs of the devices.
     pub(super) fn things(&self) -> BTreeSet<B256> {
-        (0..self.count).map(|number| keccak256(self.id(number))).collect()
+        (0..self.count).map(|number| thing_name(self.owner, &self.id(number))).collect()
     }
 
     /// Creates the simulated trucks.
@@ -112,7 +116,7 @@ impl Fleet {
 
     fn device(&self, number: u32) -> Device<Ed25519Key> {
         let id = self.id(number);
-        Device::new(&id, Ed25519Key::new(&keccak256(&id)), self.chain_id)
+        Device::new(self.owner, &id, Ed25519Key::new(&keccak256(&id)), self.domain)
     }
 
     /// Returns the number of registered devices. They are registered in order, so a binary search finds it.
@@ -120,7 +124,7 @@ impl Fleet {
         let (mut known, mut unknown) = (0, self.count);
         while known < unknown {
             let middle = known + (unknown - known) / 2;
-            let thing = json!([keccak256(self.id(middle))]);
+            let thing = json!([thing_name(self.owner, &self.id(middle))]);
             match account.node.call::<Value>("pervade_getThing", thing).await?.is_null() {
                 true => unknown = middle,
                 false => known = middle + 1,
@@ -129,7 +133,7 @@ impl Fleet {
         Ok(known)
     }
 
-    fn registration(&self, number: u32, owner: Address) -> Result<IThings::registerCall, NodeError> {
+    fn registration(&self, number: u32) -> Result<IThings::registerCall, NodeError> {
         let device = self.device(number);
         let description = json!({
             "@context": "https://www.w3.org/2022/wot/td/v1.1",
@@ -138,7 +142,7 @@ impl Fleet {
             "securityDefinitions": { "none": { "scheme": "nosec" } },
             "security": "none",
         });
-        Ok(device.registration(owner, description.to_string().as_bytes())?)
+        Ok(device.registration(description.to_string().as_bytes())?)
     }
 
     /// Registers the devices from index `first` on, in batches.
@@ -147,7 +151,7 @@ impl Fleet {
         let failed = |error: ClientError| node.error(describe_error(&error, true));
         let client = node.client(BLOCK_TIME_MAX)?;
         let sender = TransactionSender::new(&client, PricingPolicy::DEFAULT);
-        let call = Call::function(THINGS_ADDRESS, &self.registration(first, account.address())?, 0);
+        let call = Call::function(THINGS_ADDRESS, &self.registration(first)?, 0);
         let gas = sender.gas_limit(account.address(), &call, None).await.map_err(failed)?;
         // Fill at most half a block at a time, because fuller blocks raise the base fee for everyone.
         let head: BlockGasLimit = node.call("eth_getBlockByNumber", json!(["latest", false])).await?;
@@ -158,7 +162,7 @@ impl Fleet {
         for batch in numbers.chunks(usize::try_from(batch_size).unwrap_or(1)) {
             let fees = sender.suggested_fees().await.map_err(failed)?;
             for number in batch {
-                let registration = self.registration(*number, account.address())?;
+                let registration = self.registration(*number)?;
                 let call = Call::function(THINGS_ADDRESS, &registration, gas);
                 let raw = payer.sign(&call, nonce, fees)?.raw;
                 nonce += 1;

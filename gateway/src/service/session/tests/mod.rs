@@ -3,22 +3,22 @@ mod tenants;
 
 use super::*;
 use crate::{
-    Delivery, GatewayConfig, Presence, SystemResolver,
+    GatewayConfig, SystemResolver,
+    journal::{Entry, EntryKind, FleetDevice},
     service::{
-        chain::{RegisteredThing, TrustLevel},
-        limits::{DEDUP_AFTER_START, KEYS_READ_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
-        mailbox::attestation_rank,
-        outages::GapStart,
-        subscriptions::{Feed, ONLINE_PAYLOAD, ReceivedMessage},
+        chain::RegisteredThing,
+        limits::{KEYS_READ_MAX, MAILBOX_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
+        mailbox::{SLOT_BYTES, message_rank},
+        ownership::OwnedThing,
         transactions::GAS_MAX,
     },
-    subscription::{AckWindow, Settlement},
 };
-use alloy_primitives::{Bytes, U64, keccak256};
-use alloy_sol_types::{SolEvent, SolValue};
+use alloy_primitives::{B256, Bytes, U64, keccak256};
+use alloy_sol_types::{SolCall, SolEvent, SolValue};
 use async_trait::async_trait;
 use ed25519_dalek::{Signer, SigningKey};
 use pervade_contracts::{DeviceMessage, IThings, OFFLINE_MAPPING, digest};
+use pervade_rpc_types::TrustLevel;
 use serde_json::{
     Value, json,
     value::{RawValue, to_raw_value},
@@ -31,6 +31,9 @@ const LIMITED: Address = Address::repeat_byte(3);
 /// A payload whose gas estimate exceeds the transaction gas limit.
 const EXPENSIVE: &str = "dear";
 
+/// The sequence number of a message that is on chain.
+const PUBLISHED: u64 = u64::MAX;
+
 /// The seeds of the thing's current key, its next key and an attacker's key.
 const FIRST: u8 = 1;
 const SECOND: u8 = 2;
@@ -39,13 +42,8 @@ const ATTACKER: u8 = 3;
 /// A block timestamp in Unix seconds that is later than any message's arrival.
 const LATER: u64 = u32::MAX as u64;
 
-/// A past attestation: block number, payload and gateway.
-type PastAttestation = (u64, &'static str, Address);
-
 /// A mock node whose latest block is 1,000.
 struct ScriptedNode {
-    /// The past attestations, or `None` if the node rejects queries for them.
-    attestations: Option<Vec<PastAttestation>>,
     sent: AtomicUsize,
     thing: B256,
     /// The seed of the thing's key.
@@ -56,35 +54,15 @@ struct ScriptedNode {
     time: AtomicU64,
 }
 
-impl ScriptedNode {
-    fn logs(&self, filter: &Value) -> Option<Value> {
-        let block = |field: &str| serde_json::from_value::<U64>(filter[field].clone()).unwrap().to::<u64>();
-        let range = block("fromBlock")..=block("toBlock");
-        let matches_topic = |index: usize, topic: B256| {
-            let wanted = &filter["topics"][index];
-            wanted.is_null() || *wanted == json!(topic)
-        };
-        let mut logs = Vec::new();
-        for (number, payload, gateway) in self.attestations.as_ref()? {
-            let (payload, gateway) = (keccak256(payload), gateway.into_word());
-            if range.contains(number) && matches_topic(2, payload) && matches_topic(3, gateway) {
-                logs.push(json!({
-                    "topics": [B256::ZERO, B256::ZERO, payload, gateway],
-                    "data": Bytes::from((IThings::TrustLevel::Gateway, 0u64).abi_encode()),
-                    "blockNumber": U64::from(*number), "transactionHash": B256::ZERO,
-                }));
-            }
-        }
-        Some(Value::Array(logs))
-    }
-}
-
 #[async_trait]
 impl NodeRpc for ScriptedNode {
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
         let rejected = || GatewayError::Rpc { method, code: -32_000, message: "no".to_owned() };
         let response: Value = match method {
-            "eth_chainId" | "eth_maxPriorityFeePerGas" | "eth_getBalance" => json!("0x1"),
+            "pervade_signingDomain" => {
+                json!(pervade_rpc_types::TypedDataDomain::default())
+            }
+            "eth_maxPriorityFeePerGas" | "eth_getBalance" => json!("0x1"),
             "pervade_getThing" => {
                 let key = SigningKey::from_bytes(&[self.key.load(Ordering::Relaxed); 32]).verifying_key();
                 json!(RegisteredThing {
@@ -116,7 +94,11 @@ impl NodeRpc for ScriptedNode {
                 };
                 rotated.map(log).collect()
             }
-            "eth_getLogs" => self.logs(&params[0]).ok_or_else(rejected)?,
+            "eth_getLogs" => json!([]),
+            "eth_call" => {
+                let data: Bytes = serde_json::from_value(params[0]["data"].clone()).unwrap();
+                json!(Bytes::from(view(&data).ok_or_else(rejected)?))
+            }
             "eth_estimateGas" => {
                 let data: Bytes = serde_json::from_value(params[0]["data"].clone()).unwrap();
                 let is_expensive = data.windows(EXPENSIVE.len()).any(|part| part == EXPENSIVE.as_bytes());
@@ -134,6 +116,20 @@ impl NodeRpc for ScriptedNode {
     async fn wait_for_activity(&self) {}
 }
 
+/// Answers a call of the Things precompile. No device is enrolled, and gateways may enroll those named `ours…`.
+fn view(data: &[u8]) -> Option<Vec<u8>> {
+    if let Ok(call) = IThings::arePublishedCall::abi_decode(data) {
+        return Some(call.sequences.iter().map(|sequence| *sequence == PUBLISHED).collect::<Vec<_>>().abi_encode());
+    }
+    if let Ok(call) = IThings::instancesOfCall::abi_decode(data) {
+        return Some(vec![IThings::Instance { fleet: B256::ZERO, values: Vec::new() }; call.things.len()].abi_encode());
+    }
+    let rule = IThings::enrollmentQuotaOfReturn { quota: 1, prefix: "ours".to_owned() };
+    IThings::enrollmentQuotaOfCall::abi_decode(data)
+        .ok()
+        .map(|_| IThings::enrollmentQuotaOfCall::abi_encode_returns(&rule))
+}
+
 fn signer() -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap()
 }
@@ -144,97 +140,81 @@ struct SessionFixture {
     session: Session,
     state: ServiceState,
     thing: B256,
-    broker: AckWindow,
 }
 
 impl SessionFixture {
-    async fn new(attestations: Option<Vec<PastAttestation>>) -> Self {
+    async fn new() -> Self {
         let mut config = GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 1"));
         config.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone, Tenant::Account(LIMITED)]).unwrap();
         let bindings = Bindings::new(config, SystemResolver).unwrap();
         let (own, status) = (signer().address(), StatusBoard::default());
-        let mut state = ServiceState::new(Arc::new(bindings), own, status.clone());
+        let mut state = ServiceState::new(Arc::new(bindings), own, Journal::in_memory(), status.clone());
         let gateways = vec![own, OTHER];
-        let is_first = |thing: &B256| attestation_rank(*thing, &gateways, own) == 0;
+        let is_first = |thing: &B256| message_rank(*thing, &gateways, own) == 0;
         let thing = (0..=u8::MAX).map(B256::repeat_byte).find(is_first).unwrap();
         let (sent, key, time) = (AtomicUsize::new(0), AtomicU8::new(FIRST), AtomicU64::new(1));
-        let node = Arc::new(ScriptedNode { attestations, sent, thing, key, is_rotated: AtomicBool::new(false), time });
+        let node = Arc::new(ScriptedNode { sent, thing, key, is_rotated: AtomicBool::new(false), time });
         let session = Session::open(node.clone(), signer(), status, &mut state).await.unwrap();
         let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
         let registered =
             RegisteredThing { description, gateways, trust_level: TrustLevel::Gateway, ..Default::default() };
         let principal = state.bindings.tenants().principal(registered.owner);
         state.subscriptions.set(thing, Some(OwnedThing { registered, principal }));
-        Self { node, session, state, thing, broker: AckWindow::new() }
-    }
-
-    fn arrived(&mut self, body: Bytes) -> ReceivedMessage {
-        ReceivedMessage {
-            feed: Arc::new(Feed { source: self.thing, ..Feed::default() }),
-            variables: Vec::new(),
-            loss: None,
-            thing: self.thing,
-            body,
-            presence: None,
-            received_at: Instant::now(),
-            delivery: Delivery::First,
-            missed: None,
-            mapping: B256::ZERO,
-            ack_handle: self.broker.put(bytes::Bytes::new(), None).ack_handle,
-        }
-    }
-
-    async fn receive(&mut self, payload: &'static str) {
-        let arrived = self.arrived(Bytes::from_static(payload.as_bytes()));
-        self.session.receive(&mut self.state, vec![arrived]).await;
-    }
-
-    /// Receives a message long after startup, with the given delivery type and outage.
-    async fn receive_late(&mut self, payload: &'static str, delivery: Delivery, missed: Option<GapStart>) {
-        self.session.started = Instant::now().checked_sub(DEDUP_AFTER_START).unwrap();
-        let arrived = self.arrived(Bytes::from_static(payload.as_bytes()));
-        self.session.receive(&mut self.state, vec![ReceivedMessage { delivery, missed, ..arrived }]).await;
-    }
-
-    async fn receive_retained(&mut self, presence: Presence) {
-        let (body, mapping) = match presence {
-            Presence::Offline => (Bytes::new(), OFFLINE_MAPPING),
-            Presence::Online => (Bytes::from_static(ONLINE_PAYLOAD), B256::ZERO),
-        };
-        let (delivery, presence) = (Delivery::Retained, Some(presence));
-        let arrived = ReceivedMessage { delivery, presence, mapping, ..self.arrived(body) };
-        self.session.receive(&mut self.state, vec![arrived]).await;
+        Self { node, session, state, thing }
     }
 
     /// Returns a message from the thing, signed with the key from `seed`.
-    fn signed(&self, sequence: u64, seed: u8) -> IThings::Message {
+    fn signed(&self, sequence: u64, seed: u8, payload: &str) -> IThings::Message {
         let mut message = IThings::Message {
             thing: self.thing,
             sequence,
             observedAtMs: 1,
             mappingId: B256::ZERO,
-            payload: Bytes::from_static(b"warm"),
+            payload: Bytes::copy_from_slice(payload.as_bytes()),
             signature: Bytes::new(),
         };
-        let signed = digest(&DeviceMessage::of(&message, 2, keccak256("warm")), 1);
+        let signed = digest(&DeviceMessage::of(&message, 2, keccak256(payload)), Default::default());
         let signature = SigningKey::from_bytes(&[seed; 32]).sign(signed.as_slice());
         message.signature = Bytes::copy_from_slice(&signature.to_bytes());
         message
     }
 
-    /// Receives signed messages, given as sequence number and key seed. Returns the size of the mailbox after all are
-    /// checked.
+    /// Journals signed messages for a tenant, without loading them.
+    async fn journal(&mut self, tenant: Tenant, messages: Vec<IThings::Message>) {
+        let source = if tenant == Tenant::Anyone { self.thing } else { B256::with_last_byte(9) };
+        for message in messages {
+            let (payload, arrived_at_ms) = (message.abi_encode().into(), self.state.journal.now_ms());
+            let entry = Entry { kind: EntryKind::Signed, tenant, source, payload, arrived_at_ms, ..Entry::default() };
+            let append = crate::journal::Append { entry: Some(entry), feed: None, on_synced: Box::new(|| {}) };
+            self.state.journal.append(tenant, append).await;
+        }
+        self.state.journal.flush().await;
+        while self.state.fleets.checked_until() < self.state.journal.last_number() {
+            self.session.check_entries(&mut self.state).await.unwrap();
+        }
+    }
+
+    /// Receives signed messages and returns the size of the mailbox after all are checked.
+    async fn receive(&mut self, tenant: Tenant, messages: Vec<IThings::Message>) -> usize {
+        self.journal(tenant, messages).await;
+        loop {
+            self.session.check_signatures(&mut self.state).await.unwrap();
+            if !self.state.signed.has_work() {
+                return self.state.mailbox.len();
+            }
+        }
+    }
+
+    /// Receives messages that are given as sequence number and key seed.
     async fn receive_signed(&mut self, messages: &[(u64, u8)]) -> usize {
-        let mut all = Vec::new();
-        for (sequence, seed) in messages {
-            let message = self.signed(*sequence, *seed);
-            all.push(self.arrived(message.abi_encode().into()));
-        }
-        self.session.receive(&mut self.state, all).await;
-        while !self.state.signed.is_empty() {
-            self.session.receive(&mut self.state, Vec::new()).await;
-        }
-        self.state.mailbox.len()
+        let messages = messages.iter().map(|(sequence, seed)| self.signed(*sequence, *seed, "warm")).collect();
+        self.receive(Tenant::Anyone, messages).await
+    }
+
+    /// Returns the numbers of the entries that remain in the journal.
+    async fn remaining(&mut self) -> Vec<u64> {
+        self.state.mailbox.remove_finished(&self.state.journal).await.unwrap();
+        self.state.journal.all().await.iter().map(|entry| entry.number).collect()
     }
 
     /// Processes a new block with the given timestamp.
@@ -252,62 +232,21 @@ impl SessionFixture {
 }
 
 #[tokio::test]
-async fn skips_messages_published_by_others_during_downtime() {
-    let own = signer().address();
-    let attestations = vec![(100, "cold", OTHER), (500, "mild", own), (900, "warm", OTHER)];
-    let mut fixture = SessionFixture::new(Some(attestations)).await;
-    fixture.receive("warm").await;
-    assert_eq!((fixture.publish().await, fixture.state.mailbox.len()), (0, 0));
-    assert_eq!(fixture.broker.settled().await, Settlement { number: 0, bytes: 0, accepted: true });
-    // These two attestations predate the downtime, so the same payloads count as new.
-    fixture.receive("cold").await;
-    assert_eq!(fixture.publish().await, 1);
-    fixture.receive("mild").await;
-    assert_eq!(fixture.publish().await, 2);
-}
-
-#[tokio::test]
-async fn skips_messages_published_by_others_during_broker_outage() {
-    let attestations = vec![(700, "cold", OTHER), (810, "mild", OTHER), (900, "warm", OTHER)];
-    let mut fixture = SessionFixture::new(Some(attestations)).await;
-    let missed = Some(GapStart::Block(800));
-    fixture.receive_late("warm", Delivery::First, missed).await;
-    assert_eq!((fixture.publish().await, fixture.state.mailbox.len()), (0, 0));
-    fixture.receive_late("cold", Delivery::First, missed).await;
-    assert_eq!(fixture.publish().await, 1, "that attestation predates the outage");
-    fixture.receive_late("warm", Delivery::First, None).await;
-    assert_eq!(fixture.publish().await, 2, "the device repeated the payload");
-    fixture.receive_late("mild", Delivery::First, missed).await;
-    assert_eq!(fixture.publish().await, 3, "that attestation is for a message received before the outage");
-    fixture.receive_late("warm", Delivery::First, Some(GapStart::Block(990))).await;
-    assert_eq!(fixture.publish().await, 4, "the outage was too recent");
-}
-
-#[tokio::test]
-async fn skips_redelivery_of_message_published_before_outage() {
-    let own = signer().address();
-    // The thing has since published another payload over a different connection.
-    let attestations = vec![(100, "cold", own), (802, "warm", own), (990, "closed", own)];
-    let mut fixture = SessionFixture::new(Some(attestations)).await;
-    let missed = Some(GapStart::Block(800));
-    fixture.receive_late("warm", Delivery::Redelivered, missed).await;
-    assert_eq!((fixture.publish().await, fixture.state.mailbox.len()), (0, 0));
-    fixture.receive_late("cold", Delivery::Redelivered, missed).await;
-    assert_eq!(fixture.publish().await, 1, "that attestation was acknowledged long ago");
-}
-
-#[tokio::test]
-async fn rejected_log_query_does_not_end_session() {
-    let mut fixture = SessionFixture::new(None).await;
-    fixture.receive("warm").await;
-    assert_eq!(fixture.publish().await, 1);
+async fn message_leaves_the_journal_once_it_is_on_chain() {
+    let mut fixture = SessionFixture::new().await;
+    fixture.receive_signed(&[(PUBLISHED, FIRST)]).await;
+    assert_eq!((fixture.publish().await, fixture.remaining().await), (0, vec![]));
+    fixture.receive_signed(&[(1, FIRST)]).await;
+    assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![2]));
+    fixture.state.mailbox.published((fixture.thing, 1));
+    assert!(fixture.remaining().await.is_empty());
 }
 
 #[tokio::test]
 async fn expensive_message_does_not_block_others() {
-    let mut fixture = SessionFixture::new(Some(Vec::new())).await;
-    fixture.receive(EXPENSIVE).await;
-    fixture.receive("warm").await;
+    let mut fixture = SessionFixture::new().await;
+    let messages = vec![fixture.signed(1, FIRST, EXPENSIVE), fixture.signed(2, FIRST, "warm")];
+    fixture.receive(Tenant::Anyone, messages).await;
     // The batch of both fails, then the first message alone fails, then the second is sent.
     assert_eq!([fixture.publish().await, fixture.publish().await, fixture.publish().await], [0, 0, 1]);
     assert_eq!(fixture.state.mailbox.len(), 2);
@@ -315,14 +254,12 @@ async fn expensive_message_does_not_block_others() {
 
 #[tokio::test]
 async fn drops_forged_messages_and_keeps_genuine_one() {
-    let mut fixture = SessionFixture::new(None).await;
+    let mut fixture = SessionFixture::new().await;
     assert_eq!(fixture.receive_signed(&[(1, ATTACKER), (1, FIRST), (2, ATTACKER)]).await, 1);
     fixture.see_block(0).await;
-    assert_eq!(fixture.state.unverified.len(), 2, "the key may have changed in a later block");
+    assert_eq!(fixture.state.signed.unverified.len(), 2, "the key may have changed in a later block");
     fixture.see_block(LATER).await;
-    for number in [0, 2] {
-        assert_eq!(fixture.broker.settled().await, Settlement { number, bytes: 0, accepted: true });
-    }
+    assert_eq!(fixture.remaining().await, [2]);
     let rejections = fixture.session.status.get().rejections;
     assert_eq!(
         rejections.iter().map(|rejection| rejection.messages).collect::<Vec<_>>(),
@@ -334,7 +271,7 @@ async fn drops_forged_messages_and_keeps_genuine_one() {
 
 #[tokio::test]
 async fn keeps_message_that_precedes_its_key_rotation() {
-    let mut fixture = SessionFixture::new(None).await;
+    let mut fixture = SessionFixture::new().await;
     assert_eq!(fixture.receive_signed(&[(1, FIRST)]).await, 1);
     assert_eq!(fixture.receive_signed(&[(2, SECOND)]).await, 1);
     fixture.node.key.store(SECOND, Ordering::Relaxed);
@@ -344,93 +281,64 @@ async fn keeps_message_that_precedes_its_key_rotation() {
     // The old key is no longer accepted.
     assert_eq!(fixture.receive_signed(&[(3, FIRST)]).await, 2);
     fixture.see_block(LATER).await;
-    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.unverified.len()), (2, 0));
+    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.signed.unverified.len()), (2, 0));
 }
 
 #[tokio::test]
 async fn submits_unverified_message_after_timeout() {
-    let mut fixture = SessionFixture::new(None).await;
+    let mut fixture = SessionFixture::new().await;
     assert_eq!(fixture.receive_signed(&[(1, ATTACKER)]).await, 0);
-    fixture.state.unverified[0].arrived_at = Instant::now().checked_sub(UNVERIFIED_TIMEOUT).unwrap();
+    fixture.state.signed.unverified[0].loaded_at = Instant::now().checked_sub(UNVERIFIED_TIMEOUT).unwrap();
     assert_eq!(fixture.receive_signed(&[]).await, 1);
 }
 
 #[tokio::test]
 async fn submits_unverified_message_when_queue_is_full() {
-    let mut fixture = SessionFixture::new(None).await;
-    assert_eq!(fixture.receive_signed(&[(1, ATTACKER)]).await, 0);
-    let message = fixture.state.unverified[0].message.clone();
-    while fixture.state.unverified.len() < UNVERIFIED_MAX {
-        let (ack_handle, message) = (fixture.arrived(Bytes::new()).ack_handle, message.clone());
-        let (source, arrived_at) = (fixture.thing, Instant::now());
-        fixture.state.unverified.push_back(SignedMessage {
-            source,
-            tenant: Tenant::Anyone,
-            message,
-            ack_handle,
-            maybe_duplicate: true,
-            arrived_at,
-            arrived_at_seconds: 0,
-        });
-    }
+    let mut fixture = SessionFixture::new().await;
+    let forged = IThings::Message { signature: Bytes::from_static(b"none"), ..fixture.signed(1, FIRST, "") };
+    assert_eq!(fixture.receive(Tenant::Anyone, vec![forged; UNVERIFIED_MAX]).await, 0);
     assert_eq!(fixture.receive_signed(&[(2, ATTACKER)]).await, 1);
 }
 
 #[tokio::test]
 async fn limits_key_lookups_per_iteration() {
-    let mut fixture = SessionFixture::new(None).await;
-    let mut all = Vec::new();
-    for number in 1..=KEYS_READ_MAX {
+    let mut fixture = SessionFixture::new().await;
+    let own = fixture.signed(1, FIRST, "warm");
+    let other = |number: usize| {
         let thing = B256::left_padding_from(&number.to_be_bytes());
-        let message = IThings::Message { thing, signature: Bytes::from_static(b"none"), ..fixture.signed(1, FIRST) };
-        all.push(fixture.arrived(message.abi_encode().into()));
-    }
-    let own = fixture.signed(1, FIRST);
-    all.push(fixture.arrived(own.abi_encode().into()));
-    fixture.session.receive(&mut fixture.state, all).await;
-    assert_eq!((fixture.state.signed.is_empty(), fixture.state.mailbox.len()), (false, 0));
-    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.unverified.len()), (1, KEYS_READ_MAX));
+        IThings::Message { thing, signature: Bytes::from_static(b"none"), ..own.clone() }
+    };
+    fixture.journal(Tenant::Anyone, (1..=KEYS_READ_MAX).map(other).chain([own.clone()]).collect()).await;
+    fixture.session.check_signatures(&mut fixture.state).await.unwrap();
+    assert_eq!((fixture.state.signed.has_work(), fixture.state.mailbox.len()), (true, 0));
+    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.signed.unverified.len()), (1, KEYS_READ_MAX));
 }
 
 #[tokio::test]
-async fn dates_message_by_its_arrival_and_keeps_order() {
-    let mut fixture = SessionFixture::new(Some(Vec::new())).await;
-    let mut times = Vec::new();
-    for waited_seconds in [20, 10, 15] {
-        let received_at = Instant::now().checked_sub(Duration::from_secs(waited_seconds)).unwrap();
-        let arrived = ReceivedMessage { received_at, ..fixture.arrived(Bytes::from_static(b"warm")) };
-        fixture.session.receive(&mut fixture.state, vec![arrived]).await;
-        let message = fixture
-            .state
-            .mailbox
-            .get(Tenant::Anyone)
-            .unwrap()
-            .message((fixture.thing, fixture.state.last_number))
-            .unwrap();
-        times.push(message.observedAtMs);
-    }
-    let age_ms = fixture.session.clock.milliseconds(Instant::now()) - times[0];
-    assert!((19_990..25_000).contains(&age_ms), "{age_ms}");
-    assert!(times[1] >= times[0] + 9_990 && times[2] == times[1], "{times:?}");
+async fn backlog_beyond_the_tenants_share_of_memory_stays_in_the_journal() {
+    let mut fixture = SessionFixture::new().await;
+    let (weight, share) = (16, MAILBOX_MAX / 2);
+    let payload = vec![0; (weight - 1) * SLOT_BYTES].into();
+    let large = IThings::Message { payload, signature: Bytes::from_static(b"none"), ..fixture.signed(1, FIRST, "") };
+    fixture.receive(Tenant::Anyone, vec![large; share / weight + 1]).await;
+    let loaded = fixture.state.signed.unverified.len();
+    assert!((share / weight - 4..=share / weight).contains(&loaded), "{loaded}");
+    fixture.see_block(LATER).await;
+    fixture.receive_signed(&[]).await;
+    assert_eq!(loaded + fixture.state.signed.unverified.len(), share / weight + 1);
 }
 
 #[tokio::test]
-async fn publishes_retained_presence_only_if_it_changes_the_last_report() {
-    let (death, online) = (|block| (block, "", OTHER), |block| (block, "pervade:online", OTHER));
-    for (history, news) in [
-        (vec![], Presence::Offline),
-        (vec![death(100), (200, "warm", OTHER)], Presence::Online),
-        (vec![death(100), online(200)], Presence::Offline),
-        (vec![online(100), death(200)], Presence::Online),
-    ] {
-        for presence in [Presence::Online, Presence::Offline] {
-            let mut fixture = SessionFixture::new(Some(history.clone())).await;
-            fixture.receive_retained(presence).await;
-            assert_eq!(fixture.publish().await, usize::from(presence == news), "{presence:?} after {history:?}");
-        }
+async fn keeps_messages_of_admissible_devices_until_they_are_enrolled() {
+    let mut fixture = SessionFixture::new().await;
+    let messages =
+        [("ours1", B256::ZERO), ("other", B256::ZERO), ("ours2", OFFLINE_MAPPING), ("ours1", OFFLINE_MAPPING)];
+    for (id, mapping) in messages {
+        let device = Some(FleetDevice { id: id.to_owned(), variables: Vec::new() });
+        fixture.state.journal.push(Entry { thing: keccak256(id), device, mapping, ..Entry::default() }).await;
     }
-    let mut fixture = SessionFixture::new(Some(Vec::new())).await;
-    fixture.receive_retained(Presence::Offline).await;
-    fixture.receive_retained(Presence::Online).await;
-    assert_eq!((fixture.publish().await, fixture.state.mailbox.len()), (1, 2), "the death is not on chain yet");
+    fixture.session.check_entries(&mut fixture.state).await.unwrap();
+    assert_eq!((fixture.remaining().await, fixture.state.fleets.checked_until()), (vec![1, 4], 4));
+    assert_eq!(*fixture.state.fleets.unenrolled(), [keccak256("ours1")].into());
+    assert!(fixture.session.status.get().waiting.into_keys().eq([keccak256("other")]));
 }

@@ -23,7 +23,7 @@ fn changes_of_settings(world: &mut World, thing: B256) -> Vec<Vec<u8>> {
         IThings::updateCall { thing, description }.abi_encode(),
         IThings::assignGatewaysCall { thing, gateways: vec![OWNER] }.abi_encode(),
         IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Device }.abi_encode(),
-        IThings::transferThingCall { thing, owner: OWNER }.abi_encode(),
+        IThings::offerTransferCall { thing, to: OTHER }.abi_encode(),
         IThings::retireCall { thing }.abi_encode(),
     ]
 }

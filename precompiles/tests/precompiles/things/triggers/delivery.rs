@@ -167,9 +167,8 @@ fn every_change_by_the_things_owner_is_reported() {
     world.send(OWNER, &IThings::rotateKeyCall { thing, keyType: IThings::KeyType::Secp256k1, key: device.key() });
     reconfigure(&mut world);
     world.send(OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Device });
-    world.send(OWNER, &IThings::transferThingCall { thing, owner: OTHER });
-    assert_eq!(kinds(&world.deliver()), [Reconfigured; 5]);
-    world.send(OTHER, &IThings::retireCall { thing });
+    assert_eq!(kinds(&world.deliver()), [Reconfigured; 4]);
+    world.send(OWNER, &IThings::retireCall { thing });
     assert_eq!(kinds(&world.deliver()), [Ended]);
     assert_eq!(world.balance(CONTRACT).1, 0);
 }

@@ -6,6 +6,7 @@ mod delivery;
 mod fleets;
 mod kinds;
 mod limits;
+mod quotas;
 
 use super::{
     CONTRACT, OTHER, OTHER_CONTRACT, OWNER, RELAYER, gateway_attestation::sensor, harness, pay, send, trigger,

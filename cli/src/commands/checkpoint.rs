@@ -1,0 +1,37 @@
+//! `pervade checkpoint`: prints a block of a trusted node, for the `--checkpoint` flag of other nodes and clients.
+use crate::remote::{Remote, RemoteArgs};
+use alloy_primitives::{B256, U64};
+use clap::Args;
+use pervade_node::{NodeError, checkpoint::Checkpoint};
+use serde::Deserialize;
+use serde_json::json;
+
+/// Arguments of `pervade checkpoint`.
+#[derive(Debug, Args)]
+pub struct CheckpointArgs {
+    /// Number of the block, to compare the checkpoint with that of another node [default: the latest block]
+    #[arg(value_name = "NUMBER")]
+    pub number: Option<u64>,
+    /// The node to trust.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+#[derive(Deserialize)]
+struct Block {
+    number: U64,
+    hash: B256,
+}
+
+/// Runs `pervade checkpoint`.
+///
+/// # Errors
+/// Returns an error if the node does not respond or does not have the block.
+pub fn run(args: &CheckpointArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.remote.rpc);
+    let tag = args.number.map_or(json!("latest"), |number| json!(U64::from(number)));
+    let block: Option<Block> = super::block_on(node.call("eth_getBlockByNumber", json!([tag, false])))??;
+    let Block { number, hash } = block.ok_or_else(|| node.error("it does not have this block yet".into()))?;
+    println!("{}", Checkpoint { number: number.to(), hash });
+    Ok(())
+}

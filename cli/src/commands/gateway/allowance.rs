@@ -1,0 +1,48 @@
+//! `pervade gateway allowance`: lets the owner of things pay a gateway for the gas of their messages.
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{device::amount, governance::format_wei, print_field},
+};
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::SolCall;
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+
+/// Arguments of `pervade gateway allowance`.
+#[derive(Debug, Args)]
+pub struct AllowanceArgs {
+    /// Account of the gateway
+    #[arg(value_name = "GATEWAY")]
+    pub gateway: Address,
+    /// New allowance, such as 10ether; 0 revokes it. Without an amount, show the current allowance
+    #[arg(value_name = "AMOUNT", value_parser = allowance)]
+    pub amount: Option<u128>,
+    /// Amount to add to your balance in the Things precompile, from which gateways are paid [default: as much as the
+    /// balance lacks to cover the allowance]
+    #[arg(long, value_name = "AMOUNT", value_parser = amount, requires = "amount")]
+    pub deposit: Option<U256>,
+    /// The owner of the things.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+fn allowance(text: &str) -> Result<u128, &'static str> {
+    amount(text)?.try_into().map_err(|_| "an allowance must be below 2^128 wei")
+}
+
+pub(super) async fn run(args: &AllowanceArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let (owner, gateway) = (account.address(), args.gateway);
+    let balance = IThings::balanceOfCall { account: owner };
+    if let Some(value) = args.amount {
+        let lacking = U256::from(value).saturating_sub(account.view(THINGS_ADDRESS, &balance).await?.free);
+        let input = IThings::setAllowanceCall { gateway, value }.abi_encode();
+        account.transact(THINGS_ADDRESS, args.deposit.unwrap_or(lacking), input.into()).await?;
+    }
+    let allowance = account.view(THINGS_ADDRESS, &IThings::allowanceOfCall { owner, gateway }).await?;
+    print_field("allowance", &format_wei(allowance.remaining));
+    print_field("balance", &format_wei(account.view(THINGS_ADDRESS, &balance).await?.free.saturating_to()));
+    Ok(())
+}

@@ -1,0 +1,253 @@
+//! `pervade member`: lists, admits and expels members, and manages a member's accounts and nodes.
+use super::{
+    args::{Permission, ProposalArgs},
+    change::{GovernanceChange, describe_permissions},
+    print_field, propose, voter,
+};
+use crate::{
+    account::{Account, AccountArgs},
+    remote::{Remote, RemoteArgs},
+};
+use alloy_primitives::{Address, Bytes, U64, U256};
+use alloy_signer::SignerSync;
+use alloy_sol_types::SolCall;
+use clap::{Args, Subcommand};
+use pervade_chainspec::{
+    NodeId,
+    params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS},
+};
+use pervade_contracts::{IGovernance, JoinMember, digest};
+use pervade_node::{NodeError, keys};
+use pervade_rpc_types::TypedDataDomain;
+use serde_json::json;
+use std::path::PathBuf;
+
+/// The subcommands of `pervade member`.
+#[derive(Debug, Subcommand)]
+pub enum MemberCommand {
+    /// List the members with their accounts and nodes
+    List(RemoteArgs),
+    /// Propose admitting a member. For an existing name, it replaces the admin and permissions, adds to the nodes, and
+    /// reinstates an expelled member
+    Admit(AdmitArgs),
+    /// Propose expelling a member, which stops its accounts, nodes, triggers and callbacks
+    Expel(ExpelArgs),
+    /// As a member's admin, let one of its nodes connect to the closed network
+    AddNode(NodeArgs),
+    /// As a member's admin, disconnect one of its nodes
+    RemoveNode(NodeArgs),
+    /// Sign an account's consent to belong to a member, which is permanent
+    Consent(ConsentArgs),
+    /// As a member's admin, add an account or restore a revoked one
+    AddAccount(AddAccountArgs),
+    /// As a member's admin, remove all permissions from one of its accounts or contracts
+    RevokeAccount(AccountOfMemberArgs),
+    /// As a member's admin, hand that role to another of its accounts or contracts
+    SetAdmin(AccountOfMemberArgs),
+}
+
+/// Arguments of `pervade member admit`.
+#[derive(Debug, Args)]
+pub struct AdmitArgs {
+    /// Name of the member: up to 31 lowercase letters, digits, hyphens and dots
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    /// Account that manages the member's accounts and nodes
+    #[arg(value_name = "ADMIN")]
+    pub admin: Address,
+    /// Peer ID or address of one of the member's nodes, as printed by `pervade keys node`; repeat for each node
+    #[arg(long = "node", value_name = "PEER", value_parser = node_id)]
+    pub nodes: Vec<NodeId>,
+    /// Comma-separated permissions of the member's accounts on a permissioned chain
+    #[arg(long, value_name = "PERMISSIONS", value_delimiter = ',', default_value = "send,create,register,run")]
+    pub permissions: Vec<Permission>,
+    /// The shared proposal arguments.
+    #[command(flatten)]
+    pub proposal: ProposalArgs,
+}
+
+/// Arguments of `pervade member expel`.
+#[derive(Debug, Args)]
+pub struct ExpelArgs {
+    /// Name of the member
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    /// The shared proposal arguments.
+    #[command(flatten)]
+    pub proposal: ProposalArgs,
+}
+
+/// Arguments of `pervade member add-node` and `pervade member remove-node`.
+#[derive(Debug, Args)]
+pub struct NodeArgs {
+    /// Peer ID or address of the node, as printed by `pervade keys node`
+    #[arg(value_name = "PEER", value_parser = node_id)]
+    pub node: NodeId,
+    /// The member's admin.
+    #[command(flatten)]
+    pub admin: AccountArgs,
+}
+
+/// Arguments of `pervade member consent`.
+#[derive(Debug, Args)]
+pub struct ConsentArgs {
+    /// Name of the member
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    /// Keystore (version 3) of the account that joins
+    #[arg(long, value_name = "FILE")]
+    pub key: PathBuf,
+    /// File whose first line is the keystore password. Without it, the password is prompted for
+    #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
+    pub password: Option<PathBuf>,
+    /// A node of the network.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+/// Arguments of `pervade member add-account`.
+#[derive(Debug, Args)]
+pub struct AddAccountArgs {
+    /// Account to add
+    #[arg(value_name = "ACCOUNT")]
+    pub account: Address,
+    /// Signature that `pervade member consent` printed. A revoked account needs none
+    #[arg(value_name = "CONSENT")]
+    pub consent: Option<Bytes>,
+    /// The member's admin.
+    #[command(flatten)]
+    pub admin: AccountArgs,
+}
+
+/// Arguments of `pervade member revoke-account` and `pervade member set-admin`.
+#[derive(Debug, Args)]
+pub struct AccountOfMemberArgs {
+    /// Account or contract of the member
+    #[arg(value_name = "ACCOUNT")]
+    pub account: Address,
+    /// The member's admin.
+    #[command(flatten)]
+    pub admin: AccountArgs,
+}
+
+/// Parses a peer ID, or an address that ends in one.
+pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
+    text.rsplit('/').next().unwrap_or(text).parse()
+}
+
+/// Runs `pervade member`.
+///
+/// # Errors
+/// Returns an error if the node does not respond or the chain rejects the transaction.
+pub fn run(command: MemberCommand) -> Result<(), NodeError> {
+    crate::commands::block_on(async {
+        match command {
+            MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
+            MemberCommand::Admit(AdmitArgs { name, admin, nodes, permissions, proposal }) => {
+                let change =
+                    GovernanceChange::Admission { name, admin, permissions: Permission::mask(&permissions), nodes };
+                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
+            }
+            MemberCommand::Expel(ExpelArgs { name, proposal }) => {
+                let change = GovernanceChange::Expulsion { name };
+                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
+            }
+            MemberCommand::AddNode(args) => manage(&args.admin, &IGovernance::addNodeCall { node: args.node.0 }).await,
+            MemberCommand::RemoveNode(args) => {
+                manage(&args.admin, &IGovernance::removeNodeCall { node: args.node.0 }).await
+            }
+            MemberCommand::Consent(args) => consent(args).await,
+            MemberCommand::AddAccount(AddAccountArgs { account, consent, admin }) => {
+                manage(&admin, &IGovernance::addAccountCall { account, consent: consent.unwrap_or_default() }).await
+            }
+            MemberCommand::RevokeAccount(AccountOfMemberArgs { account, admin }) => {
+                manage(&admin, &IGovernance::revokeAccountCall { account }).await
+            }
+            MemberCommand::SetAdmin(AccountOfMemberArgs { account, admin }) => {
+                manage(&admin, &IGovernance::setAdminCall { admin: account }).await?;
+                print_field("next", &format!("{account} becomes the admin in two blocks"));
+                Ok(())
+            }
+        }
+    })?
+}
+
+/// Returns all members, including the expelled ones. It counts the votes that are enacted but not in effect yet, because
+/// an idle chain may not produce the next two blocks for a long time.
+pub(in crate::commands) async fn all(node: &Remote) -> Result<Vec<IGovernance::Member>, NodeError> {
+    let head: U64 = node.call("eth_blockNumber", json!([])).await?;
+    let number = head.saturating_add(U64::from(ENACTMENT_DELAY_BLOCKS));
+    let mut members = Vec::new();
+    for id in 1..=view_in(node, number, &IGovernance::memberCountCall {}).await? {
+        members.push(view_in(node, number, &IGovernance::memberCall { memberId: id }).await?);
+    }
+    Ok(members)
+}
+
+/// Calls a Governance function on the latest state, as if in the block with this number.
+async fn view_in<C: SolCall>(node: &Remote, number: U64, call: &C) -> Result<C::Return, NodeError> {
+    let transaction = json!({ "to": GOVERNANCE_ADDRESS, "data": Bytes::from(call.abi_encode()) });
+    let output: Bytes = node.call("eth_call", json!([transaction, "latest", {}, { "number": number }])).await?;
+    C::abi_decode_returns(&output).map_err(|error| node.error(format!("{}: {error}", C::SIGNATURE)))
+}
+
+async fn list(node: &Remote) -> Result<(), NodeError> {
+    let members = all(node).await?;
+    if members.is_empty() {
+        println!("No members yet. See `pervade member admit --help`.");
+    }
+    for (index, member) in members.iter().enumerate() {
+        if index > 0 {
+            println!();
+        }
+        print_member(member);
+    }
+    Ok(())
+}
+
+/// Describes a member's name and standing in one line.
+pub(super) fn summary(member: &IGovernance::Member) -> String {
+    let standing = if member.expelled {
+        "expelled".to_owned()
+    } else {
+        format!("may {}", describe_permissions(member.permissions))
+    };
+    format!("{}, {standing}", member.name)
+}
+
+fn print_member(member: &IGovernance::Member) {
+    print_field("member", &summary(member));
+    print_field("admin", &member.admin.to_string());
+    for account in member.accounts.iter().filter(|account| **account != member.admin) {
+        print_field("account", &account.to_string());
+    }
+    for node in &member.nodes {
+        print_field("node", &NodeId(*node).to_string());
+    }
+}
+
+/// Sends a call as a member's admin, and prints the member afterward.
+async fn manage(args: &AccountArgs, call: &impl SolCall) -> Result<(), NodeError> {
+    let admin = Account::open(args).await?;
+    admin.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    let found = admin.view(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account: admin.address() }).await?;
+    print_member(&admin.view(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: found.memberId }).await?);
+    Ok(())
+}
+
+/// Prints the account and its signature, which are the arguments of `pervade member add-account`.
+async fn consent(args: ConsentArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.remote.rpc);
+    if node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: args.name.clone() }).await? == 0 {
+        return Err(node.error(format!("no member is named {}; `pervade member list` lists them", args.name)));
+    }
+    let domain: TypedDataDomain = node.call("pervade_signingDomain", json!([])).await?;
+    let key = keys::read_keystore(&args.key, &keys::read_password(args.password.as_deref())?)?;
+    let signature = key.sign_hash_sync(&digest(
+        &JoinMember { member: args.name },
+        pervade_contracts::SigningDomain { chain_id: domain.chain_id, genesis_hash: domain.salt },
+    ));
+    let signature = signature.map_err(|error| NodeError::Setting { setting: "key", reason: error.to_string() })?;
+    println!("{} {}", key.address(), Bytes::from(signature.as_bytes()));
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! `pervade thing latest` and `pervade thing history`, which query the node's observation index.
+use super::{NameArgs, names, node, watch};
+use crate::remote::{Remote, describe_error};
+use alloy_primitives::{B256, U64, keccak256};
+use clap::Args;
+use pervade_client::{
+    ClientError,
+    rpc::{HistoryOrder, PossibleDuplicates},
+};
+use pervade_node::NodeError;
+use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart};
+use pervade_semantics::{parse_rfc3339, write_rfc3339};
+use std::{
+    io::{self, Write as _},
+    num::NonZeroU64,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The timeout for one page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The units of a duration, in milliseconds.
+const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
+
+/// Arguments of `pervade thing latest`.
+#[derive(Debug, Args)]
+pub struct LatestArgs {
+    /// The thing and the node.
+    #[command(flatten)]
+    pub name: NameArgs,
+    /// IRI of a property to show; repeat it for several [default: all]
+    #[arg(long, value_name = "IRI")]
+    pub property: Vec<String>,
+    /// Use whatever history the node retains, instead of failing if it has pruned some
+    #[arg(long)]
+    pub retained: bool,
+}
+
+/// Arguments of `pervade thing history`.
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    /// The thing or fleet, its properties and the node.
+    #[command(flatten)]
+    pub selection: LatestArgs,
+    /// Start of the range of event times: a UTC date, an RFC 3339 time, or a duration before now such as 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<u64>,
+    /// End of the range, which is not included
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<u64>,
+    /// Print the count, minimum, mean and maximum per interval of this length, such as 15m, 1h or 1d
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub interval: Option<NonZeroU64>,
+    /// Leave out the readings that are marked as possible duplicates
+    #[arg(long)]
+    pub exclude_possible_duplicates: bool,
+}
+
+pub(super) async fn latest(args: &LatestArgs) -> Result<(), NodeError> {
+    let node = node(&args.name);
+    let filter = filter(&node, args).await?;
+    if !filter.fleet.is_empty() {
+        return Err(node.error(format!("{} is a fleet; name one of its devices", args.name.thing)));
+    }
+    let mut latest = node.client(PAGE_TIMEOUT)?.latest_values(&filter).await.map_err(|error| failed(&node, &error))?;
+    latest.sort_by_cached_key(|entry| (entry.observation.subject, entry.observation.iri.clone()));
+    print(latest.iter().map(|entry| watch::line(entry, 0)));
+    Ok(())
+}
+
+pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
+    let node = node(&args.selection.name);
+    let (from_time_ms, to_time_ms) = (args.from.map(U64::from), args.to.map(U64::from));
+    let filter = HistoryFilter { from_time_ms, to_time_ms, ..filter(&node, &args.selection).await? };
+    let client = node.client(PAGE_TIMEOUT)?;
+    if let Some(interval_ms) = args.interval {
+        let duplicates =
+            if args.exclude_possible_duplicates { PossibleDuplicates::Exclude } else { PossibleDuplicates::Include };
+        let aggregates = client.aggregates(&filter, interval_ms, duplicates).await;
+        print(aggregates.map_err(|error| failed(&node, &error))?.iter().map(aggregate_line));
+        return Ok(());
+    }
+    let is_fleet = !filter.fleet.is_empty();
+    let (order, mut cursor) = (if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time }, None);
+    loop {
+        let page = client.observations(&filter, order, cursor.as_ref()).await.map_err(|error| failed(&node, &error))?;
+        let entries =
+            page.observations.iter().filter(|entry| !(entry.possible_duplicate && args.exclude_possible_duplicates));
+        let is_open = print(entries.map(|entry| match is_fleet {
+            true => format!("{}  {}", entry.source, watch::line(entry, 0)),
+            false => watch::line(entry, 0),
+        }));
+        cursor = page.next;
+        if cursor.is_none() || !is_open {
+            return Ok(());
+        }
+    }
+}
+
+/// Prints lines, and returns whether the output is still open. A reader such as `head` closes it early.
+fn print(mut lines: impl Iterator<Item = String>) -> bool {
+    let mut output = io::stdout().lock();
+    lines.all(|line| writeln!(output, "{line}").is_ok())
+}
+
+async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, NodeError> {
+    let thing = names::find(node, &args.name.thing, None).await?;
+    let is_fleet = names::get(node, thing).await?.is_some_and(|registered| names::is_fleet(&registered.id));
+    let (source, fleet): (Vec<B256>, _) = if is_fleet { (Vec::new(), vec![thing]) } else { (vec![thing], Vec::new()) };
+    let property = args.property.iter().map(keccak256).collect();
+    let from_block = if args.retained { HistoryStart::Earliest } else { HistoryStart::default() };
+    Ok(HistoryFilter { source, fleet, property, from_block, ..HistoryFilter::default() })
+}
+
+fn failed(node: &Remote, error: &ClientError) -> NodeError {
+    let hint = if error.is_pruned() { ". Hint: --retained shows what this node still has" } else { "" };
+    node.error(format!("{}{hint}", describe_error(error, false)))
+}
+
+fn aggregate_line(aggregate: &Aggregate) -> String {
+    let Aggregate { start_time_ms, unit, count, possible_duplicates, .. } = aggregate;
+    let start = write_rfc3339(*start_time_ms).replace('T', " ");
+    let start = start.split('.').next().unwrap_or_default();
+    let property = aggregate.iri.clone().unwrap_or_else(|| aggregate.property.to_string());
+    let (min, mean, max) = (aggregate.decimal(aggregate.min), aggregate.mean(), aggregate.decimal(aggregate.max));
+    let remark = match possible_duplicates {
+        0 => String::new(),
+        marked => format!("  [possible duplicates: {marked}]"),
+    };
+    format!("{start} UTC  {property}  count {count}  min {min}  mean {mean}  max {max} {unit}{remark}")
+}
+
+/// Parses a duration such as `15m` into milliseconds.
+fn parse_duration(text: &str) -> Result<NonZeroU64, String> {
+    let in_unit =
+        |(unit, ms): &(char, u64)| NonZeroU64::new(text.strip_suffix(*unit)?.parse::<u64>().ok()?.checked_mul(*ms)?);
+    UNITS.iter().find_map(in_unit).ok_or_else(|| "use a positive whole number followed by s, m, h or d".to_owned())
+}
+
+/// Parses a date, a time or a duration before now into Unix milliseconds.
+fn parse_time(text: &str) -> Result<u64, String> {
+    if let Ok(ago_ms) = parse_duration(text) {
+        let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+        return Ok(now_ms.saturating_sub(ago_ms.get()));
+    }
+    let time_ms = parse_rfc3339(text).or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")));
+    let time_ms = time_ms.and_then(|time_ms| u64::try_from(time_ms).ok());
+    time_ms.ok_or_else(|| {
+        "use a date such as 2026-03-01, a time such as 2026-03-01T12:00:00Z, or a duration such as 24h".into()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn parses_times_and_durations() {
+        assert_eq!(parse_time("2023-11-14"), Ok(1_699_920_000_000));
+        assert_eq!(parse_time("2023-11-14T23:13:20+01:00"), Ok(1_700_000_000_000));
+        assert!(parse_time("2d").unwrap() < parse_time("47h").unwrap());
+        assert_eq!(parse_duration("15m").unwrap().get(), 900_000);
+        for invalid in ["", "0h", "1.5h", "15", "1w", "99999999999999999d", "1969-12-31"] {
+            assert!(parse_time(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn aggregate_line_shows_possible_duplicates() {
+        let aggregate = json!({
+            "startTimeMs": "0x36ee80", "property": B256::ZERO, "iri": "urn:t", "unit": "Cel", "exponent": -1, "count": 2,
+            "possibleDuplicates": 1, "min": "-0.5", "max": "2.0", "sum": "1.5", "mean": "0.7500000",
+        });
+        assert_eq!(
+            aggregate_line(&serde_json::from_value(aggregate).unwrap()),
+            "1970-01-01 01:00:00 UTC  urn:t  count 2  min -0.5  mean 0.7500000  max 2.0 Cel  [possible duplicates: 1]"
+        );
+    }
+}

@@ -1,0 +1,89 @@
+//! `pervade thing offer` and `pervade thing accept`: the two steps of a transfer.
+use super::{names, print_field};
+use crate::account::{Account, AccountArgs};
+use alloy_primitives::Address;
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Arguments of `pervade thing offer`.
+#[derive(Debug, Args)]
+pub struct OfferArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Account that may accept the thing
+    #[arg(value_name = "RECIPIENT", required_unless_present = "withdraw")]
+    pub to: Option<Address>,
+    /// Withdraw the current offer
+    #[arg(long, conflicts_with = "to")]
+    pub withdraw: bool,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade thing accept`.
+#[derive(Debug, Args)]
+pub struct AcceptArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Number of the offer, which `pervade thing offer` printed
+    #[arg(long, value_name = "NUMBER")]
+    pub offer: u32,
+    /// Current owner of the thing, which is needed if several accounts use the URI
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
+    /// Your Thing Description (JSON) for the thing. A fleet needs a Thing Model with the same variables [default: a
+    /// description without affordances]
+    #[arg(long, value_name = "FILE")]
+    pub description: Option<PathBuf>,
+    /// The account that will own the thing.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+pub(super) async fn offer(args: &OfferArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    let call = IThings::offerTransferCall { thing, to: args.to.unwrap_or_default() };
+    let offer = account.send(THINGS_ADDRESS, &call).await?;
+    match args.to {
+        Some(to) => {
+            print_field("offered", &format!("{thing}  to {to}"));
+            println!("\nThe recipient accepts with: pervade thing accept {thing} --offer {offer}");
+        }
+        None => print_field("withdrawn", &thing.to_string()),
+    }
+    Ok(())
+}
+
+pub(super) async fn accept(args: &AcceptArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let thing = names::find(&account.node, &args.thing, args.owner).await?;
+    let unknown = || account.node.error(format!("no thing is registered as {thing}"));
+    let id = names::get(&account.node, thing).await?.ok_or_else(unknown)?.id;
+    let description = match &args.description {
+        Some(file) => std::fs::read(file).map_err(NodeError::file("read", file))?,
+        None if names::is_fleet(&id) => {
+            let reason = "is required for a fleet; specify a Thing Model with the fleet's variables".into();
+            return Err(NodeError::Setting { setting: "description", reason });
+        }
+        None => json!({
+            "@context": "https://www.w3.org/2022/wot/td/v1.1", "id": id, "title": id,
+            "securityDefinitions": { "none": { "scheme": "nosec" } }, "security": "none",
+        })
+        .to_string()
+        .into_bytes(),
+    };
+    let call = IThings::acceptTransferCall { thing, offer: args.offer, description: description.into() };
+    account.send(THINGS_ADDRESS, &call).await?;
+    print_field("accepted", &format!("{thing}  {id}"));
+    let command = if names::is_fleet(&id) { "fleet" } else { "thing" };
+    println!("\nIt has no gateways or grants yet. Connect it with `pervade {command} add`.");
+    Ok(())
+}

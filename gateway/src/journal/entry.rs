@@ -1,0 +1,173 @@
+//! The messages in the journal and their encoding.
+use super::JournalError;
+use crate::{Tenant, Variables};
+use alloy_primitives::{Address, B256, Bytes};
+use prost::Message;
+use std::collections::BTreeMap;
+
+/// The bytes that an entry is charged in addition to its encoding, for its keys and index rows.
+const INDEX_BYTES: u64 = 96;
+
+/// The way in which a message reaches the chain.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EntryKind {
+    /// Gateways attest to the message in a stream.
+    #[default]
+    Unsigned = 0,
+    /// The device signed the message. The entry's payload is the envelope as it was received.
+    Signed = 1,
+}
+
+/// The device of a fleet that a message's topic identifies.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct FleetDevice {
+    /// The ID of the instance.
+    pub(crate) id: String,
+    /// The values of the topic's placeholders.
+    pub(crate) variables: Variables,
+}
+
+impl FleetDevice {
+    /// Returns the values in the order of their names, as the chain stores them for an instance.
+    pub(crate) fn values(&self) -> Vec<String> {
+        self.variables.iter().cloned().collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+}
+
+/// A message that the gateway has received and that is not on chain yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// The position in the order of arrival, which the journal assigns. Numbers start at 1 and are never reused.
+    pub(crate) number: u64,
+    pub(crate) kind: EntryKind,
+    /// The tenant whose share of the journal holds the message, and who pays for it.
+    pub(crate) tenant: Tenant,
+    /// The owner of the source when the message arrived.
+    pub(crate) owner: Address,
+    /// The thing or fleet whose subscription delivered the message.
+    pub(crate) source: B256,
+    /// A hash of the subscription's affordance. Messages are only ordered within one subscription.
+    pub(crate) feed: u32,
+    /// The thing that the topic belongs to: the source, or an instance of it.
+    pub(crate) thing: B256,
+    /// The device, if the source is a fleet.
+    pub(crate) device: Option<FleetDevice>,
+    pub(crate) mapping: B256,
+    pub(crate) payload: Bytes,
+    /// The arrival time in Unix milliseconds.
+    pub(crate) arrived_at_ms: u64,
+    /// The earliest time at which the source can have had the message, in Unix milliseconds. It is the start of the
+    /// connection gap, pause or backlog that may have delayed the message, and 0 if nothing is known.
+    pub(crate) earliest_ms: u64,
+    /// Whether the message is the source's current value, which may have been published at any earlier time.
+    pub(crate) is_retained: bool,
+    /// Whether this gateway may have journaled the same message before.
+    pub(crate) is_possible_duplicate: bool,
+}
+
+/// The Protocol Buffers encoding of an [`Entry`]. Fields with their usual value are left out.
+#[derive(Message)]
+struct EntryRecord {
+    #[prost(bool, tag = "1")]
+    is_signed: bool,
+    /// Empty for [`Tenant::Anyone`].
+    #[prost(bytes = "vec", tag = "2")]
+    tenant: Vec<u8>,
+    /// Empty if the owner is the tenant.
+    #[prost(bytes = "vec", tag = "3")]
+    owner: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    source: Vec<u8>,
+    /// Empty if the thing is the source.
+    #[prost(bytes = "vec", tag = "5")]
+    thing: Vec<u8>,
+    #[prost(string, optional, tag = "6")]
+    device_id: Option<String>,
+    /// Names and values in turn.
+    #[prost(string, repeated, tag = "7")]
+    variables: Vec<String>,
+    /// Empty for zero.
+    #[prost(bytes = "vec", tag = "8")]
+    mapping: Vec<u8>,
+    #[prost(bytes = "vec", tag = "9")]
+    payload: Vec<u8>,
+    #[prost(fixed64, tag = "10")]
+    arrived_at_ms: u64,
+    #[prost(fixed64, tag = "11")]
+    earliest_ms: u64,
+    #[prost(bool, tag = "12")]
+    is_retained: bool,
+    #[prost(bool, tag = "13")]
+    is_possible_duplicate: bool,
+    #[prost(fixed32, tag = "14")]
+    feed: u32,
+}
+
+impl Entry {
+    /// Encodes everything except the number, which is the entry's key.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let unless = |is_usual: bool, bytes: &[u8]| if is_usual { Vec::new() } else { bytes.to_vec() };
+        let variables = self.device.iter().flat_map(|device| &device.variables);
+        EntryRecord {
+            is_signed: self.kind == EntryKind::Signed,
+            tenant: encode_tenant(self.tenant),
+            owner: unless(self.tenant == Tenant::Account(self.owner), self.owner.as_slice()),
+            source: self.source.to_vec(),
+            thing: unless(self.thing == self.source, self.thing.as_slice()),
+            device_id: self.device.as_ref().map(|device| device.id.clone()),
+            variables: variables.flat_map(|(name, value)| [name.clone(), value.clone()]).collect(),
+            feed: self.feed,
+            mapping: unless(self.mapping.is_zero(), self.mapping.as_slice()),
+            payload: self.payload.to_vec(),
+            arrived_at_ms: self.arrived_at_ms,
+            earliest_ms: self.earliest_ms,
+            is_retained: self.is_retained,
+            is_possible_duplicate: self.is_possible_duplicate,
+        }
+        .encode_to_vec()
+    }
+
+    pub(super) fn decode(number: u64, bytes: &[u8]) -> Result<Self, JournalError> {
+        let decode = || {
+            let record = EntryRecord::decode(bytes).ok()?;
+            let hash_or = |bytes: &[u8], usual| if bytes.is_empty() { Some(usual) } else { B256::try_from(bytes).ok() };
+            let source = B256::try_from(record.source.as_slice()).ok()?;
+            let owner = if record.owner.is_empty() { &record.tenant } else { &record.owner };
+            let (pairs, _) = record.variables.as_chunks();
+            let variables = pairs.iter().map(|[name, value]| (name.clone(), value.clone())).collect();
+            Some(Self {
+                number,
+                kind: if record.is_signed { EntryKind::Signed } else { EntryKind::Unsigned },
+                tenant: decode_tenant(&record.tenant)?,
+                owner: Address::try_from(owner.as_slice()).ok()?,
+                source,
+                feed: record.feed,
+                thing: hash_or(&record.thing, source)?,
+                device: record.device_id.map(|id| FleetDevice { id, variables }),
+                mapping: hash_or(&record.mapping, B256::ZERO)?,
+                payload: record.payload.into(),
+                arrived_at_ms: record.arrived_at_ms,
+                earliest_ms: record.earliest_ms,
+                is_retained: record.is_retained,
+                is_possible_duplicate: record.is_possible_duplicate,
+            })
+        };
+        decode().ok_or(JournalError::Corrupt("entry"))
+    }
+}
+
+/// Returns the bytes that an encoded entry takes from its tenant's share.
+pub(super) fn charged_bytes(encoded: &[u8]) -> u64 {
+    (encoded.len() as u64).saturating_add(INDEX_BYTES)
+}
+
+pub(super) fn encode_tenant(tenant: Tenant) -> Vec<u8> {
+    match tenant {
+        Tenant::Account(account) => account.to_vec(),
+        Tenant::Anyone => Vec::new(),
+    }
+}
+
+pub(super) fn decode_tenant(bytes: &[u8]) -> Option<Tenant> {
+    if bytes.is_empty() { Some(Tenant::Anyone) } else { Address::try_from(bytes).ok().map(Tenant::Account) }
+}

@@ -1,0 +1,107 @@
+//! The files of a journal.
+use super::JournalError;
+use redb::Database;
+use rustix::{
+    fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs},
+    io::Errno,
+};
+use std::{
+    fs::{self, DirBuilder, File, TryLockError},
+    io::{self, Read},
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+/// The size of the database's page cache.
+const CACHE_BYTES: usize = 16 << 20;
+/// The disk space that is set aside for removing entries from a full disk.
+const RESERVE_BYTES: u64 = 8 << 20;
+
+const DATABASE_FILE: &str = "journal.redb";
+const RESERVE_FILE: &str = "reserve";
+const LOCK_FILE: &str = "lock";
+
+/// The place where a journal is stored. Tests substitute one that fails.
+pub(super) trait Medium: Send {
+    /// Opens the database in the state that is on the medium, after a start or a failure.
+    fn open(&mut self) -> Result<Database, JournalError>;
+
+    /// Sets space aside. The database copies pages on write, so even removing entries needs free space.
+    fn reserve(&mut self) -> Result<(), JournalError>;
+
+    /// Frees the space that was set aside.
+    fn release(&mut self);
+}
+
+/// A directory that this process has locked.
+pub(super) struct Directory {
+    path: PathBuf,
+    /// The database's own lock does not suffice, because it is released while the database is reopened.
+    lock: File,
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        // Closing the file would leave the lock to a child process that is just being spawned.
+        let _ = self.lock.unlock();
+    }
+}
+
+impl Directory {
+    pub(super) fn lock(path: &Path) -> Result<Self, JournalError> {
+        let failed = |error: io::Error| JournalError::Storage(format!("{}: {error}", path.display()));
+        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        let lock = File::create(path.join(LOCK_FILE)).map_err(failed)?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Self { path: path.canonicalize().map_err(failed)?, lock }),
+            Err(TryLockError::WouldBlock) => Err(JournalError::Locked(path.to_owned())),
+            Err(TryLockError::Error(error)) => Err(failed(error)),
+        }
+    }
+}
+
+impl Medium for Directory {
+    fn open(&mut self) -> Result<Database, JournalError> {
+        let path = self.path.join(DATABASE_FILE);
+        let mut builder = Database::builder();
+        builder.set_cache_size(CACHE_BYTES);
+        if !path.try_exists()? {
+            // A crash while the database is initialized must not leave a file that cannot be opened.
+            let new = path.with_extension("new");
+            File::create(&new)?;
+            builder.create(&new)?.close()?;
+            fs::rename(new, &path)?;
+            for directory in self.path.ancestors().take(2) {
+                File::open(directory)?.sync_all()?;
+            }
+        }
+        // After a failed fsync, Linux keeps pages in its cache that never reached the disk. Evict them, so that
+        // recovery sees what is really stored.
+        let file = File::open(&path)?;
+        file.sync_data()?;
+        fadvise(&file, 0, None, Advice::DontNeed).map_err(io::Error::from)?;
+        Ok(builder.open(path)?)
+    }
+
+    fn reserve(&mut self) -> Result<(), JournalError> {
+        let path = self.path.join(RESERVE_FILE);
+        if fs::metadata(&path).is_ok_and(|file| file.len() == RESERVE_BYTES) {
+            return Ok(());
+        }
+        // Leave as much space as is taken. Otherwise the reserve would be taken back as soon as it has been released.
+        let disk = statvfs(&self.path).map_err(io::Error::from)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * RESERVE_BYTES {
+            return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+        }
+        let allocate = |mut file: File| match fallocate(&file, FallocateFlags::empty(), 0, RESERVE_BYTES) {
+            Err(Errno::OPNOTSUPP) => io::copy(&mut io::repeat(0xff).take(RESERVE_BYTES), &mut file).map(drop),
+            result => result.map_err(io::Error::from),
+        };
+        Ok(File::create(path).and_then(allocate).inspect_err(|_| self.release())?)
+    }
+
+    fn release(&mut self) {
+        // The file is missing if it has been released before.
+        let _ = fs::remove_file(self.path.join(RESERVE_FILE));
+    }
+}

@@ -1,0 +1,295 @@
+//! The durable journal of device messages that are not on chain yet.
+//!
+//! ```text
+//!  subscriptions ── append ──► queue ──► group commit, fsync ──► acknowledgment to the source
+//!                                              │
+//!  service loop ─── transact ──► journal thread ──► journal.redb
+//! ```
+//!
+//! # Invariants
+//! - One thread owns the database, so the async runtime never waits for the disk.
+//! - An appended message is committed exactly once and in order, or not at all if the process ends first. A failed
+//!   commit is retried until it succeeds, and nothing is acknowledged in the meantime.
+//! - An entry and the record by which its redelivery is recognized are committed together.
+//! - A tenant's entries exceed its share by at most one message. Memory use does not depend on the backlog.
+mod clock;
+mod entry;
+mod feeds;
+mod medium;
+mod transaction;
+mod writer;
+
+pub(crate) use entry::{Entry, EntryKind, FleetDevice};
+pub(crate) use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
+pub(crate) use transaction::{Backlog, Page, Row, Table, Transaction};
+
+use crate::Tenant;
+use alloy_primitives::{Address, B256};
+use clock::ArrivalClock;
+use medium::{Directory, Medium};
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
+    thread::JoinHandle,
+};
+use tokio::sync::{Notify, oneshot};
+use writer::{Command, QueuedAppend, Writer};
+
+/// The default size of a journal in megabytes. It holds about 12 million typical messages.
+pub const JOURNAL_MEGABYTES_DEFAULT: u64 = 4_096;
+/// The size of the messages that wait for a commit at which further appends wait.
+const QUEUED_BYTES_MAX: u64 = 8 << 20;
+/// The bytes that an append without an entry counts toward [`QUEUED_BYTES_MAX`].
+const EMPTY_APPEND_BYTES: u64 = 256;
+
+/// An error of the gateway's journal.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JournalError {
+    /// Another process has opened the journal.
+    #[error("the journal in {} is in use by another process; give each gateway its own directory", .0.display())]
+    Locked(PathBuf),
+    /// The journal was created for another chain or account.
+    #[error("the journal belongs to {field} {stored}, not {expected}; use another directory, or delete this one")]
+    Mismatch {
+        /// The name of the property that differs.
+        field: &'static str,
+        /// The journal's value.
+        stored: String,
+        /// The gateway's value.
+        expected: String,
+    },
+    /// The journal has a format that this program does not support.
+    #[error("the journal has format version {0}; run the version of Pervade that wrote it until it is empty")]
+    Version(u64),
+    /// A record of the given kind cannot be decoded.
+    #[error("the journal has a corrupt {0} record; move its directory away to start with an empty journal")]
+    Corrupt(&'static str),
+    /// The disk or the database failed.
+    #[error("the journal cannot be written: {0}; free disk space or repair the disk")]
+    Storage(String),
+}
+
+macro_rules! storage_errors {
+    ($($error:ty),*) => {$(
+        impl From<$error> for JournalError {
+            fn from(error: $error) -> Self {
+                Self::Storage(error.to_string())
+            }
+        }
+    )*};
+}
+
+storage_errors!(std::io::Error, redb::StorageError, redb::TableError, redb::TransactionError);
+storage_errors!(redb::CommitError, redb::DatabaseError, redb::CompactionError);
+
+/// A message to commit, with the changes to the state of its subscription.
+pub(crate) struct Append {
+    /// The entry, or `None` if the message is not to be published. The journal assigns its number.
+    pub(crate) entry: Option<Entry>,
+    pub(crate) feed: Option<FeedUpdate>,
+    /// Called on the journal's thread once this append and all earlier ones are durable.
+    pub(crate) on_synced: Box<dyn FnOnce() + Send>,
+}
+
+/// A snapshot of the journal's contents and health.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JournalSummary {
+    pub(crate) backlogs: BTreeMap<Tenant, Backlog>,
+    /// The arrival time of the oldest entry in Unix milliseconds.
+    pub(crate) oldest_ms: Option<u64>,
+    /// The error that keeps the journal from committing messages.
+    pub(crate) failure: Option<JournalError>,
+}
+
+/// The state that the journal's thread publishes.
+#[derive(Default)]
+struct Progress {
+    summary: JournalSummary,
+    last_number: u64,
+    /// The bytes of each tenant that wait for a commit.
+    queued: BTreeMap<Tenant, u64>,
+    /// The number of tenants among which the journal is divided.
+    tenants: u64,
+}
+
+struct Shared {
+    progress: Mutex<Progress>,
+    clock: Mutex<ArrivalClock>,
+    /// Notifies all waiters after a commit.
+    committed: Notify,
+    bytes_max: u64,
+}
+
+/// The journal's thread. Dropping this stops it, which releases the lock on the directory.
+struct WriterThread {
+    commands: mpsc::Sender<Command>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for WriterThread {
+    fn drop(&mut self) {
+        let _ = self.commands.send(Command::Stop);
+        let is_other = |thread: &JoinHandle<()>| thread.thread().id() != std::thread::current().id();
+        if let Some(thread) = self.thread.take().filter(is_other) {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// A handle to a gateway's journal. It is cheap to clone, and the journal closes with its last handle.
+#[derive(Clone)]
+pub struct Journal {
+    shared: Arc<Shared>,
+    writer: Arc<WriterThread>,
+}
+
+impl Journal {
+    /// Opens or creates the journal of the gateway `account`, which may hold `megabytes` of messages. This blocks while
+    /// the database is checked after a crash.
+    ///
+    /// # Errors
+    /// Returns an error if the directory is in use, cannot be written, or holds the journal of another account.
+    pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
+        Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)
+    }
+
+    fn start(medium: Box<dyn Medium>, bytes_max: u64, account: Address) -> Result<Self, JournalError> {
+        let (progress, clock) = (Mutex::default(), Mutex::new(ArrivalClock::new()));
+        let shared = Arc::new(Shared { progress, clock, committed: Notify::new(), bytes_max });
+        let writer = Writer::open(medium, account, shared.clone())?;
+        let (commands, received) = mpsc::channel();
+        let thread = std::thread::Builder::new().name("gateway-journal".into()).spawn(move || writer.run(&received))?;
+        Ok(Self { shared, writer: Arc::new(WriterThread { commands, thread: Some(thread) }) })
+    }
+
+    /// Binds a new journal to a chain, or checks that it belongs to that chain.
+    pub(crate) async fn bind(&self, genesis_hash: B256) -> Result<(), JournalError> {
+        self.transact(move |transaction| writer::claim(transaction, "genesis", genesis_hash.as_slice())).await
+    }
+
+    /// Runs `work` in an atomic transaction on the journal's thread, and syncs its changes if it made any. The
+    /// transaction sees all acknowledged messages.
+    ///
+    /// # Errors
+    /// Returns the error of `work`, whose changes are then rolled back. After a storage error, the changes may or may
+    /// not have been committed.
+    pub(crate) async fn transact<T, F>(&self, work: F) -> Result<T, JournalError>
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
+    {
+        let (sender, result) = oneshot::channel();
+        let job = move |writer: &mut Writer| drop(sender.send(writer.transact(work)));
+        let _ = self.writer.commands.send(Command::Run(Box::new(job)));
+        result.await.unwrap_or_else(|_| Err(JournalError::Storage("its thread has stopped".to_owned())))
+    }
+
+    /// Removes entries. Numbers that are no longer in the journal are ignored.
+    pub(crate) async fn remove(&self, numbers: Vec<u64>) -> Result<(), JournalError> {
+        if numbers.is_empty() {
+            return Ok(());
+        }
+        self.transact(|transaction| numbers.into_iter().try_for_each(|number| transaction.remove(number).map(drop)))
+            .await
+    }
+
+    /// Queues a message for the next commit. Waits while the tenant's share is full or the disk is behind.
+    ///
+    /// If the future is dropped, the message has not been queued.
+    pub(crate) async fn append(&self, tenant: Tenant, append: Append) {
+        let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
+        loop {
+            let committed = self.shared.committed.notified();
+            {
+                let mut progress = self.shared.progress.lock();
+                let is_full = append.entry.is_some() && self.has_used_share(&progress, tenant);
+                if !is_full && progress.queued.values().sum::<u64>() < QUEUED_BYTES_MAX {
+                    let queued = progress.queued.entry(tenant).or_default();
+                    *queued = queued.saturating_add(bytes);
+                    break;
+                }
+            }
+            committed.await;
+        }
+        let _ = self.writer.commands.send(Command::Append(QueuedAppend { append, tenant, bytes }));
+    }
+
+    /// Waits until all messages that have been appended are durable.
+    pub(crate) async fn flush(&self) {
+        let (sender, synced) = oneshot::channel();
+        let on_synced = Box::new(move || sender.send(()).unwrap_or_default());
+        self.append(Tenant::Anyone, Append { entry: None, feed: None, on_synced }).await;
+        let _ = synced.await;
+    }
+
+    /// Waits until the journal has committed an entry with a number greater than `number`.
+    pub(crate) async fn wait_for_entry_after(&self, number: u64) {
+        loop {
+            let committed = self.shared.committed.notified();
+            if self.last_number() > number {
+                return;
+            }
+            committed.await;
+        }
+    }
+
+    /// Divides the journal equally among a number of tenants.
+    pub(crate) fn set_tenants(&self, tenants: usize) {
+        self.shared.progress.lock().tenants = tenants as u64;
+        self.shared.committed.notify_waiters();
+    }
+
+    /// Returns whether a tenant's next message has to wait for space.
+    pub(crate) fn is_full(&self, tenant: Tenant) -> bool {
+        self.has_used_share(&self.shared.progress.lock(), tenant)
+    }
+
+    fn has_used_share(&self, progress: &Progress, tenant: Tenant) -> bool {
+        let stored = progress.summary.backlogs.get(&tenant).map_or(0, |backlog| backlog.bytes);
+        stored.saturating_add(progress.queued.get(&tenant).copied().unwrap_or_default()) >= self.share_of(progress)
+    }
+
+    fn share_of(&self, progress: &Progress) -> u64 {
+        (self.shared.bytes_max / progress.tenants.max(1)).max(1)
+    }
+
+    /// Returns the bytes that each tenant may use.
+    pub(crate) fn share(&self) -> u64 {
+        self.share_of(&self.shared.progress.lock())
+    }
+
+    pub(crate) fn bytes_max(&self) -> u64 {
+        self.shared.bytes_max
+    }
+
+    pub(crate) fn summary(&self) -> JournalSummary {
+        self.shared.progress.lock().summary.clone()
+    }
+
+    /// Returns the number of the newest entry that was ever committed, or 0.
+    pub(crate) fn last_number(&self) -> u64 {
+        self.shared.progress.lock().last_number
+    }
+
+    /// Returns the time for a message that arrives now, in Unix milliseconds. It does not run backward, even across
+    /// restarts, unless [`Self::set_clock_back`] is called.
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.shared.clock.lock().now_ms()
+    }
+
+    /// Moves the clock forward if it is behind a block's timestamp, which is in Unix seconds.
+    pub(crate) fn see_block(&self, timestamp: u64) {
+        self.shared.clock.lock().see_block(timestamp);
+    }
+
+    /// Sets the clock back to the chain's time, after the chain has shown that arrival times are in the future.
+    pub(crate) fn set_clock_back(&self, chain_ms: u64) {
+        self.shared.clock.lock().set_back(chain_ms);
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,112 @@
+//! A simulated disk that fails, fills up and loses or tears unsynced writes.
+use crate::journal::{JournalError, medium::Medium};
+use parking_lot::Mutex;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use redb::{BackendError, Database, StorageBackend};
+use std::{io, sync::Arc};
+
+/// The unit in which a write can be torn.
+const SECTOR_BYTES: usize = 512;
+
+#[derive(Debug)]
+pub(super) struct DiskState {
+    /// The contents that reads return.
+    cached: Vec<u8>,
+    /// The offset and the durable contents of each sector write since the last sync, oldest first.
+    unsynced: Vec<(usize, Vec<u8>)>,
+    /// The number of writes and syncs that succeed before one fails.
+    pub(super) fails_in: Option<u32>,
+    /// Whether all operations fail.
+    pub(super) is_broken: bool,
+    /// Whether there is no space for the reserve.
+    pub(super) is_full: bool,
+    pub(super) syncs: u64,
+    rng: StdRng,
+}
+
+impl DiskState {
+    fn operate(&mut self) -> io::Result<()> {
+        let is_due = self.fails_in == Some(0);
+        self.fails_in = self.fails_in.and_then(|left| left.checked_sub(1));
+        if is_due || self.is_broken { Err(io::Error::other("injected failure")) } else { Ok(()) }
+    }
+
+    /// Keeps none, all or a random part of the unsynced sectors.
+    fn lose_power(&mut self) {
+        let loss = [0.0, 0.1, 0.5, 1.0][self.rng.random_range(0..4)];
+        for (offset, old) in std::mem::take(&mut self.unsynced).into_iter().rev() {
+            if self.rng.random_bool(loss)
+                && let Some(sector) = self.cached.get_mut(offset..offset + old.len())
+            {
+                sector.copy_from_slice(&old);
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Disk(pub(super) Arc<Mutex<DiskState>>);
+
+impl Disk {
+    pub(super) fn new(seed: u64) -> Self {
+        let (cached, unsynced, rng) = (Vec::new(), Vec::new(), StdRng::seed_from_u64(seed));
+        let state = DiskState { cached, unsynced, fails_in: None, is_broken: false, is_full: false, syncs: 0, rng };
+        Self(Arc::new(Mutex::new(state)))
+    }
+}
+
+impl StorageBackend for Disk {
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.0.lock().cached.len() as u64)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        let state = self.0.lock();
+        let bytes = state.cached.get(offset as usize..offset as usize + out.len());
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
+        Ok(())
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        let mut state = self.0.lock();
+        state.operate()?;
+        let zeros = vec![0; (len as usize).saturating_sub(state.cached.len())];
+        state.cached.truncate(len as usize);
+        state.cached.extend_from_slice(&zeros);
+        Ok(())
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        let mut state = self.0.lock();
+        state.operate()?;
+        state.unsynced.clear();
+        state.syncs += 1;
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        let state = &mut *self.0.lock();
+        let result = state.operate();
+        let written = if result.is_ok() { usize::MAX } else { usize::from(!state.is_broken) };
+        for (index, sector) in data.chunks(SECTOR_BYTES).take(written).enumerate() {
+            let start = offset as usize + index * SECTOR_BYTES;
+            let place = &mut state.cached[start..start + sector.len()];
+            state.unsynced.push((start, place.to_vec()));
+            place.copy_from_slice(sector);
+        }
+        Ok(result?)
+    }
+}
+
+impl Medium for Disk {
+    fn open(&mut self) -> Result<Database, JournalError> {
+        self.0.lock().lose_power();
+        Ok(Database::builder().create_with_backend(self.clone())?)
+    }
+
+    fn reserve(&mut self) -> Result<(), JournalError> {
+        if self.0.lock().is_full { Err(io::Error::from(io::ErrorKind::StorageFull).into()) } else { Ok(()) }
+    }
+
+    fn release(&mut self) {}
+}

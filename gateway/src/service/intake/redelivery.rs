@@ -1,0 +1,258 @@
+//! Decides whether a delivery is a message that the journal has had before.
+//!
+//! A message is only dropped if its identity proves that. A broker also marks a message as redelivered if the first
+//! attempt never arrived, and devices repeat their payloads, so neither the mark nor equal bytes suffice.
+use crate::{
+    identity::{ConnectionId, Identity, MessageId},
+    journal::{FeedState, Receipt, Repetition},
+    limits::UNSETTLED_MAX,
+};
+use std::collections::HashSet;
+
+/// The time for which a receipt is kept on a working connection, in milliseconds. A connection on which an
+/// acknowledgment does not arrive for this long fails its keep-alive.
+pub(super) const RECEIPT_MS_MIN: u64 = 120_000;
+/// The largest step from one packet ID to the next that counts as forward.
+const ID_STEP_MAX: u16 = u16::MAX / 2;
+
+/// The relation of a delivery to the journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    New,
+    /// The message may be new or a duplicate.
+    Uncertain,
+    Duplicate,
+}
+
+/// A delivered message.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Delivered {
+    pub(super) identity: Identity,
+    /// The hash of the topic and the payload.
+    pub(super) digest: u64,
+    pub(super) is_retained: bool,
+    /// Whether the broker may have dropped messages before this one.
+    pub(super) follows_loss: bool,
+    pub(super) arrived_ms: u64,
+}
+
+/// The verdict on a delivery, and what the journal has to remember of it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Decision {
+    pub(super) verdict: Verdict,
+    pub(super) receipt: Option<Receipt>,
+    /// For a message without an identity, the way in which it is compared with the last one of its topic.
+    pub(super) repetition: Option<Repetition>,
+}
+
+/// The receipts of earlier connections.
+#[derive(Debug, Default)]
+struct History {
+    receipts: HashSet<Receipt>,
+    digests: HashSet<u64>,
+    /// The receipts whose packet IDs a counting broker cannot have reused yet.
+    recent_packets: HashSet<Receipt>,
+    last_packet_id: u16,
+    /// Whether there are several message IDs, and all of them differ.
+    has_unique_ids: bool,
+    /// The digests of the messages without an ID, in order.
+    anonymous: Vec<u64>,
+    /// The digests of the messages without an ID that this connection has redelivered.
+    run: Vec<u64>,
+    /// The first position in `anonymous` at which `run` can have started.
+    run_start: usize,
+}
+
+impl History {
+    fn new(receipts: &[Receipt]) -> Self {
+        let last_packet_id = receipts.last().map_or(0, |receipt| receipt.id as u16);
+        let (mut later, mut distance) = (last_packet_id, 0_u64);
+        let is_recent = |receipt: &&Receipt| {
+            distance += u64::from(later.wrapping_sub(receipt.id as u16));
+            later = receipt.id as u16;
+            distance <= u64::from(ID_STEP_MAX)
+        };
+        let ids: Vec<u64> = receipts.iter().map(|receipt| receipt.id).filter(|id| *id != 0).collect();
+        Self {
+            receipts: receipts.iter().copied().collect(),
+            digests: receipts.iter().map(|receipt| receipt.digest).collect(),
+            recent_packets: receipts.iter().rev().take_while(is_recent).copied().collect(),
+            last_packet_id,
+            has_unique_ids: ids.len() > 1 && ids.iter().collect::<HashSet<_>>().len() == ids.len(),
+            anonymous: receipts.iter().filter(|receipt| receipt.id == 0).map(|receipt| receipt.digest).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the redeliveries so far, extended by `digest`, repeat consecutive journaled messages. A queue
+    /// redelivers in its original order, so once they do not, all further ones are new.
+    fn continues_run(&mut self, digest: u64) -> bool {
+        let next = self.anonymous.get(self.run_start.saturating_add(self.run.len()));
+        self.run.push(digest);
+        if next == Some(&digest) {
+            return true;
+        }
+        let rest = self.anonymous.get(self.run_start..).unwrap_or_default();
+        let found = rest.windows(self.run.len()).position(|window| window == self.run);
+        self.run_start = found.map_or(self.anonymous.len(), |offset| self.run_start.saturating_add(offset));
+        found.is_some()
+    }
+}
+
+/// The state of the current connection.
+#[derive(Debug, Default)]
+struct Connection {
+    id: ConnectionId,
+    /// Whether the journal had messages from this endpoint before the connection.
+    is_known: bool,
+    has_loss: bool,
+    /// The first and the last packet ID.
+    packet_ids: Option<[u16; 2]>,
+    history: Option<History>,
+    /// The index of the next receipt at `marked_ms`. Earlier receipts expire [`RECEIPT_MS_MIN`] later.
+    mark: u64,
+    marked_ms: u64,
+}
+
+/// The recognizer of one subscription's redeliveries.
+#[derive(Debug)]
+pub(super) struct Redeliveries {
+    /// The state that is stored with each message.
+    pub(super) state: FeedState,
+    connection: Option<Connection>,
+}
+
+impl Redeliveries {
+    pub(super) fn new(state: FeedState) -> Self {
+        Self { state, connection: None }
+    }
+
+    /// Forgets the current connection, because its subscription has ended.
+    pub(super) fn disconnect(&mut self) {
+        self.connection = None;
+    }
+
+    /// Switches to the connection of a message. Returns whether it is another one.
+    pub(super) fn connect(&mut self, message: &Delivered) -> bool {
+        let id = message.identity.connection;
+        if self.connection.as_ref().is_some_and(|connection| connection.id == id) {
+            return false;
+        }
+        let is_known = std::mem::replace(&mut self.state.endpoint, id.endpoint) == id.endpoint;
+        if !is_known {
+            self.state.offset = None;
+        }
+        if !id.is_resumed {
+            (self.state.first_receipt, self.state.reuses_ids) = (self.state.next_receipt, false);
+        }
+        let (mark, marked_ms) = (self.state.first_receipt, message.arrived_ms);
+        self.connection = Some(Connection { id, is_known, mark, marked_ms, ..Connection::default() });
+        true
+    }
+
+    /// Returns whether [`Self::load`] must be called before the verdict on a message.
+    pub(super) fn needs_receipts(&self, message: &Delivered) -> bool {
+        let is_repeated = match message.identity.id {
+            MessageId::Offset(offset) => Some(offset) <= self.state.offset,
+            MessageId::Packet { .. } | MessageId::Queued(_) => message.identity.is_redelivered,
+            MessageId::None | MessageId::AtMostOnce => false,
+        };
+        let is_missing = |connection: &Connection| connection.history.is_none();
+        is_repeated
+            && self.state.first_receipt < self.state.next_receipt
+            && self.connection.as_ref().is_some_and(|connection| connection.id.is_resumed && is_missing(connection))
+    }
+
+    /// Provides the stored receipts. They are kept in memory only while the connection redelivers.
+    pub(super) fn load(&mut self, receipts: &[Receipt]) {
+        if let Some(connection) = &mut self.connection {
+            connection.history = Some(History::new(receipts));
+        }
+    }
+
+    /// Decides on the next message of the current connection.
+    pub(super) fn decide(&mut self, message: &Delivered) -> Decision {
+        let (state, connection) = (&mut self.state, self.connection.get_or_insert_default());
+        connection.has_loss |= message.follows_loss;
+        let (digest, is_redelivered) = (message.digest, message.identity.is_redelivered);
+        let anonymous = |repetition| Decision {
+            verdict: Verdict::New,
+            receipt: None,
+            repetition: Some(if message.is_retained { repetition } else { Repetition::New }),
+        };
+        let (receipt, mut verdict) = match message.identity.id {
+            MessageId::None => return anonymous(Repetition::Last),
+            MessageId::AtMostOnce => return anonymous(Repetition::Retained),
+            MessageId::Packet { id, is_continued } => {
+                let [first, last] = connection.packet_ids.unwrap_or([id, id.wrapping_sub(1)]);
+                connection.packet_ids = Some([first, id]);
+                state.reuses_ids |= !is_continued && !is_forward(last, id);
+                // A broker that numbers its redeliveries anew starts at 1.
+                let are_ids_reliable = !state.reuses_ids && first != 1;
+                let receipt = Receipt { id: id.into(), digest };
+                let history = connection.history.as_ref().filter(|_| is_redelivered);
+                (receipt, history.map_or(Verdict::New, |history| packet_verdict(history, receipt, are_ids_reliable)))
+            }
+            MessageId::Queued(id) => {
+                let receipt = Receipt { id: id.unwrap_or_default(), digest };
+                let history = connection.history.as_mut().filter(|_| is_redelivered);
+                (receipt, history.map_or(Verdict::New, |history| queued_verdict(history, receipt)))
+            }
+            MessageId::Offset(offset) => {
+                let receipt = Receipt { id: offset, digest };
+                if connection.history.as_ref().is_some_and(|history| history.receipts.contains(&receipt)) {
+                    return Decision { verdict: Verdict::Duplicate, receipt: None, repetition: None };
+                }
+                state.offset = Some(offset);
+                (receipt, Verdict::New)
+            }
+        };
+        if verdict == Verdict::Duplicate {
+            return Decision { verdict, receipt: None, repetition: None };
+        }
+        if message.is_retained && connection.is_known {
+            // A session that the broker has kept delivers every QoS 1 message, so a retained one is a second copy.
+            let is_copy = connection.id.is_resumed && !connection.has_loss && !is_redelivered;
+            verdict = if is_copy { Verdict::Duplicate } else { Verdict::Uncertain };
+        }
+        state.next_receipt = state.next_receipt.saturating_add(1);
+        if message.arrived_ms.saturating_sub(connection.marked_ms) >= RECEIPT_MS_MIN {
+            state.first_receipt = state.first_receipt.max(connection.mark);
+            (connection.mark, connection.marked_ms) = (state.next_receipt, message.arrived_ms);
+        }
+        state.first_receipt = state.first_receipt.max(state.next_receipt.saturating_sub(UNSETTLED_MAX as u64));
+        if !is_redelivered {
+            connection.history = None;
+        }
+        Decision { verdict, receipt: Some(receipt), repetition: None }
+    }
+}
+
+/// Returns whether a packet ID follows another one, as a counter's next values do.
+fn is_forward(earlier: u16, later: u16) -> bool {
+    (1..=ID_STEP_MAX).contains(&later.wrapping_sub(earlier))
+}
+
+/// Decides on an MQTT message with the DUP flag. It has the packet ID of its first attempt (MQTT 5, section 4.4).
+fn packet_verdict(history: &History, receipt: Receipt, are_ids_reliable: bool) -> Verdict {
+    // The last ID is not the highest if uncertain redeliveries were journaled again.
+    let is_later = is_forward(history.last_packet_id, receipt.id as u16) && !history.receipts.contains(&receipt);
+    if are_ids_reliable && history.recent_packets.contains(&receipt) {
+        Verdict::Duplicate
+    } else if are_ids_reliable && is_later || !history.digests.contains(&receipt.digest) {
+        Verdict::New
+    } else {
+        Verdict::Uncertain
+    }
+}
+
+/// Decides on an AMQP message with the `redelivered` flag.
+fn queued_verdict(history: &mut History, receipt: Receipt) -> Verdict {
+    match receipt.id {
+        0 if history.continues_run(receipt.digest) => Verdict::Uncertain,
+        0 => Verdict::New,
+        _ if !history.receipts.contains(&receipt) => Verdict::New,
+        _ if history.has_unique_ids => Verdict::Duplicate,
+        _ => Verdict::Uncertain,
+    }
+}

@@ -1,0 +1,168 @@
+//! Tests of the intake with a real journal, and with Mosquitto.
+mod model;
+
+use super::*;
+use crate::{
+    Bindings, ConnectionId, DescriptionOrigin, GatewayConfig, Identity, MessageId, Operation, Subscription,
+    SystemResolver, Tenant, Thing, subscription::AckWindow,
+};
+use alloy_primitives::Address;
+use std::{
+    net::TcpListener,
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+async fn intake(journal: &Journal) -> Intake {
+    let feed = Feed { accepts_unsigned: true.into(), ..Feed::default() };
+    let to = Destinations { journal: journal.clone(), cache: Arc::default(), status: StatusBoard::default() };
+    Intake::open(Arc::new(feed), to).await
+}
+
+/// Returns the journal's payloads. A flagged one ends with a question mark.
+async fn payloads(journal: &Journal) -> String {
+    let show = |entry: &Entry| {
+        String::from_utf8_lossy(&entry.payload).into_owned() + if entry.is_possible_duplicate { "?" } else { "" }
+    };
+    journal.all().await.iter().map(show).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn dates_messages_by_arrival_and_in_order_across_restarts() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    for waited_seconds in [20, 10, 15] {
+        let received_at = Instant::now().checked_sub(Duration::from_secs(waited_seconds)).unwrap();
+        intake(&journal).await.receive(InboundMessage { received_at, ..window.put("warm".into(), None) }).await;
+        assert!(window.settled().await.accepted);
+    }
+    let times: Vec<u64> = journal.all().await.iter().map(|entry| entry.arrived_at_ms).collect();
+    assert!((19_990..29_000).contains(&(journal.now_ms() - times[0])), "{times:?}");
+    assert!(times[1] >= times[0] + 9_990 && times[2] == times[1], "{times:?}");
+}
+
+#[tokio::test]
+async fn acknowledges_and_reports_what_the_chain_would_reject() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    let mut intake = intake(&journal).await;
+    let signed = |ms| format!(r#"{{"sequence": 1, "observedAtMs": {ms}, "payload": "0x", "signature": "0x01"}}"#);
+    for body in ["a".repeat(PAYLOAD_BYTES_MAX), "a".repeat(PAYLOAD_BYTES_MAX + 1), signed(u64::MAX)] {
+        intake.receive(window.put(body.into(), None)).await;
+    }
+    intake.feed.accepts_unsigned.store(false, Ordering::Relaxed);
+    for body in ["unsigned".to_owned(), signed(1)] {
+        intake.receive(window.put(body.into(), None)).await;
+    }
+    for _ in 0..5 {
+        assert!(window.settled().await.accepted);
+    }
+    let kinds: Vec<_> = journal.all().await.iter().map(|entry| entry.kind).collect();
+    assert_eq!((kinds, intake.to.status.get().rejections.len()), (vec![EntryKind::Unsigned, EntryKind::Signed], 3));
+    let latest_ms = FUTURE_MAX.as_millis() as u64;
+    assert!(!is_far_ahead(latest_ms, 0) && is_far_ahead(latest_ms + 1, 0));
+}
+
+#[tokio::test]
+async fn current_value_without_identity_is_journaled_only_if_it_is_not_the_last_message() {
+    use Delivery::{First, Retained};
+    for (id, expected) in [(MessageId::None, "a a b a"), (MessageId::AtMostOnce, "a a b a?")] {
+        let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+        let identity = Identity { connection: ConnectionId::default(), id, is_redelivered: false };
+        for (body, delivery) in [("a", Retained), ("a", First), ("b", First), ("b", Retained), ("a", Retained)] {
+            intake(&journal)
+                .await
+                .receive(InboundMessage { identity, delivery, ..window.put(body.into(), None) })
+                .await;
+        }
+        assert_eq!(payloads(&journal).await, expected);
+    }
+}
+
+/// A Mosquitto broker with default settings, which is killed on drop.
+struct Mosquitto {
+    process: Child,
+    port: String,
+}
+
+impl Drop for Mosquitto {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+impl Mosquitto {
+    fn start() -> Self {
+        let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
+        let port = std::iter::repeat_with(|| rand::random_range(10_000..32_000)).find(is_free).unwrap().to_string();
+        let mut command = Command::new("/usr/sbin/mosquitto");
+        let process = command.args(["-p", &port]).stderr(Stdio::null()).spawn().expect("mosquitto: make test-deps");
+        Self { process, port }
+    }
+
+    /// Publishes retained messages with QoS 1, and waits for the broker if it is starting.
+    fn publish(&self, payloads: &str) {
+        for payload in payloads.split(' ') {
+            let mut command = Command::new("mosquitto_pub");
+            command.args(["-h", "127.0.0.1", "-p", &self.port, "-t", "door", "-q", "1", "-r", "-m", payload]);
+            assert!((0..1_000).any(|_| command.output().unwrap().status.success()));
+        }
+    }
+
+    async fn subscribe(&self) -> Subscription {
+        let (url, mut config) = (format!("mqtt://127.0.0.1:{}/door", self.port), GatewayConfig::default());
+        config.allow_url(&url, &[Tenant::Anyone]).unwrap();
+        let description = format!(
+            r#"{{"securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "security": "none",
+                "events": {{"e": {{"forms": [{{"href": "{url}"}}]}}}}}}"#
+        );
+        let thing = Thing::parse(description.as_bytes()).unwrap().with_origin(DescriptionOrigin::Operator);
+        let bindings = Bindings::new(config, SystemResolver).unwrap();
+        bindings.subscribe(&thing, Operation::SubscribeEvent, "e", "gateway").await.unwrap()
+    }
+}
+
+async fn next(messages: &mut Subscription) -> InboundMessage {
+    tokio::time::timeout(Duration::from_secs(60), messages.next()).await.unwrap().unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn mosquitto_delivers_repeated_payloads_once_across_a_crash() {
+    let (broker, directory) = (Mosquitto::start(), tempfile::tempdir().unwrap());
+    let open = || Journal::open(directory.path(), 1, Address::ZERO).unwrap();
+    broker.publish("closed");
+    let (journal, mut messages) = (open(), broker.subscribe().await);
+    let mut first = intake(&journal).await;
+    first.receive(next(&mut messages).await).await;
+    journal.flush().await;
+    // The acknowledgment is sent while the gateway waits for the next message.
+    let publishing = tokio::task::spawn_blocking(move || {
+        broker.publish("open closed open closed open");
+        broker
+    });
+    // The gateway crashes after it has journaled three messages, whose acknowledgments are lost, and received two more.
+    let (mut lost, mut held) = (AckWindow::new(), Vec::new());
+    for index in 0..5 {
+        let mut message = next(&mut messages).await;
+        held.push(std::mem::replace(&mut message.ack_handle, lost.put("".into(), None).ack_handle));
+        if index < 3 {
+            first.receive(message).await;
+        }
+    }
+    let broker = publishing.await.unwrap();
+    drop((messages, first, journal));
+    broker.publish("closed");
+    let (journal, mut messages) = (open(), broker.subscribe().await);
+    let mut second = intake(&journal).await;
+    let mut redelivered = 0;
+    loop {
+        let message = next(&mut messages).await;
+        let is_retained = message.delivery == Delivery::Retained;
+        redelivered += usize::from(message.identity.is_redelivered);
+        second.receive(message).await;
+        if is_retained {
+            break;
+        }
+    }
+    assert!(redelivered >= 5);
+    assert_eq!(payloads(&journal).await, "closed open closed open closed open closed");
+}

@@ -1,0 +1,198 @@
+//! Tests of the recognition of redeliveries against models of brokers.
+use super::super::redelivery::{Delivered, RECEIPT_MS_MIN, Redeliveries, Verdict};
+use crate::{
+    ConnectionId, Identity, MessageId,
+    journal::{FeedState, Receipt},
+    limits::UNSETTLED_MAX,
+};
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::collections::VecDeque;
+
+/// The way in which a broker identifies its messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Broker {
+    /// MQTT packet IDs from a counter, as in Mosquitto.
+    Counting,
+    /// The lowest MQTT packet ID that is not in flight.
+    LowestFree,
+    /// MQTT packet IDs that start at 1 on each connection, even for redeliveries, as in RabbitMQ.
+    Renumbering,
+    AmqpWithoutIds,
+    AmqpWithUniqueIds,
+    AmqpWithConstantId,
+}
+
+/// A gateway whose journal is a list of receipts.
+struct Gateway {
+    redeliveries: Redeliveries,
+    receipts: Vec<Receipt>,
+    connection: u64,
+    now_ms: u64,
+}
+
+impl Gateway {
+    fn new() -> Self {
+        Self { redeliveries: Redeliveries::new(FeedState::default()), receipts: Vec::new(), connection: 0, now_ms: 0 }
+    }
+
+    fn restart(&mut self) {
+        (self.redeliveries, self.connection) = (Redeliveries::new(self.redeliveries.state), self.connection + 1);
+    }
+
+    fn receive(&mut self, id: MessageId, is_redelivered: bool, digest: u64) -> Verdict {
+        let connection = ConnectionId { number: self.connection, endpoint: 1, is_resumed: self.connection > 0 };
+        let identity = Identity { connection, id, is_redelivered };
+        let message = Delivered { identity, digest, is_retained: false, follows_loss: false, arrived_ms: self.now_ms };
+        self.redeliveries.connect(&message);
+        if self.redeliveries.needs_receipts(&message) {
+            self.redeliveries.load(&self.receipts[self.redeliveries.state.first_receipt as usize..]);
+        }
+        let decision = self.redeliveries.decide(&message);
+        self.receipts.extend(decision.receipt);
+        decision.verdict
+    }
+}
+
+fn packet(id: u16) -> MessageId {
+    MessageId::Packet { id, is_continued: false }
+}
+
+/// Sends a door's messages through a broker whose connection fails with messages and acknowledgments in flight.
+/// Returns the number of flagged messages.
+fn simulate(broker: Broker, rng: &mut StdRng) -> usize {
+    let payloads: Vec<u64> = (0..600).map(|_| rng.random_range(0..2)).collect();
+    let (mut gateway, mut journaled, mut flagged) = (Gateway::new(), 0, 0);
+    // The unacknowledged messages with their packet IDs, and how many of them this connection has delivered.
+    let (mut in_flight, mut delivered) = (VecDeque::<(usize, u16)>::new(), 0);
+    let (mut sent, mut redelivered_until, mut last_id) = (0, 0, if broker == Broker::Counting { 65_300 } else { 0 });
+    while journaled < payloads.len() {
+        match rng.random_range(0..20) {
+            0..7 if sent < payloads.len() && in_flight.len() < 8 => {
+                last_id = last_id % u16::MAX + 1;
+                let lowest = (1..).find(|id| in_flight.iter().all(|(_, used)| used != id)).unwrap();
+                in_flight.push_back((sent, if broker == Broker::LowestFree { lowest } else { last_id }));
+                sent += 1;
+            }
+            7..14 if delivered < in_flight.len() => {
+                let (index, id) = in_flight[delivered];
+                delivered += 1;
+                let id = match broker {
+                    Broker::AmqpWithoutIds => MessageId::Queued(None),
+                    Broker::AmqpWithUniqueIds => MessageId::Queued(Some(index as u64 + 1)),
+                    Broker::AmqpWithConstantId => MessageId::Queued(Some(1)),
+                    _ => packet(id),
+                };
+                let is_redelivered = index < redelivered_until;
+                match gateway.receive(id, is_redelivered, payloads[index]) {
+                    Verdict::New => assert_eq!(index, journaled, "{broker:?}: an unflagged duplicate"),
+                    Verdict::Duplicate => assert!(index < journaled, "{broker:?}: message {index} was lost"),
+                    Verdict::Uncertain => {
+                        assert!(is_redelivered, "{broker:?}: message {index} was not in flight during a fault");
+                        flagged += 1;
+                    }
+                }
+                journaled = journaled.max(index + 1);
+            }
+            14..19 if delivered > 0 => {
+                in_flight.pop_front();
+                delivered -= 1;
+            }
+            19 if journaled > 1 => {
+                gateway.restart();
+                (delivered, redelivered_until) = (0, sent);
+                if broker == Broker::Renumbering {
+                    in_flight.iter_mut().zip(1..).for_each(|((_, id), new)| *id = new);
+                    last_id = in_flight.len() as u16;
+                }
+            }
+            _ => {}
+        }
+    }
+    flagged
+}
+
+#[test]
+fn loses_nothing_and_flags_every_duplicate_whatever_the_broker() {
+    use Broker::*;
+    let seed = rand::random();
+    println!("seed {seed}");
+    let rng = &mut StdRng::seed_from_u64(seed);
+    for _ in 0..5 {
+        for broker in [LowestFree, Renumbering, AmqpWithoutIds, AmqpWithConstantId] {
+            assert!(simulate(broker, rng) > 0, "{broker:?} has no identity");
+        }
+        assert_eq!(simulate(AmqpWithUniqueIds, rng), 0);
+        assert!(simulate(Counting, rng) <= 80, "only a connection that starts with the ID 1 is uncertain");
+    }
+}
+
+#[test]
+fn door_that_reopens_during_a_crash_ends_up_open() {
+    let (mut gateway, [open, closed]) = (Gateway::new(), [1, 2]);
+    gateway.receive(packet(7), false, open);
+    gateway.receive(packet(8), false, closed);
+    gateway.restart();
+    let verdicts = [(7, open), (8, closed), (9, open)].map(|(id, payload)| gateway.receive(packet(id), true, payload));
+    assert_eq!(verdicts, [Verdict::Duplicate, Verdict::Duplicate, Verdict::New]);
+}
+
+#[test]
+fn packet_id_from_previous_cycle_proves_nothing() {
+    let mut gateway = Gateway::new();
+    for id in [7, 30_000, 60_000, 6] {
+        gateway.receive(packet(id), false, 1);
+    }
+    gateway.restart();
+    assert_eq!(gateway.receive(packet(7), true, 1), Verdict::Uncertain);
+}
+
+#[test]
+fn interrupted_redelivery_does_not_make_later_duplicates_look_new() {
+    let mut gateway = Gateway::new();
+    for id in 1..=4 {
+        gateway.receive(packet(id), false, 1);
+    }
+    for id in [1, 3] {
+        gateway.restart();
+        assert_eq!(gateway.receive(packet(id), true, 1), Verdict::Uncertain);
+    }
+}
+
+#[test]
+fn amqp_redeliveries_are_new_from_where_they_leave_the_journaled_order() {
+    let mut gateway = Gateway::new();
+    for payload in [1, 2, 2, 1] {
+        gateway.receive(MessageId::Queued(None), false, payload);
+    }
+    gateway.restart();
+    let verdicts = [2, 1, 2, 2].map(|payload| gateway.receive(MessageId::Queued(None), true, payload));
+    assert_eq!(verdicts, [Verdict::Uncertain, Verdict::Uncertain, Verdict::New, Verdict::New]);
+}
+
+#[test]
+fn stream_offset_identifies_a_message_unless_the_stream_was_replaced() {
+    let mut gateway = Gateway::new();
+    for offset in 0..3 {
+        gateway.receive(MessageId::Offset(offset), false, 1);
+    }
+    gateway.restart();
+    let messages = [(1, 1), (2, 1), (3, 1), (0, 2)];
+    let verdicts = messages.map(|(offset, payload)| gateway.receive(MessageId::Offset(offset), false, payload));
+    assert_eq!(verdicts, [Verdict::Duplicate, Verdict::Duplicate, Verdict::New, Verdict::New]);
+    assert_eq!(gateway.redeliveries.state.offset, Some(0));
+}
+
+#[test]
+fn receipts_expire_by_count_and_by_time_on_a_working_connection() {
+    let mut gateway = Gateway::new();
+    let receive = |gateway: &mut Gateway, now_ms| {
+        gateway.now_ms = now_ms;
+        gateway.receive(MessageId::Queued(None), false, 1);
+        gateway.redeliveries.state.first_receipt as usize
+    };
+    assert!((0..UNSETTLED_MAX).all(|_| receive(&mut gateway, 0) == 0));
+    assert_eq!(receive(&mut gateway, 0), 1);
+    gateway.restart();
+    let times = [0, RECEIPT_MS_MIN, 2 * RECEIPT_MS_MIN - 1, 2 * RECEIPT_MS_MIN];
+    assert_eq!(times.map(|ms| receive(&mut gateway, 86_400_000 + ms)), [2, 3, 4, UNSETTLED_MAX + 3]);
+}

@@ -1,0 +1,124 @@
+//! Keeps the times of a device's messages in order when several gateways publish them.
+//!
+//! A *lane* is the messages of one thing from one subscription. Every gateway receives them in the same order, but at
+//! its own times. A message must therefore not be dated before its predecessor on chain. If another gateway missed it
+//! and has published its successor, it must be dated before that one, so that it counts as a late reading.
+use super::{
+    limits::{ABSENT_AFTER_MS, TOLERANCE_MS},
+    matching::Pending,
+    store::{Result, Store, next_of_thing, read, write},
+};
+use crate::journal::{Entry, Table};
+use alloy_primitives::B256;
+use prost::Message;
+use std::collections::BTreeMap;
+
+/// The [`Mark`]s that affect entries in the journal.
+const MARKS: Table = Table("stream_lanes");
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Lane {
+    thing: B256,
+    feed: u32,
+}
+
+impl Lane {
+    pub(super) fn of(entry: &Entry) -> Self {
+        Self { thing: entry.thing, feed: entry.feed }
+    }
+
+    fn key(self) -> Vec<u8> {
+        [self.thing.as_slice(), &self.feed.to_be_bytes()].concat()
+    }
+}
+
+/// The newest message of a lane that is on chain.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub(super) struct Mark {
+    /// Its number in the journal.
+    #[prost(uint64, tag = "1")]
+    pub(super) number: u64,
+    /// Its time on chain.
+    #[prost(uint64, tag = "2")]
+    pub(super) time_ms: u64,
+}
+
+impl Mark {
+    /// Returns whether an entry is older than the mark's message, or could be dated before it.
+    fn affects(&self, entry: &Entry) -> bool {
+        entry.number < self.number || entry.earliest_ms < self.time_ms.saturating_add(TOLERANCE_MS)
+    }
+}
+
+/// The marks of all lanes.
+#[derive(Debug, Default)]
+pub(super) struct Lanes {
+    /// The marks that can affect messages that have not arrived yet. Saving them would cost a write per message.
+    recent: BTreeMap<Lane, Mark>,
+}
+
+impl Lanes {
+    /// Returns a lane's mark, which is zero if it no longer affects any message.
+    pub(super) fn mark(&self, store: &dyn Store, lane: Lane) -> Result<Mark> {
+        match self.recent.get(&lane) {
+            Some(mark) => Ok(*mark),
+            None => Ok(read(store, MARKS, &lane.key())?.unwrap_or_default()),
+        }
+    }
+
+    /// Returns the time with which to publish a message that arrived at `arrived_at_ms`.
+    pub(super) fn time_of(&self, store: &dyn Store, lane: Lane, pending: &Pending, arrived_at_ms: u64) -> Result<u64> {
+        match pending.state.overtaken_at_ms {
+            Some(successor_ms) => Ok(arrived_at_ms.min(successor_ms.saturating_sub(1))),
+            None => Ok(arrived_at_ms.max(self.mark(store, lane)?.time_ms)),
+        }
+    }
+
+    /// Saves the mark of a new entry's lane if it affects the entry.
+    pub(super) fn admit(&self, store: &mut dyn Store, entry: &Entry) -> Result<()> {
+        let lane = Lane::of(entry);
+        let mark = self.recent.get(&lane).filter(|mark| mark.affects(entry));
+        mark.map_or(Ok(()), |mark| write(store, MARKS, &lane.key(), mark))
+    }
+
+    /// Records that `entry`, which has left the journal, is on chain with the time `time_ms`.
+    pub(super) fn advance(&mut self, store: &mut dyn Store, entry: &Entry, time_ms: u64, now_ms: u64) -> Result<()> {
+        let lane = Lane::of(entry);
+        let before = self.mark(store, lane)?;
+        let mut mark = before;
+        if entry.number > before.number {
+            mark = Mark { number: entry.number, time_ms: time_ms.max(before.time_ms) };
+        }
+        let first = next_of_thing(store, entry.thing, 0)?;
+        if first.as_ref().is_some_and(|first| first.number < entry.number) {
+            let mut after = before.number;
+            while let Some(earlier) = next_of_thing(store, entry.thing, after)?.filter(|one| one.number < entry.number)
+            {
+                after = earlier.number;
+                if earlier.feed == entry.feed {
+                    let mut pending = Pending::load(store, &earlier)?;
+                    pending.state.overtaken_at_ms.get_or_insert(time_ms);
+                    pending.save(store)?;
+                }
+            }
+        }
+        match first.is_some_and(|first| mark.affects(&first)) {
+            true => write(store, MARKS, &lane.key(), &mark)?,
+            false => store.delete(MARKS, &lane.key())?,
+        }
+        match is_recent(&mark, now_ms) {
+            true => self.recent.insert(lane, mark),
+            false => self.recent.remove(&lane),
+        };
+        Ok(())
+    }
+
+    /// Forgets the marks that cannot affect new messages.
+    pub(super) fn clean_up(&mut self, now_ms: u64) {
+        self.recent.retain(|_, mark| is_recent(mark, now_ms));
+    }
+}
+
+fn is_recent(mark: &Mark, now_ms: u64) -> bool {
+    now_ms.saturating_sub(mark.time_ms) < ABSENT_AFTER_MS
+}

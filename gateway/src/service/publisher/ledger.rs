@@ -1,0 +1,399 @@
+//! Settles the journal against the chain.
+//!
+//! An entry of either side can be *doubtful*: it may be a second copy of a message. Doubt is passed on, never resolved
+//! by guessing, so that it ends as a flag instead of a lost or an unmarked duplicate message.
+//!
+//! | journal entry | chain entry | result                                                         |
+//! |---------------|-------------|----------------------------------------------------------------|
+//! | certain       | certain     | Both are settled.                                              |
+//! | doubtful      | certain     | The journal entry is settled. The chain entry becomes doubtful. |
+//! | certain       | doubtful    | The chain entry is settled. The journal entry becomes doubtful. |
+//! | doubtful      | doubtful    | They do not match.                                             |
+use super::{
+    lanes::{Lane, Lanes},
+    limits::{
+        ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, GRACE_MS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE,
+        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
+    },
+    matching::{ChainEntry, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
+    store::{Result, Store, decode, next_of_source, read, write},
+};
+use crate::journal::{Entry, EntryKind, JournalError, Page, Table};
+use alloy_primitives::B256;
+use prost::Message;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One row with the [`Position`].
+const POSITION: Table = Table("stream_position");
+/// The [`SourceState`] of each thing or fleet.
+const SOURCES: Table = Table("stream_sources");
+
+/// A block after which the gateway starts to read the chain, without having read the blocks before it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Start {
+    pub(crate) block: u64,
+    /// The time from which on all published messages are in later blocks.
+    pub(crate) time_ms: u64,
+}
+
+/// How far the journal and the chain have been compared.
+#[derive(Clone, Copy, Message)]
+pub(super) struct Position {
+    /// The last block whose batches have been settled.
+    #[prost(uint64, tag = "1")]
+    pub(super) block: u64,
+    /// The last journal entry that has been indexed or settled.
+    #[prost(uint64, tag = "2")]
+    pub(super) admitted: u64,
+    /// The time before which messages may have been published without this gateway having a record of it.
+    #[prost(uint64, tag = "3")]
+    horizon_ms: u64,
+    /// The last entry that may be in blocks that were pruned before the gateway could read them.
+    #[prost(uint64, tag = "4")]
+    unverifiable_until: u64,
+    /// The last serial number of a remembered chain entry.
+    #[prost(uint64, tag = "5")]
+    serial: u64,
+}
+
+/// The admitted entries of a thing or fleet.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct SourceState {
+    #[prost(uint64, tag = "1")]
+    pub(super) pending: u64,
+    /// The number of pending entries up to `tried_until`.
+    #[prost(uint64, tag = "2")]
+    pub(super) unconfirmed: u64,
+    /// The number up to which all pending entries were proposed without finding a quorum.
+    #[prost(uint64, tag = "3")]
+    pub(super) tried_until: u64,
+    /// The stream in which they were proposed.
+    #[prost(bytes = "vec", tag = "4")]
+    tried_in: Vec<u8>,
+    /// Like [`Position::horizon_ms`], for the chain entries of this source that were forgotten.
+    #[prost(uint64, tag = "5")]
+    horizon_ms: u64,
+}
+
+/// How current a subscribed source is.
+#[derive(Debug, Clone, Copy, Default)]
+struct Reception {
+    /// The time before which all of its messages have been admitted.
+    complete_until_ms: u64,
+    /// The time at which it last delivered a message or `complete_until_ms` advanced.
+    advanced_at_ms: u64,
+}
+
+/// The durable state of the comparison. [`Ledger::save`] must end each transaction that changes it.
+#[derive(Debug)]
+pub(super) struct Ledger {
+    pub(super) position: Position,
+    pub(super) lanes: Lanes,
+    pub(super) now_ms: u64,
+    /// The time at which a message that had waited at its source was last admitted.
+    pub(super) backlog_at_ms: u64,
+    /// The number of journal entries that were found on chain since this was last reset.
+    pub(super) settled: usize,
+    sources: BTreeMap<B256, SourceState>,
+    changed: BTreeSet<B256>,
+    reception: BTreeMap<B256, Reception>,
+    started_at_ms: u64,
+    saved_block: u64,
+    is_changed: bool,
+    remembered: u64,
+    /// The time at which a remembered chain entry was last matched.
+    recalled_at_ms: u64,
+    /// The key after which the search for expired chain entries continues.
+    expired_until: Option<Vec<u8>>,
+}
+
+impl Ledger {
+    /// Loads the ledger, or creates one that begins at `start`.
+    pub(super) fn open(store: &mut dyn Store, start: Start, now_ms: u64) -> Result<Self> {
+        let stored = read(store, POSITION, &[])?;
+        let position =
+            stored.unwrap_or(Position { block: start.block, horizon_ms: start.time_ms, ..Position::default() });
+        let mut sources = BTreeMap::new();
+        for row in store.rows(SOURCES, &[], None, usize::MAX)? {
+            let source = B256::try_from(row.key.as_slice()).map_err(|_| JournalError::Corrupt(SOURCES.0))?;
+            sources.insert(source, decode(SOURCES, &row.value)?);
+        }
+        let mut ledger = Self {
+            position,
+            lanes: Lanes::default(),
+            now_ms,
+            backlog_at_ms: now_ms,
+            settled: 0,
+            sources,
+            changed: BTreeSet::new(),
+            reception: BTreeMap::new(),
+            started_at_ms: now_ms,
+            saved_block: position.block,
+            is_changed: stored.is_none(),
+            remembered: 0,
+            recalled_at_ms: now_ms,
+            expired_until: None,
+        };
+        ledger.save(store)?;
+        Ok(ledger)
+    }
+
+    /// Writes the changed state.
+    pub(super) fn save(&mut self, store: &mut dyn Store) -> Result<()> {
+        self.is_changed |= !self.changed.is_empty() || self.position.block >= self.saved_block + CURSOR_SAVE_BLOCKS;
+        for source in std::mem::take(&mut self.changed) {
+            match self.sources.get(&source).filter(|state| state.pending > 0 || state.horizon_ms > 0) {
+                Some(state) => write(store, SOURCES, source.as_slice(), state)?,
+                None => {
+                    self.sources.remove(&source);
+                    store.delete(SOURCES, source.as_slice())?;
+                }
+            }
+        }
+        if std::mem::take(&mut self.is_changed) {
+            write(store, POSITION, &[], &self.position)?;
+            self.saved_block = self.position.block;
+        }
+        self.remembered = store.count(REMEMBERED)?;
+        Ok(())
+    }
+
+    /// Returns the state of a source that has pending entries.
+    pub(super) fn source(&self, source: B256) -> Option<&SourceState> {
+        self.sources.get(&source).filter(|state| state.pending > 0)
+    }
+
+    pub(super) fn tried_until(&self, source: B256) -> u64 {
+        self.source(source).map_or(0, |state| state.tried_until)
+    }
+
+    /// Returns the sources that are subscribed or have pending entries.
+    pub(super) fn active_sources(&self) -> BTreeSet<B256> {
+        let pending = self.sources.iter().filter(|(_, state)| state.pending > 0).map(|(source, _)| source);
+        pending.chain(self.reception.keys()).copied().collect()
+    }
+
+    fn source_mut(&mut self, source: B256) -> &mut SourceState {
+        self.changed.insert(source);
+        self.sources.entry(source).or_default()
+    }
+
+    /// Returns whether more blocks should be read. A gateway that has been away reads them at the pace at which its
+    /// sources deliver their backlog, so that it has to remember few entries.
+    pub(super) fn wants_blocks(&self) -> bool {
+        self.remembered < REMEMBERED_PAUSE || self.now_ms.saturating_sub(self.recalled_at_ms) >= ABSENT_AFTER_MS
+    }
+
+    /// Moves the cursor. If the blocks had batches, it must be saved, because they cannot be settled twice.
+    pub(super) fn advance_to(&mut self, block: u64, has_batches: bool) {
+        self.position.block = block;
+        self.is_changed |= has_batches;
+    }
+
+    /// Continues after blocks that the node has pruned.
+    pub(super) fn skip_to(&mut self, start: Start) {
+        self.position.block = start.block;
+        self.position.horizon_ms = self.position.horizon_ms.max(start.time_ms);
+        self.position.unverifiable_until = self.position.admitted;
+        self.is_changed = true;
+    }
+
+    /// Returns whether a message must be published as a possible duplicate.
+    pub(super) fn needs_flag(&self, pending: &Pending, has_peers: bool) -> bool {
+        pending.state.is_doubtful
+            || (has_peers && pending.state.is_uncovered)
+            || pending.key.number <= self.position.unverifiable_until
+    }
+
+    /// Sets the subscribed sources, each with the time before which all of its messages have been admitted.
+    pub(super) fn set_progress(&mut self, progress: &BTreeMap<B256, u64>) {
+        self.reception.retain(|source, _| progress.contains_key(source));
+        for (source, complete_until_ms) in progress {
+            let current = Reception { complete_until_ms: *complete_until_ms, advanced_at_ms: self.now_ms };
+            let known = self.reception.entry(*source).or_insert(current);
+            if *complete_until_ms > known.complete_until_ms {
+                *known = current;
+            }
+        }
+    }
+
+    /// Returns whether a chain entry that matches nothing in the journal is likely to arrive soon.
+    pub(super) fn is_awaited(&self, entry: &ChainEntry) -> bool {
+        let unknown = Reception { complete_until_ms: 0, advanced_at_ms: self.started_at_ms };
+        let reception = self.reception.get(&entry.source).unwrap_or(&unknown);
+        let is_delivering = self.now_ms.saturating_sub(reception.advanced_at_ms) < ABSENT_AFTER_MS;
+        self.now_ms < entry.time_ms.saturating_add(GRACE_MS)
+            || (is_delivering && reception.complete_until_ms <= entry.time_ms)
+    }
+
+    /// Admits a page of the journal's entries up to the number `until`. Returns whether more are left.
+    pub(super) fn admit(&mut self, store: &mut dyn Store, until: u64) -> Result<bool> {
+        if self.position.admitted >= until {
+            return Ok(false);
+        }
+        let page = store.entries(Page { after: self.position.admitted, limit: PAGE_ROWS })?;
+        self.position.admitted = page.last().map_or(until, |last| last.number.min(until));
+        for entry in page.iter().filter(|entry| entry.number <= until && entry.kind == EntryKind::Unsigned) {
+            self.admit_entry(store, entry)?;
+        }
+        Ok(self.position.admitted < until)
+    }
+
+    fn admit_entry(&mut self, store: &mut dyn Store, entry: &Entry) -> Result<()> {
+        if let Some(reception) = self.reception.get_mut(&entry.source) {
+            reception.advanced_at_ms = self.now_ms;
+        }
+        if entry.arrived_at_ms.saturating_sub(entry.earliest_ms) >= BACKLOG_MS {
+            self.backlog_at_ms = self.now_ms;
+        }
+        self.lanes.admit(store, entry)?;
+        let horizon_ms = self.position.horizon_ms;
+        let source = self.source_mut(entry.source);
+        source.pending += 1;
+        let state = PendingState {
+            earliest_ms: entry.earliest_ms,
+            is_doubtful: entry.is_possible_duplicate,
+            is_uncovered: entry.earliest_ms < horizon_ms.max(source.horizon_ms),
+            is_retained: entry.is_retained,
+            overtaken_at_ms: None,
+        };
+        let mut pending = Pending { key: Key::of(entry), state };
+        let Some(mut remembered) = Remembered::find(store, &pending)? else { return pending.save(store) };
+        let published = remembered.entry;
+        if published.is_doubtful() && !entry.is_retained {
+            if !pending.is_flagged() {
+                pending.state.is_doubtful = true;
+                remembered.delete(store)?;
+            }
+            return pending.save(store);
+        }
+        self.recalled_at_ms = self.now_ms;
+        if pending.is_flagged() && !published.is_quorum {
+            remembered.entry.is_flagged = true;
+            remembered.save(store)?;
+        } else {
+            remembered.delete(store)?;
+        }
+        self.settle(store, entry.number, Some(published.time_ms)).map(drop)
+    }
+
+    /// Settles an entry of another gateway's batch against the journal, or remembers it.
+    pub(super) fn reconcile(&mut self, store: &mut dyn Store, entry: ChainEntry) -> Result<()> {
+        let Some(Match { mut found, passed_over }) = Pending::find(store, &entry, None)? else {
+            // After a miss, gateways can disagree about which repeat of a payload is the one that is not on chain.
+            if !entry.is_quorum
+                && !entry.is_flagged
+                && let Some(mut repeat) = Pending::first_certain(store, &entry.content)?
+            {
+                repeat.state.is_doubtful = true;
+                repeat.save(store)?;
+            }
+            return self.remember(store, entry);
+        };
+        // A late copy of a redelivered message is not the device's next message, however wide the window of that is.
+        if entry.is_quorum
+            && entry.is_flagged
+            && found.state.overtaken_at_ms.is_none()
+            && let Some(own) = store.entry(found.key.number)?
+            && entry.time_ms < self.lanes.mark(store, Lane::of(&own))?.time_ms
+        {
+            return Ok(());
+        }
+        if entry.is_doubtful() && !found.state.is_retained {
+            found.state.is_doubtful = true;
+            return found.save(store);
+        }
+        // A quorum would not confirm a second copy, so its entries need no flag.
+        for mut pending in passed_over.into_iter().filter(|_| !entry.is_quorum) {
+            pending.state.is_doubtful = true;
+            pending.save(store)?;
+        }
+        self.settle(store, found.key.number, Some(entry.time_ms))?;
+        if found.is_flagged() && !entry.is_quorum && !entry.is_flagged {
+            return self.reconcile(store, ChainEntry { is_flagged: true, ..entry });
+        }
+        Ok(())
+    }
+
+    fn remember(&mut self, store: &mut dyn Store, entry: ChainEntry) -> Result<()> {
+        if self.remembered >= REMEMBERED_MAX {
+            self.forget(&entry);
+            return Ok(());
+        }
+        self.remembered += 1;
+        self.position.serial += 1;
+        Remembered { entry, serial: self.position.serial }.save(store)
+    }
+
+    /// Ensures that a message is flagged if it arrives although its chain entry is no longer remembered.
+    fn forget(&mut self, entry: &ChainEntry) {
+        let until_ms = entry.time_ms.saturating_add(TOLERANCE_MS).min(self.now_ms);
+        let horizon_ms = match self.sources.len() < SOURCES_MAX || self.sources.contains_key(&entry.source) {
+            true => &mut self.source_mut(entry.source).horizon_ms,
+            false => &mut self.position.horizon_ms,
+        };
+        *horizon_ms = until_ms.max(*horizon_ms);
+        self.is_changed = true;
+    }
+
+    /// Removes an entry that is on chain. Returns whether it was in the journal. `time_ms` is its time on chain, which
+    /// only matters if the stream has several gateways.
+    pub(super) fn settle(&mut self, store: &mut dyn Store, number: u64, time_ms: Option<u64>) -> Result<bool> {
+        let Some(entry) = self.remove(store, number)? else { return Ok(false) };
+        self.settled += 1;
+        if let Some(time_ms) = time_ms {
+            self.lanes.advance(store, &entry, time_ms, self.now_ms)?;
+        }
+        Ok(true)
+    }
+
+    /// Removes an admitted entry from the journal.
+    pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<Entry>> {
+        let Some(entry) = store.remove(number)? else { return Ok(None) };
+        Pending::delete(store, &entry)?;
+        let source = self.source_mut(entry.source);
+        source.pending = source.pending.saturating_sub(1);
+        source.unconfirmed = source.unconfirmed.saturating_sub((number <= source.tried_until).into());
+        Ok(Some(entry))
+    }
+
+    /// Marks a source's pending entries up to the number `until` as unconfirmed, so that later ones can pass them.
+    pub(super) fn set_aside(&mut self, store: &dyn Store, source: B256, until: u64) -> Result<()> {
+        while let Some(entry) =
+            next_of_source(store, source, self.tried_until(source))?.filter(|one| one.number <= until)
+        {
+            let state = self.source_mut(source);
+            (state.tried_until, state.unconfirmed) = (entry.number, state.unconfirmed + 1);
+        }
+        Ok(())
+    }
+
+    /// Records the stream of a source. In a new stream, its unconfirmed entries get a new chance.
+    pub(super) fn set_stream(&mut self, source: B256, stream: B256) {
+        if self.source(source).is_some_and(|state| state.tried_in != stream.as_slice()) {
+            let state = self.source_mut(source);
+            (state.tried_in, state.tried_until, state.unconfirmed) = (stream.to_vec(), 0, 0);
+        }
+    }
+
+    /// Deletes some of the remembered chain entries that can no longer arrive. Returns whether there were many.
+    pub(super) fn clean_up(&mut self, store: &mut dyn Store) -> Result<bool> {
+        self.lanes.clean_up(self.now_ms);
+        let rows = store.rows(REMEMBERED, &[], self.expired_until.as_deref(), PAGE_ROWS)?;
+        self.expired_until = rows.get(PAGE_ROWS - 1).map(|row| row.key.clone());
+        // A subscription may still be starting, or be restored by its owner.
+        let unsubscribed_ms = self.now_ms.checked_sub(UNSUBSCRIBED_KEPT_MS).filter(|time| *time >= self.started_at_ms);
+        let mut expired = 0;
+        for row in &rows {
+            let remembered = Remembered::decode(row)?;
+            let complete_until_ms = self.reception.get(&remembered.entry.source).map(|known| known.complete_until_ms);
+            let end_ms = remembered.entry.time_ms.saturating_add(TOLERANCE_MS + ABSENT_AFTER_MS);
+            if complete_until_ms.or(unsubscribed_ms).is_some_and(|time_ms| time_ms > end_ms) {
+                remembered.delete(store)?;
+                self.forget(&remembered.entry);
+                expired += 1;
+            }
+        }
+        Ok(expired > PAGE_ROWS / 2)
+    }
+}

@@ -1,0 +1,70 @@
+//! The limits of the publisher. Durations are in milliseconds of the journal's clock.
+use crate::service::limits::TAKEOVER;
+
+/// The amount by which the times of one message may differ between gateways, in addition to their known delays. It
+/// covers the skew of their clocks and the latency of their sources.
+pub(super) const TOLERANCE_MS: u64 = 3_000;
+/// The same for the times that a gateway confirms. It is lower, so that the gateways that did not sign an entry match
+/// it too. Otherwise a hostile proposer could leave them with copies to confirm later.
+pub(super) const SIGNING_TOLERANCE_MS: u64 = TOLERANCE_MS / 2;
+/// The time for which a gateway leaves a message to each gateway that ranks before it.
+pub(super) const TAKEOVER_MS: u64 = TAKEOVER.as_millis() as u64;
+/// The time for which a gateway leaves the stream to a leader that makes progress but stays behind.
+pub(super) const PATIENCE_MS: u64 = 30_000;
+/// The length of a turn. A gateway gets one turn in the time that all gateways need for one each.
+pub(super) const TURN_MS: u64 = 3_000;
+/// The interval at which a claim is repeated, and the first delay before a proposal is repeated.
+pub(super) const RESEND_MS: u64 = 500;
+/// The maximum delay before a proposal is repeated.
+pub(super) const RESEND_MS_MAX: u64 = 4_000;
+/// The maximum number of batches of one stream that are proposed or submitted, but not on chain.
+pub(super) const PIPELINE_MAX: usize = 16;
+/// The time for which a batch waits to fill, for each batch in the pipeline. Small batches cost more per message.
+pub(super) const LINGER_MS: u64 = 100;
+/// The time for which a signer expects a proposed message to arrive even if its source has no backlog.
+pub(super) const GRACE_MS: u64 = 1_000;
+/// The age of an unconfirmed batch at which no further ones are added behind it.
+pub(super) const STALLED_AFTER_MS: u64 = 2_000;
+/// The number of revisions of a batch that a gateway may object to after they were made to suit it.
+pub(super) const RENEGES_MAX: u32 = 3;
+/// The time after which a silent gateway or source counts as absent. It is several turns, because a signer is also
+/// silent during a turn that the proposer does not know of.
+pub(super) const ABSENT_AFTER_MS: u64 = 10_000;
+/// The possible delay of a message at which the gateway announces that it is receiving a backlog.
+pub(super) const BACKLOG_MS: u64 = 2 * 60 * 1_000;
+/// The first delay before unconfirmed messages are proposed again. It doubles each time.
+pub(super) const RETRY_MS: u64 = 10_000;
+/// The maximum delay before unconfirmed messages are proposed again.
+pub(super) const RETRY_MS_MAX: u64 = 60 * 60 * 1_000;
+/// The age at which a message is dropped if so many gateways deny it that a quorum is impossible.
+pub(super) const DENIED_KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+/// The same age for a retained or redelivered message, which the other gateways have usually published already.
+pub(super) const DENIED_REPEAT_KEPT_MS: u64 = 60 * 60 * 1_000;
+/// The delay after a transaction was not accepted. After a transaction has failed, it doubles each time.
+pub(super) const BACKOFF_MS: u64 = 250;
+/// The maximum delay after a transaction has failed.
+pub(super) const BACKOFF_MS_MAX: u64 = 60_000;
+/// The age of a stream's oldest message at which the stream is reported as held back.
+pub(super) const HELD_BACK_AFTER_MS: u64 = 5_000;
+/// The interval between two passes that delete expired state.
+pub(super) const CLEANUP_MS: u64 = 1_000;
+/// The time for which a chain entry is remembered if its source has no subscription.
+pub(super) const UNSUBSCRIBED_KEPT_MS: u64 = 60 * 60 * 1_000;
+/// The maximum number of rows that one operation of a step reads.
+pub(super) const PAGE_ROWS: usize = 1_024;
+/// The maximum number of rows with the same payload that are compared with one message.
+pub(super) const CANDIDATES_MAX: usize = 256;
+/// The number of remembered chain entries at which the gateway waits for its sources before it reads more blocks.
+pub(super) const REMEMBERED_PAUSE: u64 = 1 << 19;
+/// The maximum number of remembered chain entries, at about 100 bytes of disk each.
+pub(super) const REMEMBERED_MAX: u64 = 1 << 21;
+/// The maximum number of sources that are tracked only because chain entries of theirs were forgotten.
+pub(super) const SOURCES_MAX: usize = 16_384;
+/// The maximum number of submitted batches of one stream whose message numbers are kept.
+pub(super) const SUBMITTED_MAX: usize = 4 * PIPELINE_MAX;
+/// The size of all proposals that a signer holds. Each proposer gets an equal share, but at least one batch.
+pub(super) const PROPOSAL_BYTES_MAX: usize = 256 << 20;
+/// The number of blocks after which the cursor is saved even if nothing else has changed.
+pub(super) const CURSOR_SAVE_BLOCKS: u64 = 64;
+
+const _: () = assert!(TOLERANCE_MS < TAKEOVER_MS && REMEMBERED_PAUSE < REMEMBERED_MAX);

@@ -1,0 +1,284 @@
+//! Publishes the journal's unsigned messages once and in order per device, together with the other gateways.
+//!
+//! The [`Publisher`] is a state machine. It has no clock and performs no I/O except on the journal transaction that it
+//! is given, so a test can drive several of them through any sequence of faults. `session/streams` connects it to a node.
+//!
+//! ```text
+//!  journal ──► admit ──► pending ──► build ──► propose ──► submit ──► chain
+//!                │          ▲          ▲          ▲                     │
+//!                ▼          │        turns ◄──► other gateways          │
+//!            remembered ◄── settle ◄────────────────────────────────────┘
+//! ```
+//!
+//! # Invariants
+//! - An entry leaves the journal only when it is on chain or can never get there, and in the same transaction that
+//!   moves the cursor.
+//! - A batch names the head at the cursor, or a descendant of it, as its parent. It can therefore only reach the chain
+//!   if everything before it has been compared with the journal.
+//! - All other state can be lost at any time. The output of a step takes effect only after its transaction is durable.
+//! - The work of a step and the memory between steps do not depend on the size of the backlog.
+mod batches;
+mod gas;
+mod io;
+mod lanes;
+mod ledger;
+mod limits;
+mod matching;
+mod message;
+mod outbound;
+mod routes;
+mod signer;
+mod store;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod turns;
+
+pub(crate) use io::{
+    BatchId, Capacity, DropCause, Dropped, Exception, Hold, Incoming, Ingested, Input, Outgoing, Output, Refusal,
+    Route, RouteUpdate, Submission,
+};
+pub(crate) use ledger::Start;
+pub(crate) use message::PeerMessage;
+
+use crate::Tenant;
+use alloy_primitives::{Address, B256, FixedBytes};
+use lanes::Mark;
+use ledger::Ledger;
+use limits::{CLEANUP_MS, PROPOSAL_BYTES_MAX};
+use pervade_rpc_types::StreamStatus;
+use routes::Routes;
+use std::collections::{BTreeMap, BTreeSet};
+use store::{Result, Store};
+use stream::StreamState;
+
+/// The reason for dropping a message that must not become the data of a thing's next owner.
+const TRANSFERRED: &str = "the thing changed its owner before the message was published";
+
+/// A function that signs the confirmation of the batch with the given hash.
+pub(crate) type Sign = Box<dyn Fn(B256) -> FixedBytes<65> + Send + Sync>;
+
+/// The parts of the publisher that all streams use during a step.
+struct Context<'a> {
+    store: &'a mut dyn Store,
+    ledger: &'a mut Ledger,
+    input: &'a Input,
+    output: &'a mut Output,
+    own: Address,
+    sign: &'a Sign,
+    ceiling: &'a mut Mark,
+    stale_routes: &'a mut BTreeSet<B256>,
+}
+
+impl Context<'_> {
+    /// Removes an entry that cannot be published, and reports it.
+    fn discard(&mut self, number: u64, reason: &str) -> Result<()> {
+        let dropped = |entry| Dropped { entry, cause: DropCause::Gateway(reason.to_owned()) };
+        self.output.dropped.extend(self.ledger.remove(self.store, number)?.map(dropped));
+        Ok(())
+    }
+}
+
+/// The state machine. It must be discarded if the transaction of a step fails.
+pub(crate) struct Publisher {
+    own: Address,
+    sign: Sign,
+    ledger: Ledger,
+    routes: Routes,
+    /// The sources whose routes must be looked up again.
+    stale_routes: BTreeSet<B256>,
+    streams: BTreeMap<B256, StreamState>,
+    /// The latest time for the entries up to a number, which arrived while the journal's clock was ahead.
+    ceiling: Mark,
+    /// The entries that fail even in a batch of their own, with the reason.
+    unexecutable: BTreeMap<u64, String>,
+    /// The number of submissions, and its value when each tenant was last served.
+    submissions: u64,
+    served: BTreeMap<Tenant, u64>,
+    cleaned_at_ms: u64,
+}
+
+impl Publisher {
+    /// Loads the state from the journal. A new journal follows the chain from `start`.
+    pub(crate) fn open(store: &mut dyn Store, own: Address, sign: Sign, start: Start, now_ms: u64) -> Result<Self> {
+        Ok(Self {
+            own,
+            sign,
+            ledger: Ledger::open(store, start, now_ms)?,
+            routes: Routes::default(),
+            stale_routes: BTreeSet::new(),
+            streams: BTreeMap::new(),
+            ceiling: Mark::default(),
+            unexecutable: BTreeMap::new(),
+            submissions: 0,
+            served: BTreeMap::new(),
+            cleaned_at_ms: now_ms,
+        })
+    }
+
+    /// Returns the last block whose batches have been settled.
+    pub(crate) fn cursor(&self) -> u64 {
+        self.ledger.position.block
+    }
+
+    /// Returns the last journal entry that has been compared with the chain.
+    pub(crate) fn admitted(&self) -> u64 {
+        self.ledger.position.admitted
+    }
+
+    /// Returns whether the next step should get the blocks after the cursor.
+    pub(crate) fn wants_blocks(&self) -> bool {
+        self.ledger.wants_blocks()
+    }
+
+    /// Returns up to `limit` sources that `is_free` accepts and whose routes the caller must look up.
+    pub(crate) fn take_wanted_routes(&mut self, is_free: impl Fn(&B256) -> bool, limit: usize) -> Vec<B256> {
+        let unknown = self.ledger.active_sources().into_iter().filter(|source| !self.routes.contains(*source));
+        let wanted: BTreeSet<B256> =
+            self.stale_routes.iter().copied().chain(unknown).filter(is_free).take(limit).collect();
+        self.stale_routes.retain(|source| !wanted.contains(source));
+        wanted.into_iter().collect()
+    }
+
+    /// Has the routes of the sources that `has_changed` accepts looked up again, among the known and the `upcoming` ones.
+    pub(crate) fn invalidate(&mut self, upcoming: impl Iterator<Item = B256>, has_changed: impl Fn(&B256) -> bool) {
+        self.stale_routes.extend(self.routes.sources().chain(upcoming).filter(has_changed));
+    }
+
+    /// Returns the streams whose heads the caller must look up.
+    pub(crate) fn wanted_heads(&self) -> Vec<B256> {
+        self.streams.iter().filter(|(_, stream)| stream.head.is_none()).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the streams in which other gateways send messages.
+    pub(crate) fn shared_streams(&self) -> Vec<B256> {
+        self.streams.iter().filter(|(_, stream)| stream.has_peers()).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns whether a confirmation of a batch would be of use, and is therefore worth verifying.
+    pub(crate) fn has_batch(&self, id: BatchId) -> bool {
+        self.streams.get(&id.stream).is_some_and(|stream| stream.has_batch(id.hash))
+    }
+
+    pub(crate) fn statuses(&self, capacity: &Capacity) -> Vec<StreamStatus> {
+        self.streams.values().map(|stream| stream.status(&self.ledger, capacity, self.own)).collect()
+    }
+
+    /// Applies the input to the journal and decides what to do next.
+    pub(crate) fn step(&mut self, store: &mut dyn Store, input: &Input) -> Result<Output> {
+        let (mut output, now_ms) = (Output::default(), input.now_ms);
+        if now_ms < std::mem::replace(&mut self.ledger.now_ms, now_ms) {
+            self.streams.values_mut().for_each(StreamState::on_clock_set_back);
+        }
+        if let Some(progress) = &input.progress {
+            self.ledger.set_progress(progress);
+        }
+        if let Some(start) = input.gap {
+            self.ledger.skip_to(start);
+            self.streams.values_mut().for_each(StreamState::reset);
+        }
+        output.has_more = self.ledger.admit(store, input.vetted_until)?;
+        self.streams.values_mut().for_each(|stream| stream.turns.tick(now_ms));
+        let Self { own, sign, ledger, ceiling, stale_routes, streams, .. } = self;
+        let cx = &mut Context { store, ledger, input, output: &mut output, own: *own, sign, ceiling, stale_routes };
+        for (number, reason) in std::mem::take(&mut self.unexecutable) {
+            cx.discard(number, &reason)?;
+        }
+        follow(cx, streams)?;
+        self.routes.update(cx, streams)?;
+        let peers = streams.values().filter(|stream| stream.needs_confirmations());
+        let bytes_max = PROPOSAL_BYTES_MAX / peers.map(|stream| stream.stream.gateways.len()).sum::<usize>().max(1);
+        for Incoming { stream, sender, message } in input.messages.iter().filter(|one| one.sender != *own) {
+            if let Some(stream) = streams.get_mut(stream).filter(|stream| stream.stream.gateways.contains(sender)) {
+                stream.on_message(*sender, message, bytes_max, now_ms);
+            }
+        }
+        streams.values_mut().try_for_each(|stream| stream.advance(cx))?;
+        let ready = streams.iter().filter(|(_, stream)| stream.can_submit(cx)).map(|(id, _)| *id).collect();
+        self.submit(store, &input.capacity, ready, &mut output)?;
+        if now_ms.abs_diff(self.cleaned_at_ms) >= CLEANUP_MS {
+            self.routes.clean_up(&self.ledger.active_sources(), &mut self.streams);
+            if !self.ledger.clean_up(store)? {
+                self.cleaned_at_ms = now_ms;
+            }
+        }
+        output.published = std::mem::take(&mut self.ledger.settled);
+        self.ledger.save(store)?;
+        Ok(output)
+    }
+
+    /// Submits one batch of as many `ready` streams as possible. Tenants take turns, and so do the streams of each.
+    fn submit(
+        &mut self,
+        store: &mut dyn Store,
+        capacity: &Capacity,
+        mut ready: BTreeSet<B256>,
+        output: &mut Output,
+    ) -> Result<()> {
+        for _ in 0..capacity.transactions {
+            let candidates = ready.iter().filter_map(|id| Some((*id, self.streams.get(id)?)));
+            let next = candidates.min_by_key(|(_, stream)| (self.served.get(&stream.tenant), stream.served));
+            let Some(id) = next.map(|(id, _)| id) else { break };
+            ready.remove(&id);
+            let Some(stream) = self.streams.get_mut(&id) else { continue };
+            self.submissions += 1;
+            stream.served = self.submissions;
+            self.served.insert(stream.tenant, self.submissions);
+            batches::limit_records(store, id, |hash| stream.has_batch(hash))?;
+            if let Some((submission, outbound)) = stream.submit(capacity.gas_max) {
+                batches::record(store, id, outbound)?;
+                output.submissions.push(submission);
+                output.has_more = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the gas that the node has estimated for a submission.
+    pub(crate) fn on_estimate(&mut self, submission: &Submission, gas: u64) {
+        if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
+            stream.gas.on_estimate(submission.entries, gas);
+        }
+    }
+
+    /// Records that the node has accepted the transaction of a submission.
+    pub(crate) fn on_sent(&mut self, submission: &Submission) {
+        if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
+            stream.on_sent();
+        }
+    }
+
+    /// Records that a submission was not sent.
+    pub(crate) fn on_refused(&mut self, submission: &Submission, refusal: &Refusal) {
+        if let Some(stream) = self.streams.get_mut(&submission.id.stream)
+            && let Some(number) = stream.on_refused(refusal, self.ledger.now_ms)
+            && let Refusal::Unexecutable(error) = refusal
+        {
+            self.unexecutable.insert(number, format!("the chain cannot process the message even on its own: {error}"));
+        }
+    }
+}
+
+/// Moves the cursor over the new blocks.
+fn follow(cx: &mut Context<'_>, streams: &mut BTreeMap<B256, StreamState>) -> Result<()> {
+    let input = cx.input;
+    for ingested in &input.batches {
+        let id = ingested.batch.stream.id();
+        batches::apply(cx, id, ingested)?;
+        if let Some(stream) = streams.get_mut(&id) {
+            stream.on_batch(cx, ingested)?;
+        }
+    }
+    cx.ledger.advance_to(input.block, !input.batches.is_empty());
+    for BatchId { stream, hash } in &input.finished {
+        if let Some(stream) = streams.get_mut(stream) {
+            stream.on_finished(*hash, input.now_ms);
+        }
+    }
+    for (id, head) in &input.heads {
+        if let Some(stream) = streams.get_mut(id) {
+            stream.head = Some(*head);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,88 @@
+//! The publisher's view of the journal.
+use crate::journal::{Entry, EntryKind, JournalError, Page, Row, Table, Transaction};
+use alloy_primitives::B256;
+use prost::Message;
+
+pub(super) type Result<T> = std::result::Result<T, JournalError>;
+
+/// The operations of a journal [`Transaction`], which documents them. The simulation implements them in memory.
+pub(crate) trait Store {
+    fn entry(&self, number: u64) -> Result<Option<Entry>>;
+    fn entries(&self, page: Page) -> Result<Vec<Entry>>;
+    /// Returns a page of a source's unsigned entries.
+    fn of_source(&self, source: B256, page: Page) -> Result<Vec<Entry>>;
+    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>>;
+    fn remove(&mut self, number: u64) -> Result<Option<Entry>>;
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>>;
+    fn rows(&self, table: Table, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Row>>;
+    fn count(&self, table: Table) -> Result<u64>;
+    fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<()>;
+    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()>;
+}
+
+/// Decodes the value of a row.
+pub(super) fn decode<M: Message + Default>(table: Table, value: &[u8]) -> Result<M> {
+    M::decode(value).map_err(|_| JournalError::Corrupt(table.0))
+}
+
+/// Reads and decodes a row.
+pub(super) fn read<M: Message + Default>(store: &dyn Store, table: Table, key: &[u8]) -> Result<Option<M>> {
+    store.get(table, key)?.map(|value| decode(table, &value)).transpose()
+}
+
+/// Encodes and writes a row.
+pub(super) fn write(store: &mut dyn Store, table: Table, key: &[u8], value: &impl Message) -> Result<()> {
+    store.put(table, key, &value.encode_to_vec())
+}
+
+/// Returns a source's first unsigned entry after the number `after`.
+pub(super) fn next_of_source(store: &dyn Store, source: B256, after: u64) -> Result<Option<Entry>> {
+    Ok(store.of_source(source, Page { after, limit: 1 })?.pop())
+}
+
+/// Returns a thing's first unsigned entry after the number `after`.
+pub(super) fn next_of_thing(store: &dyn Store, thing: B256, after: u64) -> Result<Option<Entry>> {
+    Ok(store.of_thing(thing, Page { after, limit: 1 })?.pop())
+}
+
+impl Store for Transaction<'_> {
+    fn entry(&self, number: u64) -> Result<Option<Entry>> {
+        Transaction::entry(self, number)
+    }
+
+    fn entries(&self, page: Page) -> Result<Vec<Entry>> {
+        Transaction::entries(self, page)
+    }
+
+    fn of_source(&self, source: B256, page: Page) -> Result<Vec<Entry>> {
+        Transaction::of_source(self, EntryKind::Unsigned, source, page)
+    }
+
+    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>> {
+        Transaction::of_thing(self, thing, page)
+    }
+
+    fn remove(&mut self, number: u64) -> Result<Option<Entry>> {
+        Transaction::remove(self, number)
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        Transaction::get(self, table, key)
+    }
+
+    fn rows(&self, table: Table, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Row>> {
+        Transaction::rows(self, table, prefix, after, limit)
+    }
+
+    fn count(&self, table: Table) -> Result<u64> {
+        Transaction::count(self, table)
+    }
+
+    fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<()> {
+        Transaction::put(self, table, key, value)
+    }
+
+    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()> {
+        Transaction::delete(self, table, key)
+    }
+}

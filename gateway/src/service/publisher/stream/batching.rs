@@ -1,0 +1,168 @@
+//! Builds a stream's next batch from the journal.
+use super::StreamState;
+use crate::{
+    journal::Entry,
+    service::publisher::{
+        Context, TRANSFERRED,
+        gas::BATCH_GAS,
+        lanes::Lane,
+        limits::{DENIED_KEPT_MS, DENIED_REPEAT_KEPT_MS, LINGER_MS, PAGE_ROWS, PIPELINE_MAX, STALLED_AFTER_MS},
+        matching::{self, Pending},
+        outbound::{Member, Outbound},
+        store::{Result, next_of_source},
+    },
+};
+use alloy_primitives::B256;
+use pervade_contracts::{
+    batch::{self, Batch, Device},
+    limits::{BATCH_BYTES_MAX, REQUEST_GATEWAYS_MAX},
+};
+use std::collections::BTreeMap;
+
+/// Upper bounds on the encoding of a batch's header, and of an entry with its own group but without its strings.
+const HEADER_BYTES: usize = 64 + 20 * REQUEST_GATEWAYS_MAX;
+const ENTRY_BYTES: usize = 128;
+
+/// The entries of a source after `after`, up to and including `until`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Span {
+    pub(super) after: u64,
+    pub(super) until: u64,
+}
+
+impl StreamState {
+    /// Adds a batch to the pipeline: of new entries if they are due, or else of entries that were set aside.
+    pub(super) fn extend(&mut self, cx: &mut Context<'_>, head: B256, is_due: bool) -> Result<()> {
+        let now_ms = cx.input.now_ms;
+        let waiting = self.pipeline.iter().find(|outbound| !outbound.is_submitted);
+        let is_stalled = |first: &Outbound| first.is_confirmed() || now_ms >= first.created_at_ms + STALLED_AFTER_MS;
+        if self.pipeline.len() >= PIPELINE_MAX || waiting.is_some_and(is_stalled) {
+            return Ok(());
+        }
+        let (may_retry, parent) = (waiting.is_none(), self.pipeline.back().map_or(head, |last| last.hash));
+        if is_due && self.has_new_batch(cx) {
+            let mut spans = self.new_entries(cx);
+            if let Some(outbound) = self.build(cx, parent, &mut spans, false)? {
+                self.pipeline.push_back(outbound);
+                return Ok(());
+            }
+        }
+        if may_retry && let Some(mut spans) = self.quorum.retry.take() {
+            let outbound = self.build(cx, parent, &mut spans, true)?;
+            self.quorum.continue_retry(outbound.is_some().then_some(spans), now_ms);
+            self.pipeline.extend(outbound);
+        }
+        Ok(())
+    }
+
+    /// Returns whether enough new entries are waiting, or whether they have waited long enough.
+    fn has_new_batch(&self, cx: &Context<'_>) -> bool {
+        let states = self.sources.keys().filter_map(|source| cx.ledger.source(*source));
+        let new: u64 = states.map(|state| state.pending - state.unconfirmed).sum();
+        let batched = self.pipeline.iter().filter(|outbound| !outbound.is_retry).map(|outbound| outbound.members.len());
+        let waiting = new.saturating_sub(batched.sum::<usize>() as u64);
+        let linger_ms = LINGER_MS * self.pipeline.len().max(1) as u64;
+        waiting >= self.gas.entries_max() as u64
+            || (waiting > 0 && cx.input.now_ms.abs_diff(self.built_at_ms) >= linger_ms)
+    }
+
+    fn new_entries(&self, cx: &Context<'_>) -> BTreeMap<B256, Span> {
+        let span = |source: &B256| {
+            let tried_until = cx.ledger.source(*source)?.tried_until;
+            let after = self.pipeline.iter().filter_map(|outbound| outbound.reach(*source)).fold(tried_until, u64::max);
+            Some((*source, Span { after, until: u64::MAX }))
+        };
+        self.sources.keys().filter_map(span).collect()
+    }
+
+    /// Builds a batch of the oldest entries in `spans`, and removes them from the spans.
+    fn build(
+        &mut self,
+        cx: &mut Context<'_>,
+        parent: B256,
+        spans: &mut BTreeMap<B256, Span>,
+        is_retry: bool,
+    ) -> Result<Option<Outbound>> {
+        let next = |cx: &Context<'_>, source: B256, span: &Span| -> Result<Option<(u64, Entry)>> {
+            let entry = next_of_source(cx.store, source, span.after)?;
+            let until = span.until.min(cx.ledger.position.admitted).min(cx.input.vetted_until);
+            Ok(entry.filter(|entry| entry.number <= until).map(|entry| (entry.number, entry)))
+        };
+        let mut fronts = BTreeMap::new();
+        for (source, span) in spans.iter().filter(|(source, _)| self.sources.contains_key(*source)) {
+            fronts.extend(next(cx, *source, span)?);
+        }
+        let (mut entries, mut members, mut gas, mut bytes) = (Vec::new(), Vec::new(), BATCH_GAS, HEADER_BYTES);
+        let mut has_more = true;
+        for _ in 0..PAGE_ROWS {
+            let Some((number, entry)) = fronts.pop_first() else {
+                has_more = false;
+                break;
+            };
+            let source = entry.source;
+            if entry.owner == self.stream.owner {
+                let proposed = self.entry_for_batch(cx, &entry)?;
+                (gas, bytes) = (gas + self.gas.entry_gas(&proposed), bytes + encoded_bytes(&proposed));
+                let is_over = gas > cx.input.capacity.gas_max || bytes > BATCH_BYTES_MAX;
+                if entries.len() >= self.gas.entries_max() || (is_over && !entries.is_empty()) {
+                    break;
+                }
+                let is_repeat = entry.is_possible_duplicate || entry.is_retained;
+                let kept_ms = if is_repeat { DENIED_REPEAT_KEPT_MS } else { DENIED_KEPT_MS };
+                let is_expired = cx.input.now_ms.saturating_sub(entry.arrived_at_ms) >= kept_ms;
+                entries.push(proposed);
+                members.push(Member { number, source, is_expired });
+            } else if self.sources.get(&source).is_some_and(|covers| number <= *covers) {
+                cx.discard(number, TRANSFERRED)?;
+            } else {
+                cx.stale_routes.insert(source);
+                continue;
+            }
+            if let Some(span) = spans.get_mut(&source) {
+                span.after = number;
+                fronts.extend(next(cx, source, span)?);
+            }
+        }
+        if !is_retry {
+            self.built_at_ms = if has_more { 0 } else { cx.input.now_ms };
+        }
+        cx.output.has_more |= has_more;
+        let batch = Batch { stream: self.stream.clone(), parent, entries };
+        Ok((!members.is_empty()).then(|| Outbound::new(batch, members, is_retry, cx.input.now_ms)))
+    }
+
+    fn entry_for_batch(&self, cx: &Context<'_>, entry: &Entry) -> Result<batch::Entry> {
+        let pending = Pending::load(cx.store, entry)?;
+        let mut time_ms = entry.arrived_at_ms;
+        if entry.number <= cx.ceiling.number {
+            time_ms = time_ms.min(cx.ceiling.time_ms);
+        }
+        let mut delay_seconds = 0;
+        if self.has_peers() {
+            time_ms = cx.ledger.lanes.time_of(cx.store, Lane::of(entry), &pending, time_ms)?;
+            delay_seconds = matching::delay_seconds(entry.earliest_ms, time_ms);
+        }
+        let device = entry.device.as_ref().map_or(Device::Thing(entry.thing), |device| Device::Instance {
+            fleet: entry.source,
+            id: device.id.clone(),
+            enroll: if cx.input.unenrolled.contains(&entry.thing) { device.values() } else { Vec::new() },
+        });
+        Ok(batch::Entry {
+            device,
+            mapping: entry.mapping,
+            time_ms,
+            delay_seconds,
+            possible_duplicate: cx.ledger.needs_flag(&pending, self.has_peers()),
+            payload: entry.payload.clone(),
+        })
+    }
+}
+
+/// Returns an upper bound on the bytes that an entry adds to a batch.
+fn encoded_bytes(entry: &batch::Entry) -> usize {
+    let strings = match &entry.device {
+        Device::Thing(_) => 0,
+        Device::Instance { id, enroll, .. } => id.len() + enroll.iter().map(|value| value.len() + 3).sum::<usize>(),
+    };
+    ENTRY_BYTES + strings + entry.payload.len()
+}

@@ -1,0 +1,159 @@
+//! Runs several publishers against a model of the chain and the broker, with random faults.
+//!
+//! `PERVADE_SEEDS=FIRST..END` selects other seeds than the few that run by default.
+mod chain;
+mod checker;
+mod gateway;
+mod hostile;
+mod scenarios;
+mod steps;
+mod store;
+mod world;
+
+use checker::{assert_complete, assert_exact, assert_only_flagged_duplicates, flagged, latency_ms_max, pairs};
+use hostile::Hostile;
+use pervade_contracts::limits::TRANSACTION_GAS_MAX;
+use rand::prelude::*;
+use world::{DEVICES, World};
+
+fn seeds() -> std::ops::Range<u64> {
+    let Ok(range) = std::env::var("PERVADE_SEEDS") else { return 0..3 };
+    let (first, end) = range.split_once("..").unwrap();
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+/// Starts a fault about every five seconds. Faults overlap. Returns the gateway if it has crashed.
+fn inject_fault(world: &mut World) -> Option<usize> {
+    if !world.random.random_bool(0.01) {
+        return None;
+    }
+    let (gateway, duration_ms) =
+        (world.random.random_range(0..world.gateways.len()), world.random.random_range(0..20_000));
+    match world.random.random_range(0..7) {
+        0 | 1 => {
+            world.crash(gateway, duration_ms);
+            return Some(gateway);
+        }
+        2 => world.gateways[gateway].dies_after_commit = true,
+        3 => world.pause(gateway, duration_ms),
+        4 => world.halted_until_ms = world.now_ms + duration_ms,
+        5 => world.gas_max = [0, 200_000, TRANSACTION_GAS_MAX, TRANSACTION_GAS_MAX][world.random.random_range(0..4)],
+        _ => world.relay_loss = [0.0, 0.2, 1.0][world.random.random_range(0..3)],
+    }
+    None
+}
+
+/// Runs for 90 s with traffic and `fault`, and then until the journals are empty.
+fn run_with_faults(world: &mut World, mut fault: impl FnMut(&mut World)) {
+    world.run_with(90_000, |world| {
+        world.send_traffic();
+        fault(world);
+    });
+    (world.gas_max, world.relay_loss) = (TRANSACTION_GAS_MAX, 0.0);
+    world.drain(90_000);
+    world.run(1_000);
+}
+
+fn inject_any_fault(world: &mut World) {
+    inject_fault(world);
+}
+
+#[test]
+fn failover_publishes_every_message_once_and_in_order() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 1 + (seed % 3) as u8, false);
+        run_with_faults(&mut world, inject_any_fault);
+        assert_exact(&world);
+        assert_eq!(flagged(&world), 0);
+    }
+}
+
+#[test]
+fn quorum_publishes_every_message_once_and_in_order() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 4, true);
+        run_with_faults(&mut world, inject_any_fault);
+        assert_exact(&world);
+        assert_eq!(flagged(&world), 0);
+    }
+}
+
+#[test]
+fn unrecognized_redeliveries_end_as_flags() {
+    for seed in seeds() {
+        let (mut world, mut in_flight) = (World::new(seed, 1 + (seed % 3) as u8, false), 0);
+        run_with_faults(&mut world, |world| {
+            let Some(crashed) = inject_fault(world) else { return };
+            // The broker repeats some messages that were journaled, and marks some that were not.
+            let (repeated, marked) = (world.random.random_range(0..4), world.random.random_range(0..2));
+            let gateway = &mut world.gateways[crashed];
+            if gateway.redelivered == 0 {
+                let journaled = std::mem::take(&mut gateway.journaled);
+                let repeated: Vec<_> = journaled.into_iter().rev().take(repeated).collect();
+                // They were sent before the gateway last saw an empty queue.
+                let sent_at_ms = repeated.last().map_or(u64::MAX, |oldest| oldest.at_ms);
+                gateway.drained_at_ms = gateway.drained_at_ms.min(sent_at_ms);
+                gateway.redelivered = repeated.len() + marked;
+                in_flight += gateway.redelivered;
+                repeated.into_iter().for_each(|sent| gateway.queue.push_front(sent));
+            }
+        });
+        assert_only_flagged_duplicates(&world);
+        // Each other gateway may publish its own copy of a doubtful message.
+        assert!(flagged(&world) <= in_flight * world.gateways.len().pow(2), "{} of {in_flight}", flagged(&world));
+    }
+}
+
+#[test]
+fn gateway_that_misses_messages_loses_none() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 2 + (seed % 2) as u8, false);
+        let lossy = world.random.random_range(0..2);
+        run_with_faults(&mut world, |world| {
+            inject_fault(world);
+            if world.random.random_bool(0.01) {
+                let device = world.random.random_range(0..DEVICES);
+                world.send_next(device, |gateway| gateway != lossy);
+            }
+        });
+        // Nothing orders a missed message and one that was published while its only recipient was away.
+        world.run(10_000);
+        (0..DEVICES).for_each(|device| world.send_next(device, |_| true));
+        world.drain(30_000);
+        world.run(30_000);
+        assert_complete(&world);
+    }
+}
+
+#[test]
+fn changes_of_gateways_and_trust_level_keep_pending_messages() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 4, false);
+        run_with_faults(&mut world, |world| {
+            inject_fault(world);
+            match world.random.random_range(0..400) {
+                0 => world.chain.stream.is_quorum ^= true,
+                1 => world.chain.stream.gateways.rotate_left(1),
+                _ => {}
+            }
+        });
+        assert_exact(&world);
+    }
+}
+
+#[test]
+fn hostile_gateway_can_neither_tamper_nor_censor_nor_stall() {
+    let mut confirmed = 0;
+    for seed in seeds() {
+        let mut world = World::new(seed, 4, true);
+        world.hostile = Some(Hostile::new(world.gateways.remove((seed % 4) as usize).address));
+        world.relay_loss = 0.02;
+        run_with_faults(&mut world, |_| {});
+        assert_exact(&world);
+        let error_ms = pairs(&world).map(|(sent, published)| sent.at_ms.abs_diff(published.entry.time_ms)).max();
+        assert!(error_ms < Some(5_000), "a time is off by {error_ms:?} ms");
+        assert!(latency_ms_max(&world) < 30_000, "a message took {} ms", latency_ms_max(&world));
+        confirmed += world.hostile.unwrap().confirmed;
+    }
+    assert!(confirmed > 0, "the hostile gateway must get its acceptable proposals confirmed");
+}

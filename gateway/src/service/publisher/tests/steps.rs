@@ -1,0 +1,126 @@
+//! Drives one publisher step by step.
+use super::store::MemoryStore;
+use crate::{
+    Tenant,
+    journal::Entry,
+    service::publisher::{Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start},
+};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, keccak256};
+use pervade_contracts::{
+    batch::{self, Batch, Device, Stream},
+    limits::TRANSACTION_GAS_MAX,
+};
+use std::collections::BTreeMap;
+
+const OWN: Address = Address::repeat_byte(0xa1);
+const NOW_MS: u64 = 100_000;
+
+fn open(store: &mut MemoryStore) -> Publisher {
+    Publisher::open(store, OWN, Box::new(|_| FixedBytes::ZERO), Start { block: 1, time_ms: 2 }, NOW_MS).unwrap()
+}
+
+fn entry(thing: u8, owner: Address, payload: &'static str) -> Entry {
+    let (thing, payload) = (B256::repeat_byte(thing), Bytes::from_static(payload.as_bytes()));
+    Entry { owner, source: thing, thing, payload, arrived_at_ms: NOW_MS, earliest_ms: NOW_MS - 1, ..Entry::default() }
+}
+
+/// Returns the input of a gateway that is up to date and can send one transaction.
+fn input(store: &MemoryStore, publisher: &Publisher, now_ms: u64) -> Input {
+    Input {
+        now_ms,
+        vetted_until: store.last_number,
+        block: publisher.cursor(),
+        latest_ms: Some(now_ms),
+        heads: publisher.wanted_heads().into_iter().map(|stream| (stream, B256::ZERO)).collect(),
+        capacity: Capacity { transactions: 1, gas_max: TRANSACTION_GAS_MAX, ..Capacity::default() },
+        ..Input::default()
+    }
+}
+
+#[test]
+fn tenants_take_turns_however_many_streams_they_have() {
+    let [one, exhausted] = [1, 2].map(|byte| Tenant::Account(Address::repeat_byte(byte)));
+    let tenants = [Tenant::Anyone, Tenant::Anyone, Tenant::Anyone, one, exhausted];
+    let mut store = MemoryStore::default();
+    let (mut publisher, mut served) = (open(&mut store), BTreeMap::<_, usize>::new());
+    for step in 0..=12 {
+        let mut routes = Vec::new();
+        for (thing, tenant) in (1..).zip(tenants) {
+            let stream = Stream { owner: Address::repeat_byte(thing), gateways: vec![OWN], is_quorum: false };
+            store.push(entry(thing, stream.owner, "x"));
+            let update =
+                RouteUpdate { source: B256::repeat_byte(thing), route: Ok(Route { stream, tenant }), covers: 0 };
+            routes.extend((step == 0).then_some(update));
+        }
+        let mut input = Input { routes, ..input(&store, &publisher, NOW_MS + step * 1_000) };
+        input.capacity.exhausted.insert(exhausted, None);
+        for submission in publisher.step(&mut store, &input).unwrap().submissions {
+            *served.entry(Batch::decode(&submission.encoded).unwrap().stream.owner[0]).or_default() += 1;
+            publisher.on_sent(&submission);
+        }
+    }
+    assert_eq!(served, [(1, 2), (2, 2), (3, 2), (4, 6)].into());
+}
+
+#[test]
+fn late_flagged_entry_of_a_quorum_does_not_settle_the_next_message_of_a_backlog() {
+    let mut store = MemoryStore::default();
+    let mut publisher = open(&mut store);
+    let stream = Stream { owner: Address::ZERO, gateways: vec![OWN, Address::repeat_byte(0xa2)], is_quorum: true };
+    (0..2).for_each(|_| store.push(Entry { earliest_ms: 10_000, ..entry(1, Address::ZERO, "open") }));
+    let published = |time_ms, possible_duplicate| batch::Entry {
+        device: Device::Thing(B256::repeat_byte(1)),
+        mapping: B256::ZERO,
+        time_ms,
+        delay_seconds: 1,
+        possible_duplicate,
+        payload: Bytes::from_static(b"open"),
+    };
+    let submitter = Address::repeat_byte(0xa2);
+    let batch = Batch { stream, parent: B256::ZERO, entries: vec![published(50_000, false), published(35_000, true)] };
+    let batches = vec![Ingested { batch, hash: B256::ZERO, submitter, exceptions: BTreeMap::new() }];
+    let input = Input { block: 2, batches, ..input(&store, &publisher, NOW_MS) };
+    publisher.step(&mut store, &input).unwrap();
+    assert!(store.entries.keys().eq([&2]));
+}
+
+#[test]
+fn stores_golden_bytes() {
+    let mut store = MemoryStore::default();
+    let mut publisher = open(&mut store);
+    let stream = Stream { owner: Address::ZERO, gateways: vec![OWN, Address::repeat_byte(0xa2)], is_quorum: false };
+    ["overtaken", "published"].into_iter().for_each(|payload| store.push(entry(1, Address::ZERO, payload)));
+    let published = |payload| batch::Entry {
+        device: Device::Thing(B256::repeat_byte(1)),
+        mapping: B256::ZERO,
+        time_ms: NOW_MS,
+        delay_seconds: 1,
+        possible_duplicate: false,
+        payload: Bytes::from_static(payload),
+    };
+    let batch =
+        Batch { stream: stream.clone(), parent: B256::ZERO, entries: vec![published(b"published"), published(b"new")] };
+    let ingested = Ingested { batch, hash: B256::ZERO, submitter: stream.gateways[1], exceptions: BTreeMap::new() };
+    let route = Ok(Route { stream: stream.clone(), tenant: Tenant::Anyone });
+    let routes = vec![RouteUpdate { source: B256::repeat_byte(1), route, covers: 2 }];
+    let first = Input { block: 2, batches: vec![ingested], routes, ..input(&store, &publisher, NOW_MS) };
+    publisher.step(&mut store, &first).unwrap();
+    let mut submissions = Vec::new();
+    for now_ms in [NOW_MS, NOW_MS + 5_000] {
+        let input = input(&store, &publisher, now_ms);
+        submissions.extend(publisher.step(&mut store, &input).unwrap().submissions);
+    }
+    let content =
+        |payload: &str| format!("{:x}", keccak256([&[1; 32], &[0; 32], payload.as_bytes()].concat()))[..32].to_owned();
+    let (thing, id, hash) = ("01".repeat(32), stream.id(), submissions[0].id.hash);
+    let golden = [
+        format!("stream_lanes {thing}00000000 080210a08d06"),
+        format!("stream_leaders {id:x} {}", "a2".repeat(20)),
+        format!("stream_pending {}00000000000186a00000000000000001 089f8d0628a08d06", content("overtaken")),
+        "stream_position  0802100218022801".to_owned(),
+        format!("stream_remembered {}00000000000186a00000000000000001 0a20{thing}10b88506", content("new")),
+        format!("stream_sources {thing} 08012220{id:x}"),
+        format!("stream_submitted {id:x}{hash:x} 0a20{}120101", "00".repeat(32)),
+    ];
+    assert_eq!(store.dump().lines().collect::<Vec<_>>(), golden);
+}

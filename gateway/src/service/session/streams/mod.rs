@@ -1,0 +1,221 @@
+//! Connects the [`Publisher`] to the node and the journal: gathers its input, runs a step and performs its output.
+mod blocks;
+mod relay;
+mod reporting;
+mod sending;
+
+use super::{ServiceState, Session};
+use crate::{
+    GatewayError,
+    journal::Transaction,
+    service::{
+        chain::TrustLevel,
+        limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
+        ownership::OwnedThing,
+        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, Start},
+    },
+};
+use alloy_primitives::{Address, B256, U64};
+use blocks::BlockReader;
+use pervade_contracts::batch::Stream;
+use pervade_rpc_types::HoldReason;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+/// A route that is held back until the publisher has read the blocks before its lookup. They may contain the source's
+/// messages in its previous stream.
+struct FutureRoute {
+    update: RouteUpdate,
+    block: u64,
+}
+
+/// The progress of the subscriptions, which is held back until the entries that precede it have been admitted.
+struct FutureProgress {
+    progress: BTreeMap<B256, u64>,
+    last_number: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Streams {
+    /// The state machine, or `None` if it must be loaded from the journal.
+    publisher: Option<Box<Publisher>>,
+    admitted: Option<u64>,
+    /// The first nonce since the publisher was loaded. Earlier transactions may carry batches that it does not know.
+    first_nonce: u64,
+    reader: BlockReader,
+    routes: BTreeMap<B256, FutureRoute>,
+    progress: Option<FutureProgress>,
+    finished: Vec<BatchId>,
+    relay_cursor: U64,
+    has_more: bool,
+    has_messages: bool,
+    /// The number of unconfirmed messages after the last step.
+    unconfirmed: u64,
+    stepped_at: Option<Instant>,
+    logged_at: BTreeMap<HoldReason, Instant>,
+}
+
+impl Streams {
+    /// Returns the time after which the publisher needs its next step even if nothing happens.
+    pub(super) fn delay(&self) -> Duration {
+        match (self.has_more, self.has_messages) {
+            (true, _) => Duration::ZERO,
+            (false, true) => STREAM_POLL,
+            (false, false) => IDLE,
+        }
+    }
+
+    /// Returns the last entry that belongs to the publisher, or `None` if the journal has not been readable yet.
+    pub(super) fn admitted(&self) -> Option<u64> {
+        self.admitted
+    }
+
+    /// Has the streams of the things and fleets that `has_changed` accepts looked up again.
+    pub(super) fn invalidate(&mut self, has_changed: impl Fn(&B256) -> bool) {
+        if let Some(publisher) = &mut self.publisher {
+            publisher.invalidate(self.routes.keys().copied(), has_changed);
+        }
+    }
+
+    /// Records that the transaction of a batch has been included or replaced.
+    pub(super) fn on_finished(&mut self, batch: BatchId) {
+        self.finished.push(batch);
+    }
+}
+
+impl Session {
+    /// Loads the publisher from the journal.
+    pub(super) async fn open_publisher(&mut self, state: &ServiceState) -> Result<(), GatewayError> {
+        let (own, now_ms) = (state.own, state.journal.now_ms());
+        // The windows of the first messages start a little before their subscriptions.
+        let margin_ms = 2 * CLOCK_SKEW_MAX.as_secs() * 1_000;
+        let time_ms = self.head_ms().min(now_ms).saturating_sub(margin_ms);
+        let (start, sign) = (Start { block: self.head.number.to(), time_ms }, self.confirmation_signer());
+        let open = move |transaction: &mut Transaction<'_>| Publisher::open(transaction, own, sign, start, now_ms);
+        let publisher = Box::new(state.journal.transact(open).await?);
+        self.streams = Streams {
+            admitted: Some(publisher.admitted()),
+            publisher: Some(publisher),
+            first_nonce: self.transactions.next_nonce(),
+            has_more: true,
+            ..Streams::default()
+        };
+        Ok(())
+    }
+
+    /// Runs one step of the publisher if there is a reason to. After an error, it is loaded again.
+    pub(super) async fn drive_streams(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        let is_due = |delay| self.streams.stepped_at.is_none_or(|last| last.elapsed() >= delay);
+        let (is_due, is_retry_due) = (is_due(self.streams.delay()), is_due(IDLE));
+        self.streams.has_more = false;
+        let Some(mut publisher) = self.streams.publisher.take() else {
+            if is_retry_due {
+                self.streams.stepped_at = Some(Instant::now());
+                self.open_publisher(state).await?;
+            }
+            return Ok(());
+        };
+        let input = self.gather_input(state, &mut publisher).await?;
+        let is_news = input.block != publisher.cursor()
+            || input.vetted_until > publisher.admitted()
+            || !(input.messages.is_empty()
+                && input.routes.is_empty()
+                && input.heads.is_empty()
+                && input.finished.is_empty());
+        if !is_due && !is_news {
+            self.streams.publisher = Some(publisher);
+            return Ok(());
+        }
+        self.streams.stepped_at = Some(Instant::now());
+        let input = Input { progress: self.take_progress(state, publisher.admitted()), ..input };
+        let (mut publisher, input, output) = state
+            .journal
+            .transact(move |transaction| {
+                let output = publisher.step(transaction, &input)?;
+                Ok((publisher, input, output))
+            })
+            .await?;
+        self.streams.admitted = Some(publisher.admitted());
+        self.report_messages(state, &output);
+        for message in &output.messages {
+            self.relay(state, message).await?;
+        }
+        for submission in &output.submissions {
+            self.submit(state, &mut publisher, submission).await?;
+        }
+        if let Some(time_ms) = output.clock_ms {
+            tracing::warn!(time_ms, "chain rejected arrival times as too early; check the host's clock");
+            state.journal.set_clock_back(time_ms);
+        }
+        let is_behind = publisher.cursor() < self.head.number.to::<u64>() && publisher.wants_blocks();
+        self.streams.has_more |= output.has_more || is_behind || !input.routes.is_empty();
+        self.report_streams(state, &publisher, &input.capacity);
+        self.streams.publisher = Some(publisher);
+        Ok(())
+    }
+
+    fn head_ms(&self) -> u64 {
+        self.head.timestamp.to::<u64>().saturating_mul(1_000)
+    }
+
+    async fn gather_input(&mut self, state: &ServiceState, publisher: &mut Publisher) -> Result<Input, GatewayError> {
+        let mut input = Input { block: publisher.cursor(), ..Input::default() };
+        if publisher.wants_blocks() {
+            self.read_blocks(state, &mut input).await?;
+        }
+        self.look_up_routes(state, publisher).await?;
+        let routes = self.streams.routes.extract_if(.., |_, route| route.block <= input.block);
+        input.routes = routes.map(|(_, route)| route.update).collect();
+        if input.block == self.head.number.to::<u64>() {
+            input.latest_ms = Some(self.head_ms());
+            input.finished = std::mem::take(&mut self.streams.finished);
+            input.heads = self.look_up_heads(publisher.wanted_heads()).await?;
+        }
+        input.messages = self.receive_relayed(state, publisher).await?;
+        input.capacity = self.capacity(state);
+        (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
+        input.now_ms = state.journal.now_ms();
+        Ok(input)
+    }
+
+    fn take_progress(&mut self, state: &ServiceState, admitted: u64) -> Option<BTreeMap<B256, u64>> {
+        let read =
+            || FutureProgress { progress: state.subscriptions.progress(), last_number: state.journal.last_number() };
+        self.streams.progress.get_or_insert_with(read);
+        self.streams.progress.take_if(|future| future.last_number <= admitted).map(|future| future.progress)
+    }
+
+    async fn look_up_routes(&mut self, state: &ServiceState, publisher: &mut Publisher) -> Result<(), GatewayError> {
+        let sources =
+            publisher.take_wanted_routes(|source| !self.streams.routes.contains_key(source), STREAM_LOOKUPS_MAX);
+        if sources.is_empty() {
+            return Ok(());
+        }
+        let (covers, mut updates) = (state.journal.last_number(), Vec::new());
+        for source in sources {
+            let route = route(state.ownership.thing(&self.chain, source).await?, state.own);
+            updates.push(RouteUpdate { source, route, covers });
+        }
+        let block = self.chain.head_number().await?.to();
+        self.streams.routes.extend(updates.into_iter().map(|update| (update.source, FutureRoute { update, block })));
+        Ok(())
+    }
+}
+
+/// Returns the route of a thing or fleet, or the reason why this gateway cannot publish its unsigned messages.
+fn route(thing: Option<OwnedThing>, own: Address) -> Result<Route, &'static str> {
+    let OwnedThing { registered, principal } = thing.ok_or("the thing was retired before the message was published")?;
+    let tenant = principal
+        .map_err(|_| "the thing passed to an owner that is not a tenant before the message was published")?
+        .tenant;
+    if !registered.gateways.contains(&own) {
+        return Err("the thing was transferred or assigned to other gateways before the message was published");
+    }
+    if !registered.trust_level.accepts_attestations() {
+        return Err("the thing stopped accepting unsigned messages before this one was published");
+    }
+    let is_quorum = registered.trust_level == TrustLevel::Quorum;
+    Ok(Route { stream: Stream { owner: registered.owner, gateways: registered.gateways, is_quorum }, tenant })
+}

@@ -1,0 +1,112 @@
+//! Exchanges messages with the other gateways of a stream through the node.
+use crate::{
+    GatewayError,
+    service::{
+        limits::PEER_MESSAGE_AGE_MAX,
+        publisher::{BatchId, Incoming, Outgoing, PeerMessage, Publisher, Sign},
+        session::{ServiceState, Session},
+    },
+};
+use alloy_primitives::{Address, B256, FixedBytes, Signature, U64, keccak256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use pervade_contracts::{BatchConfirmation, SigningDomain, StreamMessage, digest, limits::RELAY_STREAMS_MAX};
+use pervade_rpc_types::{RelayedMessage, RelayedMessages, SignedStreamMessage};
+use serde_json::{Value, json};
+
+/// Signs a digest. That fails with negligible probability, and then yields a signature that nobody accepts.
+fn sign(key: &PrivateKeySigner, digest: B256) -> FixedBytes<65> {
+    key.sign_hash_sync(&digest).map_or(FixedBytes::ZERO, |signature| signature.as_bytes().into())
+}
+
+fn confirmation_digest(batch: B256, domain: SigningDomain) -> B256 {
+    digest(&BatchConfirmation { batchHash: batch }, domain)
+}
+
+/// Returns the signer of a confirmation if the chain would accept it. Any other would make the whole batch revert.
+fn confirmer(batch: B256, signature: &FixedBytes<65>, domain: SigningDomain) -> Option<Address> {
+    let parsed = Signature::from_raw_array(&signature.0).ok()?;
+    let is_canonical = parsed.normalize_s().is_none() && parsed.as_bytes() == signature.0;
+    parsed.recover_address_from_prehash(&confirmation_digest(batch, domain)).ok().filter(|_| is_canonical)
+}
+
+impl Session {
+    pub(super) fn confirmation_signer(&self) -> Sign {
+        let (key, domain) = (self.key.clone(), self.chain.domain);
+        Box::new(move |batch| sign(&key, confirmation_digest(batch, domain)))
+    }
+
+    /// Sends a message. If the node rejects it, it is lost like any other, and the publisher repeats it if necessary.
+    pub(super) async fn relay(&self, state: &ServiceState, outgoing: &Outgoing) -> Result<(), GatewayError> {
+        let (stream, thing, body) = (outgoing.stream, outgoing.source, outgoing.message.encode());
+        let sent_at_ms = state.journal.now_ms();
+        let signed = StreamMessage { stream, thing, sentAtMs: sent_at_ms, bodyHash: keccak256(&body) };
+        let signature = sign(&self.key, digest(&signed, self.chain.domain));
+        let message = SignedStreamMessage { stream, thing, sent_at_ms: U64::from(sent_at_ms), body, signature };
+        match self.chain.rpc::<Value>("pervade_sendStreamMessage", json!([message])).await {
+            Err(GatewayError::Rpc { message, .. }) => {
+                tracing::debug!(%stream, reason = message, "node rejected a message to other gateways");
+                Ok(())
+            }
+            result => result.map(drop),
+        }
+    }
+
+    /// Returns the new messages of other gateways.
+    pub(super) async fn receive_relayed(
+        &mut self,
+        state: &ServiceState,
+        publisher: &Publisher,
+    ) -> Result<Vec<Incoming>, GatewayError> {
+        let mut streams = publisher.shared_streams();
+        streams.truncate(RELAY_STREAMS_MAX);
+        if streams.is_empty() {
+            return Ok(Vec::new());
+        }
+        let params = json!([streams, self.streams.relay_cursor]);
+        let page: RelayedMessages = match self.chain.rpc("pervade_getStreamMessages", params).await {
+            Err(GatewayError::Rpc { message, .. }) => {
+                tracing::debug!(reason = message, "node did not return the messages of other gateways");
+                return Ok(Vec::new());
+            }
+            page => page?,
+        };
+        self.streams.relay_cursor = page.cursor;
+        self.streams.has_more |= page.has_more;
+        let oldest_ms = state.journal.now_ms().saturating_sub(PEER_MESSAGE_AGE_MAX.as_secs() * 1_000);
+        let decode = |RelayedMessage { stream, sender, body, .. }| {
+            let message = PeerMessage::decode(&body)?;
+            if let PeerMessage::Confirmation { batch, signature } = &message
+                && publisher.has_batch(BatchId { stream, hash: *batch })
+                && confirmer(*batch, signature, self.chain.domain) != Some(sender)
+            {
+                return None;
+            }
+            Some(Incoming { stream, sender, message })
+        };
+        let is_wanted = |one: &RelayedMessage| one.sender != state.own && one.sent_at_ms.to::<u64>() >= oldest_ms;
+        Ok(page.messages.into_iter().filter(is_wanted).filter_map(decode).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::{U256, uint};
+
+    #[test]
+    fn accepts_only_confirmations_that_the_chain_accepts() {
+        const ORDER: U256 = uint!(0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141_U256);
+        let (key, domain) = (PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap(), SigningDomain::default());
+        let signature = sign(&key, confirmation_digest(B256::ZERO, domain));
+        assert_eq!(confirmer(B256::ZERO, &signature, domain), Some(key.address()));
+        assert_ne!(confirmer(B256::repeat_byte(1), &signature, domain), Some(key.address()));
+        let parsed = Signature::from_raw_array(&signature.0).unwrap();
+        let high_s = Signature::new(parsed.r(), ORDER - parsed.s(), !parsed.v());
+        let mut other_v = signature;
+        other_v[64] += 10;
+        for malleated in [high_s.as_bytes().into(), other_v] {
+            assert_eq!(confirmer(B256::ZERO, &malleated, domain), None);
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Reports what the publisher does in the status, the metrics and the log.
+use crate::service::{
+    diagnosis::RejectedMessage,
+    limits::HELD_BACK_LOG_INTERVAL,
+    publisher::{Capacity, DropCause, Dropped, Output, Publisher},
+    rejections::{Origin, rejection_reason},
+    session::{ServiceState, Session, blocks::UNDECODABLE},
+    status::count_messages,
+};
+use alloy_sol_types::SolError;
+use metrics::gauge;
+use pervade_contracts::{IThings, explain_revert};
+use pervade_rpc_types::{HoldReason, StreamStatus};
+use std::time::Instant;
+
+impl Session {
+    /// Counts the messages that have left the journal, and names the cause for those that were not published.
+    pub(super) fn report_messages(&self, state: &ServiceState, output: &Output) {
+        if output.published > 0 {
+            count_messages("published", output.published);
+        }
+        for Dropped { entry, cause } in &output.dropped {
+            match cause {
+                DropCause::Chain { error, .. } if error.starts_with(&IThings::EnrollmentDenied::SELECTOR) => {
+                    self.mark_waiting(entry);
+                }
+                DropCause::Chain { code, error } => {
+                    count_messages("rejected-on-chain", 1);
+                    self.diagnoser.explain(RejectedMessage {
+                        thing: entry.thing,
+                        mapping: entry.mapping,
+                        payload: entry.payload.clone(),
+                        observed_at_ms: entry.arrived_at_ms,
+                        reason: explain_revert(error).unwrap_or_else(|| rejection_reason(*code).to_owned()),
+                        is_decoding: *code == UNDECODABLE,
+                    });
+                }
+                DropCause::Gateway(reason) => {
+                    count_messages("rejected", 1);
+                    let device = entry.device.clone().unwrap_or_default();
+                    let topic = state.subscriptions.topic(entry.source, entry.mapping, &device.variables);
+                    let origin = Origin { source: entry.source, device: device.id, topic: topic.unwrap_or_default() };
+                    self.status.reject(origin, reason);
+                }
+            }
+        }
+    }
+
+    pub(super) fn report_streams(&mut self, state: &ServiceState, publisher: &Publisher, capacity: &Capacity) {
+        let mut streams = publisher.statuses(capacity);
+        let (cursor, head) = (publisher.cursor(), self.head.number.to::<u64>());
+        for stream in streams.iter_mut().filter(|stream| cursor > head && stream.messages > 0) {
+            stream.held_back = Some(HoldReason::Node);
+            stream.problem = format!(
+                "the node is at block {head}, but the journal has seen block {cursor}; wait until the node is synced, or \
+                 delete the journal if the chain was reset"
+            );
+        }
+        for reason in HoldReason::ALL {
+            let held = || streams.iter().filter(|stream| stream.held_back == Some(reason));
+            let messages: u64 = held().map(|stream| stream.messages).sum();
+            gauge!("pervade_gateway_messages_held_back", "reason" => reason.as_str()).set(messages as f64);
+            if let Some(StreamStatus { id, problem, .. }) = held().next()
+                && self.streams.logged_at.get(&reason).is_none_or(|last| last.elapsed() >= HELD_BACK_LOG_INTERVAL)
+            {
+                self.streams.logged_at.insert(reason, Instant::now());
+                tracing::warn!(reason = reason.as_str(), messages, stream = %id, problem, "gateway is holding back messages");
+            }
+        }
+        let unconfirmed: u64 = streams.iter().map(|stream| stream.unconfirmed).sum();
+        gauge!("pervade_gateway_messages_unconfirmed").set(unconfirmed as f64);
+        gauge!("pervade_gateway_streams_led")
+            .set(streams.iter().filter(|stream| stream.leader == state.own).count() as f64);
+        if unconfirmed > self.streams.unconfirmed
+            && self
+                .streams
+                .logged_at
+                .get(&HoldReason::Quorum)
+                .is_none_or(|last| last.elapsed() >= HELD_BACK_LOG_INTERVAL)
+        {
+            self.streams.logged_at.insert(HoldReason::Quorum, Instant::now());
+            tracing::warn!(messages = unconfirmed, "too few gateways confirm messages; keeping them in the journal");
+        }
+        self.streams.unconfirmed = unconfirmed;
+        self.streams.has_messages = streams.iter().any(|stream| stream.messages > stream.unconfirmed);
+        self.status.update(|status| status.streams = streams);
+    }
+}

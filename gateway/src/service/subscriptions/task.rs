@@ -1,0 +1,116 @@
+//! The task that runs one subscription and hands its messages to the journal.
+use super::Feed;
+use crate::{
+    Bindings, Failure, FailureCode, Operation, Subscription, Thing,
+    service::{
+        intake::{Destinations, Intake},
+        limits::{INTAKE_TICK, REPEAT_LOG_INTERVAL},
+        rejections::Origin,
+        status::{SubscriptionError, count_messages},
+    },
+};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+
+/// The task that forwards the messages of one event or property.
+pub(super) struct SubscriptionTask {
+    pub(super) feed: Arc<Feed>,
+    pub(super) thing: Thing,
+    pub(super) operation: Operation,
+    pub(super) gateway: String,
+    pub(super) in_progress: Option<Arc<()>>,
+    pub(super) bindings: Arc<Bindings>,
+    pub(super) to: Destinations,
+    pub(super) delay: Duration,
+}
+
+impl SubscriptionTask {
+    /// Runs the subscription until it fails in a way that only a new description or configuration can fix. External
+    /// failures, such as a rejected login or a malformed packet, are retried.
+    pub(super) async fn run(mut self) {
+        let mut in_progress = self.in_progress.take();
+        let Self { bindings, thing, operation, feed, gateway, .. } = &self;
+        let (mut throttle, mut intake) = (LogThrottle::default(), Intake::open(feed.clone(), self.to.clone()).await);
+        loop {
+            let position = intake.resubscribe();
+            let messages = match bindings.resume(thing, *operation, &feed.affordance, gateway, position).await {
+                Ok(messages) => messages,
+                Err(failure) => {
+                    feed.complete_until_ms.store(u64::MAX, Ordering::Relaxed);
+                    return self.warn(&failure, &mut throttle);
+                }
+            };
+            drop(in_progress.take());
+            self.forward(messages, &mut throttle, &mut intake).await;
+            tokio::time::sleep(self.delay).await;
+        }
+    }
+
+    /// Forwards messages until the subscription ends.
+    async fn forward(&self, mut messages: Subscription, throttle: &mut LogThrottle, intake: &mut Intake) {
+        loop {
+            let next = match tokio::time::timeout(INTAKE_TICK, messages.next()).await {
+                Ok(Some(next)) => next,
+                Ok(None) => return,
+                Err(_) if messages.is_connected() => {
+                    intake.on_idle();
+                    continue;
+                }
+                Err(_) => {
+                    intake.on_disconnected();
+                    continue;
+                }
+            };
+            match next {
+                Ok(message) => {
+                    if std::mem::take(throttle).0.is_some() {
+                        self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.affordance));
+                    }
+                    intake.receive(message).await;
+                }
+                Err(Failure { message: Some(message), reason, .. }) => {
+                    count_messages("rejected", 1);
+                    self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
+                }
+                Err(failure) => {
+                    // A bad message is not an outage. Otherwise anyone who can publish to the topic could make valid
+                    // messages look old.
+                    if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed) {
+                        intake.on_disconnected();
+                    }
+                    self.warn(&failure, throttle);
+                }
+            }
+        }
+    }
+
+    fn warn(&self, failure: &Failure, throttle: &mut LogThrottle) {
+        if throttle.is_new(&failure.to_string(), Instant::now()) {
+            let (thing, affordance) = (self.feed.source, &*self.feed.affordance);
+            tracing::warn!(%thing, affordance, %failure, "subscription failed");
+            self.to.status.set_subscription_error(SubscriptionError {
+                thing,
+                affordance: affordance.to_owned(),
+                reason: failure.to_string(),
+            });
+        }
+    }
+}
+
+/// The last logged error of a subscription and when it was logged.
+#[derive(Debug, Default)]
+pub(super) struct LogThrottle(Option<(String, Instant)>);
+
+impl LogThrottle {
+    /// Returns whether an error should be logged, because it differs from the last one or enough time has passed.
+    pub(super) fn is_new(&mut self, error: &str, now: Instant) -> bool {
+        let logged = self.0.as_ref().filter(|(logged, _)| logged == error);
+        let is_new = logged.is_none_or(|(_, when)| now.saturating_duration_since(*when) >= REPEAT_LOG_INTERVAL);
+        if is_new {
+            self.0 = Some((error.to_owned(), now));
+        }
+        is_new
+    }
+}

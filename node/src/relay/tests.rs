@@ -1,0 +1,144 @@
+use super::{
+    store::{MESSAGE_OVERHEAD_BYTES, PAGE_BYTES_MAX, SENDER_BYTES_MAX, STORE_BYTES_MAX},
+    *,
+};
+use alloy_primitives::{Address, FixedBytes, U64, hex};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+
+const NOW_MS: u64 = 1_700_000_000_000;
+const DOMAIN: SigningDomain = SigningDomain { chain_id: 7, genesis_hash: B256::repeat_byte(7) };
+const THING: B256 = B256::repeat_byte(0x71);
+/// The number of empty messages that fit in a sender's share.
+const SHARE: u64 = (SENDER_BYTES_MAX / MESSAGE_OVERHEAD_BYTES) as u64;
+
+fn key(number: u8) -> PrivateKeySigner {
+    PrivateKeySigner::from_bytes(&B256::repeat_byte(number)).unwrap()
+}
+
+fn stream() -> Stream {
+    Stream { owner: Address::repeat_byte(1), gateways: vec![key(1).address(), key(2).address()], is_quorum: true }
+}
+
+fn signed(number: u8, sent_at_ms: u64, bytes: usize) -> SignedStreamMessage {
+    let (stream, body) = (stream().id(), vec![7; bytes]);
+    let statement = StreamMessage { stream, thing: THING, sentAtMs: sent_at_ms, bodyHash: keccak256(&body) };
+    let signature = key(number).sign_hash_sync(&digest(&statement, DOMAIN)).unwrap().as_bytes().into();
+    SignedStreamMessage { stream, thing: THING, sent_at_ms: U64::from(sent_at_ms), body: body.into(), signature }
+}
+
+fn sender_of(message: &SignedStreamMessage) -> Result<Address, RelayError> {
+    let validator = Validator { domain: DOMAIN, now_ms: NOW_MS, block_ms: 0 };
+    validator.validate(message, |thing| Ok((thing == THING).then(stream))).map(|verified| verified.message.sender)
+}
+
+/// Returns an empty message that was sent `age_ms` ago. Each owner has one stream.
+fn stored(owner: u8, sender: u8, age_ms: u64) -> VerifiedMessage {
+    let (stream, sender) = (B256::repeat_byte(owner), Address::repeat_byte(sender));
+    let message = RelayedMessage { stream, sender, sent_at_ms: U64::from(NOW_MS - age_ms), body: Default::default() };
+    let expires_ms = NOW_MS - age_ms + RELAY_LIFETIME_MS;
+    VerifiedMessage { owner: Address::repeat_byte(owner), digest: B256::ZERO, expires_ms, message }
+}
+
+/// Reads all pages of an owner's stream, and returns the sender and age of each message.
+fn read_all(store: &MessageStore, owner: u8, mut cursor: u64, now_ms: u64) -> Vec<(u8, u64)> {
+    let mut all = Vec::new();
+    loop {
+        let page = store.read(&[B256::repeat_byte(owner)].into(), cursor, now_ms);
+        assert!(page.messages.len() * MESSAGE_OVERHEAD_BYTES <= PAGE_BYTES_MAX);
+        all.extend(page.messages.iter().map(|message| (message.sender[0], NOW_MS - message.sent_at_ms.to::<u64>())));
+        if !page.has_more {
+            return all;
+        }
+        cursor = page.cursor.to();
+    }
+}
+
+#[test]
+fn wire_format_matches_golden_bytes() {
+    let message = SignedStreamMessage {
+        stream: B256::repeat_byte(0x5e),
+        thing: THING,
+        sent_at_ms: U64::from(0x0102),
+        body: b"hi".into(),
+        signature: FixedBytes::repeat_byte(9),
+    };
+    let golden = format!("01{}{}0000000000000102{}6869", "5e".repeat(32), "71".repeat(32), "09".repeat(65));
+    let encoded = wire::encode(&message);
+    assert_eq!(hex::encode(&encoded), golden);
+    assert_eq!(wire::decode(&encoded), Some(message));
+    assert_eq!(wire::decode(&encoded[..137]), None);
+    assert_eq!(wire::decode(&[&[2], &encoded[1..]].concat()), None);
+}
+
+#[test]
+fn accepts_only_recent_messages_from_the_gateways_of_the_stream() {
+    let accepted = Ok(key(2).address());
+    let valid = signed(2, NOW_MS, 1);
+    for (message, expected) in [
+        (signed(3, NOW_MS, 1), Err(RelayError::Forged)),
+        (SignedStreamMessage { body: b"other".into(), ..valid.clone() }, Err(RelayError::Forged)),
+        (SignedStreamMessage { sent_at_ms: U64::from(NOW_MS + 1), ..valid.clone() }, Err(RelayError::Forged)),
+        (SignedStreamMessage { thing: B256::ZERO, ..valid.clone() }, Err(RelayError::UnknownStream)),
+        (SignedStreamMessage { stream: B256::ZERO, ..valid }, Err(RelayError::UnknownStream)),
+        (signed(2, NOW_MS - RELAY_LIFETIME_MS, 1), accepted),
+        (signed(2, NOW_MS - RELAY_LIFETIME_MS - 1, 1), Err(RelayError::NotRecent)),
+        (signed(2, NOW_MS + RELAY_LIFETIME_MS, 1), accepted),
+        (signed(2, NOW_MS + RELAY_LIFETIME_MS + 1, 1), Err(RelayError::NotRecent)),
+        (signed(2, NOW_MS, RELAY_BODY_BYTES_MAX), accepted),
+        (signed(2, NOW_MS, RELAY_BODY_BYTES_MAX + 1), Err(RelayError::TooLarge)),
+    ] {
+        assert_eq!(sender_of(&message), expected, "sent at {}", message.sent_at_ms);
+    }
+}
+
+#[test]
+fn cursor_returns_each_message_once_even_after_a_restart() {
+    let mut store = MessageStore::new(NOW_MS);
+    assert!(store.insert(stored(1, 1, 5), NOW_MS) && store.insert(stored(2, 1, 4), NOW_MS));
+    assert!(!store.insert(stored(1, 1, 5), NOW_MS), "a duplicate is ignored");
+    let cursor = store.read(&[B256::repeat_byte(1)].into(), 0, NOW_MS).cursor.to();
+    assert!(store.insert(stored(1, 2, 9), NOW_MS));
+    assert_eq!(read_all(&store, 1, 0, NOW_MS), [(1, 5), (2, 9)]);
+    assert_eq!(read_all(&store, 1, cursor, NOW_MS), [(2, 9)]);
+    for restarted_ms in [NOW_MS + 1, NOW_MS - 1] {
+        let mut store = MessageStore::new(restarted_ms);
+        store.insert(stored(1, 3, 0), NOW_MS);
+        assert_eq!(read_all(&store, 1, cursor, NOW_MS), [(3, 0)]);
+    }
+}
+
+#[test]
+fn messages_expire_and_are_freed() {
+    let mut store = MessageStore::new(NOW_MS);
+    store.insert(stored(1, 1, 1), NOW_MS);
+    assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS - 1), [(1, 1)]);
+    assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS), []);
+    store.insert(stored(1, 2, 0), NOW_MS + RELAY_LIFETIME_MS);
+    assert_eq!(read_all(&store, 1, 0, NOW_MS), [(2, 0)]);
+}
+
+#[test]
+fn flooding_gateway_displaces_only_its_own_oldest_messages() {
+    let mut store = MessageStore::new(NOW_MS);
+    store.insert(stored(1, 1, 50_000), NOW_MS);
+    (1..=SHARE).rev().for_each(|age| assert!(store.insert(stored(1, 2, age), NOW_MS)));
+    assert_eq!(read_all(&store, 1, 0, NOW_MS).len() as u64, SHARE + 1, "nothing is evicted at the limit");
+    assert!(store.insert(stored(1, 2, 0), NOW_MS));
+    assert!(!store.insert(stored(1, 2, SHARE), NOW_MS), "a replay of the evicted message displaces nothing");
+    let expected: Vec<_> = [(1, 50_000)].into_iter().chain((0..SHARE).rev().map(|age| (2, age))).collect();
+    assert_eq!(read_all(&store, 1, 0, NOW_MS), expected);
+}
+
+#[test]
+fn owner_with_many_gateway_keys_cannot_crowd_out_another() {
+    let mut store = MessageStore::new(NOW_MS);
+    (0..SHARE).for_each(|age| assert!(store.insert(stored(1, 1, age), NOW_MS)));
+    for sender in 0..200 {
+        for age in 0..100 {
+            store.insert(stored(2, sender, age), NOW_MS);
+        }
+    }
+    let [honest, hostile] = [1, 2].map(|owner| read_all(&store, owner, 0, NOW_MS).len());
+    assert_eq!((honest as u64, honest + hostile), (SHARE, STORE_BYTES_MAX / MESSAGE_OVERHEAD_BYTES));
+}

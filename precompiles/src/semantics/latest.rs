@@ -1,0 +1,218 @@
+//! Stores and reads the latest values of a source and subject.
+//!
+//! ```text
+//! +16 p           the words of page p, which holds properties 8 p to 8 p + 7 of the model (see `page`)
+//! +128 + 2 i      the data of Text or Bytes property i, if it has at most 31 bytes
+//! +128 + 2 i + 1  the blob hash of longer data
+//! ```
+//!
+//! A page uses as many words as its values need. A typical message therefore writes one slot.
+use super::{
+    ISemantics, LATEST, models,
+    observations::to_abi,
+    page::{Entry, PAGE_PROPERTIES, PAGE_WORDS_MAX, Page, Stamp},
+};
+use crate::{
+    Frame, PrecompileError,
+    error::no_value,
+    slots::{INLINE_BYTES_MAX, offset},
+};
+use alloy_primitives::{B256, I256, U256};
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, SEMANTICS_ADDRESS};
+use pervade_semantics::{Observation, Property, TimeSource, ValueKind, limits::PROPERTIES_MAX};
+
+/// The offset of the first data slot.
+const DATA: usize = PROPERTIES_MAX.div_ceil(PAGE_PROPERTIES) * PAGE_WORDS_MAX;
+
+/// The latest values of one source, subject and model.
+pub(super) struct LatestValues<'a> {
+    slot: U256,
+    properties: &'a [Property],
+}
+
+/// The identity of a [`LatestValues`].
+#[derive(Clone, Copy)]
+pub(super) struct LatestKey {
+    pub(super) source: B256,
+    pub(super) subject: B256,
+    pub(super) model: B256,
+}
+
+impl<'a> LatestValues<'a> {
+    /// Locates the values. `properties` are those of the key's model.
+    pub(super) fn at(
+        frame: &mut Frame<'_>,
+        key: LatestKey,
+        properties: &'a [Property],
+    ) -> Result<Self, PrecompileError> {
+        let key = frame.keccak([key.source.0, key.subject.0, key.model.0].as_flattened())?;
+        Ok(Self { slot: frame.mapping(LATEST, key)?, properties })
+    }
+
+    /// Stores the newest observation of each property, unless the stored value is newer still.
+    ///
+    /// A stored value that is dated in the future is always replaced. Otherwise a wrong clock, or the previous owner of
+    /// a thing, could hide all readings until that time.
+    ///
+    /// Devices send their newest value first, so the first of several observations with the same time wins.
+    pub(super) fn update(
+        &self,
+        frame: &mut Frame<'_>,
+        observations: &[&Observation],
+        trust_level: u8,
+    ) -> Result<(), PrecompileError> {
+        let mut newest: Vec<Option<&Observation>> = vec![None; self.properties.len()];
+        for observation in observations {
+            let Some(known) = self.index_of(observation.property).and_then(|index| newest.get_mut(index)) else {
+                continue;
+            };
+            if known.is_none_or(|known| known.time_ms < observation.time_ms) {
+                *known = Some(observation);
+            }
+        }
+        for (number, newest) in newest.chunks(PAGE_PROPERTIES).enumerate() {
+            if newest.iter().any(Option::is_some) {
+                self.update_page(frame, number, newest, trust_level)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn update_page(
+        &self,
+        frame: &mut Frame<'_>,
+        number: usize,
+        newest: &[Option<&Observation>],
+        trust_level: u8,
+    ) -> Result<(), PrecompileError> {
+        let before = self.load_words(frame, number)?;
+        let mut page = Page::decode(&before, self.properties_of(number));
+        let first = number.saturating_mul(PAGE_PROPERTIES);
+        let now_ms = frame.call().block_timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX);
+        for ((entry, observation), index) in page.entries.iter_mut().zip(newest).zip(first..) {
+            let Some(observation) = observation else { continue };
+            if entry.is_some_and(|known| known.stamp.time_ms > observation.time_ms && known.stamp.time_ms <= now_ms) {
+                continue;
+            }
+            let mut number = observation.number;
+            if has_data(observation.kind) {
+                self.store_data(frame, index, entry.map_or(0, data_length), &observation.data)?;
+                number = I256::try_from(observation.data.len()).unwrap_or_default();
+            }
+            let stamp = Stamp { time_ms: observation.time_ms, time_source: observation.time_source as u8, trust_level };
+            *entry = Some(Entry { stamp, number });
+        }
+        // Surplus words are not cleared, so a page that grows and shrinks pays for each new slot only once.
+        for (position, word) in page.encode(self.properties_of(number)).into_iter().enumerate() {
+            if before.get(position) != Some(&word) {
+                frame.store(SEMANTICS_ADDRESS, self.word_slot(number, position), word.into())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn store_data(&self, frame: &mut Frame<'_>, index: usize, was: usize, data: &[u8]) -> Result<(), PrecompileError> {
+        let (old_slot, slot) = (self.data_slot(index, was), self.data_slot(index, data.len()));
+        if was > 0 && old_slot != slot {
+            frame.store(SEMANTICS_ADDRESS, old_slot, U256::ZERO)?;
+        }
+        if was > 0 || !data.is_empty() {
+            frame.store_value(SEMANTICS_ADDRESS, slot, data)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the entry of the property at `index`, or reverts with `NoValue`.
+    fn entry(&self, frame: &mut Frame<'_>, index: usize) -> Result<Entry, PrecompileError> {
+        let number = index / PAGE_PROPERTIES;
+        let page = Page::decode(&self.load_words(frame, number)?, self.properties_of(number));
+        page.entries.get(index % PAGE_PROPERTIES).copied().flatten().ok_or_else(no_value)
+    }
+
+    fn load_words(&self, frame: &mut Frame<'_>, page: usize) -> Result<Vec<B256>, PrecompileError> {
+        let first = B256::from(frame.load(SEMANTICS_ADDRESS, self.word_slot(page, 0))?);
+        let mut words = vec![first];
+        for position in 1..Page::words(first) {
+            words.push(frame.load(SEMANTICS_ADDRESS, self.word_slot(page, position))?.into());
+        }
+        Ok(words)
+    }
+
+    fn index_of(&self, property: B256) -> Option<usize> {
+        self.properties.iter().position(|known| known.id == property)
+    }
+
+    fn properties_of(&self, page: usize) -> &'a [Property] {
+        self.properties.chunks(PAGE_PROPERTIES).nth(page).unwrap_or_default()
+    }
+
+    fn word_slot(&self, page: usize, position: usize) -> U256 {
+        offset(self.slot, page.saturating_mul(PAGE_WORDS_MAX).saturating_add(position) as u64)
+    }
+
+    /// Returns the slot for data of this length.
+    ///
+    /// Blob hashes have their own slot. Otherwise an attacker could craft a short value that equals the hash of a long
+    /// one. Writing that hash would then leave the slot unchanged, and the blob would not be persisted.
+    fn data_slot(&self, index: usize, length: usize) -> U256 {
+        let position = index.saturating_mul(2).saturating_add(usize::from(length > INLINE_BYTES_MAX));
+        offset(self.slot, DATA.saturating_add(position) as u64)
+    }
+}
+
+fn has_data(kind: ValueKind) -> bool {
+    matches!(kind, ValueKind::Text | ValueKind::Bytes)
+}
+
+fn data_length(entry: Entry) -> usize {
+    entry.number.into_raw().saturating_to()
+}
+
+/// Loads the properties of a model. A model that is not defined has none, and so no values.
+fn properties(frame: &mut Frame<'_>, model: B256) -> Result<Vec<Property>, PrecompileError> {
+    match models::load(frame, model) {
+        Ok(model) => Ok(model.properties().to_vec()),
+        Err(PrecompileError::Revert(_)) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) fn value(
+    frame: &mut Frame<'_>,
+    call: ISemantics::latestCall,
+) -> Result<ISemantics::Observation, PrecompileError> {
+    let properties = properties(frame, call.model)?;
+    let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
+    let values = LatestValues::at(frame, key, &properties)?;
+    let index = values.index_of(call.property).ok_or_else(no_value)?;
+    let property = properties.get(index).ok_or_else(no_value)?;
+    let entry = values.entry(frame, index)?;
+    let (number, data) = if has_data(property.kind) {
+        let length = data_length(entry);
+        (I256::ZERO, frame.load_value(SEMANTICS_ADDRESS, values.data_slot(index, length), length)?.to_vec())
+    } else {
+        (entry.number, Vec::new())
+    };
+    Ok(to_abi(Observation {
+        subject: call.subject,
+        property: call.property,
+        kind: property.kind,
+        number,
+        exponent: property.value_exponent(),
+        data,
+        unit: property.unit.clone(),
+        time_ms: entry.stamp.time_ms,
+        time_source: *TimeSource::ALL.get(usize::from(entry.stamp.time_source)).ok_or_else(no_value)?,
+    }))
+}
+
+pub(super) fn trust_level(
+    frame: &mut Frame<'_>,
+    call: ISemantics::trustLevelOfCall,
+) -> Result<ISemantics::TrustLevel, PrecompileError> {
+    let properties = properties(frame, call.model)?;
+    let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
+    let values = LatestValues::at(frame, key, &properties)?;
+    let entry = values.entry(frame, values.index_of(call.property).ok_or_else(no_value)?)?;
+    ISemantics::TrustLevel::try_from(entry.stamp.trust_level).map_err(|_| no_value())
+}

@@ -1,0 +1,200 @@
+//! Publishes the batches of a stream, each exactly once and in order.
+//!
+//! The batches form a hash chain, of which only the head is stored. A gateway can therefore only extend a stream after
+//! it has seen everything that the others wrote.
+//!
+//! ```text
+//! Stream at keccak256(stream ID . 21):
+//!   +0  the hash of the last batch
+//!   +1  bits 0-63 the number of batches, 64-127 the block that contains the last one
+//! ```
+//!
+//! A call from the zero address, which cannot send transactions, is a dry run. It lets a gateway estimate the gas of a
+//! batch before its parent is on chain and before it has the confirmations.
+use super::{
+    IThings, Result, STREAMS, custom,
+    entry::Thing,
+    fleets::{self, GatewayEnrollment},
+    recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
+    refunds::{self, Refunds, calldata_gas},
+    signatures::{DIGEST_GAS, digest_in, signer},
+    triggers::Inbox,
+};
+use crate::{
+    Frame, PrecompileError,
+    error::not_authorized,
+    prices::{KECCAK_GAS, KECCAK_WORD_GAS, words},
+    slots::{Field, offset, word},
+};
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    BatchConfirmation,
+    batch::{Batch, BatchFault, CONFIRMATION_BYTES, Device, Entry, Stream},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+const POSITION: Field = Field::new(0, 64);
+const BLOCK: Field = Field::new(64, 64);
+/// The gas per word for decoding a batch and checking that its encoding is canonical.
+const DECODE_WORD_GAS: u64 = 9;
+/// The gas per entry for decoding it and finding its group.
+const ENTRY_GAS: u64 = 100;
+/// The gas per entry and per word of the batch's longest ID prefix, for copying, validating and comparing the prefix.
+const PREFIX_WORD_GAS: u64 = 40;
+/// An upper bound on the gas for the calldata and the verification of one confirmation.
+const CONFIRMATION_GAS_MAX: u64 = 4_100;
+
+pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &mut Inbox) -> Result<U256> {
+    // Gateways read the batch from the transaction's calldata.
+    if !frame.is_top_level() {
+        return Err(custom(&IThings::CallerIsNotAccount {}));
+    }
+    let mut refunds =
+        Refunds::start(frame, calldata_gas(&call.batch).saturating_add(calldata_gas(&call.confirmations)));
+    let batch = decode(frame, &call.batch)?;
+    let (gateway, is_dry_run) = (frame.call().caller, frame.call().caller.is_zero());
+    if !is_dry_run && !batch.stream.gateways.contains(&gateway) {
+        return Err(not_authorized(gateway));
+    }
+    let (stream, head) = (stream_id(frame, &batch.stream)?, frame.keccak(&call.batch)?);
+    let slot = frame.mapping(STREAMS, stream)?;
+    if frame.load(THINGS_ADDRESS, slot)? != word(batch.parent) && !is_dry_run {
+        frame.emit(THINGS_ADDRESS, &IThings::BatchStale { stream, gateway, batchHash: head, parent: batch.parent })?;
+        return Ok(U256::ZERO);
+    }
+    match is_dry_run {
+        true => charge_dry_run(frame, &batch.stream)?,
+        false => check_quorum(frame, &batch.stream, head, &call.confirmations)?,
+    }
+
+    let mut entries = Entries { stream: &batch.stream, recorder: Recorder::new(inbox), enrollments: BTreeMap::new() };
+    let mut accepted = U256::ZERO;
+    for (entry, index) in batch.entries.iter().zip(0u16..) {
+        refunds.start_message(frame);
+        let is_accepted = entries.publish(frame, entry, index)?;
+        accepted.set_bit(index.into(), is_accepted);
+        refunds.end_message(frame, is_accepted.then_some(batch.stream.owner), calldata_gas(&entry.payload));
+    }
+
+    let position = POSITION.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?).saturating_add(1);
+    frame.store(THINGS_ADDRESS, slot, word(head))?;
+    frame.store(THINGS_ADDRESS, offset(slot, 1), BLOCK.set_u64(U256::from(position), frame.call().block_number))?;
+    let event = IThings::BatchIngested { stream, gateway, position, head, accepted };
+    frame.emit(THINGS_ADDRESS, &event)?;
+    refunds.pay(frame)?;
+    Ok(accepted)
+}
+
+pub(super) fn stream_of(frame: &mut Frame<'_>, call: IThings::streamOfCall) -> Result<B256> {
+    Thing::load_any(frame, call.thing)?.stream(frame)?.map_or(Ok(B256::ZERO), |stream| stream_id(frame, &stream))
+}
+
+pub(super) fn stream_head(frame: &mut Frame<'_>, call: IThings::streamHeadCall) -> Result<IThings::streamHeadReturn> {
+    let slot = frame.mapping(STREAMS, call.stream)?;
+    let (head, place) = (frame.load(THINGS_ADDRESS, slot)?.into(), frame.load(THINGS_ADDRESS, offset(slot, 1))?);
+    Ok(IThings::streamHeadReturn { head, position: POSITION.get_u64(place), blockNumber: BLOCK.get_u64(place) })
+}
+
+/// Decodes a batch. All of the work is charged first, so an invalid batch pays for it too.
+fn decode(frame: &mut Frame<'_>, encoded: &[u8]) -> Result<Batch> {
+    frame.charge_words(encoded.len(), DECODE_WORD_GAS)?;
+    let expansion = Batch::expansion(encoded).map_err(invalid)?;
+    let entry_gas = words(expansion.prefix_bytes).saturating_mul(PREFIX_WORD_GAS).saturating_add(ENTRY_GAS);
+    frame.charge(entry_gas.saturating_mul(expansion.entries as u64))?;
+    Batch::decode(encoded).map_err(invalid)
+}
+
+fn invalid(fault: BatchFault) -> PrecompileError {
+    custom(&IThings::InvalidBatch { fault })
+}
+
+/// Charges for hashing an ABI encoding of four words and `bytes` more bytes.
+fn charge_hash(frame: &mut Frame<'_>, bytes: usize) -> Result<()> {
+    frame.charge(KECCAK_GAS + 4 * KECCAK_WORD_GAS)?;
+    frame.charge_words(bytes, KECCAK_WORD_GAS)
+}
+
+fn stream_id(frame: &mut Frame<'_>, stream: &Stream) -> Result<B256> {
+    charge_hash(frame, stream.gateways.len().saturating_mul(B256::len_bytes()))?;
+    Ok(stream.id())
+}
+
+/// Charges for the steps that a dry run skips: the confirmations of all other gateways, and the refund.
+fn charge_dry_run(frame: &mut Frame<'_>, stream: &Stream) -> Result<()> {
+    let others = if stream.is_quorum { stream.gateways.len().saturating_sub(1) } else { 0 };
+    frame.charge(CONFIRMATION_GAS_MAX.saturating_mul(others as u64))?;
+    frame.charge(DIGEST_GAS + refunds::PAYMENT_GAS)
+}
+
+/// Checks that enough of the stream's gateways confirm a batch. The caller counts as one of them.
+fn check_quorum(frame: &mut Frame<'_>, stream: &Stream, hash: B256, confirmations: &[u8]) -> Result<()> {
+    let (signatures, rest) = confirmations.as_chunks::<CONFIRMATION_BYTES>();
+    if !rest.is_empty() || signatures.len() > stream.gateways.len() {
+        return Err(invalid(BatchFault::MalformedConfirmations));
+    }
+    let digest = digest_in(frame, &BatchConfirmation { batchHash: hash })?;
+    let mut gateways = BTreeSet::from([frame.call().caller]);
+    for signature in signatures {
+        let gateway = signer(frame, digest, signature)?.filter(|signer| stream.gateways.contains(signer));
+        gateways.insert(gateway.ok_or_else(|| invalid(BatchFault::ForeignConfirmation))?);
+    }
+    if gateways.len() < stream.threshold() { Err(invalid(BatchFault::NoQuorum)) } else { Ok(()) }
+}
+
+/// Publishes the entries of one batch.
+struct Entries<'a> {
+    stream: &'a Stream,
+    recorder: Recorder<'a>,
+    enrollments: BTreeMap<B256, GatewayEnrollment>,
+}
+
+impl Entries<'_> {
+    /// Publishes or rejects an entry, and returns whether it was accepted.
+    fn publish(&mut self, frame: &mut Frame<'_>, entry: &Entry, index: u16) -> Result<bool> {
+        if let Device::Instance { id, .. } = &entry.device {
+            charge_hash(frame, id.len())?;
+        }
+        let thing = entry.device.thing();
+        match self.accept(frame, thing, entry) {
+            Ok(()) => Ok(true),
+            Err(rejection) => rejection.log(frame, MessageIndex { thing, sequence: 0, index }).map(|_| false),
+        }
+    }
+
+    fn accept(&mut self, frame: &mut Frame<'_>, name: B256, entry: &Entry) -> Checked<()> {
+        let content = Content { name, mapping: entry.mapping, time_ms: entry.time_ms, payload: &entry.payload };
+        content.check(frame)?;
+        let thing = match (self.recorder.find(frame, name), &entry.device) {
+            (Err(NotAccepted::Rejected { .. }), Device::Instance { fleet, id, enroll }) if !enroll.is_empty() => {
+                self.enroll(frame, *fleet, id, enroll)?;
+                self.recorder.find(frame, name)?
+            }
+            (found, _) => found?,
+        };
+        self.check_stream(frame, name, &thing)?;
+        self.recorder.attest(frame, thing, content, entry.possible_duplicate)
+    }
+
+    fn check_stream(&mut self, frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Checked<()> {
+        match self.recorder.stream_of(frame, thing)? == Some(self.stream) {
+            true => Ok(()),
+            false => Err(RejectionCode::WrongStream.because(&IThings::WrongStream { thing: name })),
+        }
+    }
+
+    fn enroll(&mut self, frame: &mut Frame<'_>, fleet: B256, id: &str, values: &[String]) -> Checked<()> {
+        let unknown = |error| RejectionCode::UnknownThing.on_revert(error);
+        let entry = fleets::load(frame, fleet).map_err(unknown)?;
+        self.check_stream(frame, fleet, &entry)?;
+        let enrollment = cached(&mut self.enrollments, fleet, || GatewayEnrollment::load(frame, fleet, entry))?;
+        let instance = enrollment.instance(frame, values).map_err(unknown)?;
+        if instance.id != id {
+            return Err(RejectionCode::UnknownThing.because(&IThings::InvalidInstance {}));
+        }
+        match enrollment.admit(frame, instance)? {
+            Some(_) => Ok(()),
+            None => Err(RejectionCode::UnknownThing.because(&IThings::EnrollmentDenied { fleet })),
+        }
+    }
+}

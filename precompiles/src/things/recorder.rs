@@ -1,0 +1,211 @@
+//! [`Recorder`]: the steps that all messages have in common, whichever function submits them.
+use super::{
+    IThings, Result,
+    entry::{FleetCache, Thing},
+    observations::{ThingObservations, latest_ms, message_time},
+    presence::{self, Presence},
+    triggers::{AcceptedMessage, Inbox},
+};
+use crate::{
+    Frame, PrecompileError, PrecompileRevert,
+    semantics::{PayloadDecoder, Provenance},
+};
+use alloy_primitives::{B256, U256};
+use alloy_sol_types::SolError;
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, THINGS_ADDRESS};
+use pervade_contracts::{
+    IPrecompile::{Limit, LimitExceeded},
+    OFFLINE_MAPPING,
+    batch::Stream,
+};
+use std::collections::{BTreeMap, btree_map::Entry};
+
+/// The class of a rejection. The discriminants are the codes of `publishBatch`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RejectionCode {
+    UnknownThing = 1,
+    Replayed = 2,
+    Future = 3,
+    Signature = 4,
+    Payload = 5,
+    TooLong = 6,
+    WrongStream = 7,
+}
+
+impl RejectionCode {
+    pub(super) fn because<E: SolError>(self, error: &E) -> NotAccepted {
+        NotAccepted::Rejected { code: self, cause: PrecompileRevert::new(error) }
+    }
+
+    pub(super) fn exceeds(self, limit: Limit, maximum: u64) -> NotAccepted {
+        self.because(&LimitExceeded { limit, maximum: U256::from(maximum) })
+    }
+
+    /// Turns a revert into the rejection of the current message. The failed step must not have written anything.
+    pub(super) fn on_revert(self, error: PrecompileError) -> NotAccepted {
+        match error {
+            PrecompileError::Revert(cause) => NotAccepted::Rejected { code: self, cause },
+            other => NotAccepted::Failed(other),
+        }
+    }
+}
+
+/// The reason why a message is not accepted.
+pub(super) enum NotAccepted {
+    /// Only this message is affected.
+    Rejected { code: RejectionCode, cause: PrecompileRevert },
+    /// The whole call fails, for example because it is out of gas.
+    Failed(PrecompileError),
+}
+
+impl From<PrecompileError> for NotAccepted {
+    fn from(error: PrecompileError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// The result of a step that can reject a message.
+pub(super) type Checked<T> = std::result::Result<T, NotAccepted>;
+
+/// The position of a message in its call, for `MessageRejected`.
+pub(super) struct MessageIndex {
+    pub(super) thing: B256,
+    pub(super) sequence: u64,
+    pub(super) index: u16,
+}
+
+impl NotAccepted {
+    /// Emits `MessageRejected` and returns its code, or fails the call.
+    pub(super) fn log(
+        self,
+        frame: &mut Frame<'_>,
+        MessageIndex { thing, sequence, index }: MessageIndex,
+    ) -> Result<u16> {
+        match self {
+            Self::Rejected { code, cause } => {
+                let event = IThings::MessageRejected { thing, sequence, index, code: code as u16, reason: cause.data };
+                frame.emit(THINGS_ADDRESS, &event).map(|()| event.code)
+            }
+            Self::Failed(error) => Err(error),
+        }
+    }
+}
+
+/// The content of a message.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Content<'a> {
+    pub(super) name: B256,
+    pub(super) mapping: B256,
+    /// The time that the device or gateway states, in Unix milliseconds.
+    pub(super) time_ms: u64,
+    pub(super) payload: &'a [u8],
+}
+
+impl Content<'_> {
+    /// Checks the limits on the payload's size and on the time.
+    pub(super) fn check(&self, frame: &Frame<'_>) -> Checked<()> {
+        if self.payload.len() > PAYLOAD_BYTES_MAX {
+            return Err(RejectionCode::TooLong.exceeds(Limit::PayloadBytes, PAYLOAD_BYTES_MAX as u64));
+        }
+        if self.time_ms > latest_ms(frame) {
+            return Err(RejectionCode::Future.exceeds(Limit::ClockSkewMs, OBSERVED_AHEAD_MS_MAX));
+        }
+        Ok(())
+    }
+}
+
+/// Decodes and records the messages of one call. The data that they share is loaded and paid for once.
+pub(super) struct Recorder<'a> {
+    inbox: &'a mut Inbox,
+    fleets: FleetCache,
+    decoders: BTreeMap<B256, std::result::Result<PayloadDecoder, PrecompileRevert>>,
+    /// The streams, keyed by the slot of the thing or of its fleet.
+    streams: BTreeMap<U256, Option<Stream>>,
+}
+
+impl<'a> Recorder<'a> {
+    pub(super) fn new(inbox: &'a mut Inbox) -> Self {
+        Self { inbox, fleets: FleetCache::default(), decoders: BTreeMap::new(), streams: BTreeMap::new() }
+    }
+
+    /// Loads a registered single thing or instance.
+    pub(super) fn find(&mut self, frame: &mut Frame<'_>, name: B256) -> Checked<Thing> {
+        let thing = Thing::find_cached(frame, name, &mut self.fleets)?;
+        thing.ok_or_else(|| RejectionCode::UnknownThing.because(&IThings::UnknownThing { thing: name }))
+    }
+
+    /// Returns [`Thing::stream`].
+    pub(super) fn stream_of(&mut self, frame: &mut Frame<'_>, thing: &Thing) -> Result<Option<&Stream>> {
+        cached(&mut self.streams, thing.settings().slot, || thing.stream(frame)).map(|stream| stream.as_ref())
+    }
+
+    /// Decodes the payload of a message. Returns `None` if the message has no mapping.
+    pub(super) fn read(&mut self, frame: &mut Frame<'_>, content: Content<'_>) -> Checked<Option<ThingObservations>> {
+        if content.mapping.is_zero() || content.mapping == OFFLINE_MAPPING {
+            return Ok(None);
+        }
+        let decoder =
+            cached(&mut self.decoders, content.mapping, || match PayloadDecoder::load(frame, content.mapping) {
+                Err(PrecompileError::Revert(cause)) => Ok(Err(cause)),
+                loaded => loaded.map(Ok),
+            })?;
+        let decoder = decoder.clone().map_err(|cause| NotAccepted::Rejected { code: RejectionCode::Payload, cause })?;
+        let time = message_time(frame, content.time_ms);
+        let payload = decoder.read(frame, content.name, content.payload, time);
+        let payload = payload.map_err(|error| RejectionCode::Payload.on_revert(error))?;
+        Ok(Some(ThingObservations { decoder, payload }))
+    }
+
+    /// Decodes and records an unsigned message that enough gateways have attested.
+    pub(super) fn attest(
+        &mut self,
+        frame: &mut Frame<'_>,
+        thing: Thing,
+        content: Content<'_>,
+        possible_duplicate: bool,
+    ) -> Checked<()> {
+        let (decoded, trust_level) = (self.read(frame, content)?, thing.trust_level());
+        if decoded.as_ref().is_none_or(|decoded| decoded.payload.observations.is_empty()) {
+            let event = IThings::MessageAttested {
+                thing: content.name,
+                payloadHash: frame.keccak(content.payload)?,
+                timeMs: message_time(frame, content.time_ms).ms,
+                trustLevel: trust_level,
+                possibleDuplicate: possible_duplicate,
+            };
+            frame.emit(THINGS_ADDRESS, &event)?;
+        }
+        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate })?)
+    }
+
+    /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
+    pub(super) fn record(
+        &mut self,
+        frame: &mut Frame<'_>,
+        mut thing: Thing,
+        Content { name, mapping, time_ms, .. }: Content<'_>,
+        decoded: Option<&ThingObservations>,
+        provenance: Provenance,
+    ) -> Result<()> {
+        let time_ms = message_time(frame, time_ms).ms;
+        presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
+        if let Some(decoded) = decoded {
+            decoded.record(frame, name, provenance)?;
+        }
+        let trust_level = provenance.trust_level;
+        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
+        Ok(())
+    }
+}
+
+/// Returns the cached value for `key`, loading it on first use.
+pub(super) fn cached<K: Ord, V>(
+    known: &mut BTreeMap<K, V>,
+    key: K,
+    load: impl FnOnce() -> Result<V>,
+) -> Result<&mut V> {
+    Ok(match known.entry(key) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => entry.insert(load()?),
+    })
+}

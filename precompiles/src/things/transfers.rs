@@ -1,0 +1,89 @@
+//! Transfers of things and fleets, which the owner offers and the recipient accepts.
+//!
+//! Accepting starts a new generation with the recipient's own description. Nothing that the previous owner configured
+//! applies any longer, so gateways can rely on the owner in the state.
+//!
+//! ```text
+//! Offer at thing + 20: bits 0-159 recipient, 160-223 generation of the thing, 224-255 number of the offer
+//! ```
+use super::{
+    IThings, Result, custom,
+    entry::{EntryKind, OFFER, Thing},
+    names::{self, OwnerFleets},
+    registry,
+    triggers::changes,
+};
+use crate::{
+    Frame,
+    slots::{Field, offset},
+};
+use alloy_primitives::{Address, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+
+const RECIPIENT: Field = Field::new(0, 160);
+const GENERATION: Field = Field::new(160, 64);
+const NUMBER: Field = Field::new(224, 32);
+
+impl Thing {
+    /// Returns the last offer. Its recipient is zero if it was withdrawn or belongs to an earlier generation.
+    pub(super) fn offer(&self, frame: &mut Frame<'_>) -> Result<IThings::transferOfferOfReturn> {
+        let word = frame.load(THINGS_ADDRESS, offset(self.slot, OFFER))?;
+        let is_current = GENERATION.get_u64(word) == self.generation();
+        let to = if is_current { RECIPIENT.get_address(word) } else { Address::ZERO };
+        Ok(IThings::transferOfferOfReturn { to, offer: NUMBER.get(word).saturating_to() })
+    }
+
+    /// Reverts if this fleet is offered, because its instances must then stay as the recipient has reviewed them.
+    pub(super) fn check_not_offered(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let to = self.offer(frame)?.to;
+        if to.is_zero() { Ok(()) } else { Err(custom(&IThings::TransferPending { to })) }
+    }
+}
+
+pub(super) fn offer(frame: &mut Frame<'_>, call: IThings::offerTransferCall) -> Result<u32> {
+    let thing = match call.to.is_zero() {
+        true => registry::owned(frame, call.thing)?,
+        false => registry::owned_non_instance(frame, call.thing)?,
+    };
+    // Each offer has a new number. An owner therefore cannot withdraw an offer, change the instances of a fleet and
+    // offer it again just before the recipient's transaction.
+    let offer = thing.offer(frame)?.offer.wrapping_add(1);
+    let word = GENERATION.set_u64(RECIPIENT.set_address(U256::ZERO, call.to), thing.generation());
+    frame.store(THINGS_ADDRESS, offset(thing.slot, OFFER), NUMBER.set_u64(word, offer.into()))?;
+    frame.emit(THINGS_ADDRESS, &IThings::TransferOffered { thing: call.thing, to: call.to, offer })?;
+    Ok(offer)
+}
+
+pub(super) fn accept(
+    frame: &mut Frame<'_>,
+    call: IThings::acceptTransferCall,
+) -> Result<IThings::acceptTransferReturn> {
+    let (name, owner) = (call.thing, frame.call().caller);
+    let before = Thing::load_any(frame, name)?;
+    let offered = before.offer(frame)?;
+    if offered.to.is_zero() || offered.to != owner || offered.offer != call.offer {
+        return Err(custom(&IThings::UnknownOffer { offer: call.offer }));
+    }
+    before.check_unlocked(frame)?;
+    let id = before.id(frame)?;
+    registry::check_registration(frame, &id)?;
+    registry::check_replacement(frame, &before, &id, &call.description)?;
+    names::receive(frame, owner, &id, name)?;
+    if before.kind() == EntryKind::Fleet {
+        OwnerFleets::load(frame, before.owner())?.remove(frame, name)?;
+        OwnerFleets::load(frame, owner)?.add(frame, name)?;
+    }
+    let mut thing = before;
+    thing.transfer(frame, owner)?;
+    thing.set_description(frame, &call.description)?;
+    frame.emit(THINGS_ADDRESS, &IThings::ThingTransferred { thing: name, owner, generation: thing.generation() })?;
+    changes::generation_ended(frame, name, &before)?;
+    Ok(IThings::acceptTransferReturn {})
+}
+
+pub(super) fn offer_of(
+    frame: &mut Frame<'_>,
+    call: IThings::transferOfferOfCall,
+) -> Result<IThings::transferOfferOfReturn> {
+    Thing::load_any(frame, call.thing)?.offer(frame)
+}

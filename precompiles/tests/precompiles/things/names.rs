@@ -1,0 +1,136 @@
+//! Tests that an owner and an ID resolve to one thing, whatever its kind and history.
+use super::{Device, OTHER, OWNER, RELAYER, harness, revert_of, send, transfer};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use pervade_chainspec::params::OWNER_FLEETS_MAX;
+use pervade_contracts::{
+    IPrecompile::{Limit, LimitExceeded},
+    IThings::{self, KeyType},
+    thing_name,
+};
+use pervade_evm_ext::test_utils::{Failure, Harness};
+
+const DESCRIPTION: &str = r#"{"@context": "https://www.w3.org/2022/wot/td/v1.1", "title": "T",
+    "securityDefinitions": {"n": {"scheme": "nosec"}}, "security": "n",
+    "properties": {"temp": {"forms": [{"href": "http://t.example/temp"}]}}}"#;
+
+pub(super) fn keyless(id: &str) -> IThings::registerCall {
+    let (key, possession) = (Bytes::new(), Bytes::new());
+    IThings::registerCall {
+        id: id.into(),
+        keyType: KeyType::None,
+        key,
+        description: DESCRIPTION.as_bytes().into(),
+        possession,
+    }
+}
+
+pub(super) fn fleet(id: &str) -> IThings::registerFleetCall {
+    let model = DESCRIPTION.replacen('{', r#"{"@type": "tm:ThingModel", "#, 1);
+    IThings::registerFleetCall { id: id.into(), model: model.into_bytes().into() }
+}
+
+pub(super) fn enrollment(fleet: B256, value: &str) -> IThings::enrollCall {
+    IThings::enrollCall { fleet, instances: vec![vec![value.into()]] }
+}
+
+fn resolve(harness: &mut Harness, owner: Address, id: &str) -> Result<B256, Failure> {
+    send(harness, RELAYER, &IThings::resolveCall { owner, id: id.into() })
+}
+
+#[track_caller]
+fn assert_unknown(harness: &mut Harness, owner: Address, id: &str) {
+    assert!(resolve(harness, owner, id).unwrap_err().is(&IThings::UnknownId { owner }), "{id}");
+}
+
+#[test]
+fn every_kind_resolves_for_its_current_owner_only() {
+    let (mut harness, device) = (harness(), Device::new(7));
+    device.register(&mut harness);
+    let plain = send(&mut harness, OWNER, &keyless("urn:x:plain")).unwrap();
+    let group = send(&mut harness, OWNER, &fleet("urn:x:meter:{{N}}")).unwrap();
+    let instance = send(&mut harness, OWNER, &enrollment(group, "1")).unwrap()[0];
+    assert_eq!(plain, thing_name(OWNER, "urn:x:plain"));
+    let entries = [device.thing(), plain, group];
+    let all = [
+        (&*device.id, device.thing()),
+        ("urn:x:plain", plain),
+        ("urn:x:meter:{{N}}", group),
+        ("urn:x:meter:1", instance),
+    ];
+    for (owner, next) in [(OWNER, OTHER), (OTHER, OWNER), (OWNER, OTHER)] {
+        for (id, thing) in all {
+            assert_eq!(resolve(&mut harness, owner, id), Ok(thing), "{id}");
+            assert_unknown(&mut harness, next, id);
+        }
+        assert_unknown(&mut harness, owner, "urn:x:meter:2");
+        entries.into_iter().for_each(|thing| transfer(&mut harness, thing, owner, next));
+    }
+    for thing in entries {
+        send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
+    }
+    all.into_iter().for_each(|(id, _)| assert_unknown(&mut harness, OTHER, id));
+}
+
+#[test]
+fn another_account_can_neither_squat_nor_shadow_an_id() {
+    let (mut harness, device) = (harness(), Device::new(7));
+    let squatter = Device { id: device.id.clone(), signer: Device::new(8).signer };
+    let copy = send(&mut harness, OTHER, &squatter.registration(OTHER)).unwrap();
+    assert_unknown(&mut harness, OWNER, &device.id);
+    send(&mut harness, OTHER, &IThings::offerTransferCall { thing: copy, to: OWNER }).unwrap();
+    device.register(&mut harness);
+    assert_eq!(resolve(&mut harness, OWNER, &device.id), Ok(device.thing()));
+    let accept = IThings::acceptTransferCall { thing: copy, offer: 1, description: DESCRIPTION.as_bytes().into() };
+    assert!(revert_of(&mut harness, OWNER, &accept).is(&IThings::IdInUse { thing: device.thing() }));
+}
+
+#[test]
+fn id_of_two_things_of_one_owner_is_ambiguous() {
+    let mut harness = harness();
+    let first = send(&mut harness, OWNER, &keyless("urn:x:meter:1")).unwrap();
+    let group = send(&mut harness, OWNER, &fleet("urn:x:meter:{{N}}")).unwrap();
+    let second = send(&mut harness, OWNER, &enrollment(group, "1")).unwrap()[0];
+    assert!(resolve(&mut harness, OWNER, "urn:x:meter:1").unwrap_err().is(&IThings::AmbiguousId { first, second }));
+    send(&mut harness, OWNER, &IThings::retireCall { thing: first }).unwrap();
+    assert_eq!(resolve(&mut harness, OWNER, "urn:x:meter:1"), Ok(second));
+}
+
+#[test]
+fn only_the_last_owner_registers_a_transferred_thing_again() {
+    let (mut harness, call) = (harness(), keyless("urn:x:cellar"));
+    let thing = send(&mut harness, OWNER, &call).unwrap();
+    transfer(&mut harness, thing, OWNER, OTHER);
+    assert!(revert_of(&mut harness, OTHER, &call).is(&IThings::IdInUse { thing }));
+    send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
+    assert!(revert_of(&mut harness, OWNER, &call).is(&IThings::IdInUse { thing }));
+    assert_eq!(send(&mut harness, OTHER, &call), Ok(thing));
+    assert_eq!(send(&mut harness, OTHER, &IThings::thingOfCall { thing }).unwrap().generation, 3);
+    // Once the thing has moved on, the ID is free in the namespace that it passed through.
+    transfer(&mut harness, thing, OTHER, RELAYER);
+    assert_eq!(send(&mut harness, OTHER, &call), Ok(thing_name(OTHER, &call.id)));
+}
+
+#[test]
+fn thing_without_a_key_has_no_proof_of_possession() {
+    let mut harness = harness();
+    for wrong in [
+        IThings::registerCall { key: Device::new(1).key(), ..keyless("urn:x:1") },
+        IThings::registerCall { possession: vec![1; 32].into(), ..keyless("urn:x:1") },
+    ] {
+        assert!(revert_of(&mut harness, OWNER, &wrong).is(&IThings::InvalidProof {}));
+    }
+}
+
+#[test]
+fn fleets_of_one_owner_are_limited() {
+    let mut harness = harness();
+    let numbered = |number: usize| fleet(&format!("urn:x:{number}:{{{{N}}}}"));
+    let fleets: Vec<_> =
+        (0..OWNER_FLEETS_MAX).map(|number| send(&mut harness, OWNER, &numbered(number)).unwrap()).collect();
+    let exceeded = LimitExceeded { limit: Limit::OwnerFleets, maximum: U256::from(OWNER_FLEETS_MAX) };
+    assert!(revert_of(&mut harness, OWNER, &numbered(OWNER_FLEETS_MAX)).is(&exceeded));
+    let instance = send(&mut harness, OWNER, &enrollment(fleets[OWNER_FLEETS_MAX - 1], "a")).unwrap()[0];
+    send(&mut harness, OWNER, &IThings::retireCall { thing: fleets[0] }).unwrap();
+    send(&mut harness, OWNER, &numbered(OWNER_FLEETS_MAX)).unwrap();
+    assert_eq!(resolve(&mut harness, OWNER, &format!("urn:x:{}:a", OWNER_FLEETS_MAX - 1)), Ok(instance));
+}

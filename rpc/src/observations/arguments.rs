@@ -1,0 +1,202 @@
+//! Parses the filter objects of the history methods.
+use crate::{
+    RpcError,
+    api::Api,
+    block_id::BlockNumber,
+    limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
+    params::{Arguments, Data, Number64},
+};
+use alloy_primitives::B256;
+use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, ObservationQuery};
+use serde::{
+    Deserialize, Deserializer,
+    de::{self, IgnoredAny},
+};
+use std::collections::BTreeMap;
+
+/// The fields that select observations by name.
+pub(super) const NAMES: &[&str] = &["subject", "source", "fleet", "property"];
+/// The fields that limit the blocks and event times.
+pub(super) const RANGE: &[&str] = &["fromBlock", "toBlock", "fromTimeMs", "toTimeMs"];
+/// The fields that order and paginate observations.
+pub(super) const PAGE: &[&str] = &["cursor", "limit", "order", "orderBy"];
+
+/// The fields of all history methods, each of which accepts some of them.
+#[derive(Deserialize, Default)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct HistoryArguments {
+    /// The position of the object among the arguments.
+    #[serde(skip)]
+    index: usize,
+    subject: Names,
+    source: Names,
+    fleet: Names,
+    property: Names,
+    from_block: Option<BlockNumber>,
+    to_block: Option<BlockNumber>,
+    from_time_ms: Option<Number64>,
+    to_time_ms: Option<Number64>,
+    cursor: Option<Data>,
+    limit: Option<Number64>,
+    order: Order,
+    order_by: OrderBy,
+    pub(super) interval_ms: Option<Number64>,
+    pub(super) exclude_possible_duplicates: bool,
+    pub(super) points: Option<Number64>,
+}
+
+#[derive(Deserialize, Default, Clone, Copy)]
+#[serde(rename_all = "camelCase")]
+enum Order {
+    #[default]
+    OldestFirst,
+    NewestFirst,
+}
+
+#[derive(Deserialize, Default, Clone, Copy)]
+#[serde(rename_all = "camelCase")]
+enum OrderBy {
+    #[default]
+    Block,
+    Time,
+}
+
+/// A criterion, which is `null`, a hash or a list of hashes.
+#[derive(Default)]
+struct Names(Vec<B256>);
+
+impl<'de> Deserialize<'de> for Names {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "expected a hash or a list of hashes")]
+        enum Either {
+            One(B256),
+            More(Vec<B256>),
+        }
+        match Option::<Either>::deserialize(deserializer)? {
+            None => Ok(Self(Vec::new())),
+            Some(Either::One(hash)) => Ok(Self(vec![hash])),
+            Some(Either::More(hashes)) if hashes.len() <= OBSERVATION_VALUES_MAX => Ok(Self(hashes)),
+            Some(Either::More(_)) => Err(de::Error::custom(format!(
+                "a filter accepts at most {OBSERVATION_VALUES_MAX} subjects, sources, fleets or properties"
+            ))),
+        }
+    }
+}
+
+/// Parses the optional filter of a subscription.
+pub(crate) fn subscription_filter(arguments: &Arguments<'_>, index: usize) -> Result<ObservationFilter, RpcError> {
+    Ok(HistoryArguments::parse(arguments, index, &[NAMES])?.names())
+}
+
+impl HistoryArguments {
+    /// Parses the optional object at `index`, which may only have the `accepted` fields.
+    pub(super) fn parse(arguments: &Arguments<'_>, index: usize, accepted: &[&[&str]]) -> Result<Self, RpcError> {
+        let (given, accepted) = (arguments.optional::<BTreeMap<String, IgnoredAny>>(index)?, accepted.concat());
+        if let Some(unknown) = given.iter().flat_map(BTreeMap::keys).find(|field| !accepted.contains(&field.as_str())) {
+            let reason = format!("unknown field `{unknown}`, expected one of {}", accepted.join(", "));
+            return Err(RpcError::argument(index, reason));
+        }
+        Ok(Self { index, ..arguments.optional(index)?.unwrap_or_default() })
+    }
+
+    pub(super) fn with_subject(self, subject: B256) -> Self {
+        Self { subject: Names(vec![subject]), ..self }
+    }
+
+    fn names(&self) -> ObservationFilter {
+        ObservationFilter {
+            subjects: self.subject.0.clone(),
+            sources: self.source.0.clone(),
+            fleets: self.fleet.0.clone(),
+            properties: self.property.0.clone(),
+            ..ObservationFilter::default()
+        }
+    }
+
+    /// Returns the filter, once the index has reached its last block or is close to it.
+    pub(super) fn filter(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
+        let storage = api.storage();
+        let head = storage.head().number();
+        let resolve = |bound| match bound {
+            BlockNumber::Earliest => None,
+            BlockNumber::Latest | BlockNumber::Pending => Some(head),
+            BlockNumber::Number(number) => Some(number),
+        };
+        let from_block = self.from_block.map_or(Some(0), resolve);
+        let last = self.to_block.map_or(Some(head), resolve).unwrap_or_else(|| storage.first_block());
+        if from_block.is_some_and(|first| first > last) {
+            return Err(RpcError::InvalidParams { reason: "invalid block range params" });
+        }
+        if last > head {
+            return Err(RpcError::InvalidParams { reason: "block range extends beyond current head block" });
+        }
+        let [from_time_ms, to_time_ms] = [self.from_time_ms, self.to_time_ms].map(|time| time.map(|Number64(ms)| ms));
+        if from_time_ms.zip(to_time_ms).is_some_and(|(from, to)| from > to) {
+            return Err(RpcError::argument(self.index, "fromTimeMs is after toTimeMs"));
+        }
+        // The index lags slightly behind the head. Wait, so that a client that has just seen a block also finds it here.
+        storage.wait_until_indexed(last, OBSERVATION_WAIT_MAX);
+        let indexed = storage.next_unindexed_block().ok_or(RpcError::NotIndexed)?.saturating_sub(1);
+        if last.saturating_sub(indexed) > OBSERVATION_LAG_BLOCKS_MAX {
+            return Err(RpcError::IndexBehind { indexed });
+        }
+        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, ..self.names() })
+    }
+
+    pub(super) fn cursor(&self) -> Result<Option<ObservationCursor>, RpcError> {
+        let invalid = || RpcError::argument(self.index, "invalid cursor");
+        self.cursor.as_ref().map(|Data(bytes)| ObservationCursor::from_bytes(bytes).ok_or_else(invalid)).transpose()
+    }
+
+    /// Returns the query for one page of observations.
+    pub(super) fn query(&self, api: &Api) -> Result<ObservationQuery, RpcError> {
+        let order = match self.order_by {
+            OrderBy::Block => ObservationOrder::Chain,
+            OrderBy::Time if self.names().has_time_order() => ObservationOrder::Time,
+            OrderBy::Time => {
+                return Err(RpcError::argument(self.index, "orderBy: \"time\" requires a source or subject"));
+            }
+        };
+        let direction = match self.order {
+            Order::OldestFirst => Direction::Forward,
+            Order::NewestFirst => Direction::Backward,
+        };
+        let limit = self.limit.map_or(OBSERVATIONS_MAX, |Number64(limit)| {
+            usize::try_from(limit).unwrap_or(usize::MAX).clamp(1, OBSERVATIONS_MAX)
+        });
+        Ok(ObservationQuery {
+            order,
+            direction,
+            cursor: self.cursor()?,
+            ..ObservationQuery::new(self.filter(api)?, limit)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jsonrpsee::types::Params;
+    use serde_json::{Value, json};
+
+    fn parse(filter: Value) -> Result<ObservationFilter, RpcError> {
+        let text = json!([filter]).to_string();
+        subscription_filter(&Arguments::new(&Params::new(Some(&text)), 1)?, 0)
+    }
+
+    #[test]
+    fn criterion_accepts_hash_or_bounded_list() {
+        let hash = B256::repeat_byte(1);
+        let one = parse(json!({"subject": hash, "source": null})).unwrap();
+        assert_eq!((one.subjects, one.sources), (vec![hash], vec![]));
+        let list = |count| parse(json!({"fleet": vec![hash; count]}));
+        assert_eq!(list(OBSERVATION_VALUES_MAX).unwrap().fleets.len(), OBSERVATION_VALUES_MAX);
+        assert!(list(OBSERVATION_VALUES_MAX + 1).unwrap_err().to_string().contains("at most 64"));
+        for invalid in
+            [json!({"subject": 5}), json!({"subject": "0x12"}), json!({"topic": null}), json!({"limit": "0x1"})]
+        {
+            assert!(parse(invalid.clone()).is_err(), "{invalid}");
+        }
+    }
+}

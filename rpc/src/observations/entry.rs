@@ -1,0 +1,162 @@
+//! Adds to indexed observations their provenance: the block, transaction and log with which a client can prove them.
+use crate::{RpcError, api::Api};
+use alloy_consensus::Transaction as _;
+use alloy_primitives::{Address, B256, U64};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_evm_ext::{canonical::value_json, mapping};
+use pervade_rpc_types::{ObservationEntry, ObservedValue, SourceLog, TimeSource, TrustLevel};
+use pervade_storage::{
+    IndexedObservation, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageError, Transaction,
+    TransactionLocation,
+};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// The JSON names of the observation origins, in declaration order.
+const ORIGINS: [&str; 4] = ["observed", "event", "call", "translation"];
+/// The JSON names of `ISemantics.ValueKind`, in declaration order.
+const KINDS: [&str; 5] = ["number", "text", "bool", "bytes", "position"];
+/// The maximum number of mappings in the IRI cache. When it is full, it is cleared.
+const IRI_CACHE_MAX: usize = 1_024;
+
+/// A builder for response entries, which caches the data that they share.
+#[derive(Default)]
+pub(crate) struct EntryBuilder {
+    /// The property IRIs of each mapping.
+    iris: BTreeMap<B256, BTreeMap<B256, String>>,
+    /// The transaction of the previous entry. A batch has hundreds of observations.
+    last: Option<Provenance>,
+}
+
+/// A transaction with its block and receipt.
+struct Provenance {
+    at: TransactionLocation,
+    block_hash: B256,
+    timestamp: u64,
+    transaction: Transaction,
+    from: Address,
+    receipt: Receipt,
+    /// The number of logs of the earlier transactions in the block.
+    logs_before: u64,
+}
+
+impl Provenance {
+    fn read(storage: &Storage, at: TransactionLocation) -> Result<Self, StorageError> {
+        let missing = || match storage.first_block() {
+            first if at.block_number < first => StorageError::BlockPruned { number: at.block_number, first },
+            _ => corrupt(at),
+        };
+        let (transaction, from) = storage.transaction(at)?.ok_or_else(missing)?;
+        let (receipt, _, logs_before) = storage.receipt(at)?.ok_or_else(missing)?;
+        let timestamp = storage.header(at.block_number)?.ok_or_else(missing)?.timestamp;
+        let block_hash = storage.block_hash(at.block_number)?.ok_or_else(missing)?;
+        Ok(Self { at, block_hash, timestamp, transaction, from, receipt, logs_before })
+    }
+
+    fn log(&self, index: u32) -> Result<SourceLog, StorageError> {
+        let position =
+            u64::from(index).checked_sub(self.logs_before).and_then(|position| usize::try_from(position).ok());
+        let log = position.and_then(|position| self.receipt.logs.get(position)).ok_or_else(|| corrupt(self.at))?;
+        let (topics, data) = (log.topics().to_vec(), log.data.data.clone());
+        Ok(SourceLog { address: log.address, topics, data, log_index: U64::from(index) })
+    }
+
+    /// Returns the gateway that submitted the batch, if the transaction is a direct call of `ingest`.
+    fn gateway(&self) -> Option<Address> {
+        let mut logs = self.receipt.logs.iter().rev().filter(|log| log.address == THINGS_ADDRESS);
+        let is_batch = logs.any(|log| log.topics().first() == Some(&IThings::BatchIngested::SIGNATURE_HASH));
+        (is_batch && self.transaction.to() == Some(THINGS_ADDRESS)).then_some(self.from)
+    }
+}
+
+fn corrupt(at: TransactionLocation) -> StorageError {
+    let reason = format!("transaction {} of block {} or its log is missing", at.index, at.block_number);
+    StorageError::Corrupt { column: "observations", reason }
+}
+
+impl EntryBuilder {
+    /// Builds the entries of a page. With `skips_pruned`, those whose block was pruned since the query are left out.
+    pub(crate) fn entries(
+        &mut self,
+        api: &Api,
+        found: &[IndexedObservation],
+        skips_pruned: bool,
+    ) -> Result<Vec<ObservationEntry>, RpcError> {
+        let entries = found.iter().map(|found| self.build(api, found.block, &found.record));
+        let is_pruned =
+            |entry: &Result<_, _>| matches!(entry, Err(RpcError::Storage(StorageError::BlockPruned { .. })));
+        entries.filter(|entry| !(skips_pruned && is_pruned(entry))).collect()
+    }
+
+    /// Builds a single entry. It keeps no transaction in memory, because a subscription lives for a long time.
+    pub(crate) fn entry(
+        &mut self,
+        api: &Api,
+        block_number: u64,
+        record: &ObservationRecord,
+    ) -> Result<ObservationEntry, RpcError> {
+        let entry = self.build(api, block_number, record);
+        self.last = None;
+        entry
+    }
+
+    fn build(
+        &mut self,
+        api: &Api,
+        block_number: u64,
+        record: &ObservationRecord,
+    ) -> Result<ObservationEntry, RpcError> {
+        let iri = self.iri(api, record.mapping_id, record.property)?;
+        let at = TransactionLocation { block_number, index: record.transaction };
+        let known = self.last.take().filter(|last| last.at == at);
+        let provenance = &*self.last.insert(known.map_or_else(|| Provenance::read(api.storage(), at), Ok)?);
+        let trust_level = TrustLevel::from_abi(record.trust_level).filter(|level| *level != TrustLevel::None);
+        Ok(ObservationEntry {
+            block_number: U64::from(block_number),
+            block_hash: provenance.block_hash,
+            block_timestamp: U64::from(provenance.timestamp),
+            transaction_hash: *provenance.transaction.tx_hash(),
+            transaction_index: U64::from(record.transaction),
+            from: provenance.from,
+            to: provenance.transaction.to(),
+            origin: ORIGINS.get(record.origin as usize).copied().unwrap_or("unknown").into(),
+            source: record.source,
+            fleet: record.fleet,
+            possible_duplicate: record.possible_duplicate,
+            trust_level,
+            gateway: trust_level.filter(|level| *level == TrustLevel::Gateway).and_then(|_| provenance.gateway()),
+            mapping_id: record.mapping_id,
+            observation: ObservedValue {
+                subject: record.subject,
+                property: record.property,
+                iri,
+                kind: KINDS.get(usize::from(record.kind)).copied().unwrap_or("unknown").into(),
+                value: RawValue::from_string(value_json(record))?,
+                unit: record.unit.clone(),
+                number: record.number.into(),
+                exponent: record.exponent,
+                data: record.data.clone(),
+                time_ms: U64::from(record.time_ms),
+                time_source: TimeSource::from_abi(record.time_source).unwrap_or_default(),
+            },
+            log: record.log.map(|index| provenance.log(index)).transpose()?,
+            input: matches!(record.origin, ObservationOrigin::Call | ObservationOrigin::Translation)
+                .then(|| provenance.transaction.input().clone()),
+        })
+    }
+
+    /// Returns the IRI of a property from the model of a mapping.
+    pub(super) fn iri(&mut self, api: &Api, mapping_id: B256, property: B256) -> Result<Option<String>, RpcError> {
+        if !self.iris.contains_key(&mapping_id) {
+            let stored = mapping(api.spec(), api.storage().latest_view(), mapping_id)?;
+            if self.iris.len() >= IRI_CACHE_MAX {
+                self.iris.clear();
+            }
+            let iris = stored.map(|stored| stored.iris().map(|(id, iri)| (id, iri.to_owned())).collect());
+            self.iris.insert(mapping_id, iris.unwrap_or_default());
+        }
+        Ok(self.iris.get(&mapping_id).and_then(|iris| iris.get(&property)).cloned())
+    }
+}

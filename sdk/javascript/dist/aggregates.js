@@ -1,0 +1,40 @@
+/** The number of digits that a mean has in addition to those of the values. */
+const MEAN_EXTRA_DIGITS = 6;
+/** Combines the entries of all pages, several of which can contribute to one interval. The result is in time order. */
+export function mergeAggregates(entries) {
+    const merged = new Map();
+    for (const entry of entries) {
+        const { startTimeMs, property, unit, exponent } = entry;
+        const key = `${startTimeMs} ${property} ${exponent} ${unit}`;
+        const known = merged.get(key);
+        const integer = (decimal) => BigInt(decimal.replace('.', '')) / 10n ** BigInt(Math.max(exponent, 0));
+        let [min, max, sum] = [integer(entry.min), integer(entry.max), integer(entry.sum)];
+        if (known) {
+            if (known.exact.min < min)
+                min = known.exact.min;
+            if (known.exact.max > max)
+                max = known.exact.max;
+            sum += known.exact.sum;
+        }
+        const count = entry.count + (known?.count ?? 0);
+        merged.set(key, {
+            start: new Date(Number(startTimeMs)),
+            property: entry.iri ?? property,
+            unit,
+            count,
+            possibleDuplicates: entry.possibleDuplicates + (known?.possibleDuplicates ?? 0),
+            min: Number(`${min}e${exponent}`),
+            max: Number(`${max}e${exponent}`),
+            mean: Number(`${roundedQuotient(sum * 10n ** BigInt(MEAN_EXTRA_DIGITS), BigInt(count))}e${exponent - MEAN_EXTRA_DIGITS}`),
+            exact: { min, max, sum, exponent },
+        });
+    }
+    return [...merged.values()].sort((left, right) => left.start.getTime() - right.start.getTime());
+}
+/** Divides by a positive number and rounds half to even. */
+function roundedQuotient(dividend, divisor) {
+    if (dividend < 0n)
+        return -roundedQuotient(-dividend, divisor);
+    const [quotient, twice] = [dividend / divisor, 2n * (dividend % divisor)];
+    return twice > divisor || (twice === divisor && quotient % 2n === 1n) ? quotient + 1n : quotient;
+}

@@ -1,0 +1,426 @@
+//! Applies a compiled mapping to a payload.
+mod nested;
+
+use super::{
+    DecodedPayload, Format, Mapping,
+    decoded::ValueRejected,
+    event_time::{Clock, EventTime, TimePolicy, Timestamp},
+    explain::{RuleApplication, RuleOutcome},
+    observation::{Observation, observe, observe_position},
+    parse,
+    rule::{Rule, RuleValue},
+    selector::{RecordSelector, Scope, Selector},
+    setting::Setting,
+    time::Time,
+    tree::elements,
+};
+use crate::{
+    abi, binary, epcis,
+    error::{Error, OBSERVATIONS, STEPS},
+    json::DocumentValue,
+    limits::{OBSERVATIONS_MAX, PAYLOAD_BYTES_MAX},
+    meter::{Meter, Work, prices},
+    model::ValueKind,
+    protobuf,
+    raw_value::RawValue,
+    recovery::{Recovery, name_compression},
+    senml::Record,
+    sparkplug,
+    text::Line,
+};
+use alloy_primitives::B256;
+
+/// The subject and time that a rule uses unless it specifies its own.
+#[derive(Clone)]
+struct RuleDefaults {
+    /// The subject that the caller passed in.
+    given: B256,
+    /// The subjects for rules that have no `subject`.
+    subjects: Vec<B256>,
+    /// The timestamp of the current record or event, in formats that define one.
+    native_time: Option<Timestamp>,
+    clock: Clock,
+}
+
+impl RuleDefaults {
+    fn for_record(&self, record: &Record) -> Self {
+        Self {
+            native_time: Some(Timestamp { ms: record.time_ms, is_relative: record.is_time_relative }),
+            ..self.clone()
+        }
+    }
+}
+
+/// Decodes a payload. If `steps` is given, each rule application is recorded in it.
+pub(super) fn run(
+    mapping: &Mapping,
+    subject: B256,
+    payload: &[u8],
+    clock: Clock,
+    meter: &mut dyn Meter,
+    steps: Option<&mut Vec<RuleApplication>>,
+) -> Result<DecodedPayload, Error> {
+    if payload.len() > PAYLOAD_BYTES_MAX {
+        return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+    }
+    let mut work = Work::new(meter);
+    let defaults = RuleDefaults { given: subject, subjects: vec![subject], native_time: None, clock };
+    let mut decoded = DecodedPayload::default();
+    let outcome = MappingRun { mapping, at: "", decoded: &mut decoded, steps }.payload(payload, &defaults, &mut work);
+    match outcome {
+        // A device cannot send its message again in parts, so the values up to the limit count. A required rule that
+        // was not reached might have invalidated them.
+        Err(reason @ Error::LimitExceeded { what: STEPS | OBSERVATIONS, .. })
+            if clock.enforces_tolerance && !decoded.observations.is_empty() && !has_requirements(mapping) =>
+        {
+            decoded.rejected.push(ValueRejected { rule: "/observations".to_owned(), property: B256::ZERO, reason });
+        }
+        outcome => outcome?,
+    }
+    match decoded.rejected.first() {
+        // If values were rejected and none was accepted, fail with the first reason.
+        Some(first) if decoded.observations.is_empty() => Err(first.reason.clone()),
+        _ => Ok(decoded),
+    }
+}
+
+/// Returns whether a mapping has a required rule or nested payload, at any depth.
+fn has_requirements(mapping: &Mapping) -> bool {
+    let nested = mapping.content.as_ref();
+    mapping.rules.iter().any(|rule| rule.required)
+        || nested.is_some_and(|content| content.required || has_requirements(&content.mapping))
+}
+
+struct MappingRun<'a> {
+    mapping: &'a Mapping,
+    /// The JSON pointer of the mapping within the top-level document.
+    at: &'a str,
+    decoded: &'a mut DecodedPayload,
+    steps: Option<&'a mut Vec<RuleApplication>>,
+}
+
+impl MappingRun<'_> {
+    fn payload(&mut self, payload: &[u8], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        // A binary layout may start with any bytes, so they say nothing about the cause of an error.
+        let is_binary = self.mapping.format == Format::Binary;
+        let outcome = self.decode(payload, defaults, work);
+        outcome.map_err(|error| if is_binary { error } else { name_compression(payload, error) })
+    }
+
+    /// Runs a decoder that tolerates flaws, and reports them. The payload fails with its flaw if it yields nothing.
+    fn recovering(&mut self, decode: impl FnOnce(&mut Self, &mut Recovery) -> Result<(), Error>) -> Result<(), Error> {
+        let (observed, rejected) = (self.decoded.observations.len(), self.decoded.rejected.len());
+        let mut recovery = Recovery::enabled();
+        decode(self, &mut recovery)?;
+        let is_empty = self.decoded.observations.len() == observed;
+        match (recovery.loss, recovery.first) {
+            (Some(loss), _) if is_empty => {
+                self.decoded.rejected.truncate(rejected);
+                Err(loss)
+            }
+            (None, Some(flaw)) if is_empty && self.decoded.rejected.len() == rejected => Err(flaw),
+            (Some(reason), _) if self.decoded.rejected.iter().skip(rejected).all(|known| known.reason != reason) => {
+                let rule = format!("{}/format", self.at);
+                self.decoded.rejected.push(ValueRejected { rule, property: B256::ZERO, reason });
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn decode(&mut self, payload: &[u8], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        let (mapping, now_ms) = (self.mapping, defaults.clock.now.ms);
+        work.spend(mapping.format.byte_price(), payload.len())?;
+        match mapping.format {
+            Format::Json | Format::Cbor | Format::MessagePack | Format::Xml => self.recovering(|run, recovery| {
+                run.tree(&parse::tree(mapping.format, payload, recovery, work)?, defaults, work)
+            }),
+            Format::SenmlJson | Format::SenmlCbor | Format::MBus => self.recovering(|run, recovery| {
+                run.records(&parse::records(mapping.format, payload, now_ms, recovery, work)?, defaults, work)
+            }),
+            Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
+                work.step()?;
+                work.spend(prices::NUMBER, event.what().len())?;
+                let native_time = Some(Timestamp { ms: event.time_ms(), is_relative: false });
+                let defaults = RuleDefaults { subjects: event.subjects(), native_time, ..defaults.clone() };
+                self.tree(event.value(), &defaults, work)
+            }),
+            Format::AbiCall => {
+                let signature = mapping.signature.as_ref().ok_or(Error::NoValue)?;
+                self.tree(&abi::call(signature, payload, work)?, defaults, work)
+            }
+            Format::AbiEvent => {
+                let signature = mapping.signature.as_ref().ok_or(Error::NoValue)?;
+                self.tree(&abi::event(signature, payload, work)?, defaults, work)
+            }
+            Format::Protobuf => {
+                let schema = mapping.schema.as_ref().ok_or(Error::NoValue)?;
+                self.tree(&protobuf::parse(schema, payload, work)?, defaults, work)
+            }
+            Format::Text => {
+                let lines = mapping.lines.read(payload, work)?;
+                self.lines(&lines, payload, defaults, work)
+            }
+            Format::Sparkplug => self.records(&sparkplug::parse(payload, now_ms, work)?, defaults, work),
+            Format::Binary => {
+                let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
+                let mut on_scope = |scopes: &binary::Scopes, work: &mut Work<'_>| self.binary(scopes, defaults, work);
+                let truncation = binary::run(layout, &mapping.inline, payload, &mut on_scope, work)?;
+                let to_rejection =
+                    |reason| ValueRejected { rule: format!("{}/layout", self.at), property: B256::ZERO, reason };
+                self.decoded.rejected.extend(truncation.map(to_rejection));
+                Ok(())
+            }
+        }
+    }
+
+    fn tree(&mut self, root: &DocumentValue, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        let mapping = self.mapping;
+        let whole = Scope::Tree { root, current: root, key: None };
+        for (position, rule) in mapping.rules.iter().enumerate() {
+            work.step()?;
+            let Some(each) = &rule.each else {
+                self.apply(position, rule, whole, defaults, work)?;
+                continue;
+            };
+            let list = whole.tree(each, work)?;
+            for (key, current) in elements(list, mapping.format).filter(|(_, current)| parse::is_readable(current)) {
+                work.step()?;
+                self.apply(position, rule, Scope::Tree { root, current, key }, defaults, work)?;
+            }
+        }
+        let Some(content) = &mapping.content else { return Ok(()) };
+        let Some(each) = &content.each else {
+            return self.apply_content(content, whole, defaults, work);
+        };
+        let list = whole.tree(each, work)?;
+        for (key, current) in elements(list, mapping.format).filter(|(_, current)| parse::is_readable(current)) {
+            work.step()?;
+            self.apply_content(content, Scope::Tree { root, current, key }, defaults, work)?;
+        }
+        Ok(())
+    }
+
+    fn binary(&mut self, scopes: &binary::Scopes, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        let mapping = self.mapping;
+        let is_triggered = |fields: &[String]| match fields.is_empty() {
+            true => scopes.is_outermost(),
+            false => fields.iter().any(|field| scopes.read_here(field)),
+        };
+        for (position, rule) in mapping.rules.iter().enumerate() {
+            work.step()?;
+            work.spend(prices::PARSE_BYTE, rule.fields.len())?;
+            // A required rule whose fields were never read is applied in the outermost scope, so that it fails there.
+            if is_triggered(&rule.fields) || (rule.required && scopes.is_outermost() && !self.has_observed(rule)) {
+                self.apply(position, rule, Scope::Binary(scopes), defaults, work)?;
+            }
+        }
+        let Some(content) = &mapping.content else { return Ok(()) };
+        work.spend(prices::PARSE_BYTE, content.fields.len())?;
+        if is_triggered(&content.fields) {
+            self.apply_content(content, Scope::Binary(scopes), defaults, work)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn has_observed(&self, rule: &Rule) -> bool {
+        let id = self.mapping.model.properties().get(rule.property).map(|property| property.id);
+        self.decoded.observations.iter().any(|observation| Some(observation.property) == id)
+    }
+
+    fn records(&mut self, pack: &[Record], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        let mapping = self.mapping;
+        for (position, rule) in mapping.rules.iter().enumerate() {
+            work.step()?;
+            let wanted: Vec<_> = rule.value.selectors().filter_map(Selector::record).collect();
+            work.spend(prices::PARSE_BYTE, pack.len().saturating_mul(wanted.len().saturating_sub(1)))?;
+            let has_match = |selector: &&RecordSelector| pack.iter().any(|record| selector.matches(record));
+            // An expression may run with some variables missing, so use the first selector that matches any record.
+            let first = wanted.first().copied().filter(|_| !rule.value.is_computed());
+            let main = wanted.iter().copied().find(has_match).or(first);
+            let mut found = false;
+            for current in pack {
+                work.step()?;
+                if main.is_some_and(|selector| !selector.matches(current)) {
+                    continue;
+                }
+                found = true;
+                self.apply(position, rule, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
+                if main.is_none() {
+                    break;
+                }
+            }
+            if !found && let (Some(steps), Some(selector)) = (&mut self.steps, main) {
+                let property = mapping.model.properties().get(rule.property);
+                let property = property.map(|property| property.iri.clone()).unwrap_or_default();
+                steps.push(RuleApplication::without_record(
+                    format!("{}/observations/{position}", self.at),
+                    property,
+                    selector,
+                    pack,
+                ));
+            }
+            if !found && rule.required {
+                return Err(Error::NoValue);
+            }
+        }
+        let Some(content) = &mapping.content else { return Ok(()) };
+        let Selector::Record(selector) = &content.value else { return Ok(()) };
+        for current in pack.iter().filter(|record| selector.matches(record)) {
+            work.step()?;
+            self.apply_content(content, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
+        }
+        Ok(())
+    }
+
+    /// Applies each rule to every line that contains the first of the rule's fields that occurs in the payload.
+    fn lines(
+        &mut self,
+        lines: &[Line],
+        payload: &[u8],
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
+        let mapping = self.mapping;
+        for (position, rule) in mapping.rules.iter().enumerate() {
+            work.step()?;
+            let wanted = rule.value.selectors().filter_map(Selector::field);
+            let wanted: Vec<_> = wanted.chain(rule.fields.iter().cloned()).collect();
+            work.spend(prices::PARSE_BYTE, lines.len().saturating_mul(wanted.len()))?;
+            let main = wanted.iter().find(|name| lines.iter().any(|line| line.contains_key(*name)));
+            for (current, line) in lines.iter().enumerate() {
+                work.step()?;
+                if main.is_some_and(|name| line.contains_key(name)) || (wanted.is_empty() && current == 0) {
+                    self.apply(position, rule, Scope::Text { lines, current }, defaults, work)?;
+                }
+            }
+            if main.is_none() && !wanted.is_empty() {
+                if let (Some(steps), Some(selector)) = (&mut self.steps, rule.value.selectors().next()) {
+                    let property = mapping.model.properties().get(rule.property);
+                    let property = property.map(|property| property.iri.clone()).unwrap_or_default();
+                    let rule = format!("{}/observations/{position}", self.at);
+                    steps.push(RuleApplication::without_line(rule, property, selector, payload));
+                }
+                if rule.required {
+                    return Err(Error::NoValue);
+                }
+            }
+        }
+        let Some(content) = &mapping.content else { return Ok(()) };
+        let Some(name) = content.value.field() else { return Ok(()) };
+        for current in lines.iter().enumerate().filter(|(_, line)| line.contains_key(&name)).map(|(current, _)| current)
+        {
+            self.apply_content(content, Scope::Text { lines, current }, defaults, work)?;
+        }
+        Ok(())
+    }
+
+    /// Applies a rule. An invalid value is recorded as rejected and does not fail the payload, unless the rule is
+    /// required.
+    fn apply(
+        &mut self,
+        position: usize,
+        rule: &Rule,
+        scope: Scope<'_>,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
+        work.now_ms = defaults.clock.now.ms;
+        let outcome = self.observe(rule, scope, defaults, work);
+        let outcome = match outcome {
+            Ok(RuleOutcome::NoValue) if rule.required => Err(Error::NoValue),
+            outcome => outcome,
+        };
+        let at = || format!("{}/observations/{position}", self.at);
+        let property = self.mapping.model.properties().get(rule.property);
+        if let Some(steps) = &mut self.steps {
+            let outcome = outcome.clone().unwrap_or_else(RuleOutcome::ValueRejected);
+            let property = property.map(|property| property.iri.clone()).unwrap_or_default();
+            steps.push(RuleApplication::new(at(), property, rule.value.selectors(), scope, outcome));
+        }
+        match outcome {
+            Err(reason) if !rule.required && reason.affects_one_value() => {
+                if self.decoded.rejected.len() < OBSERVATIONS_MAX {
+                    let property = property.map(|property| property.id).unwrap_or_default();
+                    self.decoded.rejected.push(ValueRejected { rule: at(), property, reason });
+                }
+                Ok(())
+            }
+            outcome => outcome.map(drop),
+        }
+    }
+
+    fn observe(
+        &mut self,
+        rule: &Rule,
+        scope: Scope<'_>,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<RuleOutcome, Error> {
+        if let Some(when) = &rule.setting.when
+            && !when.holds(scope, work)?
+        {
+            return Ok(RuleOutcome::ConditionFalse);
+        }
+        let property = self.mapping.model.properties().get(rule.property).ok_or(Error::NoValue)?;
+        let mut observation = match &rule.value {
+            RuleValue::One(operand) => match operand.evaluate(scope, work)? {
+                None => return Ok(RuleOutcome::NoValue),
+                Some(raw_value) => {
+                    let raw_value = match property.kind {
+                        ValueKind::Number => {
+                            RawValue::Number(rule.unit.convert(&property.unit, &raw_value, scope, work)?)
+                        }
+                        _ => raw_value,
+                    };
+                    observe(property, &raw_value, rule.exact)?
+                }
+            },
+            RuleValue::Position { latitude, longitude } => {
+                let (latitude, longitude) = (latitude.evaluate(scope, work)?, longitude.evaluate(scope, work)?);
+                let (Some(latitude), Some(longitude)) = (latitude, longitude) else { return Ok(RuleOutcome::NoValue) };
+                let mut degrees = |raw_value: &RawValue| match raw_value.degrees() {
+                    Some(degrees) => Ok(degrees),
+                    None => rule.unit.convert("deg", raw_value, scope, work),
+                };
+                let (latitude, longitude) = (degrees(&latitude)?, degrees(&longitude)?);
+                observe_position(property, [&latitude, &longitude])?
+            }
+        };
+        let setting = &rule.setting;
+        let time = self.time(setting, scope, defaults, work)?;
+        (observation.time_ms, observation.time_source) = (time.ms, time.source);
+        let subjects = setting.subject.resolve(scope, &defaults.subjects, defaults.given, work)?;
+        if self.decoded.observations.len().saturating_add(subjects.len()) > OBSERVATIONS_MAX {
+            return Err(Error::limit(OBSERVATIONS, OBSERVATIONS_MAX));
+        }
+        for subject in &subjects {
+            work.step()?;
+            self.decoded.observations.push(Observation { subject: *subject, ..observation.clone() });
+        }
+        Ok(if self.steps.is_some() {
+            RuleOutcome::observed(&observation, subjects)
+        } else {
+            RuleOutcome::ContentDecoded
+        })
+    }
+
+    /// Determines the time of a rule or nested payload, and records why the payload's timestamp was replaced.
+    fn time(
+        &mut self,
+        setting: &Setting,
+        scope: Scope<'_>,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<EventTime, Error> {
+        let native = Time::Native(TimePolicy::default_for(self.mapping.format));
+        let time = setting.time.as_deref().unwrap_or(&native);
+        let resolved = time.resolve(scope, defaults.native_time, defaults.clock, work)?;
+        if let (Some(steps), Some(fault)) = (&mut self.steps, resolved.fault) {
+            let (at, outcome) = (format!("{}/time", self.at), RuleOutcome::TimeReplaced(fault));
+            steps.push(RuleApplication::new(at, String::new(), time.selectors().into_iter(), scope, outcome));
+        }
+        Ok(resolved.time)
+    }
+}

@@ -1,0 +1,176 @@
+//! The dictionary, which replaces 32-byte names and repeating attributes with short numbers.
+//!
+//! A name is a source, subject, fleet, property or mapping ID. Numbers start at 1, are local to the node, and are never
+//! deleted or reused until the index is cleared.
+use super::ObservationRecord;
+use crate::{
+    StorageError,
+    backend::{Database, DatabaseBatch, ReadPattern},
+    codec::{
+        RecordCursor,
+        observation::{Field, Row, Value, key},
+    },
+    columns::Column,
+};
+use alloy_primitives::B256;
+use schnellru::{ByLength, LruMap};
+use std::{collections::BTreeMap, hash::Hash, rc::Rc};
+
+/// The number of names that the writer caches, at about 60 bytes each. Beyond it, a message can cost one more read.
+const NAMES_CACHED_MAX: u32 = 1 << 18;
+/// The number of fields that the writer caches. A fleet needs a few for each property.
+const FIELDS_CACHED_MAX: u32 = 1 << 14;
+
+/// A two-way table in the dictionary, given by the first byte of its keys in each direction.
+#[derive(Clone, Copy)]
+struct Table {
+    by_entry: u8,
+    by_number: u8,
+}
+
+const NAMES: Table = Table { by_entry: 0, by_number: 1 };
+const FIELDS: Table = Table { by_entry: 2, by_number: 3 };
+
+impl Table {
+    fn entry_key(self, entry: &[u8]) -> Vec<u8> {
+        [&[self.by_entry], entry].concat()
+    }
+
+    fn number_key(self, number: u64) -> Vec<u8> {
+        key(&[self.by_number.into(), number])
+    }
+
+    fn number(self, database: &Database, entry: &[u8]) -> Result<Option<u64>, StorageError> {
+        let record = database.get(Column::ObservationNames, &self.entry_key(entry))?;
+        record.map(|record| RecordCursor::new(Column::ObservationNames.name(), &record).integer()).transpose()
+    }
+
+    fn entry(self, database: &Database, number: u64) -> Result<Vec<u8>, StorageError> {
+        let record = database.get(Column::ObservationNames, &self.number_key(number))?;
+        record.map(|record| record.to_vec()).ok_or_else(|| StorageError::Corrupt {
+            column: Column::ObservationNames.name(),
+            reason: format!("number {number} is missing"),
+        })
+    }
+
+    /// Returns the highest number in use, or zero.
+    fn last_number(self, database: &Database) -> Result<u64, StorageError> {
+        let mut records = database.records(Column::ObservationNames, &[self.by_number], ReadPattern::Lookup)?;
+        records.seek_for_prev(self.number_key(u64::MAX));
+        records.status().map_err(StorageError::database("read observations"))?;
+        let number = records.key().and_then(|key| key.strip_prefix(&[self.by_number]));
+        number.map_or(Ok(0), |number| RecordCursor::new(Column::ObservationNames.name(), number).integer())
+    }
+}
+
+/// The writer's side of one table, which assigns numbers to new entries.
+pub(super) struct Numbering<K: Hash + PartialEq> {
+    table: Table,
+    cache: LruMap<K, u64>,
+    /// The entries that are not in the database yet. The cache alone could evict them.
+    added: BTreeMap<K, u64>,
+    /// The highest number in use, once it has been read.
+    last: Option<u64>,
+}
+
+impl Numbering<B256> {
+    pub(super) fn of_names() -> Self {
+        Self { table: NAMES, cache: LruMap::new(ByLength::new(NAMES_CACHED_MAX)), added: BTreeMap::new(), last: None }
+    }
+}
+
+impl Numbering<Vec<u8>> {
+    pub(super) fn of_fields() -> Self {
+        Self { table: FIELDS, cache: LruMap::new(ByLength::new(FIELDS_CACHED_MAX)), added: BTreeMap::new(), last: None }
+    }
+}
+
+impl<K: AsRef<[u8]> + Clone + Hash + Ord> Numbering<K> {
+    /// Returns the number of an entry. A new number is only valid if the batch of [`Self::save`] is written.
+    pub(super) fn number(&mut self, database: &Database, entry: K) -> Result<u64, StorageError> {
+        if let Some(number) = self.cache.get(&entry).copied().or_else(|| self.added.get(&entry).copied()) {
+            return Ok(number);
+        }
+        let number = match self.table.number(database, entry.as_ref())? {
+            Some(number) => number,
+            None => {
+                let number = self.last.map_or_else(|| self.table.last_number(database), Ok)?.saturating_add(1);
+                self.last = Some(number);
+                self.added.insert(entry.clone(), number);
+                number
+            }
+        };
+        self.cache.insert(entry, number);
+        Ok(number)
+    }
+
+    /// Adds the new entries to `batch`.
+    pub(super) fn save(&mut self, batch: &mut DatabaseBatch<'_>) -> Result<(), StorageError> {
+        for (entry, number) in std::mem::take(&mut self.added) {
+            batch.put(Column::ObservationNames, &self.table.entry_key(entry.as_ref()), &key(&[number]))?;
+            batch.put(Column::ObservationNames, &self.table.number_key(number), entry.as_ref())?;
+        }
+        Ok(())
+    }
+}
+
+/// The reader's side of the dictionary. It caches what it reads, so it must not outlive one bounded operation.
+pub(super) struct Dictionary<'a> {
+    database: &'a Database,
+    names: BTreeMap<u64, B256>,
+    fields: BTreeMap<u64, Rc<Field>>,
+}
+
+impl<'a> Dictionary<'a> {
+    pub(super) const fn new(database: &'a Database) -> Self {
+        Self { database, names: BTreeMap::new(), fields: BTreeMap::new() }
+    }
+
+    /// Returns the number of a name, or `None` if no observation has used the name.
+    pub(super) fn number(&self, name: &B256) -> Result<Option<u64>, StorageError> {
+        NAMES.number(self.database, name.as_slice())
+    }
+
+    pub(super) fn name(&mut self, number: u64) -> Result<B256, StorageError> {
+        if let Some(name) = self.names.get(&number) {
+            return Ok(*name);
+        }
+        let entry = NAMES.entry(self.database, number)?;
+        let name = B256::from(RecordCursor::new(Column::ObservationNames.name(), &entry).array::<32>()?);
+        self.names.insert(number, name);
+        Ok(name)
+    }
+
+    pub(super) fn field(&mut self, number: u64) -> Result<Rc<Field>, StorageError> {
+        if let Some(field) = self.fields.get(&number) {
+            return Ok(field.clone());
+        }
+        let field = Rc::new(Field::decode(&FIELDS.entry(self.database, number)?)?);
+        self.fields.insert(number, field.clone());
+        Ok(field)
+    }
+
+    /// Restores the observation from which a value was made.
+    pub(super) fn record(&mut self, row: &Row, value: &Value) -> Result<ObservationRecord, StorageError> {
+        let field = self.field(value.field)?;
+        Ok(ObservationRecord {
+            origin: field.origin,
+            transaction: row.transaction,
+            log: row.log,
+            source: self.name(row.source)?,
+            fleet: if field.fleet == 0 { None } else { Some(self.name(field.fleet)?) },
+            trust_level: field.trust_level,
+            possible_duplicate: field.possible_duplicate,
+            mapping_id: self.name(field.mapping)?,
+            subject: self.name(row.subject)?,
+            property: self.name(field.property)?,
+            kind: field.kind,
+            number: value.number,
+            exponent: field.exponent,
+            time_ms: row.time_ms,
+            time_source: field.time_source,
+            unit: field.unit.clone(),
+            data: value.data.clone(),
+        })
+    }
+}

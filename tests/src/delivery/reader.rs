@@ -1,0 +1,126 @@
+//! Follows the `Observed` logs of the chain, as an indexer would.
+use super::{
+    checker::Recorded,
+    testbed::{BASE_FEE_MIN, Testbed},
+};
+use crate::{
+    gateway::{now_ms, wait_until},
+    harness::{Rpc, parse_quantity},
+};
+use alloy_primitives::{B256, Bytes, U64};
+use alloy_sol_types::SolEvent;
+use eyre::{ContextCompat, bail};
+use parking_lot::Mutex;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use serde_json::json;
+use std::{sync::Arc, time::Duration};
+use tokio::task::JoinSet;
+
+const POLL: Duration = Duration::from_millis(200);
+/// The maximum number of blocks in one query.
+const BLOCKS_MAX: u64 = 16;
+
+alloy_sol_types::sol! {
+    struct Value { bytes32 property; uint8 kind; int256 number; int8 exponent; bytes32 unit; }
+    event Observed(
+        bytes32 indexed source, bytes32 indexed subject, bytes32 indexed mappingId, uint64 timeMs, uint8 timeSource,
+        uint8 trustLevel, bool possibleDuplicate, Value[] values, bytes[] data
+    );
+}
+
+#[derive(serde::Deserialize)]
+struct Log {
+    topics: Vec<B256>,
+    data: Bytes,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The last block that has been read.
+    block: u64,
+    /// The readings of each device, in chain order.
+    readings: Vec<Vec<Recorded>>,
+    base_fee_max: u64,
+}
+
+/// A task that collects the readings of a scenario's devices.
+pub(super) struct LogReader {
+    progress: Arc<Mutex<Progress>>,
+    task: JoinSet<eyre::Result<()>>,
+}
+
+impl LogReader {
+    pub(super) fn start(testbed: &Testbed) -> Self {
+        let readings = vec![Vec::new(); testbed.things.len()];
+        let (progress, mut task) = (Arc::new(Mutex::new(Progress { readings, ..Progress::default() })), JoinSet::new());
+        task.spawn(follow(Rpc::new(testbed.nodes[0].rpc.url()), testbed.things.clone(), progress.clone()));
+        Self { progress, task }
+    }
+
+    /// Returns the number of readings so far.
+    pub(super) fn count(&self) -> usize {
+        self.progress.lock().readings.iter().map(Vec::len).sum()
+    }
+
+    /// Returns the readings of each device so far.
+    pub(super) fn readings(&self) -> Vec<Vec<Recorded>> {
+        self.progress.lock().readings.clone()
+    }
+
+    /// Reads up to the latest block of any node. Returns the readings of each device, and the highest base fee as a
+    /// multiple of the minimum.
+    pub(super) async fn finish(mut self, testbed: &Testbed) -> eyre::Result<(Vec<Vec<Recorded>>, u64)> {
+        let mut head = 0;
+        for node in &testbed.nodes {
+            head = head.max(node.head().await.wrap_err("a node does not respond")?);
+        }
+        wait_until("the last logs", async || {
+            self.task.try_join_next().transpose()?.transpose()?;
+            Ok(self.progress.lock().block >= head)
+        })
+        .await?;
+        let progress = self.progress.lock();
+        Ok((progress.readings.clone(), progress.base_fee_max / BASE_FEE_MIN))
+    }
+}
+
+/// Reads logs until it is canceled. Failed calls are repeated, because the node is killed and paused on purpose.
+async fn follow(rpc: Rpc, things: Vec<B256>, progress: Arc<Mutex<Progress>>) -> eyre::Result<()> {
+    let mut blocks = BLOCKS_MAX;
+    loop {
+        let from = progress.lock().block + 1;
+        let Ok(head) = rpc.call("eth_getBlockByNumber", json!(["latest", false])).await else {
+            tokio::time::sleep(POLL).await;
+            continue;
+        };
+        let number: u64 = parse_quantity(&head["number"])?.to();
+        let to = number.min(from + blocks - 1);
+        if to >= from {
+            let filter = json!({
+                "address": SEMANTICS_ADDRESS, "topics": [Observed::SIGNATURE_HASH],
+                "fromBlock": U64::from(from), "toBlock": U64::from(to),
+            });
+            let Ok(logs) = rpc.call("eth_getLogs", json!([filter])).await else {
+                // The range may have had too many logs.
+                blocks = 1;
+                tokio::time::sleep(POLL).await;
+                continue;
+            };
+            let (mut progress, seen_ms) = (progress.lock(), now_ms());
+            for log in serde_json::from_value::<Vec<Log>>(logs)? {
+                let observed = Observed::decode_raw_log(&log.topics, &log.data)?;
+                let device = things.iter().position(|thing| *thing == observed.source);
+                let (Some(device), [value]) = (device, observed.values.as_slice()) else {
+                    bail!("blocks {from} to {to} have an unexpected reading from {}", observed.source);
+                };
+                let (value, is_marked) = (value.number.try_into()?, observed.possibleDuplicate);
+                progress.readings[device].push(Recorded { value, is_marked, time_ms: observed.timeMs, seen_ms });
+            }
+            progress.base_fee_max = progress.base_fee_max.max(parse_quantity(&head["baseFeePerGas"])?.to());
+            (progress.block, blocks) = (to, BLOCKS_MAX.min(blocks * 2));
+        }
+        if to == number {
+            tokio::time::sleep(POLL).await;
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Measures what a fleet's messages cost a network of four validators.
+//!
+//! ```text
+//! readings ──► Mosquitto ──► one gateway, or a quorum of four ──► four validators
+//! ```
+//!
+//! [`measure`] prints the cost per message next to an older binary and PostgreSQL, and [`soak`] checks that a large
+//! fleet runs steadily. Both drive `pervade` processes from outside, and fail if they miss a target.
+mod cost;
+mod datadir;
+mod network;
+mod postgres;
+mod readings;
+mod soak;
+mod table;
+
+pub use soak::{SoakOptions, soak};
+
+use crate::harness::pervade_binary;
+use clap::Args;
+use cost::Load;
+use network::Release;
+use pervade_chainspec::params::BLOCK_PERIOD_MS_DEFAULT;
+use std::path::PathBuf;
+use table::{Comparison, Table};
+
+/// The options of [`measure`].
+#[derive(Debug, Args)]
+pub struct FleetCostOptions {
+    /// Older `pervade` binary to compare with. Without it, only the absolute targets are checked
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
+    /// Number of devices
+    #[arg(long, default_value_t = 3_000)]
+    devices: usize,
+    /// Messages per second
+    #[arg(long, default_value_t = 1_000)]
+    rate: usize,
+    /// Messages per second for the quorum, if this machine cannot run the baseline at the full rate [default: --rate]
+    #[arg(long)]
+    quorum_rate: Option<usize>,
+    /// Duration of each measurement, in seconds
+    #[arg(long, default_value_t = 60)]
+    seconds: usize,
+    /// Time between blocks, in milliseconds
+    #[arg(long, default_value_t = BLOCK_PERIOD_MS_DEFAULT)]
+    block_period_ms: u64,
+    /// Do not measure PostgreSQL
+    #[arg(long)]
+    no_postgres: bool,
+}
+
+/// Measures and prints the cost per message.
+///
+/// # Errors
+/// Returns an error if a process fails, a message is lost or duplicated, or a target is missed.
+pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
+    let current = Release::of(&pervade_binary()?)?;
+    let baseline = options.baseline.as_deref().map(Release::of).transpose()?;
+    let FleetCostOptions { devices, seconds, block_period_ms, .. } = *options;
+    let load = |gateways, rate| Load { gateways, devices, rate, seconds, block_period_ms };
+    let compare = async |load: Load| -> eyre::Result<Comparison> {
+        let current = cost::measure(&current, load).await?;
+        let baseline = match &baseline {
+            Some(baseline) => Some(cost::measure(baseline, load).await?),
+            None => None,
+        };
+        Ok(Comparison { current, baseline })
+    };
+    let single = load(1, options.rate);
+    let table = Table {
+        postgres: (!options.no_postgres).then(|| postgres::measure(single)).transpose()?,
+        single: compare(single).await?,
+        quorum: compare(load(4, options.quorum_rate.unwrap_or(options.rate))).await?,
+    };
+    println!("{table}");
+    fail_on(&table.missed_targets())
+}
+
+fn fail_on(missed: &[String]) -> eyre::Result<()> {
+    eyre::ensure!(missed.is_empty(), "missed targets:\n{}", missed.join("\n"));
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! Benchmark cases for `ingest`. Only a transaction can call it, so they measure whole transactions.
+use super::{
+    GasCase,
+    bench_chain::{GasBench, StorageLoop},
+    fleets::{encoded, registration},
+};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use pervade_chainspec::params::{BATCH_MESSAGES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_contracts::{
+    BatchConfirmation,
+    IThings::{self, TrustLevel},
+    batch::{self, Batch, Device, Entry, Stream},
+    digest, thing_name,
+};
+
+/// The number of batches per case.
+const BATCHES: usize = 8;
+/// The number of devices that one batch enrolls.
+const ENROLLMENTS: usize = 128;
+
+fn entry(device: Device, payload_bytes: usize) -> Entry {
+    let payload = vec![0; payload_bytes].into();
+    Entry { device, mapping: B256::ZERO, time_ms: 1, delay_seconds: 0, possible_duplicate: false, payload }
+}
+
+/// Returns [`BATCHES`] calls that extend a new stream, each with a confirmation from every key.
+fn chain(
+    bench: &GasBench,
+    stream: &Stream,
+    keys: &[PrivateKeySigner],
+    entries: impl Fn(usize) -> Vec<Entry>,
+) -> eyre::Result<Vec<Bytes>> {
+    let (mut calls, mut parent) = (Vec::new(), B256::ZERO);
+    for number in 0..BATCHES {
+        let batch = Batch { stream: stream.clone(), parent, entries: entries(number) }.encode();
+        parent = batch::hash(&batch);
+        let digest = digest(&BatchConfirmation { batchHash: parent }, bench.chain.spec.signing_domain());
+        let mut confirmations = Vec::new();
+        for key in keys {
+            confirmations.extend(key.sign_hash_sync(&digest)?.as_bytes());
+        }
+        calls.push(encoded(&IThings::ingestCall { batch: batch.into(), confirmations: confirmations.into() }));
+    }
+    Ok(calls)
+}
+
+pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
+    let case = |input, against| GasCase::new("things.ingest", input, against, THINGS_ADDRESS).direct();
+    let (sender, register) = (bench.sender(), registration(1));
+    let fleet = thing_name(bench.caller, &register.id);
+    let setup = [
+        encoded(&register),
+        encoded(&IThings::assignGatewaysCall { thing: fleet, gateways: vec![sender] }),
+        encoded(&IThings::setMinTrustLevelCall { thing: fleet, minimum: TrustLevel::Gateway }),
+        encoded(&IThings::setEnrollmentQuotaCall { fleet, quota: u32::MAX, prefix: String::new() }),
+    ];
+    bench.call(THINGS_ADDRESS, &setup, 1)?;
+    let stream = |owner, gateways| Stream { owner, gateways, is_quorum: false };
+    let enrolling = |number: usize| {
+        let (id, enroll) = (register.id.replace("{{N}}", &number.to_string()), vec![number.to_string()]);
+        entry(Device::Instance { fleet, id, enroll }, 0)
+    };
+    let enrollments = chain(bench, &stream(bench.caller, vec![sender]), &[], |batch| {
+        (batch * ENROLLMENTS..).take(ENROLLMENTS).map(enrolling).collect()
+    })?;
+
+    // The prefix is stated once and expands to a long ID in each entry. The slot of the unknown thing stays warm.
+    let long_id = entry(Device::Instance { fleet, id: "x".repeat(THING_ID_BYTES_MAX), enroll: Vec::new() }, 0);
+    let long_ids = |_| vec![long_id.clone(); BATCH_MESSAGES_MAX];
+    let rejected = chain(bench, &stream(Address::with_last_byte(1), vec![sender]), &[], long_ids)?;
+    let mut stale = chain(bench, &stream(Address::with_last_byte(2), vec![sender]), &[], long_ids)?;
+    stale.remove(0);
+    let mut large = chain(bench, &stream(Address::with_last_byte(3), vec![sender]), &[], |_| {
+        vec![entry(Device::Thing(B256::ZERO), 400); BATCH_MESSAGES_MAX]
+    })?;
+    large.remove(0);
+
+    let keys = (1..REQUEST_GATEWAYS_MAX).map(|number| PrivateKeySigner::from_bytes(&U256::from(number).into()));
+    let keys = keys.collect::<Result<Vec<_>, _>>()?;
+    let gateways = keys.iter().map(PrivateKeySigner::address).chain([sender]).collect();
+    let quorum = Stream { is_quorum: true, ..stream(Address::ZERO, gateways) };
+    let confirmed = chain(bench, &quorum, &keys, long_ids)?;
+    Ok(vec![
+        case("128 enrollments, 16 KB of braces", StorageLoop::Fill).calls(1, enrollments),
+        case("256 unknown long IDs", StorageLoop::Load).calls(1, rejected),
+        case("stale, 256 long IDs", StorageLoop::Load).calls(1, stale),
+        case("stale, 110 KB of zeros", StorageLoop::Load).calls(1, large),
+        case("63 confirmations", StorageLoop::Load).calls(1, confirmed),
+    ])
+}

@@ -1,0 +1,155 @@
+//! Follows unsigned messages through failover, a missing quorum and fee caps, with a real node and broker.
+use alloy_primitives::{Address, B256, U256};
+use pervade_tests::gateway::{
+    AlarmProbe, BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until,
+};
+use serde_json::{Value, json};
+use std::path::Path;
+
+alloy_sol_types::sol! {
+    function alarms() external view returns (uint256);
+}
+
+const ADD: &str = "thing add urn:example:t --mqtt BROKER/t --mapping models/climate/json-sensor.mapping.json";
+
+/// A thing on the topic `t` whose gateways are separate processes.
+struct Deployment {
+    testbed: CliTestbed,
+    gateways: Vec<GatewayProcess>,
+    thing: B256,
+    model: B256,
+}
+
+impl Deployment {
+    async fn start(dir: &Path, count: u32, trust_level: &str) -> eyre::Result<Self> {
+        let testbed = CliTestbed::start(dir, BrokerProtocol::Mqtt).await?;
+        let (config, mut gateways) = (allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()), Vec::new());
+        for index in 0..count {
+            gateways.push(
+                GatewayProcess::start(&dir.join(index.to_string()), index, testbed.node.rpc.url(), &config).await?,
+            );
+        }
+        // A retained message shows when each gateway has subscribed.
+        let mut retain = std::process::Command::new("mosquitto_pub");
+        retain.args(["-h", "127.0.0.1", "-p", &testbed.broker.port().to_string(), "-q", "1", "-t", "t", "-r"]);
+        assert!(retain.args(["-m", r#"{"temperature":0}"#]).status()?.success());
+        let accounts: String = (0..count).map(|index| format!(" --gateway {}", gateway_key(index).address())).collect();
+        let added = testbed.run(&format!("{ADD} --min-trust {trust_level}{accounts}"))?;
+        let deployment =
+            Self { testbed, gateways, thing: printed_id(&added, "thing")?, model: printed_id(&added, "model")? };
+        for gateway in &deployment.gateways {
+            let url = format!("http://127.0.0.1:{}/metrics", gateway.metrics_port());
+            let is_settled = async || Ok(reqwest::get(&url).await?.text().await?.contains(r#"outcome="published""#));
+            wait_until("the retained message", is_settled).await?;
+        }
+        Ok(deployment)
+    }
+
+    /// Waits until the chain has `count` temperatures and all journals are empty, so that no more can follow.
+    async fn settled_values(&self, count: usize) -> eyre::Result<Vec<i64>> {
+        wait_until("the messages", async || Ok(values(&self.testbed, self.thing).await?.len() >= count)).await?;
+        for gateway in &self.gateways {
+            let head = self.testbed.node.rpc.call("eth_blockNumber", json!([])).await?;
+            let head = serde_json::from_value::<U256>(head)?.to::<u64>();
+            // A gateway that has just started needs a moment to connect to the broker.
+            let is_done = |status: Value| status["messages"] == 0 && status["head"].as_u64() > Some(head + 5);
+            wait_until("an empty journal", async || Ok(is_done(gateway.status().await?))).await?;
+        }
+        values(&self.testbed, self.thing).await
+    }
+
+    async fn transactions(&self, gateway: usize) -> eyre::Result<Value> {
+        let account = gateway_key(gateway as u32).address();
+        Ok(self.testbed.node.rpc.call("eth_getTransactionCount", json!([account, "latest"])).await?)
+    }
+
+    async fn leader(&self) -> eyre::Result<usize> {
+        let leader: Address = serde_json::from_value(self.gateways[0].status().await?["streams"][0]["leader"].clone())?;
+        Ok((0..self.gateways.len()).find(|index| gateway_key(*index as u32).address() == leader).unwrap())
+    }
+}
+
+async fn send(testbed: &CliTestbed, degrees: &[i64]) -> eyre::Result<()> {
+    let payload = |degrees| json!({ "temperature": degrees }).to_string().into_bytes();
+    testbed.broker.publish("t", degrees.iter().map(payload).collect()).await
+}
+
+async fn values(testbed: &CliTestbed, thing: B256) -> eyre::Result<Vec<i64>> {
+    let entries = testbed.temperatures(thing).await?;
+    Ok(entries.iter().filter_map(|entry| Some(entry["observation"]["value"].as_f64()? as i64)).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fallback_gateway_adds_no_alarm_after_a_burst_and_takes_over_without_loss() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut deployment = Deployment::start(dir.path(), 2, "gateway").await?;
+    let probe = AlarmProbe {
+        thing: deployment.thing,
+        model: deployment.model,
+        topic: "t",
+        hot_payload: r#"{"temperature":35}"#,
+    };
+    let (alarm, ..) = deployment.testbed.alarm("urn:example:t", probe).await?;
+    let (leader, client) = (deployment.leader().await?, deployment.testbed.client().await?);
+    let before = deployment.transactions(1 - leader).await?;
+    let (burst, mut expected) = ([4, 4, 35, 35, 35, 4].repeat(5), vec![0, 35]);
+    for (is_killed, alarms) in [(false, 6), (true, 11)] {
+        if is_killed {
+            deployment.gateways[leader].kill()?;
+        }
+        send(&deployment.testbed, &burst).await?;
+        expected.extend(&burst);
+        if is_killed {
+            wait_until("the takeover", async || Ok(values(&deployment.testbed, deployment.thing).await? == expected))
+                .await?;
+            deployment.gateways[leader].restart().await?;
+        }
+        assert_eq!(deployment.settled_values(expected.len()).await?, expected);
+        assert_eq!(client.view(alarm, &alarmsCall {}).await?, U256::from(alarms));
+        assert_eq!(deployment.transactions(1 - leader).await? == before, !is_killed, "only the leader pays");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backlog_without_a_quorum_is_shown_and_confirmed_when_gateways_return() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut deployment = Deployment::start(dir.path(), 4, "quorum").await?;
+    let leader = deployment.leader().await?;
+    let (before, away) = (deployment.transactions(leader).await?, [(leader + 1) % 4, (leader + 2) % 4]);
+    away.iter().try_for_each(|index| deployment.gateways[*index].kill())?;
+    let backlog = [1, 2, 1, 1, 2].repeat(6);
+    send(&deployment.testbed, &backlog).await?;
+    let stream = async || eyre::Ok(deployment.gateways[leader].status().await?["streams"][0].clone());
+    wait_until("the report", async || Ok(stream().await?["heldBack"] == "quorum")).await?;
+    assert_eq!((stream().await?["unconfirmed"].clone(), deployment.transactions(leader).await?), (json!(30), before));
+    for index in away {
+        deployment.gateways[index].restart().await?;
+    }
+    assert_eq!(deployment.settled_values(31).await?[1..], backlog);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batches_shrink_under_the_fee_cap_of_the_node_and_pay_no_tip() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let thing = printed_id(&testbed.run(ADD)?, "thing")?;
+    testbed.publish_until_observed(thing, "t", r#"{"temperature":0}"#).await?;
+    // The base fee is a million wei, so this pays for 400,000 gas and then for 10,000.
+    testbed.restart_with(&["--rpc.txfeecap", "0.0000004"]).await?;
+    let burst: Vec<i64> = (1..=60).collect();
+    send(&testbed, &burst).await?;
+    wait_until("the burst", async || Ok(values(&testbed, thing).await?.ends_with(&burst))).await?;
+    let last = testbed.temperatures(thing).await?.pop().unwrap();
+    let transaction = testbed.node.rpc.call("eth_getTransactionByHash", json!([last["transactionHash"]])).await?;
+    assert_eq!(transaction["maxPriorityFeePerGas"], "0x0");
+    testbed.restart_with(&["--rpc.txfeecap", "0.00000001"]).await?;
+    send(&testbed, &[61]).await?;
+    let stream =
+        async || eyre::Ok(testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?["streams"][0].clone());
+    wait_until("the report", async || Ok(stream().await?["heldBack"] == "price")).await?;
+    assert!(stream().await?["problem"].as_str().unwrap().contains("--rpc.txfeecap"));
+    testbed.restart().await?;
+    wait_until("the last message", async || Ok(values(&testbed, thing).await?.ends_with(&[59, 60, 61]))).await
+}
