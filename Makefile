@@ -19,15 +19,15 @@ devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 854
 dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev
 
-# One or more of: shipping, tracking, delivery, manufacturing. The default is all of them.
+# One or more of: shipping, tracking, delivery, manufacturing, cold-chain. The default is all of them.
 STORY ?=
-demo: ## Run the paper's use cases on four validators, with real brokers and simulated devices
+demo: ## Run the paper's use cases and a cold-chain pilot on four validators, with real brokers and simulated devices
 	scripts/install-deps.sh --tests
 	cargo build --release --package pervade-cli --package pervade-demo
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-delivery test-triggers test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
+.PHONY: test test-slow test-upgrade test-delivery test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
 test: test-deps build ## Run the fast tests
 ifeq ($(NEXTEST),yes)
 	cargo nextest run --workspace
@@ -51,8 +51,18 @@ test-delivery: test-deps ## Check that messages reach the chain once and in orde
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
 
+test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
+	tests/sinks/run.sh $(TARGET_DIR)/debug/pervade
+
+KILLS ?= 100
+test-sink-kills: test-deps build ## Check the sinks' guarantees while they, the node and their targets are killed: KILLS=100 SEED=N
+	tests/sinks/run.sh $(TARGET_DIR)/debug/pervade kills --kills $(KILLS) $(if $(SEED),--seed $(SEED))
+
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
 	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test trigger_model -- slow_ --nocapture
+
+test-upgrade: test-deps build ## Take four validators under load to the next protocol version, and sync nodes across it
+	cargo test --workspace --test upgrade -- --nocapture
 
 # The Debian releases to test on.
 RELEASES ?= bookworm trixie
@@ -99,6 +109,10 @@ browser: build ## Test the explorer in Chromium against four validators
 	PERVADE_BIN=$(abspath $(TARGET_DIR))/debug/pervade PICTURES=$(abspath $(PICTURES)) \
 		$(TARGET_DIR)/debug/demo --port 0 shipping tracking --then node tests/clients/browser.mjs
 
+screenshots: ## Replace the pictures in docs/pictures with new ones from the browser tests
+	mkdir -p $(TARGET_DIR)/pictures && $(MAKE) --no-print-directory browser PICTURES=$(TARGET_DIR)/pictures
+	for picture in docs/pictures/*.webp; do cp $(TARGET_DIR)/pictures/$$(basename $$picture) $$picture; done
+
 conformance: ## Run the Ethereum conformance tests: make conformance FIXTURES=DIR
 	@[ -n "$(FIXTURES)" ] || { echo "specify the fixture directory: make conformance FIXTURES=DIR"; exit 1; }
 	cargo run --release --package pervade-tests --bin ef-tests -- $(FIXTURES)
@@ -111,9 +125,15 @@ conformance-iot: ## Run third-party test suites for IoT formats: make conformanc
 # A comma-separated list of: transfers, erc20, fresh-slots, reads, traces.
 WORKLOADS ?= transfers,erc20
 RUNS ?= 5
-BENCHES = components compare cluster gateway client scheduled gas explorer fleet
-.PHONY: bench bench-build bench-fleet-soak $(BENCHES:%=bench-%)
-bench: bench-build ## Run all benchmarks
+BENCHES = scaling components compare cluster gateway client scheduled gas explorer fleet
+.PHONY: bench bench-all bench-build bench-sink bench-fleet-soak $(BENCHES:%=bench-%)
+# An older `pervade` binary to compare with, and further options of `bench speed`.
+BASELINE ?=
+BENCH_OPTIONS ?=
+bench: bench-build ## Check the speed targets against anvil and an older binary: make bench BASELINE=FILE
+	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/release/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
+
+bench-all: bench-build ## Run all other benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
 	for part in $(BENCHES); do \
 		$(MAKE) --no-print-directory bench-$$part 2>&1 | tee $(TARGET_DIR)/bench/$$part.txt || failed="$$failed $$part"; \
@@ -123,6 +143,9 @@ bench: bench-build ## Run all benchmarks
 
 bench-build: deps
 	cargo build --release --package pervade-cli --package pervade-tests --bins
+
+bench-scaling: bench-build ## Measure blocks with 4 to 32 validators, at round-trip times of 1 to 150 ms
+	$(TARGET_DIR)/release/bench scaling
 
 bench-components: bench-build ## Measure sender recovery, execution, state root and commit
 	$(TARGET_DIR)/release/bench components
@@ -145,16 +168,18 @@ bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls wait
 bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/release/gateway throughput
 
-# An older `pervade` binary to compare with, and the duration of the soak test.
-BASELINE ?=
+# The duration of the soak test.
 MINUTES ?= 30
 bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
 	$(TARGET_DIR)/release/bench fleet $(BASELINE:%=--baseline %)
 
+bench-sink: test-deps release ## Compare the PostgreSQL sink with a script on BASELINE, the binary of commit 5ae3473
+	tests/sinks/run.sh $(TARGET_DIR)/release/pervade bench $(BASELINE:%=--baseline %)
+
 bench-fleet-soak: bench-build ## Run 100,000 devices for MINUTES, and check backlog, fees, memory and state growth
 	$(TARGET_DIR)/release/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
 
-bench-explorer: test-deps bench-build ## Measure the explorer with 10,000 things and 1,000,000 readings
+bench-explorer: test-deps bench-build ## Measure the explorer with 100,000 things and 1,200,000 readings
 	tests/clients/run.sh --install
 	$(TARGET_DIR)/release/bench explorer -- node tests/clients/explorer_load.mjs
 
@@ -162,7 +187,7 @@ bench-client: deps ## Measure the code size, heap and stack of the C SDK
 	sdk/c/check.sh
 
 ##@ Building
-.PHONY: build release dist deps test-deps format lint tidy audit findings contracts explorer packages reference help
+.PHONY: build release dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help
 # Includes the tests, because a different set of targets would rebuild the dependencies with different features.
 build: deps ## Build all binaries and tests
 	cargo build --workspace --all-targets
@@ -173,6 +198,11 @@ release: deps ## Build the release binary
 dist: release ## Build the tarball, Debian package, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist
 	@scripts/dist.sh
+
+# The SDKs to package.
+SDKS ?= rust javascript python
+sdk-packages: test-deps build ## Package the SDKs into target/sdk-packages, install each package and run its example
+	scripts/sdk-packages.sh $(TARGET_DIR)/debug/pervade $(SDKS)
 
 deps: ## Install missing build dependencies with apt
 	@scripts/install-deps.sh
@@ -197,8 +227,14 @@ tidy:
 audit: ## Check the licenses, sources and advisories of dependencies
 	scripts/audit.sh
 
-reference: deps ## Regenerate openrpc.json and the tables in docs/reference/json-rpc.md
-	REWRITE=1 cargo test --workspace --test server reference::
+reference: deps ## Regenerate openrpc.json, and the tables in the reference and the specification
+	REWRITE=1 cargo test --workspace --test frozen --test server --test bindings reference::
+
+replay-record: deps ## Record all unreleased segments of the replay chains again
+	REPLAY=record cargo test --workspace --test replay -- --exact released_files_are_unchanged --nocapture
+
+replay-release: deps ## Mark all recorded segments of the replay chains as released, which makes them permanent
+	REPLAY=release cargo test --workspace --test replay -- --exact released_files_are_unchanged
 
 findings: ## Regenerate findings/README.md
 	scripts/index-findings.py

@@ -4,7 +4,7 @@ pragma solidity ^0.8.24;
 import {IPrecompile} from "./IPrecompile.sol";
 
 /// @title Governance, the precompile at 0x0000000000000000000000000000000000007104
-/// @notice Lets validators vote on members, the validator set, the chain's gateways, parameters, permissions and forks. A proposal
+/// @notice Lets validators vote on members, the validator set, the chain's gateways, parameters, permissions and upgrades. A proposal
 /// is enacted as soon as more than two thirds of the current voting power supports it. If that happens in block N, the change takes
 /// effect in block N+2.
 interface IGovernance is IPrecompile {
@@ -21,7 +21,11 @@ interface IGovernance is IPrecompile {
     /// @param nodes The Ed25519 public keys of the member's nodes, which a closed network accepts as peers.
     struct Member { uint32 id; string name; address admin; uint8 permissions; bool expelled; address[] accounts; bytes32[] nodes; }
 
-    enum Action { SetValidator, SetGateway, SetParameter, SetPermission, ScheduleFork, AdmitMember, ExpelMember }
+    enum Action { SetValidator, SetGateway, SetParameter, SetPermission, ScheduleFork, AdmitMember, ExpelMember, ScheduleUpgrade, CancelUpgrade }
+
+    /// @notice The validators that must support a protocol version before it is activated: all of them, or those with more than two
+    /// thirds of the voting power.
+    enum Readiness { AllValidators, TwoThirds }
 
     /// @notice The status of a proposal. Waiting: it has passed, but too much voting power would change in one block, so a later
     /// block enacts it.
@@ -67,7 +71,7 @@ interface IGovernance is IPrecompile {
         ForkInGenesis,
         /// The fork is already active.
         ForkActive,
-        /// The fork time is too soon for operators to prepare.
+        /// The time is too soon for operators to prepare.
         ForkTooSoon,
         /// A member's name has 1 to 31 lowercase letters, digits, hyphens and dots.
         InvalidMemberName,
@@ -80,7 +84,11 @@ interface IGovernance is IPrecompile {
         /// No member has this name, or it is already expelled.
         NotMember,
         /// One of the member's accounts is a validator; remove the validator first.
-        MemberHasValidator
+        MemberHasValidator,
+        /// Only the version that follows the active one can be scheduled.
+        NotNextVersion,
+        /// No upgrade is scheduled.
+        NoUpgradeScheduled
     }
 
     event Proposed(uint256 indexed proposalId, address indexed proposer, Action action, bytes arguments);
@@ -134,7 +142,8 @@ interface IGovernance is IPrecompile {
     /// SetGateway (address account, bool enabled); SetParameter (bytes32 name, uint256 value);
     /// SetPermission (address account, uint8 permissions); ScheduleFork (string name, uint64 time);
     /// AdmitMember (string name, address admin, uint8 permissions, bytes32[] nodes), which replaces the admin and permissions of an
-    /// existing member, adds to its nodes while there is room, and reinstates it if it was expelled; ExpelMember (string name).
+    /// existing member, adds to its nodes while there is room, and reinstates it if it was expelled; ExpelMember (string name);
+    /// ScheduleUpgrade (uint16 version, uint64 time, Readiness readiness), which replaces a scheduled upgrade; CancelUpgrade ().
     /// @param expiry The last time at which votes are accepted, in Unix seconds.
     function propose(Action action, bytes calldata arguments, uint64 expiry) external returns (uint256 proposalId);
     /// @notice Casts a vote. Each validator account votes once. A proposal that adds a new consensus key also needs that key's
@@ -148,6 +157,17 @@ interface IGovernance is IPrecompile {
     /// @notice Returns a page of proposal IDs. `next` is the cursor of the next page, or 0 on the last page.
     /// @param cursor The ID of the first proposal to return, or 0 for the first page.
     function proposals(uint256 cursor, uint256 limit) external view returns (uint256[] memory proposalIds, uint256 next);
+
+    /// @return version The protocol version of the current block.
+    /// @return firstBlock The first block with this version.
+    /// @return time The timestamp of the block that activated it, or 0 for version 1.
+    function protocolVersion() external view returns (uint16 version, uint64 firstBlock, uint64 time);
+    /// @notice Returns the upgrade that has passed its vote. The first block that starts at or after `time` with enough ready
+    /// validators activates it for the next block.
+    /// @return version The version to activate, or 0 if no upgrade is scheduled.
+    function scheduledUpgrade() external view returns (uint16 version, uint64 time, Readiness readiness);
+    /// @return The highest protocol version that the validator's node has last announced in a header, or 1 if it has announced none.
+    function supportedVersion(address validator) external view returns (uint16);
 
     /// @return The number of members, including expelled ones. Their IDs run from 1 to this number.
     function memberCount() external view returns (uint32);

@@ -446,7 +446,7 @@ interface IThings is IPrecompile {
     /// A stream comprises the things that have the same owner, gateways and minimum trust level (Gateway or Quorum). Each batch names
     /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
     /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
-    /// @param batch The encoded batch, as specified in docs/reference/protocol.md.
+    /// @param batch The encoded batch, as specified in docs/specification/things.md.
     /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the
     /// minimum trust level is Quorum, they and the caller must be more than two thirds of the gateways.
     /// @return accepted A bitmap in which bit i is set if entry i was published.

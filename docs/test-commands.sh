@@ -5,18 +5,24 @@
 #
 # PERVADE is the binary (default: target/debug/pervade). FILE selects a document (default: all).
 #
-# The ports 8545 (node) and 1883 (mosquitto) in the documents are replaced with free ports. The blocks can use the
-# repository's `contracts` directory and the tools that tests/clients/run.sh installs: npm packages, Foundry and
-# web3.py.
+# The ports 8545 (node), 8090 (webhooks), 1883 (mosquitto) and 1884 in the documents are replaced with free ports.
+# The blocks can use the repository's `contracts` and `tests` directories and the tools that tests/clients/run.sh installs: npm
+# packages, Foundry and web3.py. A document that mentions localhost:5432 or localhost:9092 gets PostgreSQL or a mock
+# Kafka cluster with the topic `pervade`.
+#
+# Each line of a `text,expect` block must occur in the output of the block before it. A `sh,test,port=N` block keeps
+# running, and the next block starts when it listens on that port. A document that has one for the port 8545 starts its
+# own network. It gets the default ports, and its working directory carries over from block to block.
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 binary=$(realpath "${1:-$root/target/debug/pervade}")
 work=$(mktemp -d)
-node= broker=
+node= broker= servers=
 stop_node() {
     for process in $node $broker; do kill "$process" 2>/dev/null && wait "$process" 2>/dev/null || true; done
-    node= broker=
+    for group in $servers; do kill -- "-$group" 2>/dev/null && wait "$group" 2>/dev/null || true; done
+    node= broker= servers=
 }
 trap 'stop_node; rm -rf "$work"' EXIT
 mkdir "$work/bin"
@@ -31,7 +37,8 @@ free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1
 start_node() {
     mosquitto -p "$2" >"$work/broker.log" 2>&1 &
     broker=$!
-    pervade node --dev --dev.period 0 --http.port "$1" --ws.port "$1" --gateway.allow "mqtt://127.0.0.1:$2" >"$work/node.log" 2>&1 &
+    pervade node --dev --dev.period 0 --http.port "$1" --ws.port "$1" --gateway.webhooks "127.0.0.1:$webhook_port" \
+        --gateway.allow "mqtt://127.0.0.1:$2,modbus+tcp://localhost:5020,opc.tcp://localhost:4840" >"$work/node.log" 2>&1 &
     node=$!
     for _ in $(seq 100); do
         curl -sf "http://127.0.0.1:$1/ready" >/dev/null && return
@@ -41,33 +48,86 @@ start_node() {
     echo "the node did not start:" && cat "$work/node.log" && exit 1
 }
 
+is_listening() { (exec 3<> "/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+
+# serve PORT: runs the current block in the background until the document ends.
+serve() {
+    ! is_listening "$1" || { echo "port $1 is in use; stop the program that listens on it"; return 1; }
+    cp "$script" "$directory/server-$1.sh"
+    setsid bash -euo pipefail "$directory/server-$1.sh" >"$directory/server-$1.log" 2>&1 &
+    servers="$servers $!"
+    for _ in $(seq 600); do
+        is_listening "$1" && return
+        kill -0 "$!" 2>/dev/null || break
+        sleep 0.1
+    done
+    cat "$directory/server-$1.log"
+    return 1
+}
+
+# start_target FILE KIND PORT: if the document mentions the port, starts the target of a sink and adds its address to $targets.
+start_target() {
+    grep -q "localhost:$3" "$1" && ! grep -q "^\`\`\`sh,test,port=$3" "$1" || return 0
+    setsid "$venv/bin/python" "$root/tests/sinks/servers.py" "$2" "$directory/$2.address" &
+    servers="$servers $!"
+    until [ -s "$directory/$2.address" ]; do kill -0 "$!"; sleep 0.1; done
+    targets="$targets s/localhost:$3/$(cat "$directory/$2.address")/g;"
+}
+
+# run_block FILE INDEX: runs the current block, and checks its output.
+run_block() {
+    local listens line
+    listens=$(grep '^```sh,test' "$1" | sed -n "$2s/.*,port=//p")
+    if [ -n "$listens" ]; then
+        serve "$listens"
+        return
+    fi
+    [ -z "$own_network" ] || echo "pwd > '$directory/cwd'" >>"$script"
+    # Such a document also brings its own compiler.
+    env ${own_network:+--unset FOUNDRY_SOLC} bash -euo pipefail "$script" || return 1
+    while IFS= read -r line; do
+        grep -qF -- "$line" "$directory/output" || { echo "missing in the output: $line"; return 1; }
+    done < <(awk -v want="$2" '/^```sh,test/ { seen++ } /^```/ { inside = /^```text,expect/ && seen == want; next } inside' "$1")
+}
+
 documents=("${@:2}")
 [ "${#documents[@]}" -gt 0 ] ||
     mapfile -t documents < <(echo "$root/README.md" && find "$root/docs" "$root/sdk" -name node_modules -prune -o -name '*.md' -print | sort)
-failed=0 blocks=0
+failed=0 blocks=0 started_in=$PWD
 for file in "${documents[@]}"; do
     file=$(realpath "$file")
     grep -q '^```sh,test' "$file" || continue
-    port=$(free_port) broker_port=$(free_port)
-    start_node "$port" "$broker_port"
+    port=$(free_port) broker_port=$(free_port) webhook_port=$(free_port) spare_port=$(free_port)
+    own_network=$(grep -x '```sh,test,port=8545' "$file" || true)
+    if [ -n "$own_network" ]; then
+        port=8545 broker_port=1883 webhook_port=8090
+        is_listening 1883 || { mosquitto -p 1883 >"$work/broker.log" 2>&1 & broker=$!; }
+    else
+        start_node "$port" "$broker_port"
+    fi
     export PERVADE_RPC=http://127.0.0.1:$port
     directory=$(mktemp -d -p "$work")
     ln -s "$root/contracts" "$directory/contracts"
+    ln -s "$root/tests" "$directory/tests"
     ln -s "$root/tests/clients/node_modules" "$directory/node_modules"
-    script="$directory/block.sh"
+    script="$directory/block.sh" targets=
+    start_target "$file" postgres 5432
+    start_target "$file" kafka 9092
     count=$(grep -c '^```sh,test' "$file")
     for index in $(seq "$count"); do
         blocks=$((blocks + 1))
         awk -v want="$index" '/^```sh,test/ { seen++; inside = (seen == want); next } /^```/ { inside = 0 } inside' "$file" |
-            sed "s/localhost:8545/127.0.0.1:$port/g; s/localhost:1883/127.0.0.1:$broker_port/g; s/-p 1883/-p $broker_port/g" >"$script"
+            sed "$targets s/localhost:8545/127.0.0.1:$port/g; s/\b1884\b/$spare_port/g; s/localhost:8090/127.0.0.1:$webhook_port/g; s/localhost:1883/127.0.0.1:$broker_port/g; s/-p 1883/-p $broker_port/g" >"$script"
         started=$SECONDS
-        if (cd "$directory" && bash -euo pipefail "$script" >"$directory/output" 2>&1); then
+        cd "$(cat "$directory/cwd" 2>/dev/null || echo "$directory")"
+        if run_block "$file" "$index" >"$directory/output" 2>&1; then
             echo "ok      ${file#"$root"/} block $index, $((SECONDS - started)) s"
         else
             failed=$((failed + 1))
             echo "FAILED  ${file#"$root"/} block $index" && cat "$script" "$directory/output"
         fi
     done
+    cd "$started_in"
     stop_node
 done
 echo "$blocks blocks run, $failed failed, $SECONDS s"

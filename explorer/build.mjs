@@ -1,5 +1,6 @@
 // Builds the explorer into ../rpc/explorer, which is embedded in the node binary.
 //   node build.mjs            Build the explorer.
+//   node build.mjs DIRECTORY  Build it into another directory, which leaves the node binary alone.
 //   node build.mjs --check    Build into a temporary directory and fail if ../rpc/explorer is out of date.
 import { build } from "esbuild";
 import { readFileSync } from "node:fs";
@@ -37,6 +38,20 @@ const solidity = {
   },
 };
 
+/** An esbuild plugin that resolves `import models from "bundled-models"` to the models in contracts/models. */
+const models = {
+  name: "models",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^bundled-models$/ }, ({ path }) => ({ path, namespace: "models" }));
+    onLoad({ filter: /./, namespace: "models" }, async () => {
+      const directory = resolve(here, "../contracts/models");
+      const names = (await readdir(directory, { withFileTypes: true })).filter((entry) => entry.isDirectory()).map(({ name }) => name).sort();
+      const all = names.map((name) => JSON.parse(readFileSync(join(directory, name, "model.json"), "utf8")));
+      return { contents: JSON.stringify(all, (key, value) => (key === "description" ? undefined : value)), loader: "json" };
+    });
+  },
+};
+
 async function buildInto(directory) {
   await mkdir(directory, { recursive: true });
   const { metafile } = await build({
@@ -52,7 +67,7 @@ async function buildInto(directory) {
     // The license texts are collected in packages.json.
     legalComments: "none",
     metafile: true,
-    plugins: [solidity],
+    plugins: [solidity, models],
     logLevel: "warning",
   });
   await writeFile(join(directory, "index.html"), await readFile(join(here, "src/index.html")));
@@ -97,7 +112,7 @@ async function compare(built) {
 }
 
 const checkOnly = process.argv.includes("--check");
-const directory = checkOnly ? await mkdtemp(join(tmpdir(), "pervade-explorer-")) : published;
+const directory = checkOnly ? await mkdtemp(join(tmpdir(), "pervade-explorer-")) : resolve(process.argv[2] ?? published);
 try {
   await buildInto(directory);
   let bytes = 0;

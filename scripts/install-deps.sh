@@ -67,6 +67,11 @@ starts() {
   [ "$status" -lt 126 ]
 }
 
+# Debian keeps the server's programs outside the PATH.
+postgresql() {
+  starts psql --version && { compgen -G '/usr/lib/postgresql/*/bin/initdb' || [ -x /usr/bin/initdb ]; }
+}
+
 # RabbitMQ's own commands would leave the Erlang port mapper running.
 rabbitmq() {
   [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] && erl -noshell -s erlang halt
@@ -122,6 +127,10 @@ try_all() {
   need faketime faketime libfaketime libfaketime starts faketime --version
   # Tests the alert rules.
   need Prometheus prometheus golang-github-prometheus prometheus starts promtool --version
+  # The target of the PostgreSQL sink, its certificate, and the Kafka consumer of the guide.
+  need PostgreSQL postgresql postgresql-server postgresql postgresql
+  need OpenSSL openssl openssl openssl starts openssl version
+  need kcat kcat kcat kcat starts kcat -V
   need RabbitMQ rabbitmq-server rabbitmq-server rabbitmq rabbitmq
 }
 

@@ -1,9 +1,6 @@
 //! Parses and verifies COSE_Sign1 and COSE_Sign messages (RFC 9052, 4).
 use crate::{
-    Algorithm, AttestationError, Meter, PublicKey, Work, cbor,
-    error::limit,
-    headers::Headers,
-    limits::{SIGNATURES_MAX, TOKEN_BYTES_MAX},
+    Algorithm, AttestationError, Meter, PublicKey, Work, cbor, error::limit, headers::Headers, limits::SIGNATURES_MAX,
     signature::Signature,
 };
 use coset::cbor::Value;
@@ -211,7 +208,7 @@ fn first_valid<T>(
 }
 
 fn decode(bytes: &[u8], meter: &mut dyn Meter) -> Result<Value, AttestationError> {
-    limit("bytes in a COSE message", bytes.len(), TOKEN_BYTES_MAX)?;
+    limit("bytes in a COSE message", bytes.len(), meter.limits().token_bytes_max)?;
     meter.spend(Work::Decode { bytes: bytes.len() })?;
     cbor::decode("COSE message", bytes)
 }

@@ -10,11 +10,7 @@
 //!
 //! The root hash commits to every size in the tree, so a skipped block cannot shift the bytes that are returned. Each
 //! visited block must have the size that its parent declares.
-use crate::{
-    AttestationError, Codec, ContentId, DagPbNode, Meter, UnixFsKind,
-    error::limit,
-    limits::{BLOCK_BYTES_MAX, BLOCKS_MAX, FILE_DEPTH_MAX},
-};
+use crate::{AttestationError, Codec, ContentId, DagPbNode, Meter, UnixFsKind, error::limit};
 use std::ops::Range;
 
 /// Verifies and returns `length` bytes at `offset` of the file `id`. A `length` of 0 reads to the end of the file.
@@ -48,6 +44,7 @@ pub fn read_file<'a>(
     source: &mut dyn FnMut(&ContentId) -> Option<&'a [u8]>,
     meter: &mut dyn Meter,
 ) -> Result<Vec<u8>, AttestationError> {
+    let depth_max = meter.limits().file_depth_max;
     let mut reader = RangeReader { source, meter, blocks: 0, read: Vec::new() };
     let root = reader.part(id)?;
     let size_bytes = root.size;
@@ -56,7 +53,7 @@ pub fn read_file<'a>(
         Some(end) if end <= size_bytes && offset <= end => offset..end,
         _ => return Err(AttestationError::Range { size_bytes }),
     };
-    reader.walk(&root, 0, &range, FILE_DEPTH_MAX)?;
+    reader.walk(&root, 0, &range, depth_max)?;
     Ok(reader.read)
 }
 
@@ -79,9 +76,9 @@ struct FilePart<'a> {
 impl<'a> RangeReader<'_, 'a> {
     fn fetch(&mut self, id: &ContentId) -> Result<&'a [u8], AttestationError> {
         self.blocks = self.blocks.saturating_add(1);
-        limit("blocks in a range proof", self.blocks, BLOCKS_MAX)?;
+        limit("blocks in a range proof", self.blocks, self.meter.limits().blocks_max)?;
         let block = (self.source)(id).ok_or(AttestationError::BlockMissing)?;
-        limit("bytes in a block", block.len(), BLOCK_BYTES_MAX)?;
+        limit("bytes in a block", block.len(), self.meter.limits().block_bytes_max)?;
         id.check(block, self.meter)?;
         Ok(block)
     }

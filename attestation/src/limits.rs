@@ -1,21 +1,14 @@
-//! Input size limits. They determine which inputs are valid, so they are part of consensus.
+//! The input size limits that are the same in every protocol version.
+//! The others come from [`Meter::limits`](crate::Meter::limits).
+use pervade_rules::Rules;
 
-/// The maximum size of a COSE message, in bytes. It equals the maximum Contract Database value, so that a token can be
-/// stored.
-pub const TOKEN_BYTES_MAX: usize = 24 * 1024;
 /// The maximum number of signatures in a COSE_Sign message. Each one may be verified against every issuer key of a
 /// policy.
-pub const SIGNATURES_MAX: usize = POLICY_ISSUERS_MAX;
+pub const SIGNATURES_MAX: usize = Rules::V1.attestation.policy_issuers_max;
 /// The maximum size of a COSE_Key, in bytes. It allows for two coordinates, a key ID and some ignored parameters.
 pub const KEY_BYTES_MAX: usize = 512;
-/// The maximum size of an attestation policy, in bytes.
-pub const POLICY_BYTES_MAX: usize = 8 * 1024;
-/// The maximum number of issuers in a policy. Each one may cost a signature verification.
-pub const POLICY_ISSUERS_MAX: usize = 16;
 /// The maximum number of debug statuses in a policy. Only five are defined.
 pub const POLICY_DEBUG_STATUSES_MAX: usize = 5;
-/// The maximum number of measurement digests in a policy.
-pub const POLICY_MEASUREMENTS_MAX: usize = 128;
 /// The maximum number of measurements in a token. Each one is compared with every digest of the policy.
 pub const TOKEN_MEASUREMENTS_MAX: usize = 64;
 /// The maximum number of nonces in a token. RFC 9711 allows more than one.
@@ -35,12 +28,6 @@ pub const TOKEN_AHEAD_S_MAX: u64 = 30;
 /// The maximum length of a binary or textual CID, in bytes. It fits a version, a codec and a 64-byte digest in the
 /// longest text encoding.
 pub const CONTENT_ID_BYTES_MAX: usize = 160;
-/// The maximum size of a file block, in bytes.
-pub const BLOCK_BYTES_MAX: usize = 32 * 1024;
-/// The maximum number of blocks visited to read one range of a file.
-pub const BLOCKS_MAX: usize = 1_024;
-/// The maximum depth of a file's tree. With the usual 174 links per node, four levels hold a terabyte.
-pub const FILE_DEPTH_MAX: usize = 8;
 
 /// The maximum size of a CAR header, in bytes.
 pub const CAR_HEADER_BYTES_MAX: usize = 32 * 1024;
@@ -48,8 +35,8 @@ pub const CAR_HEADER_BYTES_MAX: usize = 32 * 1024;
 pub const CAR_SECTION_BYTES_MAX: usize = 2 * 1024 * 1024 + CONTENT_ID_BYTES_MAX;
 
 const _: () = {
-    assert!(KEY_BYTES_MAX * POLICY_ISSUERS_MAX <= POLICY_BYTES_MAX);
-    assert!(POLICY_BYTES_MAX <= TOKEN_BYTES_MAX);
+    assert!(KEY_BYTES_MAX * Rules::V1.attestation.policy_issuers_max <= Rules::V1.attestation.policy_bytes_max);
+    assert!(Rules::V1.attestation.policy_bytes_max <= Rules::V1.attestation.token_bytes_max);
     assert!(NONCE_BYTES_MIN <= 32 && 32 <= NONCE_BYTES_MAX, "a 32-byte digest must be a valid nonce");
-    assert!(BLOCK_BYTES_MAX <= CAR_SECTION_BYTES_MAX);
+    assert!(Rules::V1.attestation.block_bytes_max <= CAR_SECTION_BYTES_MAX);
 };

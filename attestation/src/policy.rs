@@ -3,9 +3,7 @@ use crate::{
     AttestationError, Claims, DebugStatus, Meter, PublicKey, Work, cbor,
     cose::CoseMessage,
     error::limit,
-    limits::{
-        DIGEST_BYTES_MAX, POLICY_BYTES_MAX, POLICY_DEBUG_STATUSES_MAX, POLICY_ISSUERS_MAX, POLICY_MEASUREMENTS_MAX,
-    },
+    limits::{DIGEST_BYTES_MAX, POLICY_DEBUG_STATUSES_MAX},
 };
 use coset::cbor::Value;
 
@@ -68,7 +66,7 @@ impl Policy {
     /// # Errors
     /// Returns an error if the policy or one of its keys is malformed, a limit is exceeded, or the meter is exhausted.
     pub fn parse(encoded: &[u8], meter: &mut dyn Meter) -> Result<Self, AttestationError> {
-        limit("bytes in a policy", encoded.len(), POLICY_BYTES_MAX)?;
+        limit("bytes in a policy", encoded.len(), meter.limits().policy_bytes_max)?;
         meter.spend(Work::Decode { bytes: encoded.len() })?;
         let Value::Map(map) = cbor::decode("policy", encoded)? else {
             return Err(AttestationError::Policy { entry: 0, reason: "expected a map" });
@@ -83,7 +81,7 @@ impl Policy {
                         Some(cbor::unsigned(&value).ok_or(invalid_entry(AGE, "expected a whole number of seconds"))?)
                 }
                 Some(DEBUG) => policy.debug = Some(debug(&value)?),
-                Some(MEASUREMENTS) => policy.measurements = Some(measurements(value)?),
+                Some(MEASUREMENTS) => policy.measurements = Some(measurements(value, meter)?),
                 _ => return Err(AttestationError::Policy { entry: 0, reason: "unknown key; expected 1 to 4" }),
             }
         }
@@ -150,7 +148,7 @@ fn invalid_entry(entry: u64, reason: &'static str) -> AttestationError {
 
 fn issuers(value: Value, meter: &mut dyn Meter) -> Result<Vec<(PublicKey, Vec<u8>)>, AttestationError> {
     let keys = value.into_array().map_err(|_| invalid_entry(ISSUERS, "expected an array"))?;
-    limit("issuers in a policy", keys.len(), POLICY_ISSUERS_MAX)?;
+    limit("issuers in a policy", keys.len(), meter.limits().policy_issuers_max)?;
     let key = |value: Value| {
         meter.spend(Work::Key)?;
         match value {
@@ -174,9 +172,9 @@ fn debug(value: &Value) -> Result<DebugPolicy, AttestationError> {
     }
 }
 
-fn measurements(value: Value) -> Result<Vec<Vec<u8>>, AttestationError> {
+fn measurements(value: Value, meter: &dyn Meter) -> Result<Vec<Vec<u8>>, AttestationError> {
     let digests = value.into_array().map_err(|_| invalid_entry(MEASUREMENTS, "expected an array"))?;
-    limit("measurements in a policy", digests.len(), POLICY_MEASUREMENTS_MAX)?;
+    limit("measurements in a policy", digests.len(), meter.limits().policy_measurements_max)?;
     let digest = |value: Value| value.into_bytes().ok().filter(|digest| (1..=DIGEST_BYTES_MAX).contains(&digest.len()));
     digests
         .into_iter()

@@ -1,5 +1,5 @@
 //! Verifies data that is signed by one key, or by a quorum, from a known set.
-use crate::{AttestationError, Meter, PublicKey, Sign1, Work, cbor, error::limit, limits::TOKEN_BYTES_MAX};
+use crate::{AttestationError, Meter, PublicKey, Sign1, Work, cbor, error::limit};
 use coset::cbor::Value;
 
 /// Verifies that one of `keys` signed a COSE_Sign1 message and returns its payload.
@@ -21,7 +21,7 @@ pub fn verify_signed(keys: &[PublicKey], message: &[u8], meter: &mut dyn Meter) 
 /// Returns the same errors as [`verify_signed`]. Returns [`AttestationError::Message`] if the input is not an array,
 /// the payloads differ, or a key signed twice, and [`AttestationError::Signature`] if too few keys signed.
 pub fn verify_quorum(keys: &[PublicKey], messages: &[u8], meter: &mut dyn Meter) -> Result<Vec<u8>, AttestationError> {
-    limit("bytes in a quorum proof", messages.len(), TOKEN_BYTES_MAX)?;
+    limit("bytes in a quorum proof", messages.len(), meter.limits().token_bytes_max)?;
     meter.spend(Work::Decode { bytes: messages.len() })?;
     let Value::Array(messages) = cbor::decode("quorum proof", messages)? else {
         return Err(AttestationError::Message { reason: "expected an array of messages" });

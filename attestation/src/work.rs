@@ -1,6 +1,7 @@
 //! Metering: callers are charged for each operation before it is performed.
 use crate::KeyType;
 use aws_lc_rs::digest;
+use pervade_rules::{AttestationLimits, Rules};
 
 /// An operation that is about to be performed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +29,11 @@ pub trait Meter {
     /// # Errors
     /// Returns [`Exhausted`] if the budget is insufficient. The operation is then not performed.
     fn spend(&mut self, work: Work) -> Result<(), Exhausted>;
+
+    /// Returns the limits of the protocol version under which the work is done. The default is the newest version.
+    fn limits(&self) -> &'static AttestationLimits {
+        &Rules::LATEST.attestation
+    }
 }
 
 /// The error returned when a meter runs out of budget.

@@ -1,5 +1,5 @@
 //! Determines which fork rules apply to a block.
-use crate::{config_json::BLOB_SCHEDULES, error::FieldError, fork_table, params};
+use crate::{ProtocolVersion, config_json::BLOB_SCHEDULES, error::FieldError, fork_table, params, upgrades};
 use alloy_eips::{
     eip7594::MAX_BLOBS_PER_TX_FUSAKA,
     eip7840::{BLOB_BASE_COST, BlobParams},
@@ -82,9 +82,17 @@ pub struct BlockForks<'a> {
     pub timestamp: u64,
     /// Whether this is a proof-of-stake block (Paris rules or later).
     pub merged: bool,
+    /// The block's protocol version, which may activate forks that the genesis file does not.
+    pub version: ProtocolVersion,
 }
 
 impl BlockForks<'_> {
+    /// Returns the rules of the same block under another protocol version.
+    #[must_use]
+    pub fn with_version(self, version: ProtocolVersion) -> Self {
+        Self { version, ..self }
+    }
+
     /// Returns whether a fork's rules apply to the block.
     pub fn is_active(&self, fork: EthereumHardfork) -> bool {
         self.ethereum_fork_activation(fork).active_at_timestamp_or_number(self.timestamp, self.number)
@@ -115,6 +123,7 @@ impl EthereumHardforks for BlockForks<'_> {
     fn ethereum_fork_activation(&self, fork: EthereumHardfork) -> ForkCondition {
         match (fork, self.schedule.activation(fork)) {
             (EthereumHardfork::Paris, _) if self.merged => ForkCondition::ZERO_BLOCK,
+            _ if upgrades::activates(self.version, fork) => ForkCondition::ZERO_TIMESTAMP,
             // Shanghai and later forks require Paris, so they never apply to a proof-of-work block.
             (_, ForkCondition::Timestamp(_)) if !self.merged => ForkCondition::Never,
             (_, condition) => condition,

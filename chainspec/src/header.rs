@@ -1,5 +1,5 @@
-//! Builds the genesis block header in the same way as geth.
-use crate::{BaseFeeRule, ForkSchedule, error::FieldError, params};
+//! Builds the genesis block header in the same way as geth, apart from the `mixHash` of a Pervade network.
+use crate::{ForkSchedule, PervadeConfig, error::FieldError, params, settings_hash::settings_hash};
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header, constants::EMPTY_WITHDRAWALS};
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_genesis::Genesis;
@@ -11,13 +11,13 @@ use alloy_trie::{EMPTY_ROOT_HASH, root::state_root_ref_unhashed};
 pub(crate) fn genesis_header(
     genesis: &Genesis,
     forks: &ForkSchedule,
-    rule: Option<BaseFeeRule>,
+    pervade: Option<&PervadeConfig>,
 ) -> Result<Header, FieldError> {
     let active = |fork| forks.is_active(fork, 0, genesis.timestamp);
     let base_fee = match genesis.base_fee_per_gas {
         Some(base_fee) => u64::try_from(base_fee)
             .map_err(|_| FieldError::new("baseFeePerGas", format!("{base_fee} exceeds 64 bits; lower it")))?,
-        None => rule.map_or(params::INITIAL_BASE_FEE, |rule| rule.initial()),
+        None => pervade.map_or(params::INITIAL_BASE_FEE, |pervade| pervade.base_fee.initial()),
     };
     let cancun = active(EthereumHardfork::Cancun);
     Ok(Header {
@@ -31,7 +31,7 @@ pub(crate) fn genesis_header(
         gas_limit: genesis.gas_limit,
         timestamp: genesis.timestamp,
         extra_data: genesis.extra_data.clone(),
-        mix_hash: genesis.mix_hash,
+        mix_hash: pervade.map_or(genesis.mix_hash, |pervade| settings_hash(genesis.config.chain_id, pervade)),
         nonce: B64::from(genesis.nonce),
         base_fee_per_gas: active(EthereumHardfork::London).then_some(base_fee),
         withdrawals_root: active(EthereumHardfork::Shanghai).then_some(EMPTY_WITHDRAWALS),

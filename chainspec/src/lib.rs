@@ -9,6 +9,7 @@
 //!                        v
 //!                   ChainSpec --> header    the genesis block and its hash
 //!                             --> forks     the rules that apply to a block
+//!                             --> upgrades  the protocol versions in a header
 //!                             --> fees      the base fee and excess blob gas of the next block
 //!
 //!  NetworkParams --> network --> a new genesis.json
@@ -52,7 +53,9 @@ mod network_check;
 pub mod params;
 mod pervade;
 mod pervade_json;
+mod settings_hash;
 mod spec;
+mod upgrades;
 mod validators;
 
 // These types appear in this crate's public API.
@@ -62,6 +65,8 @@ pub use forks::{BlockForks, ForkSchedule};
 pub use members::{GenesisMembers, MemberConfig, NodeId, is_member_name};
 pub use network::NetworkParams;
 pub use pervade::{Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations};
+pub use pervade_contracts::{ProtocolVersion, Rules};
 pub use pervade_light::{ValidatorConfig, consensus_address, encode_validator_set, validator_set_hash};
 pub use spec::ChainSpec;
+pub use upgrades::{Announcement, HeaderVersions, UpgradeRequired};
 pub use validators::{check_validator_set, decode_validator_set};

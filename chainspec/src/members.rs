@@ -1,5 +1,5 @@
 //! The members of a network: the organizations that its accounts and nodes belong to.
-use crate::{error::FieldError, params};
+use crate::{Rules, error::FieldError, params};
 use alloy_primitives::{Address, B256};
 use serde::{Serialize, Serializer};
 use std::{
@@ -128,8 +128,8 @@ pub fn is_member_name(name: &str) -> bool {
 pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
     const PATH: &str = "config.pervade.members";
     let too_many = |count: usize, max: usize| format!("{count} entries; at most {max} are allowed");
-    if members.len() > params::MEMBERS_MAX {
-        return Err(FieldError::new(PATH, too_many(members.len(), params::MEMBERS_MAX)));
+    if members.len() > Rules::V1.limits.members_max {
+        return Err(FieldError::new(PATH, too_many(members.len(), Rules::V1.limits.members_max)));
     }
     let (mut names, mut accounts) = (BTreeSet::new(), BTreeMap::new());
     for (index, member) in members.iter().enumerate() {
@@ -144,8 +144,11 @@ pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
         if member.permissions > params::PERMISSIONS_ALL {
             return reject("permissions", format!("must be 0 to {}", params::PERMISSIONS_ALL));
         }
-        if member.accounts.len() >= params::MEMBER_ACCOUNTS_MAX {
-            return reject("accounts", too_many(member.accounts.len(), params::MEMBER_ACCOUNTS_MAX.saturating_sub(1)));
+        if member.accounts.len() >= Rules::V1.limits.member_accounts_max {
+            return reject(
+                "accounts",
+                too_many(member.accounts.len(), Rules::V1.limits.member_accounts_max.saturating_sub(1)),
+            );
         }
         for (position, account) in member.all_accounts().enumerate() {
             let field = if position == 0 { "admin" } else { "accounts" };
@@ -157,8 +160,8 @@ pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
                 return reject(field, format!("{account} already belongs to members[{first}]; list it only once"));
             }
         }
-        if member.nodes.len() > params::MEMBER_NODES_MAX {
-            return reject("nodes", too_many(member.nodes.len(), params::MEMBER_NODES_MAX));
+        if member.nodes.len() > Rules::V1.limits.member_nodes_max {
+            return reject("nodes", too_many(member.nodes.len(), Rules::V1.limits.member_nodes_max));
         }
         if member.nodes.iter().collect::<BTreeSet<_>>().len() != member.nodes.len() {
             return reject("nodes", "a node is listed twice; list it only once".to_owned());
@@ -190,10 +193,12 @@ mod tests {
     #[test]
     fn accepts_members_at_each_limit_and_names_the_field_beyond_it() {
         let member = |number: usize| MemberConfig::new(format!("m{number}"), account(number));
-        let mut members: Vec<_> = (0..params::MEMBERS_MAX).map(member).collect();
+        let mut members: Vec<_> = (0..Rules::LATEST.limits.members_max).map(member).collect();
         members[0].name = "a".repeat(params::MEMBER_NAME_BYTES_MAX);
-        members[0].accounts = (1..params::MEMBER_ACCOUNTS_MAX).map(|number| account(1_000 + number)).collect();
-        members[0].nodes = (0..params::MEMBER_NODES_MAX).map(|number| NodeId(U256::from(number).into())).collect();
+        members[0].accounts =
+            (1..Rules::LATEST.limits.member_accounts_max).map(|number| account(1_000 + number)).collect();
+        members[0].nodes =
+            (0..Rules::LATEST.limits.member_nodes_max).map(|number| NodeId(U256::from(number).into())).collect();
         assert!(check(&members).is_ok());
         let rejected = |change: &dyn Fn(&mut Vec<MemberConfig>)| {
             let mut members = members.clone();

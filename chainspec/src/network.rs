@@ -41,6 +41,8 @@ pub struct NetworkParams {
     pub beneficiary: BeneficiaryRule,
     /// Whether the genesis includes the deployment proxy at [`params::CREATE2_DEPLOYER_ADDRESS`].
     pub create2_deployer: bool,
+    /// Whether the chain exists to test upgrades; see [`PervadeConfig::test_version`].
+    pub test_version: bool,
 }
 
 impl NetworkParams {
@@ -63,6 +65,7 @@ impl NetworkParams {
             precompiles: defaults.precompiles,
             beneficiary: defaults.beneficiary,
             create2_deployer: false,
+            test_version: false,
         }
     }
 }
@@ -87,6 +90,7 @@ impl ChainSpec {
             permissions: network.permissions,
             precompiles: network.precompiles,
             beneficiary: network.beneficiary,
+            test_version: network.test_version,
         };
         let mut config = config_with_all_forks(network.chain_id);
         config.extra_fields.insert(PERVADE_FIELD.to_owned(), pervade.to_json());

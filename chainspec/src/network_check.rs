@@ -1,13 +1,13 @@
 //! Additional validation for a genesis that has a `config.pervade` section.
 use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig,
+    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig, Rules,
     error::FieldError,
     members,
     network::{SYSTEM_CONTRACTS, SystemContract},
     params, validator_set_hash, validators,
 };
 use alloy_genesis::{Genesis, GenesisAccount};
-use alloy_hardforks::{EthereumHardfork, ForkCondition};
+use alloy_hardforks::EthereumHardfork;
 use alloy_primitives::{Address, B256, U256};
 
 /// The hint appended to errors that are impractical to fix by hand.
@@ -16,7 +16,7 @@ const GENERATE_HINT: &str = "`pervade genesis new` generates it";
 pub(crate) fn check(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSchedule) -> Result<(), FieldError> {
     check_section(pervade, genesis)?;
     check_precompiles(pervade)?;
-    check_forks(genesis, forks)?;
+    check_forks(genesis, pervade, forks)?;
     check_header(genesis, pervade)?;
     check_accounts(genesis)
 }
@@ -26,19 +26,22 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
     members::check(&pervade.members)?;
     let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
     let (period, empty) = (pervade.block_period_ms, pervade.empty_block_period_ms);
-    if period > params::BLOCK_PERIOD_MS_MAX {
-        return reject("blockPeriodMs", format!("{period} ms; at most {} are allowed", params::BLOCK_PERIOD_MS_MAX));
+    if period > Rules::V1.limits.block_period_ms_max {
+        return reject(
+            "blockPeriodMs",
+            format!("{period} ms; at most {} are allowed", Rules::V1.limits.block_period_ms_max),
+        );
     }
-    if empty > params::EMPTY_BLOCK_PERIOD_MS_MAX {
-        let max = params::EMPTY_BLOCK_PERIOD_MS_MAX;
+    if empty > Rules::V1.limits.empty_block_period_ms_max {
+        let max = Rules::V1.limits.empty_block_period_ms_max;
         return reject("emptyBlockPeriodMs", format!("{empty} ms; at most {max} are allowed"));
     }
     if empty != 0 && empty < period {
         let reason = format!("{empty} ms, below blockPeriodMs of {period}; raise it, or set 0 to disable empty blocks");
         return reject("emptyBlockPeriodMs", reason);
     }
-    if !(params::GAS_LIMIT_MIN..=params::GAS_LIMIT_MAX).contains(&pervade.gas_limit) {
-        let (min, max) = (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX);
+    if !(Rules::V1.limits.gas_limit_min..=Rules::V1.limits.gas_limit_max).contains(&pervade.gas_limit) {
+        let (min, max) = (Rules::V1.limits.gas_limit_min, Rules::V1.limits.gas_limit_max);
         return reject("gasLimit", format!("{} gas; must be between {min} and {max}", pervade.gas_limit));
     }
     if pervade.gas_limit != genesis.gas_limit {
@@ -46,7 +49,7 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
         return reject("gasLimit", format!("{reason}; make them equal, or omit this field"));
     }
     let cap = pervade.transaction_gas_limit;
-    let (min, max) = (params::TRANSACTION_GAS_MAX, params::TRANSACTION_GAS_LIMIT_MAX);
+    let (min, max) = (params::TRANSACTION_GAS_MAX, Rules::V1.limits.transaction_gas_limit_max);
     if !(min..=max).contains(&cap) {
         return reject("transactionGasLimit", format!("{cap} gas; must be between {min} and {max}"));
     }
@@ -58,7 +61,7 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
         return reject("transactionGasLimit", reason);
     }
     let share = pervade.system_gas_share_percent;
-    let (min, max) = (params::SYSTEM_GAS_SHARE_PERCENT_MIN, params::SYSTEM_GAS_SHARE_PERCENT_MAX);
+    let (min, max) = (Rules::V1.limits.system_gas_share_percent_min, Rules::V1.limits.system_gas_share_percent_max);
     if !(min..=max).contains(&share) {
         return reject("systemGasSharePercent", format!("{share} %; must be between {min} and {max}"));
     }
@@ -100,8 +103,8 @@ fn check_precompiles(pervade: &PervadeConfig) -> Result<(), FieldError> {
     }
     if pervade.permissions == PermissionRule::On && precompiles.governance == Activation::Never {
         let reason = "permissions are granted by governance votes, but governance is not enabled, so only validators could \
-             ever send transactions; add \"governance\": {\"block\": 0} to config.pervade.precompiles (on a running \
-             chain, use the same future block on all nodes), or set permissions to \"off\"";
+             ever send transactions; add \"governance\": {\"block\": 0} to config.pervade.precompiles, or set \
+             permissions to \"off\"";
         return Err(FieldError::new("config.pervade.permissions", reason));
     }
     Ok(())
@@ -117,7 +120,7 @@ fn check_time(field: &str, time: u64) -> Result<(), FieldError> {
 }
 
 /// Checks the chain ID and forks. Pervade headers have all Osaka fields from the first block.
-fn check_forks(genesis: &Genesis, forks: &ForkSchedule) -> Result<(), FieldError> {
+fn check_forks(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSchedule) -> Result<(), FieldError> {
     if !(1..=params::CHAIN_ID_MAX).contains(&genesis.config.chain_id) {
         let reason = format!("{}; must be between 1 and {}", genesis.config.chain_id, params::CHAIN_ID_MAX);
         return Err(FieldError::new("config.chainId", reason));
@@ -131,6 +134,10 @@ fn check_forks(genesis: &Genesis, forks: &ForkSchedule) -> Result<(), FieldError
     }
     for fork in crate::fork_table::FORKS.iter().filter(|fork| !fork.optional) {
         let at = (fork.activation)(&genesis.config);
+        // The test version activates Osaka, whose headers have the same fields as Prague's.
+        if pervade.test_version && at.is_none() && fork.hardfork == Some(EthereumHardfork::Osaka) {
+            continue;
+        }
         let limit = if fork.timed { genesis.timestamp } else { 0 };
         if at.is_none_or(|at| at > limit) {
             let reason = if fork.timed {
@@ -141,7 +148,6 @@ fn check_forks(genesis: &Genesis, forks: &ForkSchedule) -> Result<(), FieldError
             return Err(FieldError::new(format!("config.{}", fork.field), reason));
         }
     }
-    debug_assert!(forks.activation(EthereumHardfork::Osaka) != ForkCondition::Never);
     match genesis.config.deposit_contract_address {
         Some(_) => Err(FieldError::new(
             "config.depositContractAddress",
@@ -158,6 +164,9 @@ fn check_header(genesis: &Genesis, pervade: &PervadeConfig) -> Result<(), FieldE
     }
     if genesis.nonce != 0 {
         return Err(FieldError::new("nonce", "must be 0: a Pervade network has no proof of work"));
+    }
+    if !genesis.mix_hash.is_zero() {
+        return Err(FieldError::new("mixHash", "is computed from the chain ID and config.pervade; remove it"));
     }
     if genesis.parent_hash.is_some_and(|hash| hash != B256::ZERO) {
         return Err(FieldError::new("parentHash", "the genesis block has no parent; remove it"));

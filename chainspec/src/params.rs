@@ -1,7 +1,7 @@
-//! The protocol constants that all nodes must agree on.
+//! The protocol constants that are the same in every protocol version, and the defaults of genesis settings.
 //!
-//! Changing any of them changes the protocol, because nodes with different values compute different blocks. The bounds
-//! on genesis settings are also defined here. Operator settings belong to the node's configuration instead.
+//! Prices and limits that a version may change are in [`Rules`]. Operator settings belong to the node's configuration.
+use crate::Rules;
 use alloy_primitives::{Address, B256, Bytes, address, b256, bytes};
 
 // The addresses and limits that are visible to callers of the precompiles.
@@ -46,12 +46,8 @@ pub const POWER_DEFAULT: u64 = 1;
 
 // --- Time -----------------------------------------------------------------------------------------------
 
-/// The maximum block period, in milliseconds (one minute). Clients do not wait longer than this for a receipt.
-pub const BLOCK_PERIOD_MS_MAX: u64 = 60_000;
 /// The default block period, in milliseconds.
 pub const BLOCK_PERIOD_MS_DEFAULT: u64 = 500;
-/// The maximum empty block period, in milliseconds (one day). It is bounded because deadlines use block time.
-pub const EMPTY_BLOCK_PERIOD_MS_MAX: u64 = 86_400_000;
 /// The default empty block period, in milliseconds.
 pub const EMPTY_BLOCK_PERIOD_MS_DEFAULT: u64 = 10_000;
 
@@ -70,22 +66,8 @@ pub const BLOCK_PART_BYTES: usize = 64 << 10;
 
 // --- Gas and fees ---------------------------------------------------------------------------------------
 
-/// The minimum block gas limit. It fits the largest transaction together with the largest system gas share.
-pub const GAS_LIMIT_MIN: u64 = 30_000_000;
-/// The maximum block gas limit.
-pub const GAS_LIMIT_MAX: u64 = 10_000_000_000;
 /// The default block gas limit of a new network.
 pub const GAS_LIMIT_DEFAULT: u64 = 200_000_000;
-/// The upper bound on a chain's transaction gas limit. With this much gas, a thousand nested calls can allocate 700 MB
-/// of memory.
-pub const TRANSACTION_GAS_LIMIT_MAX: u64 = 1_000_000_000;
-/// The interval of open blocks, in which user transactions may use the whole gas limit and scheduled calls are deferred
-/// by one block. Open blocks only exist if the largest transaction does not fit next to the system gas share.
-pub const OPEN_BLOCK_INTERVAL: u64 = 8;
-/// The minimum system gas share, in percent. It is nonzero so that scheduled calls are never starved.
-pub const SYSTEM_GAS_SHARE_PERCENT_MIN: u64 = 5;
-/// The maximum system gas share, in percent.
-pub const SYSTEM_GAS_SHARE_PERCENT_MAX: u64 = 40;
 /// The default system gas share, in percent.
 pub const SYSTEM_GAS_SHARE_PERCENT_DEFAULT: u64 = 20;
 /// The upper bound on a minimum or fixed base fee, in wei per gas (one million gwei). It ensures that the fees of a
@@ -105,28 +87,8 @@ pub const BASE_FEE_MAX_CHANGE_DENOMINATOR: u64 = 8;
 /// The number of blocks until an enacted change takes effect. A change enacted in block N applies from block N + 2,
 /// because the header of block N + 1 already commits to the validator set that decides block N + 2.
 pub const ENACTMENT_DELAY_BLOCKS: u64 = 2;
-/// The bound on validator set changes: one block may change at most the total power divided by this number. A client
-/// that trusts more than two thirds of one set therefore still knows more than one third of the next.
-pub const POWER_CHANGE_DIVISOR: u64 = 3;
-/// The smallest validator set to which [`POWER_CHANGE_DIVISOR`] applies. Smaller sets may change freely, because the
-/// bound would not allow changing even one validator.
-pub const POWER_CHANGE_VALIDATORS_MIN: usize = 4;
-/// The maximum lifetime of a governance proposal, in seconds (30 days).
-pub const PROPOSAL_SECONDS_MAX: u64 = 30 * 86_400;
-/// The maximum size of a proposal's arguments, in bytes. The largest action needs 736.
-pub const PROPOSAL_ARGUMENTS_BYTES_MAX: usize = 1_024;
-/// The maximum number of chain-wide gateways. All of them serve any thing that has no gateways of its own.
-pub const GATEWAYS_MAX: usize = 64;
-/// The maximum number of members, including expelled ones.
-pub const MEMBERS_MAX: usize = 256;
 /// The maximum length of a member's name, in bytes. It fits into one storage slot.
 pub const MEMBER_NAME_BYTES_MAX: usize = 31;
-/// The maximum number of accounts of a member, including its admin. Revoked accounts and created contracts do not count.
-pub const MEMBER_ACCOUNTS_MAX: usize = 256;
-/// The maximum number of nodes of a member.
-pub const MEMBER_NODES_MAX: usize = 16;
-/// The minimum notice for scheduling a fork, in seconds. It gives operators time to upgrade.
-pub const FORK_NOTICE_SECONDS_MIN: u64 = 3_600;
 /// The permission to send transactions.
 pub const PERMISSION_SEND: u8 = 1;
 /// The permission to create contracts.
@@ -137,54 +99,6 @@ pub const PERMISSION_REGISTER: u8 = 1 << 2;
 pub const PERMISSION_QUOTA: u8 = 1 << 3;
 /// All permissions that a vote can grant.
 pub const PERMISSIONS_ALL: u8 = PERMISSION_SEND | PERMISSION_DEPLOY | PERMISSION_REGISTER | PERMISSION_QUOTA;
-/// The maximum fetch fee, in wei (one ether). The fee is paid per request, regardless of the response.
-pub const FETCH_FEE_MAX: u64 = 1_000_000_000_000_000_000;
-/// The default retention of a parked request's result, in seconds (7 days). Governance can change it.
-pub const PARKED_SECONDS_DEFAULT: u64 = 7 * 86_400;
-/// The minimum retention of a parked request's result, in seconds (one hour).
-pub const PARKED_SECONDS_MIN: u64 = 3_600;
-/// The maximum retention of a parked request's result, in seconds (30 days).
-pub const PARKED_SECONDS_MAX: u64 = 30 * 86_400;
-/// The default gas quota per payer and period for callbacks and actions on a network without fees. It covers 500
-/// callbacks of the maximum size. Governance can change it.
-pub const QUOTA_GAS_DEFAULT: u64 = 1_000_000_000;
-/// The minimum gas quota. The largest callback must fit, or it would never run.
-pub const QUOTA_GAS_MIN: u64 = SYSTEM_GAS_MIN;
-/// The maximum gas quota, which equals ten blocks of the maximum size per second for a whole period.
-pub const QUOTA_GAS_MAX: u64 = GAS_LIMIT_MAX * 10 * QUOTA_PERIOD_SECONDS;
-/// The quota period, in seconds (one hour).
-pub const QUOTA_PERIOD_SECONDS: u64 = 3_600;
-
-// --- Things ---------------------------------------------------------------------------------------------
-
-/// The maximum gas for the bookkeeping around a callback or action. It covers logs and the storage slots of the
-/// request, queue, balance and result.
-pub const CALLBACK_OVERHEAD_GAS: u64 = 500_000;
-/// The minimum gas available to system transactions while calls are scheduled, regardless of the configured share.
-///
-/// The largest callback must fit, or it would block the queue forever. This is also the gas limit of the transaction
-/// that enacts a delayed proposal.
-pub const SYSTEM_GAS_MIN: u64 = 2_600_000;
-/// The maximum gas for evaluating the triggers on the messages of one call. Only the triggers' owners pay for it.
-pub const EVALUATION_GAS_MAX: u64 = 64_000_000;
-/// The gas that the balance of a trigger's owner must cover before a message or reading is evaluated.
-pub const EVALUATION_BALANCE_GAS: u64 = 500_000;
-/// The gas that a trigger's owner pays for each check of a `Silence` timer.
-pub const TIMER_CHECK_GAS: u64 = 20_000;
-/// The maximum number of triggers' timers that a block checks. Ending a trigger of a retired fleet counts as one check.
-pub const TIMER_CHECKS_MAX: usize = 1_024;
-/// The maximum number of promotions per block. A promotion moves all of one payer's calls that are due in a given
-/// second into the queue.
-pub const PROMOTIONS_MAX: usize = 1_024;
-/// The maximum number of system transactions per block. In addition to gas, it bounds how much of the queue is read.
-pub const SYSTEM_TRANSACTIONS_MAX: usize = 1_024;
-/// The maximum number of scheduled calls that a block skips because the gas price exceeds their limit.
-pub const SKIPPED_CALLS_MAX: usize = 256;
-/// The delay, in seconds, before a scheduled call that cannot pay the base fee is considered again.
-pub const POSTPONED_SECONDS: u64 = 10;
-/// The maximum number of stale items, such as deleted triggers, that a block removes from the queue. It spreads the
-/// cleanup after a bulk deletion over several blocks.
-pub const STALE_ITEMS_MAX: usize = 1_024;
 
 // --- Observation index ----------------------------------------------------------------------------------
 // The index is not part of consensus, but all nodes must return the same results.
@@ -220,31 +134,38 @@ pub const DEV_CHAIN_ID: u64 = 1337;
 pub const CHAIN_ID_MAX: u64 = u64::MAX / 2 - 36;
 
 const _: () = {
+    let limits = &Rules::V1.limits;
     assert!(TOTAL_POWER_MAX <= u64::MAX / 3, "two thirds are computed as 3 * power > 2 * total");
     assert!(TOTAL_POWER_MAX >= VALIDATORS_MAX as u64);
     assert!(POWER_DEFAULT >= 1);
-    assert!(BLOCK_PERIOD_MS_DEFAULT <= BLOCK_PERIOD_MS_MAX);
-    assert!(BLOCK_PERIOD_MS_MAX <= EMPTY_BLOCK_PERIOD_MS_MAX);
+    assert!(BLOCK_PERIOD_MS_DEFAULT <= limits.block_period_ms_max);
+    assert!(limits.block_period_ms_max <= limits.empty_block_period_ms_max);
     assert!(BLOCK_PERIOD_MS_DEFAULT <= EMPTY_BLOCK_PERIOD_MS_DEFAULT);
-    assert!(EMPTY_BLOCK_PERIOD_MS_DEFAULT <= EMPTY_BLOCK_PERIOD_MS_MAX);
+    assert!(EMPTY_BLOCK_PERIOD_MS_DEFAULT <= limits.empty_block_period_ms_max);
     assert!(BLOCK_PART_BYTES < BLOCK_BODY_BYTES_MAX && BLOCK_BODY_BYTES_MAX < u32::MAX as usize);
-    assert!(GAS_LIMIT_MIN <= GAS_LIMIT_DEFAULT && GAS_LIMIT_DEFAULT <= GAS_LIMIT_MAX);
-    assert!(GAS_LIMIT_MIN / 100 * (100 - SYSTEM_GAS_SHARE_PERCENT_MAX) >= TRANSACTION_GAS_MAX);
-    assert!(TRANSACTION_GAS_MAX <= GAS_LIMIT_MIN && TRANSACTION_GAS_MAX <= TRANSACTION_GAS_LIMIT_MAX);
-    assert!(OPEN_BLOCK_INTERVAL > 1, "some blocks must run scheduled calls");
-    assert!(SYSTEM_GAS_SHARE_PERCENT_MIN > 0);
-    assert!(SYSTEM_GAS_SHARE_PERCENT_MIN <= SYSTEM_GAS_SHARE_PERCENT_DEFAULT);
-    assert!(SYSTEM_GAS_SHARE_PERCENT_DEFAULT <= SYSTEM_GAS_SHARE_PERCENT_MAX);
+    assert!(limits.gas_limit_min <= GAS_LIMIT_DEFAULT && GAS_LIMIT_DEFAULT <= limits.gas_limit_max);
+    assert!(limits.gas_limit_min / 100 * (100 - limits.system_gas_share_percent_max) >= TRANSACTION_GAS_MAX);
+    assert!(TRANSACTION_GAS_MAX <= limits.gas_limit_min && TRANSACTION_GAS_MAX <= limits.transaction_gas_limit_max);
+    assert!(limits.open_block_interval > 1, "some blocks must run scheduled calls");
+    assert!(limits.system_gas_share_percent_min > 0);
+    assert!(limits.system_gas_share_percent_min <= SYSTEM_GAS_SHARE_PERCENT_DEFAULT);
+    assert!(SYSTEM_GAS_SHARE_PERCENT_DEFAULT <= limits.system_gas_share_percent_max);
     assert!(BASE_FEE_MINIMUM_DEFAULT <= BASE_FEE_MAX && INITIAL_BASE_FEE <= BASE_FEE_MAX);
     assert!(BASE_FEE_ELASTICITY > 0 && BASE_FEE_MAX_CHANGE_DENOMINATOR > 0);
     assert!(BLOBS_PER_BLOCK_MAX < u64::MAX / (1 << 20), "blob gas must fit in 64 bits with a margin");
     assert!(DEV_CHAIN_ID <= CHAIN_ID_MAX);
-    assert!(CALLBACK_GAS_MAX as u64 + CALLBACK_OVERHEAD_GAS < TRANSACTION_GAS_MAX);
-    assert!(SYSTEM_GAS_MIN >= CALLBACK_GAS_MAX as u64 + CALLBACK_OVERHEAD_GAS + 24_000);
-    assert!(SYSTEM_GAS_MIN + TRANSACTION_GAS_MAX <= GAS_LIMIT_MIN);
-    assert!(GATEWAYS_MAX <= REQUEST_GATEWAYS_MAX);
-    assert!(POWER_CHANGE_DIVISOR > 0 && ENACTMENT_DELAY_BLOCKS >= 2);
-    assert!(PARKED_SECONDS_MIN <= PARKED_SECONDS_DEFAULT && PARKED_SECONDS_DEFAULT <= PARKED_SECONDS_MAX);
-    assert!(QUOTA_GAS_MIN <= QUOTA_GAS_DEFAULT && QUOTA_GAS_DEFAULT <= QUOTA_GAS_MAX);
-    assert!(CONTENT_PROOF_BYTES_MAX > CONTENT_RESULT_BYTES_MAX);
+    assert!(limits.callback_gas_max as u64 + limits.callback_overhead_gas < TRANSACTION_GAS_MAX);
+    assert!(
+        limits.system_gas_min
+            >= limits.callback_gas_max as u64 + limits.callback_overhead_gas + Rules::V1.gas.scheduled_intrinsic
+    );
+    assert!(limits.system_gas_min + TRANSACTION_GAS_MAX <= limits.gas_limit_min);
+    assert!(limits.gateways_max <= limits.request_gateways_max);
+    assert!(limits.power_change_divisor > 0 && ENACTMENT_DELAY_BLOCKS >= 2);
+    assert!(
+        limits.parked_seconds_min <= limits.parked_seconds_default
+            && limits.parked_seconds_default <= limits.parked_seconds_max
+    );
+    assert!(limits.quota_gas_min <= limits.quota_gas_default && limits.quota_gas_default <= limits.quota_gas_max);
+    assert!(limits.content_proof_bytes_max > limits.content_result_bytes_max);
 };

@@ -1,5 +1,5 @@
 //! The `config.pervade` section of a genesis file.
-use crate::{GenesisMembers, params};
+use crate::{GenesisMembers, Rules, params};
 use alloy_primitives::Address;
 use pervade_light::ValidatorConfig;
 use serde::Serialize;
@@ -33,6 +33,10 @@ pub struct PervadeConfig {
     pub precompiles: PrecompileActivations,
     /// The rule that determines the fee recipient of a block.
     pub beneficiary: BeneficiaryRule,
+    /// Whether the chain exists to test upgrades. Only then do nodes support [`crate::ProtocolVersion::TEST`]. Such a
+    /// chain needs no notice period for upgrades and may start without Osaka.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub test_version: bool,
 }
 
 /// The rule that determines the base fee of each block.
@@ -132,6 +136,7 @@ impl PervadeConfig {
             permissions: PermissionRule::default(),
             precompiles: PrecompileActivations::default(),
             beneficiary: BeneficiaryRule::default(),
+            test_version: false,
         }
     }
 
@@ -141,16 +146,16 @@ impl PervadeConfig {
     }
 
     /// Returns the gas available to a block's system transactions while calls are scheduled.
-    pub fn system_gas(&self) -> u64 {
+    pub fn system_gas(&self, rules: &Rules) -> u64 {
         // Dividing first avoids overflow. The resulting rounding is part of the protocol.
-        (self.gas_limit / 100).saturating_mul(self.system_gas_share_percent).max(params::SYSTEM_GAS_MIN)
+        (self.gas_limit / 100).saturating_mul(self.system_gas_share_percent).max(rules.limits.system_gas_min)
     }
 
     /// Returns whether the block is an open block, in which user transactions may use the whole gas limit even if calls
     /// are scheduled. Open blocks guarantee that the largest transaction can be included.
-    pub fn is_open_block(&self, number: u64) -> bool {
-        let left = self.gas_limit.saturating_sub(self.system_gas());
-        self.transaction_gas_limit > left && number.is_multiple_of(params::OPEN_BLOCK_INTERVAL)
+    pub fn is_open_block(&self, number: u64, rules: &Rules) -> bool {
+        let left = self.gas_limit.saturating_sub(self.system_gas(rules));
+        self.transaction_gas_limit > left && number.is_multiple_of(rules.limits.open_block_interval)
     }
 
     /// Serializes the section to JSON.

@@ -22,6 +22,7 @@ const FIELDS: &[&str] = &[
     "permissions",
     "precompiles",
     "beneficiary",
+    "testVersion",
 ];
 
 /// Parses the section. `gas_limit` is the gas limit of the genesis header.
@@ -39,6 +40,7 @@ pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeCon
     read_into(&mut config.permissions, &mut object, "permissions", permissions)?;
     read_into(&mut config.precompiles, &mut object, "precompiles", precompiles)?;
     read_into(&mut config.beneficiary, &mut object, "beneficiary", beneficiary)?;
+    read_into(&mut config.test_version, &mut object, "testVersion", JsonValue::bool)?;
     object.reject_unknown_fields(FIELDS)?;
     Ok(config)
 }

@@ -1,7 +1,7 @@
 //! Defines [`ChainSpec`], a parsed and validated genesis file.
 use crate::{
-    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, error::FieldError, fees, genesis_json,
-    header, network_check, params,
+    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, ProtocolVersion, UpgradeRequired,
+    error::FieldError, fees, genesis_json, header, network_check, params,
 };
 use alloy_consensus::Header;
 use alloy_genesis::Genesis;
@@ -17,6 +17,7 @@ pub struct ChainSpec {
     hash: B256,
     forks: ForkSchedule,
     pervade: Option<Arc<PervadeConfig>>,
+    supported_version: ProtocolVersion,
 }
 
 impl ChainSpec {
@@ -74,10 +75,11 @@ impl ChainSpec {
             network_check::check(&genesis, pervade, &forks)?;
             genesis.config.extra_fields.insert(genesis_json::PERVADE_FIELD.to_owned(), pervade.to_json());
         }
-        let rule = pervade.as_ref().map(|pervade| pervade.base_fee);
-        let header = header::genesis_header(&genesis, &forks, rule)?;
+        let header = header::genesis_header(&genesis, &forks, pervade.as_ref())?;
         let hash = header.hash_slow();
-        Ok(Self { genesis, header, hash, forks, pervade: pervade.map(Arc::new) })
+        let is_test_chain = pervade.as_ref().is_some_and(|pervade| pervade.test_version);
+        let supported_version = if is_test_chain { ProtocolVersion::TEST } else { ProtocolVersion::LATEST };
+        Ok(Self { genesis, header, hash, forks, pervade: pervade.map(Arc::new), supported_version })
     }
 
     /// Returns the EIP-155 chain ID.
@@ -126,9 +128,43 @@ impl ChainSpec {
         &self.forks
     }
 
-    /// Returns the fork rules that apply to a block.
+    /// Returns the highest protocol version that this build can execute on this chain.
+    pub fn supported_version(&self) -> ProtocolVersion {
+        self.supported_version
+    }
+
+    /// Returns the same chain as seen by an older build, which supports no version after `version`.
+    #[must_use]
+    pub fn limited_to(&self, version: ProtocolVersion) -> Self {
+        Self { supported_version: self.supported_version.min(version).max(ProtocolVersion::V1), ..self.clone() }
+    }
+
+    /// Checks that this build can execute block `number`, which has the given version.
+    ///
+    /// # Errors
+    /// Returns an error if the version is above [`Self::supported_version`].
+    pub fn check_supported(&self, number: u64, version: ProtocolVersion) -> Result<(), UpgradeRequired> {
+        let supported = self.supported_version;
+        if version <= supported { Ok(()) } else { Err(UpgradeRequired { number, version, supported }) }
+    }
+
+    /// Returns the protocol version that a header names. It is always 1 if this is not a Pervade network.
+    pub fn version_of(&self, header: &Header) -> ProtocolVersion {
+        match self.pervade {
+            Some(_) => ProtocolVersion::new(pervade_light::protocol_version(header.nonce.0)),
+            None => ProtocolVersion::V1,
+        }
+    }
+
+    /// Returns the fork rules that apply to the block with this header.
+    pub fn forks_of(&self, header: &Header, merged: bool) -> BlockForks<'_> {
+        self.forks_at(header.number, header.timestamp, merged).with_version(self.version_of(header))
+    }
+
+    /// Returns the fork rules that the genesis file sets for a block. Use [`BlockForks::with_version`] to add those of
+    /// a later protocol version.
     pub fn forks_at(&self, number: u64, timestamp: u64, merged: bool) -> BlockForks<'_> {
-        BlockForks { schedule: &self.forks, number, timestamp, merged }
+        BlockForks { schedule: &self.forks, number, timestamp, merged, version: ProtocolVersion::V1 }
     }
 
     /// Returns the total difficulty at which proof of work ends, or `None` if it never ends.

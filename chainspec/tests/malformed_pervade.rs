@@ -4,7 +4,7 @@ mod network;
 mod rejection;
 
 use network::{KEYS, network, pervade_json};
-use pervade_chainspec::params;
+use pervade_chainspec::{Rules, params};
 use rejection::{assert_rejected, with_field};
 use serde_json::{Value, json};
 
@@ -121,7 +121,7 @@ fn rejects_malformed_pervade_sections() {
         ),
         (
             "transactionGasLimit",
-            Some(json!(params::TRANSACTION_GAS_LIMIT_MAX + 1)),
+            Some(json!(Rules::LATEST.limits.transaction_gas_limit_max + 1)),
             "config.pervade.transactionGasLimit".into(),
             "must be between 16777216 and 1000000000",
         ),

@@ -6,8 +6,8 @@ use alloy_consensus::BlockHeader;
 use alloy_primitives::{Address, B256, U256, address, hex, keccak256};
 use network::{KEYS, network, pervade_json, read, validator};
 use pervade_chainspec::{
-    Activation, BaseFeeRule, BeneficiaryRule, ChainSpec, NetworkParams, PermissionRule, PervadeConfig,
-    encode_validator_set, params, validator_set_hash,
+    Activation, BaseFeeRule, BeneficiaryRule, ChainSpec, MemberConfig, NetworkParams, NodeId, PermissionRule,
+    PervadeConfig, Rules, encode_validator_set, params, validator_set_hash,
 };
 use serde_json::json;
 
@@ -92,20 +92,26 @@ fn limits_are_enforced_at_their_boundaries() {
     assert_boundaries(
         "config.pervade.gasLimit",
         |n, v| n.gas_limit = v,
-        [GAS_LIMIT_MIN, GAS_LIMIT_MAX],
-        &[GAS_LIMIT_MIN - 1, GAS_LIMIT_MAX + 1],
+        [Rules::LATEST.limits.gas_limit_min, Rules::LATEST.limits.gas_limit_max],
+        &[Rules::LATEST.limits.gas_limit_min - 1, Rules::LATEST.limits.gas_limit_max + 1],
     );
     let both = |network: &mut NetworkParams, value| {
         network.block_period_ms = value;
         network.empty_block_period_ms = 0;
     };
-    assert_boundaries("config.pervade.blockPeriodMs", both, [0, BLOCK_PERIOD_MS_MAX], &[BLOCK_PERIOD_MS_MAX + 1]);
+    assert_boundaries(
+        "config.pervade.blockPeriodMs",
+        both,
+        [0, Rules::LATEST.limits.block_period_ms_max],
+        &[Rules::LATEST.limits.block_period_ms_max + 1],
+    );
     let empty = |network: &mut NetworkParams, value| network.empty_block_period_ms = value;
-    let inside = [BLOCK_PERIOD_MS_DEFAULT, EMPTY_BLOCK_PERIOD_MS_MAX];
-    let outside = [BLOCK_PERIOD_MS_DEFAULT - 1, EMPTY_BLOCK_PERIOD_MS_MAX + 1];
+    let inside = [BLOCK_PERIOD_MS_DEFAULT, Rules::LATEST.limits.empty_block_period_ms_max];
+    let outside = [BLOCK_PERIOD_MS_DEFAULT - 1, Rules::LATEST.limits.empty_block_period_ms_max + 1];
     assert_boundaries("config.pervade.emptyBlockPeriodMs", empty, inside, &outside);
     let share = |network: &mut NetworkParams, value| network.system_gas_share_percent = value;
-    let (min, max) = (SYSTEM_GAS_SHARE_PERCENT_MIN, SYSTEM_GAS_SHARE_PERCENT_MAX);
+    let (min, max) =
+        (Rules::LATEST.limits.system_gas_share_percent_min, Rules::LATEST.limits.system_gas_share_percent_max);
     assert_boundaries("config.pervade.systemGasSharePercent", share, [min, max], &[min - 1, max + 1]);
     let fixed = |network: &mut NetworkParams, value| network.base_fee = BaseFeeRule::Fixed { value };
     assert_boundaries("config.pervade.baseFee.value", fixed, [1, BASE_FEE_MAX], &[0, BASE_FEE_MAX + 1]);
@@ -206,20 +212,20 @@ fn precompiles_are_active_from_their_activation() {
 
 #[test]
 fn largest_transaction_fits_next_to_the_system_share() {
-    let mut config = PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_MIN);
-    assert_eq!(config.system_gas(), params::GAS_LIMIT_MIN / 5);
-    config.system_gas_share_percent = params::SYSTEM_GAS_SHARE_PERCENT_MAX;
-    assert!(config.gas_limit - config.system_gas() >= params::TRANSACTION_GAS_MAX);
-    assert!((0..=params::OPEN_BLOCK_INTERVAL).all(|number| !config.is_open_block(number)));
+    let mut config = PervadeConfig::new(vec![validator(0)], Rules::LATEST.limits.gas_limit_min);
+    assert_eq!(config.system_gas(Rules::V1), Rules::LATEST.limits.gas_limit_min / 5);
+    config.system_gas_share_percent = Rules::LATEST.limits.system_gas_share_percent_max;
+    assert!(config.gas_limit - config.system_gas(Rules::V1) >= params::TRANSACTION_GAS_MAX);
+    assert!((0..=Rules::LATEST.limits.open_block_interval).all(|number| !config.is_open_block(number, Rules::V1)));
 }
 
 #[test]
 fn every_eighth_block_is_open_for_oversized_transactions() {
-    let mut config = PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_MIN);
-    config.transaction_gas_limit = config.gas_limit - config.system_gas();
-    assert!(!config.is_open_block(8), "the largest transaction fits in every block");
+    let mut config = PervadeConfig::new(vec![validator(0)], Rules::LATEST.limits.gas_limit_min);
+    config.transaction_gas_limit = config.gas_limit - config.system_gas(Rules::V1);
+    assert!(!config.is_open_block(8, Rules::V1), "the largest transaction fits in every block");
     config.transaction_gas_limit += 1;
-    let open: Vec<_> = (1..=17).filter(|number| config.is_open_block(*number)).collect();
+    let open: Vec<_> = (1..=17).filter(|number| config.is_open_block(*number, Rules::V1)).collect();
     assert_eq!(open, [8, 16]);
 }
 
@@ -239,4 +245,47 @@ fn funding_an_account_twice_sums_the_balances() {
     let spec = read(network);
     assert_eq!(spec.genesis().alloc[&Address::with_last_byte(0xaa)].balance, U256::from(1_000_001));
     assert_eq!(spec.genesis().alloc[&params::THINGS_ADDRESS].balance, U256::from(5));
+}
+
+#[test]
+fn the_genesis_hash_covers_every_setting() {
+    fn member(change: fn(&mut MemberConfig)) -> Vec<MemberConfig> {
+        let mut member = MemberConfig::new("acme", Address::repeat_byte(0xac));
+        change(&mut member);
+        vec![member]
+    }
+    let changes: &[fn(&mut NetworkParams)] = &[
+        |_| {},
+        |network| network.chain_id += 1,
+        |network| network.block_period_ms += 1,
+        |network| network.empty_block_period_ms += 1,
+        |network| network.transaction_gas_limit += 1,
+        |network| network.system_gas_share_percent += 1,
+        |network| network.base_fee = BaseFeeRule::Dynamic { minimum: params::INITIAL_BASE_FEE },
+        |network| network.base_fee = BaseFeeRule::Fixed { value: params::INITIAL_BASE_FEE },
+        |network| network.permissions = PermissionRule::On,
+        |network| network.precompiles.things = Activation::Block(0),
+        |network| network.precompiles.things = Activation::Time(0),
+        |network| network.precompiles.contract_database = Activation::Block(0),
+        |network| network.precompiles.semantics = Activation::Block(0),
+        |network| network.precompiles.governance = Activation::Block(1),
+        |network| network.beneficiary = BeneficiaryRule::Fixed { address: Address::ZERO },
+        |network| network.members = member(|_| {}),
+        |network| network.members = member(|member| member.name.push('s')),
+        |network| network.members = member(|member| member.admin = Address::repeat_byte(1)),
+        |network| network.members = member(|member| member.permissions = 1),
+        |network| network.members = member(|member| member.accounts.push(Address::with_last_byte(1))),
+        |network| network.members = member(|member| member.nodes.push(NodeId(B256::with_last_byte(1)))),
+    ];
+    let mut hashes = std::collections::BTreeSet::new();
+    for (index, change) in changes.iter().enumerate() {
+        let mut network = network();
+        network.precompiles.governance = Activation::Block(0);
+        change(&mut network);
+        assert!(hashes.insert(read(network).genesis_hash()), "change {index} leaves the hash as it was");
+    }
+    let mut genesis = pervade_json(network());
+    genesis["mixHash"] = json!(B256::repeat_byte(1));
+    let error = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap_err();
+    assert!(error.to_string().contains("mixHash: is computed"), "{error}");
 }

@@ -34,7 +34,8 @@ pub struct AccountArgs {
     /// the validator's account for votes with --dev
     #[arg(long, env = "PERVADE_KEY", value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// File whose first line is the keystore password. Without it, the password is prompted for
+    /// File whose first line is the keystore password. Without it, the password is prompted for, unless it is
+    /// empty on a development chain
     #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
     pub password: Option<PathBuf>,
 }
@@ -57,6 +58,13 @@ impl Account {
         let node = Remote::new(&args.rpc);
         let chain_id: u64 = node.call::<U64>("eth_chainId", json!([])).await?.to();
         let key = match &args.key {
+            // The keystores that `pervade devnet` writes have no password.
+            Some(key)
+                if chain_id == DEV_CHAIN_ID
+                    && let Ok(key) = keys::read_keystore(key, "") =>
+            {
+                key
+            }
             Some(key) => keys::read_keystore(key, &keys::read_password(args.password.as_deref())?)?,
             None if chain_id == DEV_CHAIN_ID => mnemonic_accounts(1)?.remove(0),
             None => {

@@ -6,6 +6,7 @@ use crate::commands::{
     device::DeviceCommand,
     devnet::DevnetArgs,
     export::ExportArgs,
+    fund::FundArgs,
     gateway::GatewayArgs,
     genesis::{CheckArgs, NewArgs},
     governance::{GovernanceCommand, MemberCommand},
@@ -14,8 +15,11 @@ use crate::commands::{
     mapping::MappingCommand,
     new_contract::NewContractArgs,
     node::NodeArgs,
+    readings::ReadingsCommand,
     reference::{CompletionsArgs, ManArgs},
+    register_abi::RegisterAbiArgs,
     signer::SignerArgs,
+    sink::SinkCommand,
     snapshot::SnapshotCommand,
     status::StatusArgs,
     tables::TablesCommand,
@@ -57,6 +61,12 @@ pub enum Command {
     Devnet(DevnetArgs),
     /// Run a gateway, which executes on-chain requests against devices and forwards their messages to the chain
     Gateway(GatewayArgs),
+    /// Deliver readings, trigger firings, request results and contract events to PostgreSQL, Kafka or a webhook
+    #[command(subcommand)]
+    Sink(SinkCommand),
+    /// Export readings as CSV or JSON Lines, or write a proof bundle for them
+    #[command(subcommand)]
+    Readings(ReadingsCommand),
     /// Run a remote signer, which holds a validator's key and protects it against double signing
     Signer(SignerArgs),
     /// Generate the keys and configuration for a network of validators
@@ -64,7 +74,7 @@ pub enum Command {
     Testnet(TestnetCommand),
     /// Show the status of a running node
     Status(StatusArgs),
-    /// Verify a node's head block, starting from genesis or a trusted block
+    /// Verify a proof bundle offline, or a node's head block, starting from genesis or a trusted block
     Verify(VerifyArgs),
     /// Print a block of a node that you trust, for --checkpoint
     Checkpoint(CheckpointArgs),
@@ -90,6 +100,8 @@ pub enum Command {
     /// Create, import and inspect keys
     #[command(subcommand)]
     Keys(KeysCommand),
+    /// Send funds to accounts, so that they can pay for gas
+    Fund(FundArgs),
     /// Act as a device: manage its key, register it, publish messages and verify chain state
     #[command(subcommand)]
     Device(DeviceCommand),
@@ -112,8 +124,10 @@ pub enum Command {
     Completions(CompletionsArgs),
     /// Generate a manual page for each command
     Man(ManArgs),
-    /// Create a project with an example contract and a test that uses a mock thing
+    /// Create a project with a contract and its tests, from a template
     NewContract(NewContractArgs),
+    /// Publish a contract's ABI, so that the explorer of every node decodes its calls and events
+    RegisterAbi(RegisterAbiArgs),
 }
 
 /// The subcommands of `pervade genesis`.

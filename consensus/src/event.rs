@@ -142,9 +142,9 @@ pub enum BlockVerdict {
         /// The header's timestamp, in Unix seconds. The state machine compares it with the local clock for fresh
         /// proposals.
         timestamp_s: u64,
-        /// The block's fee recipient if the chain pays fees to the proposer, or `None` if it pays them to another
-        /// account. The state machine checks that a fresh proposal pays its proposer.
-        paid: Option<Address>,
+        /// The validator that the block names as its proposer, by paying it the fees or by announcing its protocol
+        /// version. The state machine checks that a fresh proposal comes from that validator.
+        author: Option<Address>,
     },
     /// The bytes do not decode to a block with this hash. The sender is at fault, but the real block may still be
     /// valid.

@@ -93,7 +93,7 @@ pub enum Notice {
         /// The hash of the block.
         block_hash: B256,
     },
-    /// A proposed block pays its fees to an account other than its proposer.
+    /// A proposed block pays, or announces a protocol version for, a validator other than its proposer.
     WrongBeneficiary {
         /// The height of the block.
         height: u64,

@@ -27,7 +27,9 @@ contract ColdChain is TriggerClient {
         /// The minTrustLevel must be Gateway or higher.
         TrustLevel,
         /// The deadline must be in the future, and a whole number of intervals after startTime.
-        Period
+        Period,
+        /// The destination must be one position with a radius, or at least three positions without one.
+        Destination
     }
 
     /// @notice The readings that count. Others are ignored, even if the tracker sends them.
@@ -50,8 +52,8 @@ contract ColdChain is TriggerClient {
         Source position;
         int256 limit;               // The highest allowed temperature, in units of 10**exponent.
         int8 exponent;
-        int256 destination;         // A position, packed as in ISemantics.
-        uint32 radiusMeters;
+        int256[] destination;       // The center of a circle, or 3 to 16 vertices of a polygon, packed as in ISemantics.
+        uint32 radiusMeters;        // The radius of the circle. It is zero for a polygon.
         uint64 startTime;
         uint64 deadline;            // The shipper is refunded in full unless the tracker arrives before this time.
         uint32 interval;            // The length of a slot. Each slot needs at least one reading.
@@ -66,6 +68,9 @@ contract ColdChain is TriggerClient {
     /// the shipper has this long to call `settle` before the carrier can reconfigure the tracker.
     uint64 public constant BINDING_MARGIN = 30 days;
 
+    /// @dev The distance from the destination at which a tracker counts as having left it.
+    uint32 private constant HYSTERESIS_METERS = 100;
+
     Terms private _terms;
     Phase public phase;
     /// @notice The earliest reported time at the destination, or zero.
@@ -74,6 +79,7 @@ contract ColdChain is TriggerClient {
     uint64 public settlementTime;
     uint256 public exposureTrigger;
     uint256 public arrivalTrigger;
+    uint256 public warningTrigger;
     uint256 public silenceTrigger;
     uint256 public settlementTrigger;
     /// @notice The amount that an account can withdraw.
@@ -87,12 +93,16 @@ contract ColdChain is TriggerClient {
     event Funded();
     /// @notice Emitted again if stored readings show an earlier arrival.
     event Arrived(uint64 arrivalTime, uint64 settlementTime);
+    /// @notice Emitted at the start of each excursion. The temperature is `value * 10**exponent`.
+    event TooWarm(uint64 timeMs, int256 value, int8 exponent);
     event Silent(uint64 timeMs);
     event ReportingAgain(uint64 timeMs);
     /// @notice Emitted for every notice. After a Suspended notice, call `resume`.
     event MonitoringNotice(uint256 indexed triggerId, IThings.FiringKind kind, int256 value);
     event CancellationProposed(address indexed party, uint256 carrierShare);
     event CancellationRetracted(address indexed party);
+    /// @notice Emitted when an arrival is settled, with the times from which the penalty was computed.
+    event Assessed(uint64 exposedSeconds, uint64 gapSeconds, uint256 penalty);
     event Closed(uint256 carrierShare, uint256 shipperShare);
     event Withdrawn(address indexed account, address to, uint256 value);
 
@@ -131,6 +141,8 @@ contract ColdChain is TriggerClient {
             terms_.startTime == 0 || terms_.deadline <= terms_.startTime || terms_.deadline <= block.timestamp
                 || terms_.interval == 0 || (terms_.deadline - terms_.startTime) % terms_.interval != 0
         ) revert InvalidTerms(TermsFault.Period);
+        uint256 points = terms_.destination.length;
+        if (terms_.radiusMeters == 0 ? points < 3 : points != 1) revert InvalidTerms(TermsFault.Destination);
         _terms = terms_;
         settlementTime = terms_.deadline + terms_.gracePeriod;
     }
@@ -157,9 +169,14 @@ contract ColdChain is TriggerClient {
         IThings.Trigger memory trigger = _exposureTrigger(agreed.tracker, tooWarm, agreed.startTime, agreed.deadline, agreed.interval);
         exposureTrigger = _createTrigger(_pin(trigger, agreed.temperature), msg.value);
 
-        trigger = _circleTrigger(agreed.tracker, agreed.destination, agreed.radiusMeters);
+        trigger = _thresholdTrigger(agreed.tracker, tooWarm);
+        trigger.startTime = agreed.startTime;
+        warningTrigger = _createTrigger(_pin(trigger, agreed.temperature), 0);
+
+        trigger = _polygonTrigger(agreed.tracker, agreed.destination);
+        trigger.radiusMeters = agreed.radiusMeters;
         // Leaving is of no interest. The hysteresis keeps a tracker near the boundary from causing a firing for each position.
-        (trigger.startTime, trigger.hysteresis) = (agreed.startTime, agreed.radiusMeters);
+        (trigger.startTime, trigger.hysteresis) = (agreed.startTime, HYSTERESIS_METERS);
         arrivalTrigger = _createTrigger(_pin(trigger, agreed.position), 0);
 
         if (agreed.silenceWarning != 0) {
@@ -182,7 +199,7 @@ contract ColdChain is TriggerClient {
     function resume() external payable {
         if (phase == Phase.Draft || phase == Phase.Closed) revert WrongPhase(phase);
         TRIGGERS.fund{value: msg.value}(address(this));
-        uint256[4] memory triggers = _triggers();
+        uint256[5] memory triggers = _triggers();
         for (uint256 i = 0; i < triggers.length; i++) {
             if (triggers[i] == 0) continue;
             (,, IThings.TriggerStatus status,,) = TRIGGERS.triggerOf(triggers[i]);
@@ -211,7 +228,7 @@ contract ColdChain is TriggerClient {
     /// @notice Divides the escrow. A trigger does this at `settlementTime`. If that fails, any account can call this.
     function settle() external onlyIn(Phase.Funded) {
         if (block.timestamp < settlementTime) revert TooEarly(settlementTime);
-        _close(_earned());
+        _close(_assess());
     }
 
     /// @notice Ends the agreement before it is funded. Either party can call this.
@@ -258,11 +275,13 @@ contract ColdChain is TriggerClient {
         bool isTriggered = firing.kind == IThings.FiringKind.Triggered;
         if (triggerId == arrivalTrigger) {
             if (isTriggered) _recordArrival(firing.timeMs / 1000);
+        } else if (triggerId == warningTrigger) {
+            emit TooWarm(firing.timeMs, firing.value, firing.exponent);
         } else if (triggerId == silenceTrigger) {
             if (isTriggered) emit Silent(firing.timeMs);
             else emit ReportingAgain(firing.timeMs);
         } else if (triggerId == settlementTrigger) {
-            _close(phase == Phase.Funded ? _earned() : 0);
+            _close(phase == Phase.Funded ? _assess() : 0);
         }
     }
 
@@ -288,8 +307,8 @@ contract ColdChain is TriggerClient {
         emit Arrived(time, settlementTime);
     }
 
-    /// @dev Returns the carrier's share.
-    function _earned() private view returns (uint256) {
+    /// @dev Assesses the trip and returns the carrier's share.
+    function _assess() private returns (uint256) {
         uint64 until = arrivalTime;
         if (until == 0) {
             (,,, uint64 firings,) = TRIGGERS.triggerOf(arrivalTrigger);
@@ -297,7 +316,8 @@ contract ColdChain is TriggerClient {
             // The tracker arrived, but the firing failed or is still queued. Only the deadline bounds its time.
             until = _terms.deadline;
         }
-        (,, uint256 penalty) = penaltyUntil(until);
+        (uint64 exposedSeconds, uint64 gapSeconds, uint256 penalty) = penaltyUntil(until);
+        emit Assessed(exposedSeconds, gapSeconds, penalty);
         return _terms.price - penalty;
     }
 
@@ -305,7 +325,7 @@ contract ColdChain is TriggerClient {
         uint256 shipperShare = phase == Phase.Funded ? _terms.price - carrierShare : 0;
         phase = Phase.Closed;
         (credit[_terms.carrier], credit[_terms.shipper]) = (carrierShare, shipperShare);
-        uint256[4] memory triggers = _triggers();
+        uint256[5] memory triggers = _triggers();
         for (uint256 i = 0; i < triggers.length; i++) _deleteTrigger(triggers[i]);
         // There may be nothing to release: the grant can be missing, released after its expiry, or on the tracker's fleet.
         try TRIGGERS.releaseBinding(_terms.tracker, address(this)) {} catch {}
@@ -320,8 +340,8 @@ contract ColdChain is TriggerClient {
         return trigger;
     }
 
-    function _triggers() private view returns (uint256[4] memory) {
-        return [exposureTrigger, arrivalTrigger, silenceTrigger, settlementTrigger];
+    function _triggers() private view returns (uint256[5] memory) {
+        return [exposureTrigger, arrivalTrigger, warningTrigger, silenceTrigger, settlementTrigger];
     }
 
     function _isPinned(Source memory source) private pure returns (bool) {

@@ -2,10 +2,10 @@
 //!
 //! A Thing Model (W3C WoT Thing Description 1.1, chapter 9) contains placeholders of the form `{{NAME}}`. Each instance
 //! supplies a value for each of them.
-use crate::limits::{FLEET_VALUE_BYTES_MAX, THING_ID_BYTES_MAX};
 use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolValue;
+use pervade_rules::{Limits, Rules};
 
 /// The `@type` of a Thing Model, as a JSON string.
 pub const MODEL_TYPE: &str = "\"tm:ThingModel\"";
@@ -44,6 +44,14 @@ pub fn variables<'a>(fleet_id: &'a str, model: &'a str) -> Vec<&'a str> {
 /// # Errors
 /// Returns an error if a value is missing or invalid, or if the ID is too long.
 pub fn instance_id<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<String, String> {
+    instance_id_with(fleet_id, values, &Rules::LATEST.limits)
+}
+
+/// Returns the ID of an instance within the limits of a particular protocol version.
+///
+/// # Errors
+/// Returns the same errors as [`instance_id`].
+pub fn instance_id_with<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)], limits: &Limits) -> Result<String, String> {
     for (name, value) in values {
         let (name, value) = (name.as_ref(), value.as_ref());
         let is_reserved = |character: char| character.is_ascii_control() || RESERVED.contains(character);
@@ -54,17 +62,18 @@ pub fn instance_id<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<S
             return Err(format!("{name} must not be empty, `.` or `..`, and neither may a part between slashes"));
         }
         let escaped = value.matches(|character| ESCAPED.contains(character)).count();
-        if value.len().saturating_add(escaped.saturating_mul(2)) > FLEET_VALUE_BYTES_MAX {
+        if value.len().saturating_add(escaped.saturating_mul(2)) > limits.fleet_value_bytes_max {
             return Err(format!(
-                "{name} may have at most {FLEET_VALUE_BYTES_MAX} bytes, of which a space and each of{ESCAPED} take three"
+                "{name} may have at most {} bytes, of which a space and each of{ESCAPED} take three",
+                limits.fleet_value_bytes_max
             ));
         }
     }
     let id = fill(fleet_id, values, |id, value| {
         percent_encode(id, value, |character| !character.is_ascii_alphanumeric() && !"-._~:@".contains(character));
     })?;
-    if id.len() > THING_ID_BYTES_MAX {
-        return Err(format!("the id would have more than {THING_ID_BYTES_MAX} bytes"));
+    if id.len() > limits.thing_id_bytes_max {
+        return Err(format!("the id would have more than {} bytes", limits.thing_id_bytes_max));
     }
     Ok(id)
 }
@@ -158,14 +167,17 @@ mod tests {
     #[test]
     fn enforces_limits_on_values_and_ids() {
         let id = |fleet: &str, value: &str| instance_id(fleet, &[("N", value)]);
-        let longest = "x".repeat(FLEET_VALUE_BYTES_MAX);
-        assert_eq!(id("{{N}}{{N}}{{N}}{{N}}", &longest).unwrap().len(), THING_ID_BYTES_MAX);
+        let longest = "x".repeat(Rules::LATEST.limits.fleet_value_bytes_max);
+        assert_eq!(id("{{N}}{{N}}{{N}}{{N}}", &longest).unwrap().len(), Rules::LATEST.limits.thing_id_bytes_max);
         assert!(id("a{{N}}{{N}}{{N}}{{N}}", &longest).is_err());
         for wrong in ["", "..", "a//b", "a/../b", "/a", "+", "#", "a\n", "{{N}}", &format!("{longest}x")] {
             assert!(id("urn:x:{{N}}", wrong).is_err(), "{wrong}");
         }
         let with_space = |bytes: usize| id("urn:x:{{N}}", &format!("{:bytes$}.", "x".repeat(bytes - 1)));
-        assert!(with_space(FLEET_VALUE_BYTES_MAX - 3).is_ok() && with_space(FLEET_VALUE_BYTES_MAX - 2).is_err());
+        assert!(
+            with_space(Rules::LATEST.limits.fleet_value_bytes_max - 3).is_ok()
+                && with_space(Rules::LATEST.limits.fleet_value_bytes_max - 2).is_err()
+        );
         assert_eq!(id("urn:x:{{M}}", "1").unwrap_err(), "M has no value");
     }
 }

@@ -7,7 +7,7 @@
 //!             batch       the encoding of the batches of unsigned messages
 //!             columns     the row format of the Contract Database
 //!             fleet       Thing Descriptions derived from a Thing Model
-//!             limits      limits on arguments
+//!             limits      the limits that no protocol version changes
 //!             signed      the EIP-712 structs that devices and gateways sign
 //!             requests    request status, decoded from logs
 //!             observed    observations, decoded from logs
@@ -35,6 +35,7 @@ mod triggers;
 pub use abi::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
+pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};
 pub use requests::{RequestEvent, request_event};
 pub use signed::{
     BatchConfirmation, Custody, DeviceMessage, DeviceResponse, Fetch, JoinMember, Register, RequestContent,

@@ -84,6 +84,20 @@ groups:
           summary: "Chain time is {{ $value | humanizeDuration }} ahead of the clock of {{ $labels.instance }}"
           description: "If only this node reports it, its clock is behind. Otherwise block time stands still until the real time catches up: timers, deadlines and silence triggers are delayed, and readings are dated in the future."
           runbook: docs/how-to/troubleshoot.md#chain-time-is-ahead
+      - alert: PervadeUpgradeScheduled
+        expr: pervade_protocol_scheduled_version > pervade_protocol_supported_version
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not support the scheduled protocol version {{ $value }}"
+          description: "The node stops executing blocks when the version is activated. Install a newer release before then; `pervade status` shows the time."
+          runbook: docs/how-to/upgrade.md#if-a-node-is-left-behind
+      - alert: PervadeUpgradeRequired
+        expr: pervade_upgrade_required == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "Upgrade required: {{ $labels.instance }} has stopped executing blocks"
+          description: "The chain has activated a protocol version that this node does not support. It serves only old data until a newer release is installed."
+          runbook: docs/how-to/upgrade.md#if-a-node-is-left-behind
       - alert: PervadeDiskSlow
         # Each block waits for a disk sync. State is written in batches of up to eight blocks, so a larger backlog is growing.
         expr: |
@@ -150,3 +164,27 @@ groups:
           summary: "The gateway of {{ $labels.instance }} cannot pay for its transactions"
           description: "Device messages are not reaching the chain. Send funds to the account that `pervade_gatewayStatus` reports."
           runbook: docs/reference/gateway.md
+      - alert: PervadeSinkBehind
+        expr: pervade_sink_lag_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The sink {{ $labels.sink }} of {{ $labels.instance }} is more than 15 minutes behind"
+          description: "It is slow or has stopped. If it was removed, run `pervade sink forget`."
+          runbook: docs/reference/sinks.md
+      - alert: PervadeSinkFailing
+        expr: pervade_sink_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The sink {{ $labels.sink }} of {{ $labels.instance }} cannot deliver"
+          description: "It keeps retrying. `pervade status` names the problem, and the sink's log has the details."
+          runbook: docs/reference/sinks.md
+      - alert: PervadeSinkPruned
+        expr: pervade_sink_pruned == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has pruned blocks that the sink {{ $labels.sink }} has not delivered"
+          description: "Run the sink against a node that has these blocks, or skip them with --from-block."
+          runbook: docs/reference/sinks.md

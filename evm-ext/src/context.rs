@@ -4,7 +4,7 @@ use crate::{
     state::{BlockState, StateError},
 };
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::PervadeConfig;
+use pervade_chainspec::{PervadeConfig, Rules};
 use pervade_precompiles::PrecompileRevert;
 use revm::{
     Context, Journal,
@@ -28,6 +28,8 @@ pub struct Control {
     pub(crate) head_hash: Option<B256>,
     /// The chain's configuration, or `None` if this is not a Pervade chain.
     pub(crate) config: Option<Arc<PervadeConfig>>,
+    /// The rules of the block's protocol version.
+    pub(crate) rules: &'static Rules,
     /// The contract that the most recent system transaction called.
     pub(crate) called_back: Address,
     /// Who is behind the contracts that the running transaction creates.

@@ -66,7 +66,11 @@ fn govern<R: StateReader, T>(
 ) -> Result<Option<T>, StateError> {
     let Some(chain) = &context.chain.config else { return Ok(None) };
     let block_number = context.block.number.saturating_to();
-    let call = PrecompileCall { block_number, ..PrecompileCall::new(chain, GOVERNANCE_ADDRESS, &[]) };
+    let call = PrecompileCall {
+        rules: context.chain.rules,
+        block_number,
+        ..PrecompileCall::new(chain, GOVERNANCE_ADDRESS, &[])
+    };
     match body(&mut Frame::new(call, &mut StateHost::new(&mut context.journaled_state.database))) {
         Ok(value) => Ok(Some(value)),
         Err(PrecompileError::State(error)) => Err(state_error(error)),

@@ -1,6 +1,7 @@
 //! Errors of block execution and calls.
 use crate::state::StateError;
 use alloy_primitives::Bytes;
+use pervade_chainspec::UpgradeRequired;
 use pervade_storage::StorageError;
 
 /// The reason why a block could not be executed. Messages start with the invalid field or transaction.
@@ -22,6 +23,9 @@ pub enum BlockError {
         /// The rule that the transaction violates.
         reason: String,
     },
+    /// This build does not support the protocol version of the block, which may be valid.
+    #[error(transparent)]
+    UpgradeRequired(#[from] UpgradeRequired),
     /// The state could not be read. The block itself may be valid.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -49,6 +49,7 @@ pub(crate) fn build<R: StateReader, I>(
         instruction.insert_instruction(opcode::SSTORE, Instruction::new(net_gas_metering::sstore::<R>), 0);
     }
     control.config = precompiles.chain();
+    control.rules = precompiles.rules();
     if control.config.is_some() {
         let table = instruction.instruction_table_mut();
         table[usize::from(opcode::CALL)] = Instruction::new(tracked_call::<{ opcode::CALL }, R>);
@@ -69,7 +70,7 @@ pub(crate) fn build<R: StateReader, I>(
         local: LocalContext::default(),
         error: Ok(()),
     };
-    Evm { ctx, inspector, instruction, precompiles, frame_stack: FrameStack::new_prealloc(8) }
+    Evm { ctx, inspector, instruction, precompiles, frame_stack: FrameStack::new() }
 }
 
 fn checked_jumpdest<R: StateReader>(

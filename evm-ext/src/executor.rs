@@ -1,7 +1,7 @@
 //! [`BlockExecutor`]: executes the phases of a block in order on one [`BlockState`].
 //!
 //! ```text
-//! start:              DAO fork, beacon root (EIP-4788), parent hash (EIP-2935)
+//! start:              DAO fork, beacon root (EIP-4788), parent hash (EIP-2935), protocol upgrades
 //! user transactions:  validation, execution, receipt
 //! end-of-block phase: system transactions (Pervade chains only)
 //! finish:             requests (EIP-6110, 7002, 7251), block and ommer rewards, withdrawals
@@ -29,8 +29,8 @@ use alloy_evm::FromRecoveredTx;
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks};
 use alloy_primitives::{Address, B256, Bytes, Log};
 use pervade_chainspec::{
-    BlockForks, ChainSpec,
-    params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, SYSTEM_GAS_MIN, THINGS_ADDRESS},
+    BlockForks, ChainSpec, HeaderVersions, Rules,
+    params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
 use pervade_precompiles::{Frame, PrecompileError, governance, things};
 use pervade_storage::{Receipt, StateChanges, StateReader, Transaction};
@@ -121,6 +121,7 @@ pub struct BlockExecutor<'a, R: StateReader, I = ()> {
     /// The gas that user transactions may not use: the share of scheduled calls, and the gas of evaluating triggers.
     reserved_gas: u64,
     evaluation_gas: u64,
+    last_output: Bytes,
 }
 
 impl<'a, R: StateReader> BlockExecutor<'a, R> {
@@ -144,15 +145,16 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         inspector: I,
         control: Control,
     ) -> Result<Self, StateError> {
-        let forks = spec.forks_at(header.number, header.timestamp, merged);
+        let forks = spec.forks_of(header, merged);
         let mut environment = environment(spec, &forks, header);
         let spec_id = environment.cfg.spec;
         let precompiles = Precompiles::new(spec_id, PrecompileSet::active(spec, &forks, &mut state)?);
         let settings = chain_settings_in(spec, &mut state, header.number)?;
         // On other chains, `None` selects the cap of EIP-7825.
         environment.cfg.tx_gas_limit_cap = settings.as_ref().map(|settings| settings.transaction_gas_limit);
-        let system_gas = settings.as_ref().map_or(0, |settings| settings.system_gas().min(header.gas_limit));
-        let is_open = settings.is_some_and(|settings| settings.is_open_block(header.number));
+        let system_gas =
+            settings.as_ref().map_or(0, |settings| settings.system_gas(precompiles.rules()).min(header.gas_limit));
+        let is_open = settings.is_some_and(|settings| settings.is_open_block(header.number, precompiles.rules()));
         let evm = build(state, environment, precompiles, inspector, control);
         Ok(Self {
             evm,
@@ -168,6 +170,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             is_open,
             reserved_gas: 0,
             evaluation_gas: 0,
+            last_output: Bytes::new(),
         })
     }
 
@@ -184,6 +187,10 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
         if self.spec_id.is_enabled_in(SpecId::PRAGUE) && header.number > 0 {
             self.system_call(HISTORY_STORAGE_ADDRESS, header.parent_hash.0.into())?;
+        }
+        if self.is_pervade {
+            let announcement = HeaderVersions::announcement_in(header);
+            self.as_protocol(GOVERNANCE_ADDRESS, |frame| governance::advance_upgrades(frame, announcement))?;
         }
         if self.is_active(THINGS_ADDRESS) && header.number > 0 {
             self.as_protocol(THINGS_ADDRESS, |frame| things::keep_parent_hash(frame, header.parent_hash))?;
@@ -219,18 +226,24 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
     }
 
+    /// Returns the rules of the block's protocol version.
+    pub fn rules(&self) -> &'static Rules {
+        self.evm.ctx.chain.rules
+    }
+
     /// Returns the system transactions that follow the user transactions executed so far. Call it only once per block,
     /// because it removes the scheduled calls from their queue.
     pub fn system_transactions(&mut self) -> Result<Vec<Transaction>, StateError> {
         self.reserved_gas = 0;
         let mut planned = Vec::new();
         let mut gas = self.system_gas.min(self.gas_left());
+        let proposal_gas = self.rules().limits.system_gas_min;
         if self.is_active(GOVERNANCE_ADDRESS)
-            && gas >= SYSTEM_GAS_MIN
+            && gas >= proposal_gas
             && let Some(id) = self.as_protocol(GOVERNANCE_ADDRESS, governance::waiting_that_fits)?
         {
-            planned.push((SystemWork::Proposal(id), SYSTEM_GAS_MIN));
-            gas = gas.saturating_sub(SYSTEM_GAS_MIN);
+            planned.push((SystemWork::Proposal(id), proposal_gas));
+            gas = gas.saturating_sub(proposal_gas);
         }
         if self.is_active(THINGS_ADDRESS) {
             let due = self.as_protocol(THINGS_ADDRESS, |frame| things::plan(frame, gas))?;
@@ -314,6 +327,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         state: EvmState,
     ) -> Result<(), StateError> {
         let (succeeded, gas_used) = (result.is_success(), result.tx_gas_used());
+        self.last_output = result.output().cloned().unwrap_or_default();
         self.include(transaction, succeeded, gas_used, result.into_logs(), state)
     }
 
@@ -359,6 +373,11 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
     /// Returns the EVM, for callers that run transactions with their own handler.
     pub(crate) fn evm_mut(&mut self) -> &mut PervadeEvm<R, I> {
         &mut self.evm
+    }
+
+    /// Returns the return data or revert data of the latest transaction, which its receipt does not contain.
+    pub fn last_output(&self) -> &Bytes {
+        &self.last_output
     }
 
     /// Returns the receipts so far.
@@ -413,8 +432,11 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
 
     fn requests(&mut self) -> Result<Requests, BlockError> {
         let mut requests = Requests::default();
-        let contract = self.forks.deposit_contract().unwrap_or(MAINNET_DEPOSIT_CONTRACT_ADDRESS);
-        requests::push(&mut requests, requests::DEPOSIT_TYPE, requests::deposits(contract, &self.receipts)?);
+        // A Pervade network has no deposit contract. Code at mainnet's address must not be able to make blocks invalid.
+        if !self.is_pervade {
+            let contract = self.forks.deposit_contract().unwrap_or(MAINNET_DEPOSIT_CONTRACT_ADDRESS);
+            requests::push(&mut requests, requests::DEPOSIT_TYPE, requests::deposits(contract, &self.receipts)?);
+        }
         let withdrawals = self.request_call(WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS)?;
         requests::push(&mut requests, requests::WITHDRAWAL_TYPE, withdrawals);
         let consolidations = self.request_call(CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS)?;

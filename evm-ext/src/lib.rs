@@ -11,7 +11,8 @@
 //! # Invariants
 //! - Execution is deterministic. The result depends only on the parent state, the block and the chain specification.
 //!   The clock is read only outside of consensus: to limit the time for building a proposal, and to time out calls.
-//! - The same code executes all forks from Frontier to Osaka. The chain specification selects the forks of a block.
+//! - The same code executes all forks from Frontier to Osaka. The chain specification and the protocol version in a
+//!   block's header select its forks and rules. Executing a block checks that version against the parent's state.
 //!
 //! # Non-goals
 //! - This crate does not write to disk. It returns a [`pervade_storage::StateUpdate`] for the caller to commit.
@@ -63,12 +64,14 @@ mod system;
 mod system_handler;
 pub mod test_utils;
 mod trace;
+mod version;
 mod wide_price;
 
 pub use admission::{AdmissionError, IntrinsicGas, check_fork_independent, check_transaction};
 pub use call::{
     AccessListResult, AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, CallResult,
-    StateOverrides, call, create_access_list, estimate_gas, halt_message, revert_reason,
+    QUICK_CALL_GAS_MAX, StateOverrides, call, create_access_list, estimate_gas, halt_message, quick_call,
+    revert_reason,
 };
 pub use code_cache::CODE_CACHE_BYTES_MAX;
 pub use context::{Control, PervadeContext};
@@ -84,7 +87,7 @@ pub use pervade_precompiles::{
     database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery},
     semantics::StoredMapping,
 };
-pub use queries::{binding, database_entries, database_page, governance, mapping, things};
+pub use queries::{binding, database_entries, database_page, governance, mapping, things, upgrades};
 pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
     BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, IndexedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,

@@ -4,6 +4,7 @@ use crate::{
     execute::transaction_error,
     executor::{BlockExecutor, TransactionError},
     header::{BLOCK_RLP_BYTES_MAX, governed},
+    queries::upgrades::announcement_in,
     roots,
     state::BlockState,
 };
@@ -12,7 +13,7 @@ use alloy_eips::{Encodable2718, eip4895::Withdrawals};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_rlp::{Encodable, length_of_length};
-use pervade_chainspec::{ChainSpec, params::SYSTEM_TRANSACTIONS_MAX};
+use pervade_chainspec::{ChainSpec, HeaderVersions, ProtocolVersion, Rules};
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Transaction};
 use revm::context_interface::result::InvalidTransaction;
 use std::{
@@ -26,7 +27,7 @@ const OVERSIZED_CANDIDATES_MAX: usize = 64;
 const TRANSACTION_GAS_MIN: u64 = 21_000;
 /// An upper bound on the RLP bytes to reserve for the header fields that execution fills in, the list headers and the
 /// system transactions.
-const RESERVED_BYTES: usize = 128 + (SYSTEM_TRANSACTIONS_MAX + 1) * 160;
+const RESERVED_BYTES: usize = 128 + (Rules::LATEST.limits.system_transactions_max + 1) * 160;
 
 /// The values that the proposer chooses. The rest of the header follows from the chain and the parent block.
 #[derive(Debug, Clone)]
@@ -35,6 +36,8 @@ pub struct ProposalAttributes {
     pub timestamp: u64,
     /// The account of the proposer.
     pub proposer: Address,
+    /// The highest protocol version that the proposer supports. The header announces it if the state has another value.
+    pub supported_version: ProtocolVersion,
     /// The maximum time to spend on adding transactions.
     pub time_max: Duration,
 }
@@ -80,12 +83,17 @@ pub fn propose_block(
     attributes: &ProposalAttributes,
     source: &mut dyn TransactionSource,
 ) -> Result<Proposal, BlockError> {
-    let mut header = header_template(spec, parent, parent_hash, attributes)?;
     let mut state = BlockState::new(view);
+    let governed = governed(spec, &mut state, parent.number.saturating_add(1))?;
+    let version = governed.as_ref().map_or(ProtocolVersion::V1, |governed| governed.version);
+    let mut header = header_template(spec, parent, parent_hash, attributes, version)?;
     let mut next_validators = None;
-    if let Some(governed) = governed(spec, &mut state, header.number)? {
+    if let Some(governed) = governed {
         (header.gas_limit, header.extra_data) = (governed.gas_limit, governed.extra_data);
         next_validators = Some(governed.next_validators);
+        let announcement =
+            announcement_in(spec, &mut state, header.number, attributes.proposer, attributes.supported_version)?;
+        header.nonce = HeaderVersions { version, announcement }.encode();
     }
     let mut executor = BlockExecutor::new(spec, &header, true, state)?;
     executor.start(&header)?;
@@ -187,9 +195,10 @@ fn header_template(
     parent: &Header,
     parent_hash: B256,
     attributes: &ProposalAttributes,
+    version: ProtocolVersion,
 ) -> Result<Header, BlockError> {
     let number = parent.number.saturating_add(1);
-    let forks = spec.forks_at(number, attributes.timestamp, true);
+    let forks = spec.forks_at(number, attributes.timestamp, true).with_version(version);
     if attributes.timestamp < parent.timestamp {
         let reason = format!("{} is before the parent's {}", attributes.timestamp, parent.timestamp);
         return Err(BlockError::Invalid { field: "timestamp", reason });

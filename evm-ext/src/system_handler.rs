@@ -17,7 +17,7 @@ use crate::{
 use alloy_primitives::{Bytes, U256};
 use pervade_chainspec::{
     PervadeConfig,
-    params::{CALLBACK_OVERHEAD_GAS, GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
+    params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
 use pervade_precompiles::{Frame, PrecompileError, governance, things};
 use pervade_storage::StateReader;
@@ -35,10 +35,6 @@ use revm::{
 use std::sync::Arc;
 
 type Error = EVMError<StateError>;
-
-/// The gas limit for enacting a deferred proposal, which is over ten times what the largest validator set needs. The
-/// overridden state of a simulation could otherwise consume any amount.
-const PROPOSAL_GAS_MAX: u64 = 1 << 28;
 
 /// A revm handler that executes one [`SystemWork`] item as a transaction.
 pub(crate) struct SystemHandler<R: StateReader, I = ()> {
@@ -78,7 +74,8 @@ impl<R: StateReader, I> SystemHandler<R, I> {
             SystemWork::Things(_) => THINGS_ADDRESS,
         };
         // The bookkeeping of a scheduled call is limited to the overhead that was reserved for it.
-        let limit = if address == GOVERNANCE_ADDRESS { PROPOSAL_GAS_MAX } else { CALLBACK_OVERHEAD_GAS };
+        let limits = &evm.ctx_mut().chain.rules.limits;
+        let limit = if address == GOVERNANCE_ADDRESS { limits.proposal_gas_max } else { limits.callback_overhead_gas };
         let logs = evm.ctx_mut().journal().logs().len();
         let result = run_as_protocol(evm.ctx_mut(), &self.chain, address, limit, body);
         (self.hooks.report_logs)(evm, logs);

@@ -42,9 +42,9 @@ export interface Decoded {
 const named = (inputs: readonly { name?: string }[], values: unknown): Record<string, unknown> =>
   Array.isArray(values) ? Object.fromEntries(inputs.map(({ name }, index) => [name || String(index), values[index]])) : ((values ?? {}) as Record<string, unknown>);
 
-/** Decodes a call to a precompile or token contract. Returns `undefined` if the function is unknown. */
-export function decodeCall(to: Hex | null, input: Hex): Decoded | undefined {
-  const abi = (to && PRECOMPILES[to.toLowerCase()]?.abi) ?? tokens;
+/** Decodes a call to a precompile, a token, or a contract with the given ABI. Returns `undefined` if the function is unknown. */
+export function decodeCall(to: Hex | null, input: Hex, registered?: Abi): Decoded | undefined {
+  const abi = (to && PRECOMPILES[to.toLowerCase()]?.abi) ?? registered ?? tokens;
   try {
     const { functionName, args } = decodeFunctionData({ abi, data: input });
     const selector = input.slice(0, 10);
@@ -55,9 +55,9 @@ export function decodeCall(to: Hex | null, input: Hex): Decoded | undefined {
   }
 }
 
-/** Decodes a log of a precompile or token contract. Returns `undefined` if the event is unknown. */
-export function decodeLog({ address, topics, data }: Pick<Log, "address" | "topics" | "data">): Decoded | undefined {
-  const known = PRECOMPILES[address.toLowerCase()]?.abi;
+/** Decodes a log of a precompile, a token, or a contract with the given ABI. Returns `undefined` if the event is unknown. */
+export function decodeLog({ address, topics, data }: Pick<Log, "address" | "topics" | "data">, registered?: Abi): Decoded | undefined {
+  const known = PRECOMPILES[address.toLowerCase()]?.abi ?? registered;
   for (const abi of known ? [known] : [tokens, erc721Abi]) {
     try {
       const { eventName, args } = decodeEventLog({ abi, topics: topics as [Hex, ...Hex[]], data });

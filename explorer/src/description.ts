@@ -10,6 +10,8 @@ export interface Affordance {
 }
 
 export interface Description {
+  /** Whether the document is the Thing Model of a fleet. */
+  isFleet: boolean;
   title: string;
   text: string;
   manufacturer: string;
@@ -36,7 +38,7 @@ export function readDescription(json: string): Description {
       return { name, kind, text: text(described.description) || text(described.title), unit: text(described.unit), endpoints };
     }),
   );
-  return { title: text(thing.title), text: text(thing.description), manufacturer: text(object(thing.manufacturer).name) || text(thing.manufacturer), affordances };
+  return { isFleet: [thing["@type"]].flat().includes("tm:ThingModel"), title: text(thing.title), text: text(thing.description), manufacturer: text(object(thing.manufacturer).name) || text(thing.manufacturer), affordances };
 }
 
 function endpoint(address: string, base: string): string {

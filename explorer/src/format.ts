@@ -1,9 +1,13 @@
 /** Formats numbers, times and names for the user's locale. */
+import { units } from "./settings";
 import type { Hex, Observation, ObservationEntry } from "./types";
 
 const numberFormat = new Intl.NumberFormat();
 const dateTimeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
-const timeFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+const thisYearFormat = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit", second: "2-digit" });
+const valueFormat = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 12 });
+/** The formats by number of decimal places. Creating one is slow. */
+const fixedFormats: Intl.NumberFormat[] = [];
 const relativeFormat = new Intl.RelativeTimeFormat(undefined, { style: "narrow", numeric: "always" });
 
 export const count = (value: number | bigint | Hex): string => numberFormat.format(typeof value === "string" ? BigInt(value) : value);
@@ -18,7 +22,9 @@ export const isDate = (ms: number): boolean => Math.abs(ms) <= 8.64e15;
 const INVALID_DATE = "invalid date";
 
 export const dateTime = (ms: number): string => (isDate(ms) ? dateTimeFormat.format(ms) : INVALID_DATE);
-export const time = (ms: number): string => (isDate(ms) ? timeFormat.format(ms) : INVALID_DATE);
+/** Like `dateTime`, but without the current year. */
+export const shortDateTime = (ms: number): string => (new Date(ms).getFullYear() === new Date().getFullYear() ? thisYearFormat.format(ms) : dateTime(ms));
+export const timeZone = dateTimeFormat.resolvedOptions().timeZone;
 
 /** Returns the time of an observation in Unix milliseconds, or the block time if the observation has none. */
 export const observedAt = ({ observation, blockTimestamp }: ObservationEntry): number => Number(observation.timeMs) || Number(blockTimestamp) * 1000;
@@ -67,8 +73,8 @@ export function decimal(number: bigint, exponent: number): string {
 
 /** Formats a decimal string with the locale's separators, without rounding. */
 export function localized(text: string): string {
-  const digits = text.split(".")[1]?.length ?? 0;
-  const format = new Intl.NumberFormat(undefined, { minimumFractionDigits: Math.min(digits, 20), maximumFractionDigits: Math.min(digits, 20) });
+  const digits = Math.min(text.split(".")[1]?.length ?? 0, 20);
+  const format = (fixedFormats[digits] ??= new Intl.NumberFormat(undefined, { minimumFractionDigits: digits, maximumFractionDigits: digits }));
   return format.format(text as unknown as number);
 }
 
@@ -112,17 +118,18 @@ const UNIT_SYMBOLS: Record<string, string> = {
   Ohm: "Ω",
   um: "µm",
   us: "µs",
+  "[ppm]": "ppm",
   "[lb_av]": "lb",
   "[ft_i]": "ft",
   "[in_i]": "in",
   "[mi_i]": "mi",
 };
 
-/** Whether the user's region uses Fahrenheit and miles. */
-const isImperial = /-(US|LR|MM)\b/.test(navigator.language);
-/** Conversions to imperial units, as factor, offset, symbol and number of decimal places. */
+/** Conversions to US customary units, as factor, offset, symbol and number of decimal places. */
 const IMPERIAL: Record<string, [number, number, string, number]> = {
   Cel: [1.8, 32, "°F", 1],
+  kg: [2.204623, 0, "lb", 1],
+  Pa: [1 / 6894.757, 0, "psi", 2],
   m: [3.28084, 0, "ft", 1],
   km: [0.621371, 0, "mi", 2],
   "m/s": [2.236936, 0, "mph", 1],
@@ -131,7 +138,7 @@ const IMPERIAL: Record<string, [number, number, string, number]> = {
 
 /** Looks up own properties only, because a unit can be any string, including `constructor`. */
 const lookup = <T>(table: Record<string, T>, unit: string): T | undefined => (Object.hasOwn(table, unit) ? table[unit] : undefined);
-const imperialOf = (unit: string) => (isImperial ? lookup(IMPERIAL, unit) : undefined);
+const imperialOf = (unit: string) => (units() === "us" ? lookup(IMPERIAL, unit) : undefined);
 
 export const unitSymbol = (unit: string): string => imperialOf(unit)?.[2] ?? lookup(UNIT_SYMBOLS, unit) ?? unit;
 
@@ -141,30 +148,52 @@ export function toDisplayUnit(value: number, unit: string): number {
   return value * factor + offset;
 }
 
-/** Formats `number * 10^exponent` in the user's display unit. */
-export function formatQuantity(number: bigint, exponent: number, unit: string): string {
-  const exact = decimal(number, exponent);
-  const imperial = imperialOf(unit);
-  const text = imperial ? toDisplayUnit(Number(exact), unit).toFixed(imperial[3]) : exact;
+function withSymbol(text: string, unit: string): string {
   const symbol = unitSymbol(unit);
-  return `${localized(text)}${symbol && (/^[°%]$/.test(symbol) ? symbol : `\u00a0${symbol}`)}`;
+  return `${text}${symbol && (/^[°%]$/.test(symbol) ? symbol : `\u00a0${symbol}`)}`;
 }
 
-/** Formats the value of an observation. */
-export function observed({ kind, value, unit, number, exponent, data }: Observation): string {
+/** Formats an approximate number in the user's display unit. `places` aligns the numbers of a column. */
+export function formatNumber(value: number, unit: string, places?: number): string {
+  const fixed = imperialOf(unit)?.[3] ?? places;
+  return withSymbol(fixed === undefined ? valueFormat.format(value) : localized(toDisplayUnit(value, unit).toFixed(fixed)), unit);
+}
+
+/** Formats `number * 10^exponent` in the user's display unit. In the model's unit, the result is exact. */
+export function formatQuantity(number: bigint, exponent: number, unit: string): string {
+  const exact = decimal(number, exponent);
+  return imperialOf(unit) ? formatNumber(Number(exact), unit) : withSymbol(localized(exact), unit);
+}
+
+/** Returns the name of a fleet. Its title and ID are templates for its devices, so the placeholders are removed. */
+export function fleetName(title: string | null, id: string): string {
+  const stem = (text: string) => text.replace(/\{\{\w+\}\}/g, " ").replace(/^[\s:/_.-]+|[\s:/_.#-]+$/g, "").replace(/\s+/g, " ");
+  const name = stem(title ?? "") || (stem(id).split(/[:/]/).pop() ?? "");
+  return /\bfleet$/i.test(name) ? name : `${name.charAt(0).toUpperCase()}${name.slice(1)} fleet`;
+}
+
+/** Formats the exact value of an observation. */
+export function observed(observation: Observation): string {
+  const { kind, unit, number, exponent, data } = observation;
+  return kind === "number" ? formatQuantity(signed(number), exponent, unit) : displayed(kind === "bytes" ? { kind, unit, value: data } : observation, 5);
+}
+
+/** Formats a value from the node's catalog, with coordinates to `digits` decimal places. */
+export function displayed({ kind, value, unit }: Pick<Observation, "kind" | "value" | "unit">, digits = 3): string {
   switch (kind) {
     case "number":
-      return formatQuantity(signed(number), exponent, unit);
+      return formatNumber(Number(value), unit);
     case "bool":
       return value ? "yes" : "no";
     case "position": {
       const { latitude, longitude } = position(value);
+      const degrees = (angle: number, positive: string, negative: string) => `${Math.abs(angle).toFixed(digits)}°\u00a0${angle < 0 ? negative : positive}`;
       return `${degrees(latitude, "N", "S")} ${degrees(longitude, "E", "W")}`;
     }
     case "text":
       return String(value);
     case "bytes":
-      return shorten(data, 8);
+      return shorten(String(value), 8);
   }
 }
 
@@ -172,9 +201,6 @@ export function position(value: unknown): { latitude: number; longitude: number 
   const { latitude, longitude } = (value ?? {}) as Record<string, unknown>;
   return { latitude: Number(latitude), longitude: Number(longitude) };
 }
-
-const degrees = (value: number, positive: string, negative: string): string =>
-  `${Math.abs(value).toFixed(5)}°\u00a0${value < 0 ? negative : positive}`;
 
 /** The failure codes of requests. See docs/reference/gateway.md. */
 export const REQUEST_FAILURES: Record<number, string> = {

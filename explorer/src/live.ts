@@ -31,7 +31,7 @@ function isDifferentChain(before: NodeStatus, { genesisHash, number, timestamp }
 }
 
 /** Returns the status fields whose change triggers an immediate render. Other changes wait for the next block. */
-const statusKey = ({ hash, lag, cluster }: NodeStatus): string => [hash, lag, cluster?.role, cluster?.peers.length, cluster?.stall?.missing].join();
+const statusKey = ({ hash, lag, cluster, protocol }: NodeStatus): string => [hash, lag, protocol.upgradeRequired, cluster?.role, cluster?.peers.length, cluster?.stall?.missing].join();
 
 async function poll(): Promise<void> {
   // Do not poll while the tab is hidden.
@@ -92,9 +92,10 @@ function store(key: string, value: unknown): void {
  * Runs `load` whenever `key` changes. The key must identify the query and all of its inputs.
  *
  * If `refresh` is true, the query also runs on each new block, with at most one run in flight. If it is a number, it is
- * the minimum interval between refreshes in milliseconds.
+ * the minimum interval between refreshes in milliseconds. With `everyMs`, it runs at that interval instead, even if no
+ * block arrives.
  */
-export function useQuery<T>(key: string, load: () => Promise<T>, refresh: boolean | number = false): QueryResult<T> {
+export function useQuery<T>(key: string, load: () => Promise<T>, refresh: boolean | number = false, everyMs = 0): QueryResult<T> {
   const [result, setResult] = useState<QueryResult<T> & { key: string }>({ key });
   const latest = useRef(load);
   latest.current = load;
@@ -121,19 +122,23 @@ export function useQuery<T>(key: string, load: () => Promise<T>, refresh: boolea
       running = false;
     };
     void run();
-    if (!refresh) return () => void (canceled = true);
     let [seen, requested] = [head(), Date.now()];
     const listener = () => {
       if (head() === seen || Date.now() - requested < Number(refresh)) return;
       [seen, requested] = [head(), Date.now()];
       void run();
     };
-    listeners.add(listener);
+    if (refresh) listeners.add(listener);
+    // The timer also catches up on a block that arrived within the minimum interval and had no successor.
+    const tick = everyMs ? () => document.visibilityState === "visible" && !running && void run() : listener;
+    const intervalMs = everyMs || (typeof refresh === "number" ? refresh : 0);
+    const timer = intervalMs ? setInterval(tick, intervalMs) : undefined;
     return () => {
       canceled = true;
       listeners.delete(listener);
+      clearInterval(timer);
     };
-  }, [key, refresh]);
+  }, [key, refresh, everyMs]);
   if (result.key === key && (result.value !== undefined || result.error)) return result;
   return { value: cache.get(key) as T | undefined };
 }

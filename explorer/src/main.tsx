@@ -3,13 +3,17 @@ import { type ComponentChildren, render } from "preact";
 import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
 import "uplot/dist/uPlot.min.css";
 import "./style.css";
-import { count } from "./format";
+import { pageOf, useCatalog } from "./catalog";
+import { count, dateTime, plural } from "./format";
 import { startPolling, useLive } from "./live";
 import { Empty, ErrorMessage, RelativeTime } from "./components/layout";
 import { Account } from "./components/names";
 import { useRoute } from "./router";
+import { type Units, setUnits, useUnits } from "./settings";
 import type { Hex } from "./types";
 import { AccountView } from "./views/account";
+import { AddDevice } from "./views/add-device";
+import { Alarms } from "./views/alarms";
 import { BlockView } from "./views/block";
 import { Chain } from "./views/chain";
 import { Governance } from "./views/governance";
@@ -25,18 +29,21 @@ import { TriggerView } from "./views/trigger";
 /** The navigation sections, each with its routes and the SVG path of its icon. */
 const SECTIONS: [name: string, href: string, views: string[], icon: string][] = [
   ["Overview", "#/", [""], "M3 12h4l3-8 4 16 3-8h4"],
-  ["Things", "#/things", ["things", "thing"], "M12 20v-8M8.5 15.5a5 5 0 1 1 7 0M5.6 18.4a9 9 0 1 1 12.8 0"],
+  ["Things", "#/things", ["things", "thing", "add"], "M12 20v-8M8.5 15.5a5 5 0 1 1 7 0M5.6 18.4a9 9 0 1 1 12.8 0"],
+  ["Alarms", "#/alarms", ["alarms"], "M6 17v-6a6 6 0 0 1 12 0v6l1.5 2h-15zM10 21.5h4"],
   ["Requests", "#/requests", ["requests", "request", "trigger"], "M4 8h14l-4-4M20 16H6l4 4"],
   ["History", "#/history", ["history"], "M6 19a2 2 0 1 0 0-.1M18 5a2 2 0 1 0 0-.1M8 19h7a3.5 3.5 0 0 0 0-7H9a3.5 3.5 0 0 1 0-7h7"],
   ["Chain", "#/chain", ["chain", "block", "transaction", "account"], "M10 14a4 4 0 0 1 0-5.7l3-3a4 4 0 0 1 5.7 5.7l-1.4 1.4M14 10a4 4 0 0 1 0 5.7l-3 3A4 4 0 0 1 5.3 13l1.4-1.4"],
   ["Governance", "#/governance", ["governance", "proposal"], "M5 12l5 5L20 7"],
 ];
 
-function view([name = "", id = ""]: string[]): ComponentChildren {
+function view([name = "", id = "", focus = ""]: string[]): ComponentChildren {
   const isNumber = /^\d+$/.test(id);
   const isHash = /^0x[0-9a-f]{64}$/i.test(id);
   if (name === "") return <Overview />;
-  if (name === "things") return <Things key={id} text={id} />;
+  if (name === "things") return <Things text={id} focus={focus} />;
+  if (name === "add") return <AddDevice />;
+  if (name === "alarms") return <Alarms />;
   if (name === "requests") return <RequestList />;
   if (name === "chain") return <Chain key={id} last={isNumber ? Number(id) : undefined} />;
   if (name === "governance") return <Governance />;
@@ -55,6 +62,7 @@ function App() {
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
   const { status, rpcError, offlineSince } = useLive();
+  const units = useUnits();
   const section = SECTIONS.find(([, , views]) => views.includes(route[0] ?? ""));
   useEffect(() => {
     document.title = [route[1] && route.slice(0, 2).join(" "), section?.[0], "Pervade"].filter(Boolean).join(" – ");
@@ -72,17 +80,23 @@ function App() {
         <a class="brand" href="#/"><img src="icon.svg" alt="" width="26" height="26" />Pervade</a>
         <Search />
         <NetworkStatus />
+        <select aria-label="Units" value={units} onChange={(event) => setUnits(event.currentTarget.value as Units)}>
+          <option value="model">Model units</option>
+          <option value="us">US units</option>
+        </select>
       </header>
       <nav class="sections" aria-label="Sections">
         {SECTIONS.map(([name, href, , icon]) => (
           <a key={name} href={href} aria-current={section?.[0] === name ? "page" : undefined}>
             <svg viewBox="0 0 24 24" aria-hidden="true"><path d={icon} /></svg>
             {name}
+            {name === "Alarms" && <OpenAlarms />}
           </a>
         ))}
       </nav>
       <main ref={main} id="main" tabIndex={-1}>
         <StatusBanner />
+        <UpgradeBanner />
         {(status || rpcError || offlineSince) && <ErrorBoundary key={route.join("/")}>{view(route)}</ErrorBoundary>}
       </main>
     </>
@@ -95,15 +109,28 @@ function ErrorBoundary({ children }: { children: ComponentChildren }) {
   return error ? <ErrorMessage error={error as Error} /> : <>{children}</>;
 }
 
+function OpenAlarms() {
+  const { value } = useCatalog("pervade_getAlarms", { open: true, ...pageOf(0, 0) });
+  return value?.total ? <span class="pill">{count(value.total)}</span> : null;
+}
+
+function UpgradeBanner() {
+  const protocol = useLive().status?.protocol;
+  if (protocol?.upgradeRequired) return <p class="problem" role="alert">This node does not support protocol version {protocol.version}, so it has stopped and its data is out of date. Its operator must upgrade it.</p>;
+  if (!protocol?.scheduled || protocol.scheduled.version <= protocol.supported) return null;
+  const { version, time } = protocol.scheduled;
+  return <p class="notice" role="status"><a href="#/governance">Protocol version {version}</a> is scheduled for {dateTime(time * 1000)}. This node will stop then unless its operator upgrades it.</p>;
+}
+
 function NetworkStatus() {
   const { status, offlineSince } = useLive();
   if (!status) return null;
-  const { chainId, cluster, lag } = status;
-  const role = cluster ? `${cluster.role}, ${count(cluster.peers.length)} peers` : "development node";
+  const { chainId, cluster, lag, protocol } = status;
+  const role = cluster ? `${cluster.role}, ${plural(cluster.peers.length, "peer")}` : "development node";
   return (
     <p class="network">
       <span class={offlineSince ? "dot bad" : "dot"} />
-      Chain {Number(chainId)} <small>{offlineSince ? "disconnected" : Number(lag) > 3 ? `${count(lag)} blocks behind` : role}</small>
+      Chain {Number(chainId)} <small>protocol {protocol.version}, {offlineSince ? "disconnected" : Number(lag) > 3 ? `${count(lag)} blocks behind` : role}</small>
     </p>
   );
 }

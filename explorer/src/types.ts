@@ -23,6 +23,16 @@ export interface Cluster {
   peers: Peer[];
 }
 
+export interface ProtocolStatus {
+  /** The protocol version of the next block. */
+  version: number;
+  /** The highest version that this node supports. */
+  supported: number;
+  upgradeRequired: boolean;
+  /** The upgrade that has passed its vote. `time` is in Unix seconds. */
+  scheduled?: { version: number; time: number; readiness: "allValidators" | "twoThirds"; readyPower: number; power: number };
+}
+
 export interface NodeStatus {
   clientVersion: string;
   chainId: Hex;
@@ -32,6 +42,8 @@ export interface NodeStatus {
   timestamp: Hex;
   lag: Hex;
   validators: number;
+  validatorSet?: { account: Hex; supportedVersion: number }[];
+  protocol: ProtocolStatus;
   cluster?: Cluster;
 }
 
@@ -48,7 +60,16 @@ export interface CertifiedHeader {
   certificate: Hex | null;
 }
 
+export interface WaitingDevice {
+  fleet: Hex;
+  id: string;
+  /** The values of the fleet's placeholders. */
+  values: Record<string, string>;
+  messages: number;
+}
+
 export interface GatewayStatus {
+  waiting?: Record<string, WaitingDevice>;
   account: Hex;
   balance: Hex;
   openRequests: number;
@@ -119,14 +140,8 @@ export interface ThingRecord {
   key: Hex;
   description: string;
   gateways: Hex[];
-}
-
-export interface ThingSummary {
-  thing: Hex;
-  id: string;
-  title: string | null;
-  owner: Hex;
-  latest: ObservationEntry | null;
+  trustLevel: "none" | "gateway" | "quorum" | "device";
+  fleet?: Hex;
 }
 
 export interface RequestRecord {

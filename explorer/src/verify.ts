@@ -46,7 +46,7 @@ function fail(reason: string): never {
 
 const byAccount = (left: Validator, right: Validator): number => (BigInt(left.account) < BigInt(right.account) ? -1 : 1);
 
-/** Returns the hash of a validator set as it appears in headers. See docs/reference/protocol.md. */
+/** Returns the hash of a validator set as it appears in headers. See docs/specification/blocks.md. */
 export function validatorSetHash(validators: Validator[]): Hex {
   const members = [...validators].sort(byAccount).map(({ account, publicKey, power }) => concatHex([account, publicKey, numberToHex(BigInt(power), { size: 8 })]));
   return keccak256(concatHex(["0x01", numberToHex(members.length, { size: 4 }), ...members]));

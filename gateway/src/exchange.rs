@@ -2,13 +2,14 @@
 use crate::{
     policy::Policy,
     target::Target,
-    thing::{Form, Operation},
+    thing::{Assignment, Form, Operation},
     tls::Tls,
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
-use std::sync::Arc;
+use std::{any::Any, sync::Arc};
 
 /// The name of the JSON member that carries the idempotency key.
 const KEY_MEMBER: &str = "idempotencyKey";
@@ -29,7 +30,10 @@ pub struct BindingResponse {
 pub(crate) struct Exchange {
     pub(crate) operation: Operation,
     pub(crate) form: Form,
+    /// The input of a command, encoded in the form's content type.
     pub(crate) body: Option<Vec<u8>>,
+    /// The input of a command as the requester gave it.
+    pub(crate) data: Option<Value>,
     /// The idempotency key, which is the same in every attempt.
     pub(crate) key: [u8; 32],
 }
@@ -70,15 +74,34 @@ impl Exchange {
 }
 
 /// The policy and TLS settings that every binding needs to connect to a device.
+#[derive(Clone)]
 pub(crate) struct BindingContext {
     pub(crate) policy: Policy,
     pub(crate) tls: Arc<Tls>,
+    pub(crate) states: SharedStates,
+    /// The on-chain identities of the thing and of this gateway, if they are known.
+    pub(crate) assignment: Option<Assignment>,
 }
 
+/// The state that bindings keep between calls, with at most one value of each type.
+pub(crate) type SharedStates = Arc<Mutex<Vec<Arc<dyn Any + Send + Sync>>>>;
+
 impl BindingContext {
+    /// Returns the value of type `T` that all calls share, such as a connection pool. It is created on first use, and
+    /// lives until the gateway stops or reloads its configuration.
+    pub(crate) fn state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        let mut states = self.states.lock();
+        if let Some(known) = states.iter().find_map(|state| state.clone().downcast().ok()) {
+            return known;
+        }
+        let state = Arc::new(T::default());
+        states.push(state.clone());
+        state
+    }
+
     /// Returns the context in which a selected form is used. See [`Policy::for_form`].
     pub(crate) fn for_form(&self, target: &Target, form: &Form) -> Self {
-        Self { policy: self.policy.for_form(target, form), tls: self.tls.clone() }
+        Self { policy: self.policy.for_form(target, form), ..self.clone() }
     }
 }
 
@@ -88,7 +111,7 @@ mod tests {
 
     fn exchange(operation: Operation, content_type: &str, body: Option<&str>) -> Exchange {
         let form = Form { content_type: content_type.to_owned(), ..Form::default() };
-        Exchange { operation, form, body: body.map(|body| body.as_bytes().to_vec()), key: [7; 32] }
+        Exchange { operation, form, body: body.map(|body| body.as_bytes().to_vec()), data: None, key: [7; 32] }
     }
 
     #[test]

@@ -21,9 +21,14 @@ enum Level {
     Variable { before: String, name: String, after: String },
 }
 
-/// An MQTT topic filter in which each level is a literal, `+`, or text with one placeholder.
+/// An MQTT topic filter in which each level is a literal, `+`, or text with one placeholder. It may end with `#`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TopicFilter(Vec<Level>);
+pub(crate) struct TopicFilter {
+    levels: Vec<Level>,
+    /// Whether the filter ends with `#`, which here stands for one or more further levels. A broker also matches it
+    /// with none, but an allow rule for the topics below a prefix does not cover the prefix itself.
+    has_rest: bool,
+}
 
 impl TopicFilter {
     /// Parses a topic filter.
@@ -41,19 +46,35 @@ impl TopicFilter {
             None if text == "+" => Ok(Level::Any),
             None => Ok(Level::Exactly(text.into())),
         };
-        topic.split('/').map(level).collect::<Result<_, _>>().map(Self)
+        let (fixed, has_rest) = topic.strip_suffix("/#").map_or((topic, false), |fixed| (fixed, true));
+        Ok(Self { levels: fixed.split('/').map(level).collect::<Result<_, _>>()?, has_rest })
     }
 
-    /// Returns the levels of the filter, with `None` for wildcards and placeholders.
+    /// Returns whether the filter ends with `#`.
+    pub(crate) fn has_rest(&self) -> bool {
+        self.has_rest
+    }
+
+    /// Returns whether several topics of one device can match the filter.
+    pub(crate) fn has_wildcard(&self) -> bool {
+        self.has_rest || self.levels.contains(&Level::Any)
+    }
+
+    /// Returns whether the filter matches only one topic.
+    pub(crate) fn is_one_topic(&self) -> bool {
+        !self.has_rest && self.levels().all(|level| level.is_some())
+    }
+
+    /// Returns the levels of the filter before any `#`, with `None` for wildcards and placeholders.
     pub(crate) fn levels(&self) -> impl Iterator<Item = Option<&str>> {
-        self.0.iter().map(|level| match level {
+        self.levels.iter().map(|level| match level {
             Level::Exactly(text) => Some(text.as_str()),
             _ => None,
         })
     }
 
     fn last_placeholder(&self) -> Option<usize> {
-        self.0.iter().rposition(|level| matches!(level, Level::Variable { .. }))
+        self.levels.iter().rposition(|level| matches!(level, Level::Variable { .. }))
     }
 
     /// Matches a topic against the filter. Returns the placeholder values, or `None` if the topic does not match.
@@ -64,7 +85,7 @@ impl TopicFilter {
     /// Matches a topic in which the last placeholder spans `span` levels.
     fn captures_spanning(&self, topic: &str, span: usize) -> Option<Variables> {
         let (mut texts, mut variables, last) = (topic.split('/'), Variables::new(), self.last_placeholder());
-        for (position, level) in self.0.iter().enumerate() {
+        for (position, level) in self.levels.iter().enumerate() {
             let text = texts.next()?;
             match level {
                 Level::Exactly(literal) if literal == text => {}
@@ -90,7 +111,7 @@ impl TopicFilter {
                 }
             }
         }
-        texts.next().is_none().then_some(variables)
+        (texts.next().is_some() == self.has_rest).then_some(variables)
     }
 }
 
@@ -128,9 +149,10 @@ impl NameRules {
             let levels = filter.levels().enumerate();
             let levels =
                 levels.flat_map(|(position, level)| std::iter::repeat_n(level.unwrap_or("+"), count(position)));
-            levels.collect::<Vec<_>>().join("/")
+            levels.chain(filter.has_rest.then_some("#")).collect::<Vec<_>>().join("/")
         };
-        (1..=if last.is_some() { self.levels_max } else { 1 }).map(with_span).collect()
+        // Before `#`, a name has only one level, because nothing would show where it ends.
+        (1..=if last.is_some() && !filter.has_rest { self.levels_max } else { 1 }).map(with_span).collect()
     }
 
     /// Matches a topic like [`TopicFilter::captures`], but with names that follow these rules.
@@ -163,6 +185,23 @@ mod tests {
             assert_eq!(name(other), None, "{other}");
         }
         assert_eq!(rules.subscriptions(&TopicFilter::parse("a/b").unwrap()), ["a/b"]);
+    }
+
+    #[test]
+    fn matches_the_layouts_of_real_systems() {
+        let rules = rules(json!({})).unwrap();
+        for (filter, subscribed, topic) in [
+            ("devices/{{N}}/messages/events/#", "devices/+/messages/events/#", "devices/a/messages/events/"),
+            ("te/device/{{N}}///m/+", "te/device/+///m/+", "te/device/a///m/environment"),
+            ("$aws/things/{{N}}/shadow/update", "$aws/things/+/shadow/update", "$aws/things/a/shadow/update"),
+            ("/json/key/{{N}}/attrs", "/json/key/+/attrs", "/json/key/a/attrs"),
+            ("homie/{{N}}/#", "homie/+/#", "homie/a/engine/temperature"),
+        ] {
+            let filter = TopicFilter::parse(filter).unwrap();
+            assert_eq!(rules.subscriptions(&filter), [subscribed]);
+            assert_eq!(rules.captures(&filter, topic), Some(vec![("N".into(), "a".into())]), "{topic}");
+        }
+        assert_eq!(TopicFilter::parse("homie/{{N}}/#").unwrap().captures("homie/a"), None);
     }
 
     #[test]

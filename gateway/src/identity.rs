@@ -38,19 +38,40 @@ pub enum MessageId {
         /// Whether the previous message came from the same packet.
         is_continued: bool,
     },
-    /// The message comes from an AMQP queue. The value is the hash of its `message-id`, if it has one.
-    Queued(Option<u64>),
+    /// The message comes from an AMQP queue.
+    Queued {
+        /// The hash of its `message-id`, if it has one.
+        id: Option<u64>,
+        /// Its place in the queue, if the gateway's acknowledgments are counted.
+        position: Option<QueuePosition>,
+    },
     /// The message comes from a RabbitMQ stream, at this offset.
     Offset(u64),
+    /// The sender has given the message a key, of which this is the hash. It repeats the key if it retries.
+    Keyed(u64),
 }
 
-/// The last message that was accepted from a RabbitMQ stream.
+/// The place of a message among those that an AMQP queue has delivered. A redelivery has the same place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamPosition {
-    /// The [`ConnectionId::endpoint`] of the stream.
-    pub endpoint: u64,
-    /// The offset of the message.
-    pub offset: u64,
+pub struct QueuePosition {
+    /// A random number other than 0 that identifies the count. A count starts with a message's first delivery.
+    pub epoch: u64,
+    /// The number of the message within the count, starting at 1.
+    pub number: u64,
+}
+
+/// The place at which a subscription to a RabbitMQ stream continues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamPosition {
+    /// After the last accepted message.
+    After {
+        /// The [`ConnectionId::endpoint`] of the stream.
+        endpoint: u64,
+        /// The offset of the message.
+        offset: u64,
+    },
+    /// At the time of the first connection, in Unix milliseconds, because no message has arrived since.
+    Since(u64),
 }
 
 /// Returns the first 64 bits of the Keccak-256 hash of a list of byte strings.

@@ -1,7 +1,7 @@
 //! The Pervade gateway, which executes on-chain requests against devices and forwards their messages to the chain.
 //!
 //! The crate has two layers. [`Bindings`] turns the forms of a Thing Description into single requests and subscriptions
-//! over HTTP(S), CoAP, MQTT(S) and AMQP(S). [`service`] builds on it to track open requests, retry them, sign and
+//! over each supported protocol (see [`Profile`]). [`service`] builds on it to track open requests, retry them, sign and
 //! aggregate responses, and send transactions.
 //!
 //! ```text
@@ -31,10 +31,11 @@
 
 mod address;
 mod amqp;
-mod bindings;
+mod binding;
 mod coap;
 mod compression;
 mod config;
+mod device_field;
 mod error;
 mod exchange;
 mod filter;
@@ -43,8 +44,11 @@ mod identity;
 mod ipfs;
 mod journal;
 pub mod limits;
+mod modbus;
 mod mqtt;
+mod opcua;
 mod policy;
+mod sampling;
 pub mod service;
 mod sparkplug;
 mod subscription;
@@ -55,20 +59,25 @@ mod tenant;
 mod thing;
 mod tls;
 mod transport;
+mod webhook;
 
-pub use bindings::Bindings;
+pub use self::opcua::INTERVAL_TERM;
+pub use binding::{Bindings, CommandDelivery, Corroboration, MessageDelivery, ProbeReport, Profile, Scheme};
 pub use compression::{COMPRESSION_TERM, decompress};
 pub use config::GatewayConfig;
+pub use device_field::{DEVICE_FIELD_TERM, DEVICE_TERM};
 pub use error::{Failure, FailureCode, GatewayError, MessageOrigin};
 pub use exchange::BindingResponse;
 pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM, Variables};
-pub use identity::{ConnectionId, Identity, MessageId, StreamPosition};
+pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition};
 pub use ipfs::IpfsContent;
 pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal, JournalError};
+pub use modbus::{ABSENT_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
 pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};
+pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM};
 pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};
-pub use target::Scheme;
 pub use telegram::CIPHER_TERM;
 pub use tenant::{Principal, Tenant, Tenants};
-pub use thing::{DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};
+pub use thing::{Assignment, DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};
+pub use webhook::{SECRETS_TERM, SENDER_TERM, SecretHash, WEBHOOK_BASE, WebhookSender};

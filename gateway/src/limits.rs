@@ -1,8 +1,9 @@
 //! The limits of the protocol bindings. Sizes are in bytes.
+use pervade_chainspec::Rules;
 use std::time::Duration;
 
 /// The maximum size of a Thing Description, equal to the on-chain limit.
-pub const DESCRIPTION_BYTES_MAX: usize = pervade_chainspec::params::DESCRIPTION_BYTES_MAX;
+pub const DESCRIPTION_BYTES_MAX: usize = Rules::LATEST.limits.description_bytes_max;
 /// The maximum size of a request's input, as stored on chain.
 pub const INPUT_BYTES_MAX: usize = 8 * 1024;
 /// The maximum size of a raw response. It exceeds the size of an on-chain result because a mapping may reduce the
@@ -24,6 +25,8 @@ pub const CONTENT_BYTES_MAX: usize = 32 * 1024;
 pub const IPFS_GATEWAYS_MAX: usize = 8;
 /// The timeout of one attempt, covering DNS lookup, connection and response. The operator may lower it.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of a connection check from a user's machine, which often cannot reach the device at all.
+pub const DIRECT_PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The initial delay before a subscription reconnects.
 pub const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(500);
 /// The maximum reconnection delay, so that a recovered broker is noticed within a minute.
@@ -59,6 +62,42 @@ pub const HTTP_BYTES_MAX: u64 = 2 * 1024 * 1024;
 pub const SECRET_FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The maximum size of a meter key file, enough for 200,000 meters with two keys each.
 pub const KEY_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// The maximum number of open connections to the webhook server. A further one displaces an older one.
+pub const WEBHOOK_CONNECTIONS_MAX: usize = 512;
+/// The maximum number of requests in progress for one webhook, so that one sender cannot occupy all connections.
+pub const WEBHOOK_REQUESTS_MAX: usize = 64;
+/// The maximum size of the request line and headers of a webhook request.
+pub const WEBHOOK_HEAD_BYTES_MAX: usize = 16 * 1024;
+/// The time that a sender has for each of the TLS handshake, the headers and the body of a webhook request.
+pub const WEBHOOK_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which a webhook request waits for the journal. ChirpStack gives up after five seconds.
+pub const WEBHOOK_JOURNAL_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time between two samples of a Modbus or OPC UA value, unless its form specifies one.
+pub const SAMPLING_INTERVAL_DEFAULT: Duration = Duration::from_secs(1);
+/// The time after which an unchanged value is reported again, unless its form specifies one.
+pub const HEARTBEAT_DEFAULT: Duration = Duration::from_secs(60);
+/// The minimum sampling interval and heartbeat, which limits the load that a description can put on a controller.
+pub const SAMPLING_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The maximum sampling interval and heartbeat.
+pub const SAMPLING_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// The time that a Modbus server has to respond. Meanwhile, the other units behind it have to wait.
+pub const MODBUS_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of addresses in one Modbus read. This is the protocol's limit for registers.
+pub const MODBUS_READ_REGISTERS_MAX: usize = 125;
+/// The maximum number of addresses in one Modbus write. This is the protocol's limit for registers.
+pub const MODBUS_WRITE_REGISTERS_MAX: usize = 123;
+/// The time for which an OPC UA server is asked to keep the session of a lost connection.
+pub const OPCUA_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The interval at which the gateway checks that an OPC UA server is still running.
+pub const OPCUA_KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// The maximum size of one OPC UA message.
+pub const OPCUA_MESSAGE_BYTES_MAX: usize = 2 * RESPONSE_BYTES_MAX;
+/// The maximum number of input arguments of an OPC UA method, and of output arguments.
+pub const OPCUA_ARGUMENTS_MAX: usize = 32;
+/// The maximum number of OPC UA nodes that are browsed, including the one at which browsing starts.
+pub const OPCUA_BROWSED_NODES_MAX: usize = 1_024;
+/// The maximum time for browsing a server.
+pub const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 const _: () = {
     assert!(INPUT_BYTES_MAX <= RESPONSE_BYTES_MAX);

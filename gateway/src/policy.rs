@@ -8,16 +8,17 @@
 //!
 //! Bindings can only open sockets to an [`Admitted`] target. They never resolve host names or follow redirects.
 use crate::{
+    binding::MessageDelivery,
     config::{Credential, CredentialEntry, GatewayConfig, HostPattern},
     error::Failure,
     limits,
-    target::{Scheme, Target, TargetHost, path_matches, percent_decoded},
+    target::{Target, TargetHost, path_matches},
     tenant::Scope,
     thing::{Form, Security},
 };
 use std::{
     future::Future,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     pin::Pin,
     sync::Arc,
 };
@@ -78,7 +79,7 @@ impl Policy {
 
     /// Returns the policy for a form, which is stricter if the form overrides the request method.
     pub(crate) fn for_form(&self, target: &Target, form: &Form) -> Self {
-        Self { scope: self.scope.with_method(form.method(target.scheme)), ..self.clone() }
+        Self { scope: self.scope.with_method(target.scheme.binding().method(form)), ..self.clone() }
     }
 
     /// Checks a target against the policy and pins its address.
@@ -89,15 +90,30 @@ impl Policy {
         self.check_allow_list(&target)?;
         let alias = self.config.aliases.iter().find(|(host, _)| *host == target.host);
         let address = match (alias, &target.host) {
+            // The sender opens the connection, so there is no address to pin.
+            _ if target.scheme.profile().messages == MessageDelivery::Pushed => Ipv4Addr::UNSPECIFIED.into(),
             (Some((_, address)), _) => *address,
-            (None, TargetHost::Address(address)) => first_public_address(&target, &[*address])?,
+            (None, TargetHost::Address(address)) => self.first_address(&target, &[*address])?,
             (None, TargetHost::Name(name)) => {
                 let found = self.resolver.resolve(name.clone()).await;
                 let found = found.map_err(|error| Failure::unreachable(format!("{name}: {error}")))?;
-                first_public_address(&target, &found)?
+                self.first_address(&target, &found)?
             }
         };
         Ok(Admitted { address: SocketAddr::new(address, target.port), target })
+    }
+
+    /// Returns the first address if all of them are public. A single non-public address suggests a DNS rebinding attack.
+    fn first_address(&self, target: &Target, addresses: &[IpAddr]) -> Result<IpAddr, Failure> {
+        for address in addresses.iter().filter(|_| !self.config.is_unrestricted) {
+            if let Some(kind) = crate::address::non_public_range(*address) {
+                let problem = format!("{target}: {address} is not public ({kind}); add an [[alias]]");
+                return Err(Failure::not_allowed(problem));
+            }
+        }
+        // `localhost` often resolves to `::1` first, where few brokers listen.
+        let first = addresses.iter().find(|address| **address == Ipv4Addr::LOCALHOST).or(addresses.first());
+        first.copied().ok_or_else(|| Failure::unreachable(format!("{target}: the host name has no address")))
     }
 
     /// Checks that a target is on the allow list.
@@ -105,11 +121,6 @@ impl Policy {
     /// # Errors
     /// Returns a `NotAllowed` failure if no rule matches.
     pub(crate) fn check_allow_list(&self, target: &Target) -> Result<(), Failure> {
-        if matches!(target.scheme, Scheme::Http | Scheme::Https | Scheme::Coap) && may_traverse(&target.path) {
-            return Err(Failure::not_allowed(format!(
-                "{target}: a server may read this path as leaving its directory"
-            )));
-        }
         let is_listed = self.config.allow.iter().filter(|rule| rule.audience.serves(self.scope)).any(|rule| {
             let host = match (&rule.host, &target.host) {
                 (HostPattern::Exactly(host), other) => host == other,
@@ -120,47 +131,11 @@ impl Policy {
             };
             host && rule.scheme == target.scheme && rule.port == target.port && path_matches(&rule.path, &target.path)
         });
-        if is_listed {
+        if is_listed || self.config.is_unrestricted {
             Ok(())
         } else {
             Err(self.scope.denied(format!("{target} is not on the allow list"), "[[allow]]"))
         }
-    }
-
-    /// Checks that the credentials for a form's security schemes are configured.
-    ///
-    /// # Errors
-    /// Returns a `NotAllowed` failure if a credential is missing, or `UnsupportedForm` for an unsupported scheme.
-    pub(crate) fn check_credentials(&self, target: &Target, security: &[Security]) -> Result<(), Failure> {
-        match target.scheme {
-            Scheme::Http | Scheme::Https => {}
-            // CoAP cannot authenticate without DTLS or OSCORE.
-            Scheme::Coap if security.iter().any(|candidate| *candidate != Security::NoSec) => {
-                return Err(Failure::unsupported("coap forms support only the nosec security scheme"));
-            }
-            Scheme::Coap => return Ok(()),
-            Scheme::Mqtt | Scheme::Mqtts | Scheme::Amqp | Scheme::Amqps => {
-                return self.login(target, security).map(drop);
-            }
-        }
-        security.iter().try_for_each(|candidate| {
-            let (kind, found) = match candidate {
-                Security::NoSec => return Ok(()),
-                Security::Basic => {
-                    ("basic", self.credential(target, |candidate| matches!(candidate, Credential::Basic { .. })))
-                }
-                Security::Bearer => {
-                    ("bearer", self.credential(target, |candidate| matches!(candidate, Credential::Bearer { .. })))
-                }
-                Security::ApiKey => {
-                    ("apikey", self.credential(target, |candidate| matches!(candidate, Credential::ApiKey { .. })))
-                }
-                Security::Other(scheme) => {
-                    return Err(Failure::unsupported(format!("unsupported security scheme {scheme}")));
-                }
-            };
-            found.map(drop).ok_or_else(|| self.no_credential(target, kind))
-        })
     }
 
     /// Returns the user name and password for a broker, if the form requires them.
@@ -212,35 +187,28 @@ impl Policy {
         self.scope.denied(problem, "[[credential]]")
     }
 
+    /// Returns whether a section of the configuration serves the tenant and the operation.
+    pub(crate) fn serves(&self, audience: &crate::tenant::Audience) -> bool {
+        audience.serves(self.scope)
+    }
+
+    /// Returns the failure for a section, such as `[[opcua]]`, that does not serve the tenant and the operation.
+    pub(crate) fn denied(&self, problem: String, section: &str) -> Failure {
+        self.scope.denied(problem, section)
+    }
+
     /// Returns whether a client certificate is configured for a target.
     pub(crate) fn has_certificate(&self, target: &Target) -> bool {
         self.credential(target, |candidate| matches!(candidate, Credential::Certificate { .. })).is_some()
     }
 
+    pub(crate) fn tenant(&self) -> crate::Tenant {
+        self.scope.tenant()
+    }
+
     pub(crate) fn config(&self) -> &GatewayConfig {
         &self.config
     }
-}
-
-/// Returns whether a path has a segment that some servers read as `..` or as a separator, although URL parsers do not.
-/// Such servers strip parameters (`..;x`) or whitespace, or decode the path twice (`%252e`).
-fn may_traverse(path: &str) -> bool {
-    path.split('/').any(|segment| {
-        let once = percent_decoded(segment);
-        let twice = percent_decoded(&String::from_utf8_lossy(&once));
-        let name = twice.split(|byte| *byte == b';').next().unwrap_or_default();
-        name.trim_ascii() == b".." || twice.iter().any(|byte| matches!(byte, b'/' | b'\\'))
-    })
-}
-
-/// Returns the first address if all of them are public. A single non-public address suggests a DNS rebinding attack.
-fn first_public_address(target: &Target, addresses: &[IpAddr]) -> Result<IpAddr, Failure> {
-    for address in addresses {
-        if let Some(kind) = crate::address::non_public_range(*address) {
-            return Err(Failure::not_allowed(format!("{target}: {address} is not public ({kind}); add an [[alias]]")));
-        }
-    }
-    addresses.first().copied().ok_or_else(|| Failure::unreachable(format!("{target}: the host name has no address")))
 }
 
 #[cfg(test)]
@@ -270,6 +238,10 @@ mod tests {
             ("/*/x/**", "/7/x/a/b", true),
             ("/*/x/**", "/7/y/a/b", false),
             ("/**", "/anything/at/all", true),
+            ("/v1/**", "/v1/#", true),
+            ("/v1/*", "/v1/#", false),
+            ("/v1/*/**", "/v1/#", false),
+            ("/v1/**", "/#", false),
         ] {
             assert_eq!(path_matches(pattern, path), expected, "{pattern} {path}");
         }

@@ -10,6 +10,7 @@
 //! delivered on the old connection but not accepted are delivered again.
 use crate::{
     compression::decompress,
+    device_field::DeviceField,
     error::Failure,
     filter::Variables,
     identity::{ConnectionId, Identity, StreamPosition},
@@ -41,6 +42,7 @@ pub struct Subscription {
     established: Arc<AtomicBool>,
     decryptor: Option<Decryptor>,
     decompresses: bool,
+    device_field: Option<DeviceField>,
 }
 
 /// A message that a device published.
@@ -147,7 +149,13 @@ impl Subscription {
         self
     }
 
-    /// Unpacks and decrypts the body of a message.
+    /// Sets the member of the payload that identifies a fleet's device.
+    pub(crate) fn with_device_field(mut self, device_field: Option<DeviceField>) -> Self {
+        self.device_field = device_field;
+        self
+    }
+
+    /// Unpacks and decrypts the body of a message, and finds its device if the body names it.
     ///
     /// # Errors
     /// Returns a failure that names the message's origin. The message is acknowledged in that case to prevent endless
@@ -161,6 +169,9 @@ impl Subscription {
             }
             if let Some(decryptor) = &self.decryptor {
                 (message.body, message.content_type) = (decryptor.decrypt(&message.body)?, None);
+            }
+            if let Some(field) = &self.device_field {
+                message.variables.push(field.read(&message.body)?);
             }
             Ok::<_, Failure>(())
         };
@@ -206,7 +217,7 @@ impl Subscription {
                 delay = delay.saturating_mul(2).min(limits::RECONNECT_DELAY_MAX);
             }
         });
-        Self { messages, task, established, decryptor: None, decompresses: false }
+        Self { messages, task, established, decryptor: None, decompresses: false, device_field: None }
     }
 }
 
@@ -239,9 +250,9 @@ pub(crate) struct SubscriptionSink {
     established: Arc<AtomicBool>,
     /// The identity of the current connection.
     pub(crate) connection: ConnectionId,
-    /// The last accepted message, if the source is a stream.
+    /// The place at which the next connection continues, if the source is a stream.
     pub(crate) position: Option<StreamPosition>,
-    /// Whether an earlier connection created a persistent session at the broker.
+    /// Whether an earlier connection has reached the broker, which then keeps a session or queue.
     pub(crate) had_session: bool,
     /// The Sparkplug state collected by earlier connections.
     pub(crate) sparkplug: Option<SparkplugHost>,

@@ -1,15 +1,9 @@
 //! Parses the URL of a form into a canonical target.
 //!
-//! The allow list is matched against the target's path. Names that a form provides in binding terms are therefore moved
-//! into the path:
-//!
-//! ```text
-//!  http(s), coap   /path                         as written
-//!  mqtt(s)         /topic                        from mqv:topic or mqv:filter, or else from the URL
-//!  amqp(s)         /vhost/queue                  from amqv:* terms, or else from the URL;
-//!                  /vhost/exchange/routing-key   the default vhost is %2F
-//! ```
+//! The allow list is matched against the target's path. Each binding therefore moves the names that a form provides in
+//! binding terms into the path. See [`crate::binding::Binding::locate`].
 use crate::{
+    binding::Scheme,
     error::Failure,
     filter::TopicFilter,
     limits,
@@ -20,64 +14,8 @@ use serde_json::{Map, Value};
 use std::{fmt, net::IpAddr};
 use url::{Host, Url};
 
-/// A URL scheme that the gateway supports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Scheme {
-    /// HTTP.
-    Http,
-    /// HTTP over TLS.
-    Https,
-    /// CoAP over UDP (RFC 7252).
-    Coap,
-    /// MQTT 5 or 3.1.1 over TCP.
-    Mqtt,
-    /// MQTT over TLS.
-    Mqtts,
-    /// AMQP 0-9-1 over TCP.
-    Amqp,
-    /// AMQP 0-9-1 over TLS.
-    Amqps,
-}
-
-impl Scheme {
-    const ALL: [Self; 7] = [Self::Http, Self::Https, Self::Coap, Self::Mqtt, Self::Mqtts, Self::Amqp, Self::Amqps];
-
-    /// Returns the scheme's name as used in URLs and in the configuration.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-            Self::Coap => "coap",
-            Self::Mqtt => "mqtt",
-            Self::Mqtts => "mqtts",
-            Self::Amqp => "amqp",
-            Self::Amqps => "amqps",
-        }
-    }
-
-    /// Returns the port to use if a URL does not specify one.
-    pub const fn default_port(self) -> u16 {
-        match self {
-            Self::Http => 80,
-            Self::Https => 443,
-            Self::Coap => 5683,
-            Self::Mqtt => 1883,
-            Self::Mqtts => 8883,
-            Self::Amqp => 5672,
-            Self::Amqps => 5671,
-        }
-    }
-
-    pub(crate) const fn is_amqp(self) -> bool {
-        matches!(self, Self::Amqp | Self::Amqps)
-    }
-
-    /// Returns whether the scheme uses TLS.
-    pub(crate) const fn has_tls(self) -> bool {
-        matches!(self, Self::Https | Self::Mqtts | Self::Amqps)
-    }
-}
+/// The end of a path that stands for any number of further segments. No URL path can contain it.
+const ANY_SUFFIX: &str = "/#";
 
 /// A normalized host: an IP address or a lowercase host name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -140,8 +78,7 @@ impl Target {
         let invalid_url = |error: url::ParseError| Failure::malformed(format!("{href}: {error}"));
         let base = base.map(Url::parse).transpose().map_err(invalid_url)?;
         let url = Url::options().base_url(base.as_ref()).parse(href).map_err(invalid_url)?;
-        let known = |scheme: &Scheme| scheme.name() == url.scheme();
-        let scheme = Scheme::ALL.into_iter().find(known);
+        let scheme = Scheme::named(url.scheme());
         let scheme = scheme.ok_or_else(|| Failure::unsupported(format!("unsupported URL scheme {}", url.scheme())))?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err(Failure::not_allowed("URL must not contain a user name or password"));
@@ -152,17 +89,7 @@ impl Target {
         let host = url.host_str().and_then(TargetHost::parse);
         let host = host.ok_or_else(|| Failure::malformed(format!("{href}: URL has no host")))?;
         let path = if url.path().is_empty() { "/" } else { url.path() };
-        let lower = path.to_ascii_lowercase();
-        // The default AMQP virtual host is named `/`, so a leading `%2F` is legitimate.
-        let checked = if scheme.is_amqp() { lower.strip_prefix("/%2f").unwrap_or(&lower) } else { &lower };
-        if ["%2f", "%5c", "%2e", "%00"].iter().any(|encoded| checked.contains(encoded)) {
-            return Err(Failure::not_allowed("URL path contains encoded slashes or dots"));
-        }
-        if url.fragment().is_some() && matches!(scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            return Err(Failure::malformed(format!(
-                "{href}: the # wildcard is not supported; use a separate form for each topic"
-            )));
-        }
+        scheme.binding().check_url(&url)?;
         let port = url.port().unwrap_or(scheme.default_port());
         if port == 0 {
             return Err(Failure::malformed(format!("{href}: port 0 is invalid")));
@@ -174,7 +101,7 @@ impl Target {
     /// filter.
     ///
     /// # Errors
-    /// Returns the errors of [`Self::parse`], [`Self::apply_binding_terms`] and [`Self::set_fleet_filter`].
+    /// Returns the errors of [`Self::parse`], and those with which the binding rejects the form.
     pub(crate) fn from_form(
         thing: &Thing,
         operation: Operation,
@@ -182,89 +109,45 @@ impl Target {
         variables: &Map<String, Value>,
     ) -> Result<Self, Failure> {
         let mut target = Self::parse(&expand(&form.href, variables)?, thing.base())?;
+        let binding = target.scheme.binding();
         match thing.is_model() {
-            true => form.filter = Some(target.set_fleet_filter(form, operation)?),
-            false => target.apply_binding_terms(form)?,
+            false => binding.locate(&mut target, form, operation)?,
+            true if operation.is_subscription() => binding.locate_fleet(&mut target, form)?,
+            true => return Err(Failure::unsupported("a whole fleet supports only subscriptions")),
         }
         Ok(target)
     }
 
-    /// Moves the topic, queue or exchange from the form's binding terms into the path, so that the allow list applies
-    /// to it.
+    /// Sets the path to a list of names, each of which becomes one percent-encoded segment.
     ///
     /// # Errors
-    /// Returns a `Malformed` failure if a name is missing, is too long or contains a wildcard.
-    pub(crate) fn apply_binding_terms(&mut self, form: &Form) -> Result<(), Failure> {
-        if matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            return self.set_topic(&self.topic(form)?);
-        }
-        if !self.scheme.is_amqp() {
-            return Ok(());
-        }
-        let written = self.names()?;
-        let vhost = written.first().filter(|vhost| !vhost.is_empty()).map_or("/", String::as_str);
-        let terms = (form.term("amqv:queue"), form.term("amqv:exchange"), form.term("amqv:routingKey"));
-        let names = match (terms, written.as_slice()) {
-            ((Some(queue), None, None), _) => vec![vhost, queue],
-            ((None, Some(exchange), key), _) => vec![vhost, exchange, key.unwrap_or_default()],
-            ((None, None, None), [_, queue]) => vec![vhost, queue.as_str()],
-            ((None, None, None), [_, exchange, key]) => vec![vhost, exchange.as_str(), key.as_str()],
-            _ => {
-                return Err(Failure::malformed("an AMQP form must name either a queue or an exchange"));
-            }
-        };
-        let path = join_segments(&names, "*#")?;
-        self.path = path;
+    /// Returns a `Malformed` failure if the names are too long, or contain a control character or one of `wildcards`.
+    pub(crate) fn set_segments(&mut self, names: &[&str], wildcards: &str) -> Result<(), Failure> {
+        self.path = join_segments(names, wildcards)?;
         Ok(())
     }
 
-    /// Sets the path to the topic filter of a Thing Model's form, which covers all instances, and returns the filter.
+    /// Sets the path to a topic filter, with `+` for each wildcard or placeholder level and a final `#` for any number
+    /// of levels. An allow rule then matches only if it allows any value at those levels.
     ///
     /// # Errors
-    /// Returns an `UnsupportedForm` failure unless the operation is an MQTT subscription, and the errors of
-    /// [`Self::set_filter`].
-    fn set_fleet_filter(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
-        if !operation.is_subscription() || !matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            return Err(Failure::unsupported("a whole fleet supports only subscriptions over MQTT"));
-        }
-        let filter = TopicFilter::parse(&self.topic(form)?)?;
-        self.set_filter(&filter)?;
-        Ok(filter)
-    }
-
-    /// Sets the path to a topic filter, with `+` for each wildcard or placeholder level. An allow rule then matches
-    /// only if it allows any value at those levels.
-    ///
-    /// # Errors
-    /// Returns a `Malformed` failure if the filter is too long or contains other wildcards.
+    /// Returns a `Malformed` failure if the filter is too long or has a wildcard within a level.
     pub(crate) fn set_filter(&mut self, filter: &TopicFilter) -> Result<(), Failure> {
         join_segments(&filter.levels().flatten().collect::<Vec<_>>(), "+#")?;
-        self.path = join_segments(&filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>(), "")?;
+        self.set_segments(&filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>(), "")?;
+        if filter.has_rest() {
+            self.path.push_str(ANY_SUFFIX);
+        }
         Ok(())
     }
 
-    fn topic(&self, form: &Form) -> Result<String, Failure> {
-        let filter = match form.terms.get("mqv:filter").and_then(Value::as_array).map(Vec::as_slice) {
-            None => form.term("mqv:filter"),
-            Some([filter]) => filter.as_str(),
-            Some(_) => return Err(Failure::malformed("mqv:filter lists several topics; use a form for each")),
+    /// Returns the host and, unless it is the default one, the port, as in the `Host` header of HTTP.
+    pub(crate) fn authority(&self) -> String {
+        let host = match &self.host {
+            TargetHost::Address(IpAddr::V6(ip)) => format!("[{ip}]"),
+            host => host.to_string(),
         };
-        match form.term("mqv:topic").or(filter) {
-            Some(topic) => Ok(topic.to_owned()),
-            None => Ok(self.names()?.join("/")),
-        }
-    }
-
-    /// Sets the path to a topic. Each topic level becomes a path segment.
-    ///
-    /// # Errors
-    /// Returns a `Malformed` failure if the topic is empty, is too long or contains a wildcard.
-    pub(crate) fn set_topic(&mut self, topic: &str) -> Result<(), Failure> {
-        if topic.is_empty() {
-            return Err(Failure::malformed("form has no topic"));
-        }
-        self.path = join_segments(&topic.split('/').collect::<Vec<_>>(), "+#")?;
-        Ok(())
+        if self.port == self.scheme.default_port() { host } else { format!("{host}:{}", self.port) }
     }
 
     /// Returns the percent-decoded path segments.
@@ -296,6 +179,36 @@ impl fmt::Display for Target {
             host => write!(f, "{}://{host}:{}{}", self.scheme.name(), self.port, self.path),
         }
     }
+}
+
+/// Rejects a URL path with encoded slashes or dots, which servers decode at different stages.
+///
+/// # Errors
+/// Returns a `NotAllowed` failure.
+pub(crate) fn check_encoding(path: &str) -> Result<(), Failure> {
+    let lower = path.to_ascii_lowercase();
+    if ["%2f", "%5c", "%2e", "%00"].iter().any(|encoded| lower.contains(encoded)) {
+        return Err(Failure::not_allowed("URL path contains encoded slashes or dots"));
+    }
+    Ok(())
+}
+
+/// Rejects a path with a segment that some servers read as `..` or as a separator, although URL parsers do not. Such
+/// servers strip parameters (`..;x`) or whitespace, or decode the path twice (`%252e`).
+///
+/// # Errors
+/// Returns a `NotAllowed` failure.
+pub(crate) fn check_traversal(target: &Target) -> Result<(), Failure> {
+    let may_traverse = |segment| {
+        let once = percent_decoded(segment);
+        let twice = percent_decoded(&String::from_utf8_lossy(&once));
+        let name = twice.split(|byte| *byte == b';').next().unwrap_or_default();
+        name.trim_ascii() == b".." || twice.iter().any(|byte| matches!(byte, b'/' | b'\\'))
+    };
+    if target.path.split('/').any(may_traverse) {
+        return Err(Failure::not_allowed(format!("{target}: a server may read this path as leaving its directory")));
+    }
+    Ok(())
 }
 
 /// Joins names into a path. Fails if they are too long or contain any character of `wildcards`.
@@ -349,6 +262,9 @@ pub(crate) fn percent_decoded(text: &str) -> Vec<u8> {
 /// Returns whether a path matches a pattern. `*` matches any text within a segment, and a trailing `**` matches any
 /// suffix.
 pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
+    if path.ends_with(ANY_SUFFIX) && !pattern.ends_with("**") {
+        return false;
+    }
     if let Some(start) = pattern.strip_suffix("**") {
         let depth = start.matches('/').count();
         let cut = path.match_indices('/').nth(depth.saturating_sub(1)).map(|(index, _)| index.saturating_add(1));
@@ -407,7 +323,7 @@ mod tests {
         let serde_json::Value::Object(terms) = terms else { unreachable!() };
         let form = Form { href: href.to_owned(), terms, ..Form::default() };
         let mut target = Target::parse(href, None)?;
-        target.apply_binding_terms(&form)?;
+        target.scheme.binding().locate(&mut target, &form, Operation::ReadProperty)?;
         Ok(target.path)
     }
 
@@ -439,6 +355,8 @@ mod tests {
             ("mqtt://b.example", json!({"mqv:topic": "a\nb"})),
             ("amqp://b.example", json!({})),
             ("amqp://b.example/v/a/b/c", json!({})),
+            ("amqp://b.example/v/pv0123456789abcdef0123", json!({})),
+            ("amqp://b.example/v//pv0123456789abcdef0123.acks", json!({})),
             ("amqp://b.example/v", json!({"amqv:routingKey": "k"})),
             ("amqp://b.example/v", json!({"amqv:queue": "q", "amqv:exchange": "e"})),
             ("amqp://b.example/v", json!({"amqv:exchange": "e", "amqv:routingKey": "k.*"})),

@@ -42,7 +42,8 @@ impl Tls {
         Ok(Self { operator_roots, roots: OnceLock::new() })
     }
 
-    /// Returns the TLS connector for a target and the server name to verify.
+    /// Returns the TLS connector for a target and the server name to verify. `alpn` is the application protocol to
+    /// request (RFC 7301).
     ///
     /// # Errors
     /// Returns a `NotAllowed` failure if the client certificate does not match its key, or if the host is not a valid
@@ -51,6 +52,7 @@ impl Tls {
         &self,
         policy: &Policy,
         target: &Target,
+        alpn: Option<&str>,
     ) -> Result<(TlsConnector, ServerName<'static>), Failure> {
         let host = &target.host;
         let invalid = |problem: String| Failure::not_allowed(format!("{host}: {problem}"));
@@ -65,7 +67,7 @@ impl Tls {
             .map_err(|error| invalid(error.to_string()))?
             .with_root_certificates(self.roots.get_or_init(|| Arc::new(self.load())).clone());
         let certificate = policy.credential(target, |credential| matches!(credential, Credential::Certificate { .. }));
-        let config = match certificate {
+        let mut config = match certificate {
             Some(Credential::Certificate { pem }) => {
                 let (chain, key) =
                     identity(pem.0.as_bytes()).ok_or_else(|| invalid("invalid client certificate".to_owned()))?;
@@ -73,6 +75,7 @@ impl Tls {
             }
             _ => builder.with_no_client_auth(),
         };
+        config.alpn_protocols.extend(alpn.map(Vec::from));
         Ok((Arc::new(config).into(), name))
     }
 
@@ -90,7 +93,7 @@ fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 }
 
 /// Parses a certificate chain and its private key from one PEM document.
-fn identity(pem: &[u8]) -> Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
+pub(crate) fn identity(pem: &[u8]) -> Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
     let chain = certificates(pem).filter(|chain| !chain.is_empty())?;
     Some((chain, PrivateKeyDer::from_pem_slice(pem).ok()?))
 }

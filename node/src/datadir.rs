@@ -5,6 +5,7 @@
 //! DIR/db/            RocksDB: blocks, receipts, state; and the checkpoint that they are known to lead through
 //! DIR/txpool/        the transaction pool's journal
 //! DIR/gateway/       the embedded gateway's journal of device messages
+//! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/snapshots/     snapshots for new nodes, kept while they are requested
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
@@ -51,6 +52,11 @@ impl DataDir {
     /// Returns the path of the last verified checkpoint. It is next to the blocks, so that it is removed with them.
     pub fn checkpoint(&self) -> PathBuf {
         self.database().join("verified-checkpoint")
+    }
+
+    /// Returns the directory of the sinks' positions and cursors.
+    pub fn sinks(&self) -> PathBuf {
+        self.root.join("sinks")
     }
 
     /// Returns the path of the transaction pool's journal.

@@ -4,7 +4,7 @@
 use crate::{NodeError, config::DevConfig, keys::compressed_public_key, pacing::Pacing};
 use alloy_primitives::{Address, U256, hex, keccak256};
 use alloy_signer_local::{LocalSignerError, MnemonicBuilder, PrivateKeySigner};
-use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params};
+use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, PrecompileActivations, Rules, ValidatorConfig, params};
 use rayon::prelude::*;
 use std::fmt::Write;
 
@@ -109,7 +109,7 @@ fn genesis(gas_limit: u64, validator: &PrivateKeySigner, funded: Vec<(Address, U
         funded,
         gas_limit,
         // Tools request a whole block's gas for a transaction when they detect a development network.
-        transaction_gas_limit: gas_limit.min(params::TRANSACTION_GAS_LIMIT_MAX),
+        transaction_gas_limit: gas_limit.min(Rules::LATEST.limits.transaction_gas_limit_max),
         // The command line controls block timing. The genesis omits it so that a data directory can be reopened with
         // another period.
         block_period_ms: 0,

@@ -1,6 +1,6 @@
 //! The error type of the node and the CLI.
 use alloy_primitives::B256;
-use pervade_chainspec::ChainSpecError;
+use pervade_chainspec::{ChainSpecError, UpgradeRequired};
 use pervade_client::{ClientError, KeyError, outbox::OutboxError};
 use pervade_consensus::ConsensusError;
 use pervade_evm_ext::BlockError;
@@ -22,6 +22,9 @@ pub enum NodeError {
         /// The problem, with its line and key.
         reason: String,
     },
+    /// The data has a protocol version that this build does not support.
+    #[error(transparent)]
+    UpgradeRequired(#[from] UpgradeRequired),
     /// A setting is out of range or conflicts with another.
     #[error("--{setting}: {reason}")]
     Setting {

@@ -10,7 +10,7 @@ use pervade_gateway::{
 use pervade_rpc::{GatewayView, LocalCalls};
 use pervade_storage::ExecutedBlock;
 use serde_json::{Value, value::RawValue};
-use std::{path::Path, sync::Arc};
+use std::{net::SocketAddr, path::Path, sync::Arc};
 use tokio::{
     sync::{
         Notify,
@@ -51,12 +51,18 @@ impl GatewayRole {
     }
 }
 
-/// Creates the protocol bindings from a configuration file and additional URLs that `tenants` may use.
+/// Creates the protocol bindings from a configuration file and from additional URLs and an address for webhooks
+/// that `tenants` may use.
 ///
 /// # Errors
 /// Returns an error if the file or a URL is invalid, or if there are URLs but no tenants.
-pub fn bindings(file: Option<&Path>, allow: &[String], tenants: &[Tenant]) -> Result<Bindings, NodeError> {
-    Bindings::new(config(file, allow, tenants)?, SystemResolver).map_err(invalid)
+pub fn bindings(
+    file: Option<&Path>,
+    allow: &[String],
+    tenants: &[Tenant],
+    webhooks: Option<SocketAddr>,
+) -> Result<Bindings, NodeError> {
+    Bindings::new(config(file, allow, tenants, webhooks)?, SystemResolver).map_err(invalid)
 }
 
 /// Creates the protocol bindings of the embedded gateway. On a development network, the allowed URLs serve anyone by
@@ -70,7 +76,7 @@ pub(crate) fn embedded_bindings(settings: &GatewaySettings, is_dev: bool) -> Res
     if is_dev && tenants.is_empty() {
         tenants.push(Tenant::Anyone);
     }
-    let mut config = config(settings.config.as_deref(), &settings.allow.0, &tenants)?;
+    let mut config = config(settings.config.as_deref(), &settings.allow.0, &tenants, settings.webhooks)?;
     if is_dev {
         config.remove_default_budget();
     }
@@ -91,10 +97,18 @@ pub async fn open_journal(directory: &Path, megabytes: u64, account: Address) ->
     opened.unwrap_or_else(|error| Err(JournalError::Storage(error.to_string()))).map_err(|error| invalid(error.into()))
 }
 
-fn config(file: Option<&Path>, allow: &[String], tenants: &[Tenant]) -> Result<GatewayConfig, NodeError> {
+fn config(
+    file: Option<&Path>,
+    allow: &[String],
+    tenants: &[Tenant],
+    webhooks: Option<SocketAddr>,
+) -> Result<GatewayConfig, NodeError> {
     let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
     for url in allow {
         config.allow_url(url, tenants).map_err(invalid)?;
+    }
+    if let Some(address) = webhooks {
+        config.listen_for_webhooks(address, tenants).map_err(invalid)?;
     }
     Ok(config)
 }

@@ -2,9 +2,8 @@
 //!
 //! A node is *healthy* if it has had no fatal error. An unhealthy node should be restarted. A node is *ready* if it is
 //! synced and can serve clients.
-use crate::{cluster::LocalView, shutdown::Shutdown};
-use pervade_rpc::Probe;
-use pervade_storage::Storage;
+use crate::{cluster::LocalView, ledger::Ledger, shutdown::Shutdown};
+use pervade_rpc::{Probe, ProtocolStatus};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -13,7 +12,7 @@ use std::sync::{
 /// The state that the probes report. Clones share it.
 #[derive(Clone)]
 pub struct Health {
-    storage: Storage,
+    ledger: Ledger,
     shutdown: Shutdown,
     view: Option<Arc<LocalView>>,
     failed: Arc<AtomicBool>,
@@ -22,8 +21,8 @@ pub struct Health {
 
 impl Health {
     /// Creates the state of a node that is not serving yet. `view` is `None` if the node has no peer-to-peer network.
-    pub fn new(storage: Storage, shutdown: Shutdown, view: Option<Arc<LocalView>>) -> Self {
-        Self { storage, shutdown, view, failed: Arc::default(), serving: Arc::default() }
+    pub fn new(ledger: Ledger, shutdown: Shutdown, view: Option<Arc<LocalView>>) -> Self {
+        Self { ledger, shutdown, view, failed: Arc::default(), serving: Arc::default() }
     }
 
     /// Records that the servers are listening.
@@ -41,10 +40,16 @@ impl Health {
         !self.failed.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the node is healthy, serving and synced, consensus is not stalled, and no shutdown is in
-    /// progress.
+    /// Returns the protocol status, or `None` if the state cannot be read.
+    pub fn protocol(&self) -> Option<ProtocolStatus> {
+        self.ledger.protocol_status().ok()
+    }
+
+    /// Returns whether the node is healthy, serving and synced, needs no upgrade, consensus is not stalled, and no
+    /// shutdown is in progress.
     pub fn is_ready(&self) -> bool {
         let behind = self.view.as_ref().is_some_and(|view| view.is_behind() || view.stall().is_some());
+        let behind = behind || self.protocol().is_none_or(|protocol| protocol.upgrade_required);
         self.is_healthy() && self.serving.load(Ordering::Relaxed) && !behind && !self.shutdown.is_triggered()
     }
 
@@ -64,14 +69,18 @@ impl Health {
         if ok { Ok(()) } else { Err(self.describe(false)) }
     }
 
-    /// Returns the probe's response body: a JSON object with the status, the head block and, if consensus is stalled,
-    /// the reason.
+    /// Returns the probe's response body: a JSON object with the status, the head block and, if consensus is stalled
+    /// or an upgrade is required, the details.
     pub fn describe(&self, ok: bool) -> String {
-        let head = self.storage.head();
+        let head = self.ledger.head();
         let status = if ok { "ok" } else { "unavailable" };
         let mut body = serde_json::json!({ "status": status, "block": head.number(), "hash": head.hash });
         if let Some(stall) = self.view.as_ref().and_then(|view| view.stall()) {
             body["stall"] = serde_json::json!(stall);
+        }
+        if let Some(protocol) = self.protocol().filter(|protocol| protocol.upgrade_required) {
+            body["reason"] = "upgrade required".into();
+            body["protocol"] = serde_json::json!(protocol);
         }
         body.to_string()
     }

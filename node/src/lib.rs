@@ -52,8 +52,10 @@ mod responses;
 pub mod service;
 pub mod shutdown;
 pub mod signer;
+pub mod sinks;
 pub mod snapshot;
 mod tls;
+mod upgrades;
 
 pub use error::NodeError;
 pub use service::OpenedChain;

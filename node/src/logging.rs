@@ -152,12 +152,15 @@ fn filter(quiet: bool, verbosity: u8) -> Result<EnvFilter, NodeError> {
 }
 
 fn directives(quiet: bool, verbosity: u8) -> &'static str {
-    // Dependencies log less than Pervade's own crates, except at the highest verbosity.
+    // Dependencies log less than Pervade's own crates, except at the highest verbosity. The OPC UA library logs every
+    // failed connection several times, and the gateway reports those itself.
     match (quiet, verbosity) {
         (_, 0) => "off",
-        (_, 1) => "error",
-        (true, _) | (_, 2) => "warn",
-        (_, 3) => "warn,pervade=info,pervade_node=info,pervade_storage=info,pervade_txpool=info,pervade_rpc=info",
+        (_, 1) => "error,opcua=off",
+        (true, _) | (_, 2) => "warn,opcua=off",
+        (_, 3) => {
+            "warn,opcua=off,pervade=info,pervade_node=info,pervade_storage=info,pervade_txpool=info,pervade_rpc=info"
+        }
         (_, 4) => {
             "info,pervade=debug,pervade_node=debug,pervade_storage=debug,pervade_evm_ext=debug,pervade_txpool=debug,pervade_rpc=debug"
         }

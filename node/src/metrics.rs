@@ -2,7 +2,7 @@
 //!
 //! Metric names follow the Prometheus conventions: the prefix `pervade_`, a noun, and a suffix such as `seconds`,
 //! `bytes` or `total`.
-use crate::{NodeError, health::Health, pacing::unix_seconds, shutdown::Shutdown};
+use crate::{NodeError, health::Health, pacing::unix_seconds, shutdown::Shutdown, sinks::SinkPositions};
 use axum::{
     Router,
     extract::{Request, State},
@@ -28,7 +28,7 @@ use std::{
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use tokio::{net::TcpListener, task::JoinHandle};
@@ -58,6 +58,8 @@ pub struct MetricsSource {
     pub started: Instant,
     /// The data directory.
     pub datadir: PathBuf,
+    /// The positions of the sinks.
+    pub sinks: Arc<SinkPositions>,
 }
 
 /// Installs the global recorder. Metrics that are recorded before this call are discarded.
@@ -74,6 +76,13 @@ fn describe() {
     describe_gauge!("pervade_head_number", "Number of the latest block");
     describe_gauge!("pervade_head_timestamp_seconds", "Unix timestamp of the latest block");
     describe_gauge!("pervade_chain_time_ahead_seconds", "Lead of the latest block's timestamp over the local clock");
+    describe_gauge!("pervade_protocol_version", "Protocol version of the next block");
+    describe_gauge!("pervade_protocol_supported_version", "Highest protocol version that this build supports");
+    describe_gauge!(
+        "pervade_protocol_scheduled_version",
+        "Protocol version of the scheduled upgrade; 0 if there is none"
+    );
+    describe_gauge!("pervade_upgrade_required", "Whether the node has stopped executing blocks until it is upgraded");
     describe_gauge!("pervade_base_fee_wei", "Base fee of the latest block");
     describe_counter!("pervade_blocks_total", "Blocks committed by this process");
     describe_counter!("pervade_transactions_total", "Transactions in the committed blocks");
@@ -116,6 +125,7 @@ fn describe() {
     describe_counter!("pervade_observations_total", "Observations indexed by this process");
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_metrics();
+    crate::sinks::describe_metrics();
     describe_gauge!("pervade_uptime_seconds", "Time since this node started");
     describe_gauge!("pervade_disk_free_bytes", "Available space on the file system of the data directory");
     describe_gauge!("pervade_disk_size_bytes", "Total size of the file system of the data directory");
@@ -239,10 +249,17 @@ pub fn render(source: &MetricsSource) -> String {
     gauge!("pervade_head_timestamp_seconds").set(head.header().timestamp as f64);
     gauge!("pervade_chain_time_ahead_seconds").set(head.header().timestamp.saturating_sub(unix_seconds()) as f64);
     gauge!("pervade_base_fee_wei").set(head.header().base_fee_per_gas.unwrap_or(0) as f64);
+    if let Some(protocol) = source.health.protocol() {
+        gauge!("pervade_protocol_version").set(protocol.version);
+        gauge!("pervade_protocol_supported_version").set(protocol.supported);
+        gauge!("pervade_protocol_scheduled_version").set(protocol.scheduled.map_or(0, |upgrade| upgrade.version));
+        gauge!("pervade_upgrade_required").set(u8::from(protocol.upgrade_required));
+    }
     gauge!("pervade_txpool_pending").set(pool.pending as f64);
     gauge!("pervade_txpool_queued").set(pool.queued as f64);
     gauge!("pervade_uptime_seconds").set(source.started.elapsed().as_secs_f64());
     disk_gauges(&source.datadir);
+    source.sinks.record_metrics();
     text()
 }
 

@@ -1,12 +1,16 @@
 //! Block timing: the block periods that governance has set, and the times at which scheduled calls need a block.
 use crate::{NodeError, ledger::Ledger};
 use pervade_chainspec::PervadeConfig;
-use pervade_evm_ext::{governance::chain_settings, things::next_due_time};
+use pervade_evm_ext::{governance::chain_settings, things::next_due_time, upgrades};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::sleep;
 
 /// The longest single sleep while waiting for a wall-clock time. The system clock may be adjusted in the meantime.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// The maximum time between blocks while an upgrade is scheduled, in seconds. Validators announce their version in the
+/// blocks that they propose, so even an idle chain needs blocks.
+const UPGRADE_BLOCK_PERIOD_S: u64 = 10;
 
 /// The timing of block production.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -47,8 +51,8 @@ impl Pacing {
     }
 }
 
-/// Returns the Unix time in seconds at which scheduled calls need a block, even without transactions. Returns 0 if one
-/// is needed now, and `None` if nothing is scheduled.
+/// Returns the Unix time in seconds at which scheduled calls or an upgrade need a block, even without transactions.
+/// Returns 0 if one is needed now, and `None` if nothing is scheduled.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
@@ -56,7 +60,12 @@ pub fn work_due_s(ledger: &Ledger) -> Result<Option<u64>, NodeError> {
     let view = ledger.storage().latest_view();
     let number = view.number().saturating_add(1);
     let base_fee = next_base_fee(ledger, unix_seconds()).unwrap_or_default();
-    Ok(next_due_time(ledger.spec(), view, number, base_fee)?)
+    let last_s = ledger.head().header().timestamp;
+    let upgrade = upgrades::scheduled(ledger.spec(), &view, number)?.map(|(upgrade, _)| {
+        let next_s = last_s.saturating_add(UPGRADE_BLOCK_PERIOD_S);
+        if upgrade.time > last_s { upgrade.time.min(next_s) } else { next_s }
+    });
+    Ok(next_due_time(ledger.spec(), &view, number, base_fee)?.into_iter().chain(upgrade).min())
 }
 
 /// Returns the base fee of the next block, by which the pool orders transactions.

@@ -197,6 +197,7 @@ impl Producer {
         let attributes = ProposalAttributes {
             timestamp: unix_seconds().max(head.header().timestamp),
             proposer: self.proposer,
+            supported_version: self.ledger.spec().supported_version(),
             time_max: EXECUTION_TIME_MAX,
         };
         let base_fee = next_base_fee(&self.ledger, attributes.timestamp);

@@ -170,6 +170,7 @@ fn apply_reloadable(running: &mut NodeConfig, new: &NodeConfig, has_gateway: boo
     // A gateway cannot be enabled or disabled at runtime, because its account key is loaded at startup.
     if has_gateway && new.gateway.is_enabled() {
         running.gateway.allow = new.gateway.allow.clone();
+        running.gateway.webhooks = new.gateway.webhooks;
         running.gateway.tenants = new.gateway.tenants.clone();
         running.gateway.config = new.gateway.config.clone();
     }

@@ -22,6 +22,8 @@ use crate::{
     reload::{ReloadTargets, Reloader},
     responses::ResponsePool,
     shutdown::Shutdown,
+    sinks::{self, SinkPositions},
+    upgrades,
 };
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
@@ -30,7 +32,7 @@ use pervade_gateway::service::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
 use pervade_rpc::{
     ClusterView, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, RpcContext,
-    RpcHandle,
+    RpcHandle, SinkRegistry,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -119,8 +121,9 @@ pub struct Node {
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
     network: Option<NetworkHandle>,
     observer: Option<ObserverThread>,
-    chain_time: JoinHandle<()>,
+    monitors: [JoinHandle<()>; 2],
     gateway: Option<JoinHandle<()>>,
+    sinks: JoinHandle<()>,
     temporary: Option<TempDir>,
 }
 
@@ -142,6 +145,9 @@ impl Node {
             metrics::install();
         }
         let OpenedChain { spec, storage, datadir, temporary } = chain;
+        let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
+        let sinks =
+            config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })
@@ -175,7 +181,7 @@ impl Node {
             _ => None,
         };
         let view = cluster.as_ref().map(|cluster| cluster.view.clone());
-        let health = Health::new(storage.clone(), shutdown.clone(), view.clone());
+        let health = Health::new(ledger.clone(), shutdown.clone(), view.clone());
         let status = StatusBoard::default();
         let reloader = Reloader::default();
         let context = RpcContext {
@@ -190,6 +196,7 @@ impl Node {
             responses: spec.pervade().is_some().then(|| responses.clone() as Arc<dyn GatewayResponseStore>),
             relay: spec.pervade().is_some().then_some(relay as Arc<dyn GatewayRelay>),
             gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
+            sinks: spec.pervade().is_some().then(|| positions.clone() as Arc<dyn SinkRegistry>),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
                 Role::Member { .. } | Role::ReadOnly => Vec::new(),
@@ -204,6 +211,7 @@ impl Node {
             health: health.clone(),
             started,
             datadir: datadir.root().to_owned(),
+            sinks: positions,
         };
         let (rpc, metrics, metrics_server) = match serve(config, context, source, &shutdown).await {
             Ok(served) => served,
@@ -244,7 +252,11 @@ impl Node {
         let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: bindings };
         reloader.attach(config, targets).await;
         tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
-        let chain_time = tokio::spawn(chain_time::monitor(storage, shutdown.clone()));
+        let monitors = [
+            tokio::spawn(chain_time::monitor(storage, shutdown.clone())),
+            tokio::spawn(upgrades::monitor(ledger.clone(), shutdown.clone())),
+        ];
+        let sinks = sinks::start(sinks.unwrap_or_default(), rpc.local.clone(), shutdown.clone());
         health.set_serving();
         let (http, ws) = (rpc.http, rpc.ws);
         Ok(Self {
@@ -261,8 +273,9 @@ impl Node {
             blocks,
             network,
             observer,
-            chain_time,
+            monitors,
             gateway,
+            sinks,
             temporary,
         })
     }
@@ -313,8 +326,11 @@ impl Node {
                 // The task stops on shutdown. Tokio logs a panic in it, so the result is ignored.
                 let _ = gateway.await;
             }
-            // The monitor holds the storage open until it has stopped.
-            let _ = self.chain_time.await;
+            // The monitors hold the storage open until they have stopped.
+            for monitor in self.monitors {
+                let _ = monitor.await;
+            }
+            let _ = self.sinks.await;
             self.rpc.stop().await;
             if let Some(network) = self.network {
                 network.shutdown().await;

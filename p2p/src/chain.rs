@@ -1,17 +1,23 @@
 //! Identifies this node's chain and checks that peers are on the same one.
 use crate::status::{HandshakeResult, PeerHead, Status};
 use alloy_eips::eip2124::{self, ForkFilter, ForkFilterKey, ForkId};
-use alloy_primitives::{B256, U256};
-use pervade_chainspec::{Activation, ChainSpec, ForkCondition};
+use alloy_primitives::{B256, U256, keccak256};
+use pervade_chainspec::{Activation, ChainSpec, ForkCondition, ProtocolVersion, Rules};
 
-/// The properties that a peer must share with this node: the chain ID, the genesis hash and a compatible fork schedule.
+/// The properties that a peer must share with this node: the chain ID, the genesis hash, a compatible fork schedule,
+/// and the same rules for every protocol version that both support.
 ///
 /// Fork compatibility follows EIP-2124, with timestamps as in EIP-6122. Precompile activations count as forks.
+///
+/// Upgrades by vote are not part of the fork ID. A node learns of them only by executing blocks, so it must be able to
+/// download those blocks from peers that are already past an upgrade, even if it will then have to stop.
 #[derive(Debug, Clone)]
 pub struct ChainIdentity {
     chain_id: u64,
     genesis_hash: B256,
     forks: ForkFilter,
+    /// For each supported version from 1, the digest of its rules and those of its predecessors.
+    rules: Vec<B256>,
 }
 
 impl ChainIdentity {
@@ -31,11 +37,17 @@ impl ChainIdentity {
             })
         });
         let time = spec.genesis_header().timestamp;
-        Self::with_forks(spec.chain_id(), spec.genesis_hash(), time, ethereum.chain(pervade))
+        let versions = (1..=spec.supported_version().get()).map(ProtocolVersion::new);
+        let rules = versions.map_while(Rules::for_version).scan(B256::ZERO, |digest, rules| {
+            *digest = keccak256([digest.0, rules.digest().0].as_flattened());
+            Some(*digest)
+        });
+        let identity = Self::with_forks(spec.chain_id(), spec.genesis_hash(), time, ethereum.chain(pervade));
+        Self { rules: rules.collect(), ..identity }
     }
 
     /// Creates an identity from its parts. `genesis_timestamp` is in Unix seconds. The forks may be in any order, and
-    /// those that are active at genesis are ignored.
+    /// those that are active at genesis are ignored. It supports one protocol version, whose digest is zero.
     pub fn with_forks(
         chain_id: u64,
         genesis_hash: B256,
@@ -43,7 +55,12 @@ impl ChainIdentity {
         forks: impl IntoIterator<Item = ForkFilterKey>,
     ) -> Self {
         let head = eip2124::Head { timestamp: genesis_timestamp, ..Default::default() };
-        Self { chain_id, genesis_hash, forks: ForkFilter::new(head, genesis_hash, genesis_timestamp, forks) }
+        Self {
+            chain_id,
+            genesis_hash,
+            forks: ForkFilter::new(head, genesis_hash, genesis_timestamp, forks),
+            rules: vec![B256::ZERO],
+        }
     }
 
     /// Returns the chain ID.
@@ -70,7 +87,14 @@ impl ChainIdentity {
             total_difficulty: U256::ZERO,
             timestamp: head.timestamp,
         });
-        Status { chain_id: self.chain_id, genesis_hash: self.genesis_hash, fork_id: self.fork_id(), head }
+        Status {
+            chain_id: self.chain_id,
+            genesis_hash: self.genesis_hash,
+            fork_id: self.fork_id(),
+            head,
+            supported_version: u16::try_from(self.rules.len()).unwrap_or(u16::MAX),
+            rules_digest: self.rules.last().copied().unwrap_or_default(),
+        }
     }
 
     /// Checks whether a peer's status is compatible with this chain.
@@ -80,6 +104,11 @@ impl ChainIdentity {
         }
         if status.genesis_hash != self.genesis_hash {
             return HandshakeResult::GenesisMismatch;
+        }
+        // If the peer supports more versions, it makes this comparison and reports the result.
+        let common = self.rules.get(usize::from(status.supported_version.saturating_sub(1)));
+        if common.is_some_and(|digest| *digest != status.rules_digest) {
+            return HandshakeResult::RulesMismatch;
         }
         match self.forks.validate(status.fork_id) {
             Ok(()) => HandshakeResult::Accepted,
@@ -131,6 +160,24 @@ mod tests {
         assert_eq!(own.check_status(&old.status(at(15))), HandshakeResult::Accepted);
         own.status(at(20));
         assert_eq!(own.check_status(&old.status(at(20))), HandshakeResult::ForkMismatch);
+    }
+
+    #[test]
+    fn newer_node_compares_the_rules_of_the_versions_that_both_support() {
+        let build = |digests: &[u8]| ChainIdentity {
+            rules: digests.iter().copied().map(B256::repeat_byte).collect(),
+            ..chain(1, 1, &[])
+        };
+        for (own, other, expected) in [
+            (&[1, 2][..], &[1][..], HandshakeResult::Accepted),
+            (&[1], &[1, 2], HandshakeResult::Accepted),
+            (&[1, 2], &[1, 2], HandshakeResult::Accepted),
+            (&[1], &[9], HandshakeResult::RulesMismatch),
+            (&[1, 2], &[9], HandshakeResult::RulesMismatch),
+            (&[1, 2], &[1, 9], HandshakeResult::RulesMismatch),
+        ] {
+            assert_eq!(build(own).check_status(&build(other).status(at(0))), expected, "{own:?} {other:?}");
+        }
     }
 
     #[test]

@@ -200,6 +200,8 @@ pub struct PeerInfo {
     pub agent: String,
     /// The head that the peer reports.
     pub head: PeerHead,
+    /// The highest protocol version that the peer supports.
+    pub supported_version: u16,
     /// The peer's score, from 0 (best) to -100 (banned).
     pub score: i32,
     /// Whether the peer is trusted.

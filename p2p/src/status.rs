@@ -11,10 +11,12 @@
 //!     61     32  head hash
 //!     93      8  head timestamp, Unix seconds
 //!    101      8  number of the oldest block that the peer can serve with its certificate
-//!    109      n  fields of later versions; ignored
+//!    109      2  the highest protocol version that the node supports
+//!    111     32  digest of the rules of all versions up to that one
+//!    143      n  fields of later versions; ignored
 //!
 //! offset  bytes  response
-//!      0      1  0: accepted; 1: chain ID mismatch; 2: genesis mismatch; 3: fork mismatch
+//!      0      1  0: accepted; 1: chain ID mismatch; 2: genesis mismatch; 3: fork mismatch; 4: rules mismatch
 //!      1      n  status of the responding peer
 //! ```
 use crate::limits;
@@ -25,7 +27,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The version of the status message.
 pub const STATUS_VERSION: u8 = 1;
 /// The size of a version 1 status message, in bytes.
-pub const STATUS_BYTES: usize = 109;
+pub const STATUS_BYTES: usize = 143;
 
 /// A node's latest block and the range of blocks that it can serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -51,6 +53,10 @@ pub struct Status {
     pub fork_id: ForkId,
     /// The node's latest block.
     pub head: PeerHead,
+    /// The highest protocol version that the node supports.
+    pub supported_version: u16,
+    /// The digest of the rules of all versions up to [`Self::supported_version`].
+    pub rules_digest: B256,
 }
 
 impl Status {
@@ -71,6 +77,8 @@ impl Status {
         bytes.put_slice(self.head.hash.as_slice());
         bytes.put_u64(self.head.timestamp);
         bytes.put_u64(self.head.earliest);
+        bytes.put_u16(self.supported_version);
+        bytes.put_slice(self.rules_digest.as_slice());
     }
 
     /// Decodes a status, or returns `None` if it is malformed.
@@ -91,7 +99,14 @@ impl Status {
         let number = bytes.get_u64();
         let head_hash = hash(&mut bytes);
         let head = PeerHead { number, hash: head_hash, timestamp: bytes.get_u64(), earliest: bytes.get_u64() };
-        Some(Self { chain_id, genesis_hash, fork_id, head })
+        Some(Self {
+            chain_id,
+            genesis_hash,
+            fork_id,
+            head,
+            supported_version: bytes.get_u16(),
+            rules_digest: hash(&mut bytes),
+        })
     }
 }
 
@@ -102,10 +117,12 @@ pub(crate) enum HandshakeResult {
     ChainIdMismatch,
     GenesisMismatch,
     ForkMismatch,
+    RulesMismatch,
 }
 
 impl HandshakeResult {
-    const ALL: [Self; 4] = [Self::Accepted, Self::ChainIdMismatch, Self::GenesisMismatch, Self::ForkMismatch];
+    const ALL: [Self; 5] =
+        [Self::Accepted, Self::ChainIdMismatch, Self::GenesisMismatch, Self::ForkMismatch, Self::RulesMismatch];
 
     /// Returns a description for logs.
     pub(crate) const fn reason(self) -> &'static str {
@@ -115,6 +132,9 @@ impl HandshakeResult {
             Self::GenesisMismatch => "genesis hash mismatch",
             Self::ForkMismatch => {
                 "fork schedule mismatch; one of the nodes needs an upgrade or a different genesis file"
+            }
+            Self::RulesMismatch => {
+                "the nodes have different rules for the same protocol version; run official releases"
             }
         }
     }
@@ -153,6 +173,8 @@ mod tests {
             genesis_hash: B256::repeat_byte(0xaa),
             fork_id: ForkId { hash: ForkHash([0xde, 0xad, 0xbe, 0xef]), next: 9 },
             head: PeerHead { number: 7, hash: B256::repeat_byte(0xbb), timestamp: 1_700_000_000, earliest: 3 },
+            supported_version: 2,
+            rules_digest: B256::repeat_byte(0xcc),
         }
     }
 
@@ -163,7 +185,8 @@ mod tests {
             "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
             "deadbeef" "0000000000000009" "0000000000000007"
             "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
-            "000000006553f100" "0000000000000003"
+            "000000006553f100" "0000000000000003" "0002"
+            "cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc"
         );
         assert_eq!(status().encode()[..], golden);
         assert_eq!(golden.len(), STATUS_BYTES);
@@ -179,7 +202,7 @@ mod tests {
             assert_eq!(StatusResponse::decode(&bytes), Some(StatusResponse { result, status: status() }));
         }
         let mut bytes = StatusResponse { result: HandshakeResult::Accepted, status: status() }.encode().to_vec();
-        bytes[0] = 4;
+        bytes[0] = 5;
         assert_eq!(StatusResponse::decode(&bytes), None);
     }
 

@@ -1,15 +1,17 @@
 //! [`Frame`]: the execution context of one precompile call.
-use super::{PrecompileError, PrecompileHost, prices};
+use super::{PrecompileError, PrecompileHost};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
 use pervade_chainspec::PervadeConfig;
-use pervade_contracts::{IPrecompile, SigningDomain};
+use pervade_contracts::{IPrecompile, Rules, SigningDomain};
 
 /// The arguments of a precompile call and the block in which it executes.
 #[derive(Debug, Clone, Copy)]
 pub struct PrecompileCall<'a> {
     /// The chain's configuration.
     pub chain: &'a PervadeConfig,
+    /// The rules of the block's protocol version.
+    pub rules: &'static Rules,
     /// The domain of the signatures that devices and gateways make for this chain.
     pub domain: SigningDomain,
     /// The address of the precompile.
@@ -39,10 +41,11 @@ pub struct PrecompileCall<'a> {
 }
 
 impl<'a> PrecompileCall<'a> {
-    /// Creates a direct call from the zero address in block 0.
+    /// Creates a direct call from the zero address in block 0, under protocol version 1.
     pub fn new(chain: &'a PervadeConfig, address: Address, input: &'a [u8]) -> Self {
         Self {
             chain,
+            rules: Rules::V1,
             domain: SigningDomain::default(),
             address,
             caller: Address::ZERO,
@@ -88,17 +91,28 @@ impl<'a> Frame<'a> {
         &self.call
     }
 
+    /// Returns the rules of the block's protocol version.
+    pub const fn rules(&self) -> &'static Rules {
+        self.call.rules
+    }
+
     /// Charges the base price of a call and returns the function selector.
     ///
     /// # Errors
     /// Returns an error if the gas does not cover the base price or the calldata is shorter than four bytes.
     pub fn selector(&mut self) -> Result<[u8; 4], PrecompileError> {
-        self.charge(prices::CALL_GAS)?;
+        self.charge(self.rules().gas.call)?;
         let selector = self.call.input.first_chunk::<4>().copied();
         selector.ok_or_else(|| PrecompileError::custom(&IPrecompile::MissingSelector {}))
     }
 
-    /// Returns the revert for a selector that the interface does not declare.
+    /// Like [`Self::selector`], but only accepts the functions that `precompile` has in the block's protocol version.
+    pub(crate) fn active_selector(&mut self, precompile: Address) -> Result<[u8; 4], PrecompileError> {
+        let selector = self.selector()?;
+        if self.rules().has_function(precompile, selector) { Ok(selector) } else { Err(self.unknown_function()) }
+    }
+
+    /// Returns the revert for a selector that the precompile does not have.
     pub fn unknown_function(&self) -> PrecompileError {
         let selector = self.call.input.first_chunk::<4>().copied().unwrap_or_default();
         PrecompileError::custom(&IPrecompile::UnknownFunction { selector: selector.into() })
@@ -117,10 +131,10 @@ impl<'a> Frame<'a> {
     ) -> Result<Bytes, PrecompileError> {
         self.guard(access)?;
         let arguments = self.call.input.get(4..).unwrap_or_default();
-        self.charge_words(arguments.len(), prices::ABI_WORD_GAS)?;
+        self.charge_words(arguments.len(), self.rules().gas.abi_word)?;
         let output = body(self, decode::<C>(arguments)?)?;
         let encoded = C::abi_encode_returns(&output);
-        self.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
+        self.charge_words(encoded.len(), self.rules().gas.abi_word)?;
         Ok(encoded.into())
     }
 

@@ -3,7 +3,7 @@ use super::PrecompileError;
 use alloy_primitives::{Address, B256, Bytes, U256};
 
 /// The gas, storage, balances, logs and blobs that a precompile can access. Every method charges its gas before it does
-/// any work.
+/// any work, at the prices of the protocol version.
 pub trait PrecompileHost {
     /// Charges gas. Call this before doing the work that it pays for.
     fn charge(&mut self, gas: u64) -> Result<(), PrecompileError>;
@@ -20,17 +20,17 @@ pub trait PrecompileHost {
     fn detach_gas(&mut self) -> bool;
     /// Undoes [`Self::detach_gas`], and charges the caller for the gas that was used since.
     fn attach_gas(&mut self) -> Result<(), PrecompileError>;
-    /// Reads a storage slot of a precompile's account, at the price of SLOAD.
+    /// Reads a storage slot of a precompile's account.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;
-    /// Writes a storage slot of a precompile's account, with the price and refund of SSTORE.
+    /// Writes a storage slot of a precompile's account.
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError>;
-    /// Emits a log from a precompile's account, at the price of LOG.
+    /// Emits a log from a precompile's account.
     fn log(&mut self, account: Address, topics: Vec<B256>, data: Bytes) -> Result<(), PrecompileError>;
-    /// Returns an account's balance in wei, at the price of BALANCE.
+    /// Returns an account's balance in wei.
     fn balance(&mut self, account: Address) -> Result<U256, PrecompileError>;
-    /// Returns an account's code hash, or zero if it has no code, at the price of EXTCODEHASH.
+    /// Returns an account's code hash, or zero if it has no code.
     fn code_hash(&mut self, account: Address) -> Result<B256, PrecompileError>;
-    /// Transfers wei from a precompile's account, at the price of a CALL with value. The recipient's code does not run.
+    /// Transfers wei from a precompile's account. The recipient's code does not run.
     fn transfer(&mut self, from: Address, to: Address, wei: U256) -> Result<(), PrecompileError>;
     /// Reads a blob that [`Self::keep_content`] stored. `hash` must come from a storage slot, which guarantees that
     /// every node has the blob.

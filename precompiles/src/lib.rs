@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each precompile implements [`Precompile`] and has a fixed address. Its state is the ordinary storage of that
-//! account, in Solidity's layout ([`slots`]) and at the EVM's prices. A revert therefore undoes all changes, and
+//! account, in Solidity's layout ([`slots`]) and at the prices of [`Frame::rules`]. A revert therefore undoes all changes, and
 //! `eth_getProof` can prove all state. Precompiles call each other's Rust functions directly and never call contracts.
 //!
 //! # Invariants

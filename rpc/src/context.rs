@@ -3,7 +3,7 @@ use crate::{cluster::Cluster, http::Probe};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
-use pervade_rpc_types::{RelayedMessages, SignedStreamMessage};
+use pervade_rpc_types::{RelayedMessages, SignedStreamMessage, SinkReport, SinkStatus};
 use pervade_storage::{ExecutedBlock, ObservationRecord, Storage};
 use pervade_txpool::TxPool;
 use serde::Serialize;
@@ -36,6 +36,8 @@ pub struct RpcContext {
     pub relay: Option<Arc<dyn GatewayRelay>>,
     /// The embedded gateway.
     pub gateway: Option<Arc<dyn GatewayView>>,
+    /// The sinks that read from this node.
+    pub sinks: Option<Arc<dyn SinkRegistry>>,
     /// The accounts for which the node signs. Only a development network has any.
     pub accounts: Vec<PrivateKeySigner>,
     /// The result of `web3_clientVersion`.
@@ -84,6 +86,17 @@ pub trait GatewayRelay: Send + Sync {
 pub trait GatewayView: Send + Sync {
     /// Returns the gateway's status as JSON.
     fn status(&self) -> Value;
+}
+
+/// The positions of the sinks that read from this node.
+pub trait SinkRegistry: Send + Sync {
+    /// Records a sink's report. It can block on the disk.
+    ///
+    /// # Errors
+    /// Returns the reason if the report is invalid or cannot be stored.
+    fn submit(&self, report: &SinkReport) -> Result<(), String>;
+    /// Returns the status of each sink, ordered by name.
+    fn statuses(&self) -> Vec<SinkStatus>;
 }
 
 /// The future of an operator command. The error is a message for the operator.

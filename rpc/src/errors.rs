@@ -75,6 +75,9 @@ pub enum RpcError {
         "the observation index is not available yet; it is built after startup, on chains with Pervade's precompiles"
     )]
     NotIndexed,
+    /// The node does not keep the catalog of things.
+    #[error("this node keeps no catalog of things; start it with --http.explorer on a Pervade chain")]
+    NoCatalog,
     /// The observation index is still far from the last block of a query.
     #[error("the observation index is being built and has reached block {indexed}; retry later, or set toBlock")]
     IndexBehind {

@@ -125,7 +125,7 @@ where
 
 impl Access {
     /// Authenticates a request, and adds its roles and its caller as extensions. Removes the extensions that it uses,
-    /// because each call of a batch clones all remaining ones.
+    /// because calls clone all remaining ones.
     fn identify(&self, request: &mut HttpRequest) -> Result<(), Unauthenticated> {
         let identity = &self.lists.get().identity;
         let credential = Credential::of_request(request.uri(), request.headers());
@@ -215,7 +215,8 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-fn is_upgrade(request: &HttpRequest) -> bool {
+/// Returns whether a request opens a WebSocket.
+pub(crate) fn is_upgrade(request: &HttpRequest) -> bool {
     jsonrpsee::server::ws::is_upgrade_request(request)
 }
 

@@ -3,12 +3,14 @@
 //! ```text
 //!  TCP ─> clients (per-client connection limits)
 //!           └> http (hosts, origins, CORS, API keys, /health, /ready, explorer)
-//!                └> gzip (large responses) ─> cbor (for devices) ─> jsonrpsee (bodies, batches, WebSockets)
+//!                └> gzip (large responses) ─> cbor (for devices) ─> post (HTTP bodies) or jsonrpsee (WebSockets)
 //!                     └> middleware (namespace and role checks, metrics, tracing, concurrent batches)
 //!                          └> eth/*  net  web3  txpool  pervade ──> convert ──> JSON
-//!                               │ light: inline       │ heavy: bounded blocking threads
+//!                               │ light or quick: inline    │ heavy: bounded blocking threads
 //!                               └──────────> storage, txpool, evm-ext
 //! ```
+//!
+//! If the explorer is enabled, one more thread keeps the catalog, an in-memory table of things, values and alarms.
 //!
 //! The `admin` namespace is available only over IPC. The response types that clients share are in `pervade-rpc-types`.
 //!
@@ -30,6 +32,7 @@ mod admin;
 mod api;
 mod block_id;
 mod browse;
+mod catalog;
 mod cbor;
 pub mod clients;
 mod cluster;
@@ -40,6 +43,7 @@ mod database;
 mod debug;
 mod errors;
 mod eth;
+mod events;
 mod explorer;
 mod filters;
 mod gateway;
@@ -58,6 +62,9 @@ mod observations;
 mod otterscan;
 mod params;
 mod pervade;
+mod post;
+mod proof_bundle;
+mod protocol;
 mod receipt_proof;
 pub mod reference;
 mod replay;
@@ -79,14 +86,17 @@ pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatu
 pub use config::RpcConfig;
 pub use context::{
     CommandFuture, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, ObservedBlock, OperatorControl,
-    PeerConnection, Reloaded, RpcContext,
+    PeerConnection, Reloaded, RpcContext, SinkRegistry,
 };
 pub use errors::RpcError;
 pub use http::{Probe, is_host_allowed};
 pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
-pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus, RelayedMessage, RelayedMessages, SignedStreamMessage};
+pub use pervade_rpc_types::{
+    ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, RelayedMessages, SignedStreamMessage,
+};
+pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};
 pub use tokens::{KeySetError, TokenIssuer};

@@ -21,6 +21,16 @@ pub const LOG_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const BATCH_ENTRIES_MAX: u32 = 1_000;
 /// The number of calls of a batch that run concurrently. It is enough for them to share one journal sync.
 pub const BATCH_CONCURRENCY: usize = 256;
+/// The time after which a batch lets other tasks run.
+pub const BATCH_SLICE_MAX: Duration = Duration::from_millis(1);
+/// The maximum size of the parameters of a heavy call that is first attempted on its connection's thread, in bytes.
+pub const QUICK_PARAMS_BYTES_MAX: usize = 4 * 1024;
+/// The maximum number of blocks, receipts and logs that such an attempt at `eth_getLogs` examines.
+pub const QUICK_LOG_ENTRIES_MAX: u64 = 4_096;
+/// The maximum number of logs that it returns.
+pub const QUICK_LOG_RESULTS_MAX: usize = 64;
+/// The maximum total size of the data of these logs, in bytes.
+pub const QUICK_LOG_DATA_BYTES_MAX: usize = 32 * 1024;
 /// The maximum number of sockets for all clients. One client gets at most half. A low file descriptor limit reduces it.
 pub const CONNECTIONS_MAX: u32 = 1_000;
 /// The time after which a socket without calls or traffic is closed. WebSockets are pinged twice in this time.

@@ -40,8 +40,8 @@ pub(crate) struct LogArguments {
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum OneOrMany<T> {
-    Many(Vec<T>),
     One(T),
+    Many(Vec<T>),
     // This variant exists only so that the error can name the field.
     Other(IgnoredAny),
 }

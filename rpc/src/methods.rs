@@ -1,7 +1,7 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
-    admin, api::Module, browse, database, debug, eth, gateway, modules, net, observations, otterscan, pervade,
-    receipt_proof, subscribe, testing, things, trace, txpool, web3,
+    admin, api::Module, browse, catalog, database, debug, eth, events, gateway, modules, net, observations, otterscan,
+    pervade, proof_bundle, receipt_proof, subscribe, testing, things, trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
@@ -23,7 +23,10 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     things::register(&mut module)?;
     observations::register(&mut module)?;
     browse::register(&mut module)?;
+    catalog::register(&mut module)?;
     receipt_proof::register(&mut module)?;
+    proof_bundle::register(&mut module)?;
+    events::register(&mut module)?;
     subscribe::register(&mut module)?;
     gateway::register(&mut module)?;
     Ok(module)

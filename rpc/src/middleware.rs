@@ -1,33 +1,30 @@
-//! The middleware around every call: namespace and role checks, metrics, tracing spans and concurrent batches.
+//! The middleware around every call: namespace and role checks, inline execution, metrics, tracing spans and batches.
 //!
-//! jsonrpsee runs the calls of a batch sequentially. This middleware runs them concurrently in one task, so that 50
-//! submitted transactions wait for one sync of the pool's journal instead of 50.
+//! A call that needs little work runs at once on the thread of its connection (see [`Inline`]). Any other call goes to
+//! the handler that its method has registered with jsonrpsee. The calls of a batch start in order and wait
+//! concurrently, so that 50 submitted transactions wait for one sync of the pool's journal instead of 50.
 use crate::{
-    Role, Roles, RpcError,
-    api::{self, Cost},
+    Role, Roles, RpcError, RpcLimits,
+    api::{self, Api, Cost, Inline},
     clients::{Budget, CallGuard, Caller},
     http::Transport,
-    limits::BATCH_CONCURRENCY,
+    limits::{BATCH_CONCURRENCY, BATCH_SLICE_MAX},
 };
 use alloy_primitives::map::HashMap;
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::{
+    FutureExt,
+    future::BoxFuture,
+    stream::{FuturesUnordered, StreamExt},
+};
 use jsonrpsee::{
     Extensions,
-    core::middleware::{Batch, BatchEntry, BatchEntryErr, Notification, RpcServiceT},
-    server::{BatchResponseBuilder, MethodResponse},
+    core::middleware::{Batch, BatchEntry, Notification, RpcServiceT},
+    server::{BatchResponseBuilder, IntoResponse, MethodResponse},
     types::{ErrorObjectOwned, Id, Request},
 };
 use metrics::{Counter, Histogram, counter, histogram};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
-use tokio::task::coop::consume_budget;
-use tracing::Instrument;
-
-/// A layer that creates a [`CallService`] for each connection.
-#[derive(Clone)]
-pub(crate) struct CallLayer {
-    methods: Arc<MethodTable>,
-    response_bytes_max: usize,
-}
+use std::{collections::BTreeMap, mem, ops::ControlFlow, sync::Arc, time::Instant};
+use tracing::{Instrument, Span};
 
 /// The methods of one listener, with their metrics.
 pub(crate) struct MethodTable {
@@ -39,6 +36,8 @@ struct Method {
     http: bool,
     ws: bool,
     cost: Cost,
+    inline: Inline,
+    arguments_max: usize,
     role: Role,
     succeeded: Counter,
     failed: Counter,
@@ -49,28 +48,30 @@ impl MethodTable {
     /// Creates the table. `http` and `ws` return whether a method is enabled on that transport. Metric labels come only
     /// from registered names, so clients cannot increase their number.
     pub(crate) fn new(methods: &[api::Method], http: impl Fn(&str) -> bool, ws: impl Fn(&str) -> bool) -> Self {
-        let method = |name: &'static str, cost| Method {
+        let method = |&api::Method { name, cost, inline, arguments_max, .. }: &api::Method| Method {
             http: http(name),
             ws: ws(name),
             cost,
+            inline,
+            arguments_max,
             role: Role::of_method(name),
             succeeded: counter!("pervade_rpc_requests_total", "method" => name, "outcome" => "success"),
             failed: counter!("pervade_rpc_requests_total", "method" => name, "outcome" => "error"),
             seconds: histogram!("pervade_rpc_request_seconds", "method" => name),
         };
         Self {
-            by_name: methods.iter().map(|known| (known.name, method(known.name, known.cost))).collect(),
+            by_name: methods.iter().map(|known| (known.name, method(known))).collect(),
             unknown: counter!("pervade_rpc_requests_total", "method" => "unknown", "outcome" => "error"),
         }
     }
 
-    fn find(&self, request: &Request<'_>) -> Result<&Method, RpcError> {
-        let ws = is_ws(request.extensions());
-        let name = request.method_name();
+    fn find(&self, name: &str, origin: &Origin<'_>) -> Result<&Method, RpcError> {
         match self.by_name.get(name) {
-            Some(method) if method.cost == Cost::Subscription && !ws => Err(RpcError::NotificationsUnsupported),
-            Some(method) if if ws { method.ws } else { method.http } => {
-                if request.extensions().get::<Roles>().is_some_and(|roles| roles.contains(method.role)) {
+            Some(method) if method.cost == Cost::Subscription && !origin.is_ws => {
+                Err(RpcError::NotificationsUnsupported)
+            }
+            Some(method) if if origin.is_ws { method.ws } else { method.http } => {
+                if origin.roles.is_some_and(|roles| roles.contains(method.role)) {
                     return Ok(method);
                 }
                 method.failed.increment(1);
@@ -84,43 +85,63 @@ impl MethodTable {
     }
 }
 
-impl CallLayer {
-    /// Creates the layer for a listener with the given methods.
-    pub(crate) fn new(methods: MethodTable, response_bytes_max: usize) -> Self {
-        Self { methods: Arc::new(methods), response_bytes_max }
+impl Method {
+    /// Updates the metrics after a call.
+    fn record(&self, started: Instant, response: &MethodResponse) {
+        let outcome = if response.is_error() { &self.failed } else { &self.succeeded };
+        outcome.increment(1);
+        self.seconds.record(started.elapsed());
     }
 }
 
-impl<S> tower::Layer<S> for CallLayer {
-    type Service = CallService<S>;
+/// The sender of a call or a batch.
+pub(crate) struct Origin<'a> {
+    extensions: &'a Extensions,
+    caller: Option<&'a Caller>,
+    roles: Option<&'a Roles>,
+    is_ws: bool,
+}
 
-    fn layer(&self, inner: S) -> CallService<S> {
-        let response_bytes_max = self.response_bytes_max;
-        CallService { calls: Arc::new(Calls { inner, methods: self.methods.clone(), response_bytes_max }) }
+impl<'a> Origin<'a> {
+    /// Reads the extensions of an HTTP request or a WebSocket.
+    pub(crate) fn new(extensions: &'a Extensions) -> Self {
+        let is_ws = extensions.get::<Transport>() == Some(&Transport::Ws);
+        Self { extensions, caller: extensions.get(), roles: extensions.get(), is_ws }
+    }
+
+    /// Schedules a call on a WebSocket fairly. Over HTTP, calls are part of a task that is already scheduled.
+    async fn schedule<T>(&self, response: impl Future<Output = T>) -> T {
+        match self.caller {
+            Some(caller) => caller.client().schedule(response).await,
+            None => response.await,
+        }
     }
 }
 
-/// The service that handles the calls of one connection.
-pub(crate) struct CallService<S> {
-    calls: Arc<Calls<S>>,
+/// An entry of a batch.
+pub(crate) enum Entry<'a> {
+    Call(Request<'a>),
+    /// A notification, which is ignored.
+    Notification,
+    /// An invalid entry, with its error.
+    Invalid(MethodResponse),
 }
 
-struct Calls<S> {
-    inner: S,
-    methods: Arc<MethodTable>,
-    response_bytes_max: usize,
+/// A permitted call that must go to its registered handler.
+struct Deferred<'a, 'm> {
+    request: Request<'a>,
+    method: &'m Method,
+    started: Instant,
+    span: Span,
 }
 
-impl<S> Calls<S>
-where
-    S: RpcServiceT<MethodResponse = MethodResponse> + Send + Sync,
-{
-    async fn call(&self, request: Request<'_>) -> MethodResponse {
-        let method = match self.methods.find(&request) {
-            Ok(method) => method,
-            Err(error) => return MethodResponse::error(request.id, ErrorObjectOwned::from(error)),
-        };
-        let wait = match request.extensions().get::<Caller>() {
+impl<'a> Deferred<'a, '_> {
+    async fn run<F>(self, origin: &Origin<'_>, handler: impl FnOnce(Request<'a>) -> F) -> MethodResponse
+    where
+        F: Future<Output = MethodResponse>,
+    {
+        let Self { mut request, method, started, span } = self;
+        let wait = match origin.caller {
             Some(caller) if method.cost == Cost::Waits => caller.client().take(Budget::Waits).map(Some),
             // Check the subscription limit early. Even a rejected subscription would spawn a task that waits until its
             // response is read.
@@ -133,45 +154,128 @@ where
             Ok(wait) => wait,
             Err(error) => return MethodResponse::error(request.id, ErrorObjectOwned::from(error)),
         };
+        request.extensions = origin.extensions.clone();
+        let response = span.in_scope(|| handler(request)).instrument(span).await;
+        method.record(started, &response);
+        response
+    }
+}
+
+/// The dispatcher of one listener's calls. Its methods take a `handler` that runs the calls that are not inline.
+pub(crate) struct Dispatcher {
+    pub(crate) api: Arc<Api>,
+    pub(crate) methods: MethodTable,
+}
+
+impl Dispatcher {
+    pub(crate) fn limits(&self) -> &RpcLimits {
+        &self.api.limits
+    }
+
+    /// Checks a call, and breaks with its response if it is rejected or runs inline.
+    fn start<'a>(&self, request: Request<'a>, origin: &Origin<'_>) -> ControlFlow<MethodResponse, Deferred<'a, '_>> {
+        let method = match self.methods.find(request.method_name(), origin) {
+            Ok(method) => method,
+            Err(error) => return ControlFlow::Break(MethodResponse::error(request.id, ErrorObjectOwned::from(error))),
+        };
         let started = Instant::now();
         let span = tracing::debug_span!("rpc_request", method = request.method_name());
-        let response = self.inner.call(request).instrument(span).await;
-        let outcome = if response.is_error() { &method.failed } else { &method.succeeded };
-        outcome.increment(1);
-        method.seconds.record(started.elapsed());
+        let result =
+            span.in_scope(|| method.inline.run(&self.api, &request.params(), method.arguments_max, origin.caller));
+        let Some(result) = result else { return ControlFlow::Continue(Deferred { request, method, started, span }) };
+        let bytes_max = self.limits().response_bytes_max as usize;
+        let response = MethodResponse::response(request.id, result.into_response(), bytes_max);
+        method.record(started, &response);
+        ControlFlow::Break(response)
+    }
+
+    /// Handles a call that is not part of a batch.
+    pub(crate) async fn single<'a, F>(
+        &self,
+        request: Request<'a>,
+        origin: &Origin<'_>,
+        handler: impl FnOnce(Request<'a>) -> F,
+    ) -> MethodResponse
+    where
+        F: Future<Output = MethodResponse>,
+    {
+        let mut guard = origin.caller.map(Caller::start_call);
+        let response = self.call(request, origin, handler).await;
+        complete(guard.as_mut(), &response);
         response
     }
 
-    /// Handles one batch entry. Returns `None` for a notification, which has no response.
-    async fn entry(&self, entry: Result<BatchEntry<'_>, BatchEntryErr<'_>>) -> Option<MethodResponse> {
-        // Yield periodically, so that a batch of many small calls does not starve other tasks.
-        consume_budget().await;
-        match entry {
-            Ok(BatchEntry::Call(request)) => Some(self.call(request).await),
-            Ok(BatchEntry::Notification(_)) => None,
-            Err(error) => {
-                let (error, id) = error.into_parts();
-                Some(MethodResponse::error(id, error))
-            }
-        }
+    async fn call<'a, F>(
+        &self,
+        request: Request<'a>,
+        origin: &Origin<'_>,
+        handler: impl FnOnce(Request<'a>) -> F,
+    ) -> MethodResponse
+    where
+        F: Future<Output = MethodResponse>,
+    {
+        // Boxed, so that the future of an inline call stays small.
+        let deferred = match self.start(request, origin) {
+            ControlFlow::Break(response) => return response,
+            ControlFlow::Continue(deferred) => Box::pin(deferred.run(origin, handler)),
+        };
+        deferred.await
     }
 
-    async fn batch(&self, batch: Batch<'_>, mut guard: Option<&mut CallGuard>) -> MethodResponse {
-        let mut entries = batch.into_iter().enumerate();
+    /// Handles a batch.
+    pub(crate) async fn batch<'a, F>(
+        &self,
+        entries: Vec<Entry<'a>>,
+        origin: &Origin<'_>,
+        handler: impl Fn(Request<'a>) -> F,
+    ) -> MethodResponse
+    where
+        F: Future<Output = MethodResponse>,
+    {
+        let mut guard = origin.caller.map(Caller::start_call);
+        let response = self.entries(entries, origin, handler, guard.as_mut()).await;
+        complete(guard.as_mut(), &response);
+        response
+    }
+
+    async fn entries<'a, F>(
+        &self,
+        entries: Vec<Entry<'a>>,
+        origin: &Origin<'_>,
+        handler: impl Fn(Request<'a>) -> F,
+        mut guard: Option<&mut CallGuard>,
+    ) -> MethodResponse
+    where
+        F: Future<Output = MethodResponse>,
+    {
+        let mut entries = entries.into_iter().enumerate();
         let mut responses = BTreeMap::new();
         let mut running = FuturesUnordered::new();
-        let mut notified = false;
+        let (mut notified, mut slice_started) = (false, Instant::now());
         loop {
-            while running.len() < BATCH_CONCURRENCY
-                && let Some((index, entry)) = entries.next()
-            {
-                running.push(async move { (index, self.entry(entry).await) });
+            if slice_started.elapsed() >= BATCH_SLICE_MAX {
+                tokio::task::yield_now().await;
+                slice_started = Instant::now();
             }
-            let Some((index, response)) = running.next().await else { break };
-            let Some(response) = response else {
-                notified = true;
-                continue;
+            let entry = if running.len() < BATCH_CONCURRENCY { entries.next() } else { None };
+            let done = match entry {
+                Some((index, Entry::Call(request))) => match self.start(request, origin) {
+                    ControlFlow::Break(response) => Some((index, response)),
+                    ControlFlow::Continue(deferred) => {
+                        running.push(deferred.run(origin, &handler).map(move |response| (index, response)));
+                        // Start the call now, so that later entries see a transaction that it submits.
+                        running.next().now_or_never().flatten()
+                    }
+                },
+                Some((index, Entry::Invalid(response))) => Some((index, response)),
+                Some((_, Entry::Notification)) => {
+                    notified = true;
+                    None
+                }
+                None if running.is_empty() => break,
+                None => running.next().await,
             };
+            let Some((index, response)) = done else { continue };
             // A client cannot read part of a batch response, so a batch that exceeds its budget would deadlock.
             let bytes = response.as_json().get().len();
             if guard.as_mut().is_some_and(|guard| !guard.grow(bytes)) {
@@ -183,7 +287,7 @@ where
         if responses.is_empty() && notified {
             return MethodResponse::notification();
         }
-        let mut builder = BatchResponseBuilder::new_with_limit(self.response_bytes_max);
+        let mut builder = BatchResponseBuilder::new_with_limit(self.limits().response_bytes_max as usize);
         while let Some((_, response)) = responses.pop_first() {
             if let Err(too_big) = builder.append(response) {
                 return too_big;
@@ -193,25 +297,32 @@ where
     }
 }
 
-/// Returns the extensions that the calls of a batch share. Invalid entries do not have them.
-fn extensions<'a>(batch: &'a Batch<'_>) -> Option<&'a Extensions> {
-    batch.iter().flatten().map(BatchEntry::extensions).find(|extensions| Caller::from_extensions(extensions).is_some())
-}
-
-/// Schedules a call fairly. Over a WebSocket, each call is its own task. Over HTTP, it is part of a task that is
-/// already scheduled.
-async fn schedule<T>(caller: Option<&Caller>, is_ws: bool, response: impl Future<Output = T>) -> T {
-    match caller {
-        Some(caller) if is_ws => caller.client().schedule(response).await,
-        _ => response.await,
+/// Charges a response to the client until it is sent. The response to a subscription has already been sent.
+fn complete(guard: Option<&mut CallGuard>, response: &MethodResponse) {
+    if let Some(guard) = guard.filter(|_| !response.is_subscription()) {
+        guard.complete(response.as_json().get().len());
     }
 }
 
-fn is_ws(extensions: &Extensions) -> bool {
-    extensions.get::<Transport>().is_some_and(|transport| *transport == Transport::Ws)
+/// A layer that connects jsonrpsee's WebSockets to a [`Dispatcher`].
+#[derive(Clone)]
+pub(crate) struct WsLayer(pub(crate) Arc<Dispatcher>);
+
+impl<S> tower::Layer<S> for WsLayer {
+    type Service = WsService<S>;
+
+    fn layer(&self, inner: S) -> WsService<S> {
+        WsService { dispatcher: self.0.clone(), inner: Arc::new(inner) }
+    }
 }
 
-impl<S> RpcServiceT for CallService<S>
+/// The service that handles the calls of one WebSocket. Each call or batch is a task of its own.
+pub(crate) struct WsService<S> {
+    dispatcher: Arc<Dispatcher>,
+    inner: Arc<S>,
+}
+
+impl<S> RpcServiceT for WsService<S>
 where
     S: RpcServiceT<MethodResponse = MethodResponse> + Send + Sync + 'static,
 {
@@ -219,30 +330,38 @@ where
     type NotificationResponse = MethodResponse;
     type BatchResponse = MethodResponse;
 
-    fn call<'a>(&self, request: Request<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
-        let calls = self.calls.clone();
+    fn call<'a>(&self, mut request: Request<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
+        let (dispatcher, inner) = (self.dispatcher.clone(), self.inner.clone());
         async move {
-            let (caller, is_ws) = (Caller::from_extensions(request.extensions()), is_ws(request.extensions()));
-            let mut guard = caller.as_ref().map(Caller::start_call);
-            let response = schedule(caller.as_ref(), is_ws, calls.call(request)).await;
-            // The response to a subscription has already been sent at this point.
-            if let Some(guard) = guard.as_mut().filter(|_| !response.is_subscription()) {
-                guard.complete(response.as_json().get().len());
-            }
+            let extensions = mem::take(&mut request.extensions);
+            let origin = Origin::new(&extensions);
+            // The call counts as in flight while it waits for its turn.
+            let mut guard = origin.caller.map(Caller::start_call);
+            let response = origin.schedule(dispatcher.call(request, &origin, |request| run(&*inner, request))).await;
+            complete(guard.as_mut(), &response);
             response
         }
     }
 
     fn batch<'a>(&self, batch: Batch<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
-        let calls = self.calls.clone();
-        async move {
-            let common = extensions(&batch);
-            let (caller, is_ws) = (common.and_then(Caller::from_extensions), common.is_some_and(is_ws));
-            let mut guard = caller.as_ref().map(Caller::start_call);
-            let response = schedule(caller.as_ref(), is_ws, calls.batch(batch, guard.as_mut())).await;
-            if let Some(guard) = &mut guard {
-                guard.complete(response.as_json().get().len());
+        let (dispatcher, inner) = (self.dispatcher.clone(), self.inner.clone());
+        // All valid entries have the same extensions.
+        let extensions = batch.iter().flatten().next().map(|entry| entry.extensions().clone()).unwrap_or_default();
+        let entries = batch.into_iter().map(|entry| match entry {
+            Ok(BatchEntry::Call(request)) => Entry::Call(request),
+            Ok(BatchEntry::Notification(_)) => Entry::Notification,
+            Err(error) => {
+                let (error, id) = error.into_parts();
+                Entry::Invalid(MethodResponse::error(id, error))
             }
+        });
+        let entries: Vec<_> = entries.collect();
+        async move {
+            let origin = Origin::new(&extensions);
+            let mut guard = origin.caller.map(Caller::start_call);
+            let response = dispatcher.entries(entries, &origin, |request| run(&*inner, request), guard.as_mut());
+            let response = origin.schedule(response).await;
+            complete(guard.as_mut(), &response);
             response
         }
     }
@@ -250,4 +369,12 @@ where
     fn notification<'a>(&self, _: Notification<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
         std::future::ready(MethodResponse::notification())
     }
+}
+
+/// Runs a call in jsonrpsee's service.
+fn run<'a, S>(service: &'a S, request: Request<'a>) -> BoxFuture<'a, MethodResponse>
+where
+    S: RpcServiceT<MethodResponse = MethodResponse>,
+{
+    Box::pin(service.call(request))
 }

@@ -1,6 +1,7 @@
 //! Parses positional call arguments as strictly as geth does.
 use crate::{
     RpcError,
+    block_id::BlockId,
     clients::{Budget, Caller, Reservation},
 };
 use alloy_primitives::{Address, B256, Bytes, U256, hex};
@@ -45,6 +46,11 @@ impl<'a> Arguments<'a> {
             Some(value) if value.get() == "null" => Ok(None),
             Some(value) => serde_json::from_str(value.get()).map(Some).map_err(|e| argument_error(index, &e)),
         }
+    }
+
+    /// Returns whether the block argument at `index` is the head, which is the default.
+    pub(crate) fn is_head(&self, index: usize) -> Result<bool, RpcError> {
+        Ok(self.optional::<BlockId>(index)?.is_none_or(|id| id.is_head()))
     }
 
     /// Parses the required argument at `index`.

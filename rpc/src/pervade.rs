@@ -56,22 +56,24 @@ fn node_status(api: &Api) -> Result<NodeStatus, RpcError> {
         chain_time_ahead: ChainTimeAhead::measure(head.header().timestamp, now),
         highest: U64::from(highest),
         lag: U64::from(highest - head.number()),
+        protocol: crate::protocol_status(api.spec(), &api.storage().latest_view())?,
         validators: validators.len(),
         validator_set: validator_set(api, head.number(), &validators, cluster.as_ref())?,
         cluster,
         snapshot: None,
+        sinks: api.context.sinks.as_ref().map(|sinks| sinks.statuses()).unwrap_or_default(),
     })
 }
 
 /// Returns the validators that decide block `number`.
-fn validators(api: &Api, number: u64) -> Result<Vec<ValidatorConfig>, RpcError> {
+pub(crate) fn validators(api: &Api, number: u64) -> Result<Vec<ValidatorConfig>, RpcError> {
     match api.storage().last_validator_change(number.saturating_sub(1))? {
         Some(change) => decode_set(&change.next_validators),
         None => Ok(api.spec().pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default()),
     }
 }
 
-fn decode_set(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, RpcError> {
+pub(crate) fn decode_set(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, RpcError> {
     decode_validator_set(bytes).map_err(|error| {
         RpcError::Storage(StorageError::Corrupt { column: "validator_changes", reason: error.to_string() })
     })

@@ -64,27 +64,30 @@ fn key(index: usize) -> Bytes {
     alloy_rlp::encode(index).into()
 }
 
-fn encoded(receipt: &Receipt) -> Vec<u8> {
+pub(crate) fn encoded(receipt: &Receipt) -> Vec<u8> {
     receipt.clone().into_with_bloom().encoded_2718()
 }
 
 /// Returns the encoding of item `index` of a block's `count` items, and its Merkle proof.
 fn prove(count: usize, index: usize, item: impl Fn(usize) -> Option<Vec<u8>>) -> (Bytes, Vec<Bytes>) {
-    let target = Nibbles::unpack(key(index));
-    let mut builder = HashBuilder::default().with_proof_retainer(ProofRetainer::new(vec![target]));
-    let mut proved = Vec::new();
+    (item(index).unwrap_or_default().into(), prove_each(count, &[index], item).pop().unwrap_or_default())
+}
+
+/// Returns the Merkle proof of each of the given items among a block's `count` items.
+pub(crate) fn prove_each(count: usize, indexes: &[usize], item: impl Fn(usize) -> Option<Vec<u8>>) -> Vec<Vec<Bytes>> {
+    let targets: Vec<_> = indexes.iter().map(|index| Nibbles::unpack(key(*index))).collect();
+    let mut builder = HashBuilder::default().with_proof_retainer(ProofRetainer::new(targets.clone()));
     // Leaves must be added in key order, which differs from index order.
     for rank in 0..count {
         let position = adjust_index_for_rlp(rank, count);
-        let Some(value) = item(position) else { continue };
-        builder.add_leaf(Nibbles::unpack(key(position)), &value);
-        if position == index {
-            proved = value;
+        if let Some(value) = item(position) {
+            builder.add_leaf(Nibbles::unpack(key(position)), &value);
         }
     }
     let _root = builder.root();
-    let nodes = builder.take_proof_nodes().into_nodes_sorted();
-    (proved.into(), nodes.into_iter().map(|(_, node)| node).collect())
+    let nodes = builder.take_proof_nodes();
+    let path = |target| nodes.matching_nodes_sorted(target).into_iter().map(|(_, node)| node).collect();
+    targets.iter().map(path).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub enum Role {
     Read,
     /// Submits transactions and gateway responses, and signs with the accounts of a development node.
     Send,
-    /// Re-executes blocks and dumps raw data.
+    /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which affect pruning.
     Debug,
 }
 
@@ -18,7 +18,9 @@ impl Role {
     /// Returns the role that a method requires.
     pub(crate) fn of_method(method: &str) -> Self {
         match method.split_once('_') {
-            Some(("debug" | "trace" | "ots" | "erigon" | "testing", _)) => Self::Debug,
+            Some(("debug" | "trace" | "ots" | "erigon" | "testing", _) | ("pervade", "submitSinkStatus")) => {
+                Self::Debug
+            }
             Some(("pervade", "signingDomain")) => Self::Read,
             Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,
             _ => Self::Read,
@@ -107,5 +109,6 @@ mod tests {
             "pervade_submitResponse",
         ];
         assert_eq!(sending, expected);
+        assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Debug);
     }
 }

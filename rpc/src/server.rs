@@ -3,6 +3,7 @@ use crate::{
     RpcConfig, RpcContext,
     access::AccessLists,
     api::Api,
+    catalog::CatalogHandle,
     cbor::CborLayer,
     clients::serve_http,
     gzip::GzipLayer,
@@ -11,19 +12,24 @@ use crate::{
     limits::STOP_TIME_MAX,
     local::LocalCalls,
     methods::module,
-    middleware::{CallLayer, MethodTable},
+    middleware::{Dispatcher, MethodTable, WsLayer},
+    post::{PostHandler, PostService},
     reference::openrpc,
     threads::RpcRuntime,
 };
+use futures_util::future::Either;
+use hyper::{Method, header::ORIGIN};
 use jsonrpsee::{
+    Methods,
     server::{
-        BatchRequestConfig, IdProvider, PingConfig, Server, ServerConfig, ServerHandle,
+        BatchRequestConfig, HttpRequest, IdProvider, PingConfig, Server, ServerConfig, ServerHandle,
         middleware::rpc::RpcServiceBuilder, stop_channel,
     },
     types::SubscriptionId,
 };
 use std::{io, net::SocketAddr, sync::Arc};
 use tokio::net::{TcpListener, UnixListener};
+use tower::{Layer, Service, ServiceBuilder, ServiceExt, service_fn};
 
 /// The namespaces that can be enabled.
 pub const NAMESPACES: [&str; 9] = ["eth", "net", "web3", "txpool", "pervade", "debug", "trace", "ots", "testing"];
@@ -91,7 +97,10 @@ struct RunningServers {
 
 async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers, io::Error> {
     let (health, ready) = (context.health.clone(), context.ready.clone());
-    let api = Arc::new(Api::new(context, &config, openrpc));
+    let has_catalog = config.explorer && context.spec.pervade().is_some();
+    let catalog =
+        has_catalog.then(|| CatalogHandle::start(context.spec.clone(), context.storage.clone())).transpose()?;
+    let api = Arc::new(Api::new(context, &config, openrpc, catalog));
     let lists = AccessLists::new(&config);
     let access = Arc::new(Access {
         lists: lists.clone(),
@@ -164,17 +173,15 @@ impl Listener<'_> {
         let http = |name: &str| transports != Transports::Ws && is_enabled(name, &self.config.http_api);
         let ws = |name: &str| transports != Transports::Http && is_enabled(name, &self.config.ws_api);
         let methods = MethodTable::new(module.methods(), http, ws);
-        let module = module.serve(self.api.clone()).map_err(io::Error::other)?;
-        let layer = CallLayer::new(methods, self.config.limits.response_bytes_max as usize);
-        let http_layers = tower::ServiceBuilder::new()
-            .layer(cors(self.access.lists.clone()))
-            .layer(AccessLayer(self.access.clone()))
-            .layer(GzipLayer)
-            .layer(CborLayer);
+        let dispatcher = Arc::new(Dispatcher { api: self.api.clone(), methods });
+        let methods = Methods::from(module.serve(self.api.clone()).map_err(io::Error::other)?);
+        let handler = PostHandler { dispatcher: dispatcher.clone(), methods: methods.clone() };
+        let handler = (transports != Transports::Ws).then(|| Arc::new(handler));
+        let layers = ServiceBuilder::new().layer(AccessLayer(self.access.clone())).layer(GzipLayer).layer(CborLayer);
+        let cors = cors(self.access.lists.clone());
         let builder = Server::builder()
             .set_config(self.settings())
-            .set_rpc_middleware(RpcServiceBuilder::new().layer(layer))
-            .set_http_middleware(http_layers)
+            .set_rpc_middleware(RpcServiceBuilder::new().layer(WsLayer(dispatcher)))
             .to_service_builder();
         let bind_error =
             |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
@@ -184,7 +191,20 @@ impl Listener<'_> {
         // Build one service per connection, because subscriptions are keyed by the connection's ID.
         let service = {
             let stop = stop.clone();
-            move || builder.clone().build(module.clone(), stop.clone())
+            move || {
+                let others = builder.clone().build(methods.clone(), stop.clone());
+                let others = Arc::new(move |request: HttpRequest| others.clone().call(request));
+                let plain = layers.service(PostService { handler: handler.clone(), others });
+                let with_cors = Arc::new(cors.layer(plain.clone()));
+                // CORS concerns only browsers, which send an origin, and responses that can be cached.
+                service_fn(move |request: HttpRequest| {
+                    if request.method() == Method::POST && !request.headers().contains_key(ORIGIN) {
+                        Either::Left(plain.clone().call(request))
+                    } else {
+                        Either::Right(Box::pin((*with_cors).clone().oneshot(request)))
+                    }
+                })
+            }
         };
         let lists = self.access.lists.clone();
         let tls = Box::new(move || lists.get().tls.clone());

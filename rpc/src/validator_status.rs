@@ -2,6 +2,7 @@
 use crate::{RpcError, api::Api, cluster::ClusterStatus};
 use alloy_primitives::{Address, FixedBytes};
 use pervade_chainspec::{ValidatorConfig, consensus_address};
+use pervade_evm_ext::upgrades;
 use pervade_light::CommitCertificate;
 use pervade_rpc_types::ValidatorStatus;
 use std::collections::BTreeMap;
@@ -40,10 +41,11 @@ pub(crate) fn validator_set(
         let proposers = cluster.iter().flat_map(|cluster| &cluster.proposers);
         proposers.filter(|proposer| proposer.address == address).map(|proposer| proposer.missed_slots).sum()
     };
+    let view = api.storage().latest_view();
     let status = |validator: &ValidatorConfig| {
         let key = FixedBytes::<33>::try_from(&validator.public_key[..]).ok();
         let address = key.and_then(|key| consensus_address(&key)).unwrap_or(validator.account);
-        ValidatorStatus {
+        Ok(ValidatorStatus {
             account: validator.account,
             address,
             power: validator.power,
@@ -55,7 +57,8 @@ pub(crate) fn validator_set(
                 .copied()
                 .unwrap_or_default(),
             missed_slots: missed(address),
-        }
+            supported_version: upgrades::announced(api.spec(), &view, validator.account)?.get(),
+        })
     };
-    Ok(validators.iter().map(status).collect())
+    validators.iter().map(status).collect()
 }

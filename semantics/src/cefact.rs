@@ -6,7 +6,7 @@ static CODES: LazyLock<BTreeMap<&'static str, &'static str>> =
     LazyLock::new(|| include_str!("../data/cefact.txt").lines().filter_map(|line| line.split_once(' ')).collect());
 
 /// Returns the UCUM unit for a code, or `None` if the code is unknown or has no exact equivalent.
-pub(crate) fn to_ucum(code: &str) -> Option<&'static str> {
+pub fn to_ucum(code: &str) -> Option<&'static str> {
     CODES.get(code).copied()
 }
 

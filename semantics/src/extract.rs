@@ -4,10 +4,10 @@ use crate::{
     error::Error,
     json::{self, DocumentValue},
     jsonpath::Path,
-    limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX},
+    limits::DEPTH_MAX,
     mapping::Format,
     message_pack,
-    meter::{Meter, prices},
+    meter::Meter,
     model::{ValueKind, to_i256},
     recovery::Recovery,
     xml,
@@ -52,12 +52,13 @@ impl Extracted {
 /// [`Error::NoValue`] if the query selects nothing, `null`, an array or an object. Returns [`Error::Inexact`] if a
 /// number does not fit an `int256` significand and an `int8` exponent.
 pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Meter) -> Result<Extracted, Error> {
-    if document.len() > PAYLOAD_BYTES_MAX {
-        return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+    let rules = meter.rules();
+    if document.len() > rules.mapping.payload_bytes_max {
+        return Err(Error::limit("bytes of a payload", rules.mapping.payload_bytes_max));
     }
     let read = |price: u64, bytes: usize| price.saturating_mul(u64::try_from(bytes).unwrap_or(u64::MAX));
-    let document_work = read(format.byte_price(), document.len());
-    meter.spend(document_work.saturating_add(read(prices::PARSE_BYTE, path.len())))?;
+    let document_work = read(format.byte_price(&rules.work), document.len());
+    meter.spend(document_work.saturating_add(read(rules.work.parse_byte, path.len())))?;
     let path = Path::parse(path)?;
     let root = match format {
         Format::Json | Format::SenmlJson | Format::Epcis => json::parse(document, DEPTH_MAX)?,
@@ -76,7 +77,7 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
     };
     match path.find(&root, &root) {
         Some(DocumentValue::Number(number)) => {
-            meter.spend(prices::NUMBER.saturating_mul(STRIP_COST_FACTOR))?;
+            meter.spend(rules.work.number.saturating_mul(STRIP_COST_FACTOR))?;
             let mut digits = number.number().clone();
             let mut exponent = number.exponent();
             // Floats and bignums may have trailing zeros. Strip a bounded number of them.
@@ -104,7 +105,7 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
 
 /// The maximum number of trailing zeros that are stripped. A binary64 value has up to 309 integer digits.
 const DIGITS_STRIPPED_MAX: usize = 310;
-/// The cost of stripping zeros, as a multiple of [`prices::NUMBER`].
+/// The cost of stripping zeros, as a multiple of `number`.
 const STRIP_COST_FACTOR: u64 = 8;
 
 #[cfg(test)]

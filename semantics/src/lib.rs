@@ -16,8 +16,8 @@
 //! - All functions are pure, so every node computes the same result. They use no clock, file, network, randomness or
 //!   floating-point arithmetic.
 //! - Numbers are exact. They are only rounded to the scale of a model's property, half to even.
-//! - Sizes, nesting depth, steps and digits are bounded by [`limits`]. Work is charged to a [`Meter`] before it is
-//!   performed.
+//! - Sizes, nesting depth, steps and digits are bounded by [`limits`] and by the rules of the protocol version
+//!   that defined the mapping. Work is charged to a [`Meter`] before it is performed.
 //! - A flaw in a payload rejects only the values that depend on it, and is reported with its byte offset.
 //!
 //! # Non-goals
@@ -38,7 +38,7 @@ mod base64;
 mod binary;
 mod calendar;
 pub mod cbor;
-mod cefact;
+pub mod cefact;
 pub mod epcis;
 mod error;
 mod expression;
@@ -70,6 +70,6 @@ pub use mapping::{
     DecodedPayload, EventTime, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, TimeSource,
     ValueRejected,
 };
-pub use meter::{Meter, WorkCounter, prices};
+pub use meter::{Meter, WorkCounter};
 pub use model::{Property, SemanticModel, ValueKind, from_i256, to_i256};
 pub use recovery::Flaw;

@@ -1,18 +1,13 @@
-//! The crate's limits. They are part of consensus: nodes with different limits would compute different results.
+//! The limits of numbers, units and the mapping language that are the same in every protocol version.
+//!
+//! The limits that a version may change are in [`pervade_rules::MappingLimits`].
 
-/// The maximum size of a payload, in bytes. It fits a reasonably sized transaction and equals the maximum size of a
-/// content result.
-pub const PAYLOAD_BYTES_MAX: usize = 24 * 1024;
-/// The maximum size of a mapping or model document, in bytes.
-pub const PROGRAM_BYTES_MAX: usize = 24 * 1024;
+/// The maximum size of one binary field, and of the fixed part of an ABI signature's encoding, in bytes.
+pub const FIELD_BYTES_MAX: usize = 24 * 1024;
 /// The maximum nesting depth of payloads, conditions and binary layouts. Real device formats use fewer than six levels.
 pub const DEPTH_MAX: usize = 16;
-/// The maximum number of nested envelopes around a device's payload, such as those of a queue, a server and a gateway.
-pub const CONTENT_DEPTH_MAX: usize = 4;
 /// The maximum nesting depth of mappings, models and Thing Descriptions.
 pub const DOCUMENT_DEPTH_MAX: usize = 64;
-/// The maximum number of steps per payload. Each field, expression node, condition, record and element is one step.
-pub const STEPS_MAX: u64 = 4_096;
 /// The maximum number of significant digits in a number. Every binary64 value fits exactly (at most 767 digits).
 pub const DIGITS_MAX: usize = 1_024;
 /// The maximum magnitude of a decimal exponent. Canonical numbers need less than 300, and binary64 values less than
@@ -37,13 +32,6 @@ pub const IRI_BYTES_MAX: usize = 256;
 /// The maximum size of a number in a mapping document, in bits, including its power of ten. It fits any binary64 value
 /// as programs usually print it.
 pub const CONSTANT_BITS_MAX: u64 = 1_536;
-/// The maximum number of rules in a mapping.
-pub const RULES_MAX: usize = 128;
-/// The maximum number of observations per payload.
-pub const OBSERVATIONS_MAX: usize = 256;
-/// The maximum length of a Sparkplug array that is expanded into records. A longer array remains a byte string, because
-/// expanding it would use up the message's steps.
-pub const ARRAY_ELEMENTS_MAX: usize = 64;
 /// The maximum length of an observation's string or byte string value, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1_024;
 /// The maximum length of a query, expression, pattern or signature in a mapping, in bytes.

@@ -1,8 +1,6 @@
 //! Metering: work is charged before it is performed, so that the caller can abort it.
-use crate::{
-    error::{Error, STEPS},
-    limits::STEPS_MAX,
-};
+use crate::error::{Error, STEPS};
+use pervade_rules::{MappingLimits, Rules, WorkPrices};
 
 /// A budget that pays for work. One work unit corresponds to about one unit of gas.
 pub trait Meter {
@@ -11,6 +9,11 @@ pub trait Meter {
     /// # Errors
     /// Returns [`Error::OutOfWork`] if the budget is insufficient.
     fn spend(&mut self, work: u64) -> Result<(), Error>;
+
+    /// Returns the rules that set the prices. The default is the newest protocol version.
+    fn rules(&self) -> &'static Rules {
+        Rules::LATEST
+    }
 }
 
 /// A [`Meter`] that counts work and never runs out.
@@ -27,56 +30,34 @@ impl Meter for WorkCounter {
     }
 }
 
-/// The cost of each operation in work units. The values are calibrated so that a unit takes a similar time for any
-/// input.
-pub mod prices {
-    /// The cost of parsing one byte of a payload or document into a value tree.
-    pub const PARSE_BYTE: u64 = 12;
-    /// The cost of parsing one byte of CBOR or a similarly dense format. Five bytes can encode a number with hundreds
-    /// of digits.
-    pub const PARSE_CBOR_BYTE: u64 = 30;
-    /// The cost of scanning one byte without building a tree, as for binary and ABI payloads.
-    pub const SCAN_BYTE: u64 = 1;
-    /// The cost of visiting one record or schema field in a search.
-    pub const SCAN_ENTRY: u64 = 4;
-    /// The cost of one Protocol Buffers message. Two payload bytes can create an object.
-    pub const MESSAGE: u64 = 300;
-    /// The cost of one step: a field, an expression node, a condition or an element.
-    pub const STEP: u64 = 60;
-    /// The base cost of an arithmetic operation, a conversion or a rounding.
-    pub const NUMBER: u64 = 300;
-    /// The additional cost of arithmetic, per squared 64-bit word of the operands.
-    pub const NUMBER_WORDS: u64 = 4;
-    /// The cost of a logarithm, exponential, root or trigonometric function.
-    pub const CURVE: u64 = 9_000;
-    /// The cost per byte of parsing a unit at run time.
-    pub const UNIT_BYTE: u64 = 1_000;
-    /// The cost per byte of parsing and compiling a mapping document.
-    pub const COMPILE_BYTE: u64 = 60;
-    /// The cost per byte of encoding a payload.
-    pub const WRITE_BYTE: u64 = 12;
-}
-
-/// The accounting for one run. It charges a [`Meter`] and enforces [`STEPS_MAX`].
+/// The accounting for one run. It charges a [`Meter`] and enforces `steps_max`.
 pub(crate) struct Work<'a> {
     meter: &'a mut dyn Meter,
     steps: u64,
+    pub(crate) prices: &'static WorkPrices,
+    pub(crate) limits: &'static MappingLimits,
     /// The value of `now` in expressions, in Unix milliseconds.
     pub(crate) now_ms: u64,
 }
 
 impl<'a> Work<'a> {
     pub(crate) fn new(meter: &'a mut dyn Meter) -> Self {
-        Self { meter, steps: 0, now_ms: 0 }
+        let limits = &meter.rules().mapping;
+        Self::within(limits, meter)
+    }
+
+    /// Starts a run at the meter's prices, within the limits of the version that defined the mapping.
+    pub(crate) fn within(limits: &'static MappingLimits, meter: &'a mut dyn Meter) -> Self {
+        Self { prices: &meter.rules().work, limits, meter, steps: 0, now_ms: 0 }
     }
 
     /// Counts and charges one step.
     pub(crate) fn step(&mut self) -> Result<(), Error> {
         self.steps = self.steps.saturating_add(1);
-        if self.steps > STEPS_MAX {
-            return Err(Error::LimitExceeded { what: STEPS, limit: STEPS_MAX });
+        if self.steps > self.limits.steps_max {
+            return Err(Error::LimitExceeded { what: STEPS, limit: self.limits.steps_max });
         }
-        self.meter.spend(prices::STEP)
+        self.meter.spend(self.prices.step)
     }
 
     /// Charges for `count` operations at `price` each.
@@ -91,7 +72,7 @@ impl<'a> Work<'a> {
 
     /// Charges the part of [`Self::number`] that depends on the size.
     pub(crate) fn number_size(&mut self, bits: u64) -> Result<(), Error> {
-        self.meter.spend(size_price(bits))
+        self.meter.spend(size_price(self.prices, bits))
     }
 
     /// Returns the underlying meter, for work that is not counted in steps.
@@ -102,10 +83,11 @@ impl<'a> Work<'a> {
 
 /// Charges for an arithmetic operation on numbers of `bits` bits.
 pub(crate) fn number(meter: &mut dyn Meter, bits: u64) -> Result<(), Error> {
-    meter.spend(prices::NUMBER.saturating_add(size_price(bits)))
+    let prices = &meter.rules().work;
+    meter.spend(prices.number.saturating_add(size_price(prices, bits)))
 }
 
-fn size_price(bits: u64) -> u64 {
+fn size_price(prices: &WorkPrices, bits: u64) -> u64 {
     let words = bits.div_ceil(64);
-    words.saturating_mul(words).saturating_mul(prices::NUMBER_WORDS)
+    words.saturating_mul(words).saturating_mul(prices.number_words)
 }

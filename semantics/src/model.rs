@@ -2,12 +2,13 @@
 use crate::{
     error::Error,
     json::{self, DocumentValue},
-    limits::{DOCUMENT_DEPTH_MAX, IRI_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES_MAX, PROPERTY_UNIT_BYTES_MAX},
+    limits::{DOCUMENT_DEPTH_MAX, IRI_BYTES_MAX, PROPERTIES_MAX, PROPERTY_UNIT_BYTES_MAX},
     number::Decimal,
     ucum::Unit,
 };
 use alloy_primitives::{B256, I256, keccak256};
 use num_bigint::{BigInt, Sign};
+use pervade_rules::Rules;
 
 /// The type of a property's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,8 +120,8 @@ impl SemanticModel {
     /// Returns an error with the location of the problem if the document is malformed or [`Self::new`] rejects the
     /// model.
     pub fn parse(document: &[u8]) -> Result<Self, Error> {
-        if document.len() > PROGRAM_BYTES_MAX {
-            return Err(Error::limit("bytes of a model", PROGRAM_BYTES_MAX));
+        if document.len() > Rules::LATEST.mapping.program_bytes_max {
+            return Err(Error::limit("bytes of a model", Rules::LATEST.mapping.program_bytes_max));
         }
         let document =
             json::parse(document, DOCUMENT_DEPTH_MAX).map_err(|error| invalid("document", error.to_string()))?;

@@ -2,7 +2,7 @@
 use crate::{
     error::Error,
     json::{DocumentValue, quoted},
-    meter::{Work, prices},
+    meter::Work,
     number::{Decimal, Rational},
     text::number_end,
 };
@@ -202,11 +202,11 @@ impl RawValue {
         if values.is_empty() {
             return Ok(false);
         }
-        let each = prices::PARSE_BYTE.max(prices::NUMBER_WORDS.saturating_mul(self.bits().div_ceil(64)));
+        let each = work.prices.parse_byte.max(work.prices.number_words.saturating_mul(self.bits().div_ceil(64)));
         work.spend(each, values.len())?;
         if matches!(self, Self::Number(_)) {
             // Comparing a number with strings requires parsing each string.
-            work.spend(prices::PARSE_BYTE, values.iter().map(Self::size).fold(0, usize::saturating_add))?;
+            work.spend(work.prices.parse_byte, values.iter().map(Self::size).fold(0, usize::saturating_add))?;
         }
         let parsed = if let Self::Text(text) = self { parse_number(text).map(Self::Number) } else { None };
         Ok(values.iter().any(|value| match (self, value) {

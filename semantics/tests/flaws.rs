@@ -1,10 +1,8 @@
 //! Checks that a flaw in a payload costs only the values that depend on it, and never yields a wrong one.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
-use pervade_semantics::{
-    Error, EventTime, Format, Mapping, SemanticModel, WorkCounter, cbor, json,
-    limits::{DEPTH_MAX, OBSERVATIONS_MAX},
-};
+use pervade_rules::Rules;
+use pervade_semantics::{Error, EventTime, Format, Mapping, SemanticModel, WorkCounter, cbor, json, limits::DEPTH_MAX};
 
 const MODEL: &[u8] = br#"{"iri":"urn:m","properties":[
     {"iri":"urn:t","unit":"Cel","exponent":-2},{"iri":"urn:h","exponent":-3},{"iri":"urn:s","kind":"Text"}]}"#;
@@ -173,9 +171,9 @@ fn a_message_with_too_many_values_keeps_those_up_to_the_limit() {
         let decoded = mapping.unwrap().read_message(B256::ZERO, payload.as_bytes(), time, &mut WorkCounter::default());
         decoded.ok().map(|decoded| (decoded.observations.len(), decoded.rejected.len()))
     };
-    assert_eq!(read(OBSERVATIONS_MAX, ""), Some((OBSERVATIONS_MAX, 0)));
-    assert_eq!(read(OBSERVATIONS_MAX + 1, ""), Some((OBSERVATIONS_MAX, 1)));
-    assert_eq!(read(OBSERVATIONS_MAX + 1, r#","required":true"#), None);
+    assert_eq!(read(Rules::LATEST.mapping.observations_max, ""), Some((Rules::LATEST.mapping.observations_max, 0)));
+    assert_eq!(read(Rules::LATEST.mapping.observations_max + 1, ""), Some((Rules::LATEST.mapping.observations_max, 1)));
+    assert_eq!(read(Rules::LATEST.mapping.observations_max + 1, r#","required":true"#), None);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Decodes device messages in the forms in which servers, gateways and libraries deliver them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, keccak256};
+use pervade_rules::Rules;
 use pervade_semantics::{
     DecodedPayload, Error, Format, Mapping, Observation, SemanticModel, WorkCounter, json, subject,
 };
@@ -409,7 +410,7 @@ fn expands_sparkplug_arrays_into_records() {
     assert_eq!(summarize(&texts, &metric(32, &bytes("02000000 40"))), [r#"s="false""#, r#"s="true""#]);
     let third = program(r#""property":"urn:n","when":{"path":"@.index","equals":2}"#);
     assert_eq!(summarize(&third, &metric(30, &bytes("0000c03f 0000c07f 00002040"))), ["n=2.5"]);
-    let max = pervade_semantics::limits::ARRAY_ELEMENTS_MAX;
+    let max = Rules::LATEST.mapping.array_elements_max;
     for (count, values) in [(max, max), (max + 1, 1)] {
         let booleans = [&(count as u32).to_le_bytes()[..], &[0; 9]].concat();
         for (kind, array) in [(22, vec![1; count]), (32, booleans), (33, vec![0; count])] {

@@ -1,7 +1,8 @@
 //! Checks that mappings and payloads cannot cause more work than they are charged for.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
-use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter, limits::PAYLOAD_BYTES_MAX};
+use pervade_rules::Rules;
+use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter};
 
 const NOW: u64 = 1_700_000_000_000;
 
@@ -19,11 +20,14 @@ fn encoding_enforces_payload_size_limit() {
             format!(r#"{{"layout":[{{"name":"t",{field}}}],"observations":[{{"property":"urn:t","value":"t"}}]}}"#);
         compile(Format::Binary, &program).unwrap().write(&observations, &mut WorkCounter::default())
     };
-    let last = PAYLOAD_BYTES_MAX - 1;
+    let last = Rules::LATEST.mapping.payload_bytes_max - 1;
     let payload = written(&format!(r#""offset":{last},"bits":8"#)).unwrap();
-    assert_eq!((payload.len(), payload.last()), (PAYLOAD_BYTES_MAX, Some(&5)));
+    assert_eq!((payload.len(), payload.last()), (Rules::LATEST.mapping.payload_bytes_max, Some(&5)));
     for field in [
-        format!(r#""offset":{PAYLOAD_BYTES_MAX},"bits":8"#),
+        format!(
+            r#""offset":{payload_bytes_max},"bits":8"#,
+            payload_bytes_max = Rules::LATEST.mapping.payload_bytes_max
+        ),
         format!(r#""offset":{last},"bits":16"#),
         r#""offset":4000000000,"bits":8"#.to_owned(),
         r#""offset":"2^62","bits":8"#.to_owned(),
@@ -32,7 +36,10 @@ fn encoding_enforces_payload_size_limit() {
     ] {
         assert_eq!(
             written(&field),
-            Err(Error::LimitExceeded { what: "bytes of a payload", limit: PAYLOAD_BYTES_MAX as u64 }),
+            Err(Error::LimitExceeded {
+                what: "bytes of a payload",
+                limit: Rules::LATEST.mapping.payload_bytes_max as u64
+            }),
             "{field}"
         );
     }

@@ -1,11 +1,11 @@
 //! Measures the time per charged work unit for adversarial inputs.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
+use pervade_rules::Rules;
 use pervade_semantics::{
     Error, Format, Mapping, Meter, SemanticModel, WorkCounter, extract,
-    limits::PAYLOAD_BYTES_MAX,
     number::{Decimal, Rounding},
-    prices, ucum,
+    ucum,
 };
 use std::time::{Duration, Instant};
 
@@ -27,9 +27,9 @@ fn model() -> SemanticModel {
 }
 
 fn filled(unit: &str, open: &str, close: &str) -> Vec<u8> {
-    let count = (PAYLOAD_BYTES_MAX - open.len() - close.len()) / unit.len();
+    let count = (Rules::LATEST.mapping.payload_bytes_max - open.len() - close.len()) / unit.len();
     let mut text = format!("{open}{}", unit.repeat(count));
-    text.truncate(PAYLOAD_BYTES_MAX - close.len());
+    text.truncate(Rules::LATEST.mapping.payload_bytes_max - close.len());
     (text.trim_end_matches(',').to_owned() + close).into_bytes()
 }
 
@@ -53,7 +53,7 @@ fn convert(
     exponent: i32,
 ) -> impl Fn(&mut WorkCounter) -> Result<(), Error> {
     move |counter| {
-        counter.spend(prices::NUMBER + prices::UNIT_BYTE * (from.len() + to.len()) as u64)?;
+        counter.spend(Rules::LATEST.work.number + Rules::LATEST.work.unit_byte * (from.len() + to.len()) as u64)?;
         ucum::convert(&Decimal::parse(number)?, from, to, exponent, Rounding::HalfEven).map(drop)
     }
 }
@@ -63,7 +63,7 @@ fn compile(setting: &str) -> impl Fn(&mut WorkCounter) -> Result<(), Error> + us
     let rules = vec![r#"{"property":"urn:s","constant":1}"#; 128].join(",");
     let program = format!(r#"{{{setting},"observations":[{rules}]}}"#);
     move |counter| {
-        counter.spend(prices::COMPILE_BYTE * program.len() as u64)?;
+        counter.spend(Rules::LATEST.work.compile_byte * program.len() as u64)?;
         Mapping::compile(&model(), Format::Json, program.as_bytes()).map(drop)
     }
 }
@@ -144,7 +144,10 @@ fn cases() -> Vec<Case> {
         case("deepest nesting", parse(Format::Json, format!("{}{}", "[".repeat(16), "]".repeat(16)).into_bytes())),
         case(
             "CBOR of empty arrays",
-            parse(Format::Cbor, [vec![0x9f], vec![0x80; PAYLOAD_BYTES_MAX - 2], vec![0xff]].concat()),
+            parse(
+                Format::Cbor,
+                [vec![0x9f], vec![0x80; Rules::LATEST.mapping.payload_bytes_max - 2], vec![0xff]].concat(),
+            ),
         ),
         case("CBOR floats", parse(Format::Cbor, [vec![0x9f], [0xf9, 0, 1].repeat(8_000), vec![0xff]].concat())),
         case(
@@ -244,7 +247,7 @@ fn cases() -> Vec<Case> {
             normalize(Format::Epcis, program, event.into_bytes())
         }),
         case("MessagePack of empty maps", {
-            let count = (PAYLOAD_BYTES_MAX - 3) as u16;
+            let count = (Rules::LATEST.mapping.payload_bytes_max - 3) as u16;
             let head = [vec![0xdc], count.to_be_bytes().to_vec()].concat();
             parse(Format::MessagePack, [head, vec![0x80; usize::from(count)]].concat())
         }),

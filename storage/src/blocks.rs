@@ -82,6 +82,18 @@ impl Storage {
         Ok(self.store().explain_missing(number, read)?.map(Arc::new))
     }
 
+    /// Returns the number and the receipts of each block in `first..=last` that has logs, without reading the database.
+    ///
+    /// Returns `None` unless all blocks are in memory and retained, or if the blocks of the range and the returned
+    /// receipts and logs together number more than `entries_max`.
+    pub fn recent_logs(&self, first: u64, last: u64, entries_max: u64) -> Option<Vec<(u64, Arc<Vec<Receipt>>)>> {
+        // The genesis block has no logs.
+        let first = first.max(1);
+        self.store().check_has_block(first).ok()?;
+        let blocks = self.store().recent.with_logs(first, last, entries_max)?;
+        Some(blocks.iter().map(|recent| (recent.block.number(), recent.receipts.clone())).collect())
+    }
+
     /// Returns all receipts of a block. Recent blocks are served from memory.
     ///
     /// # Errors

@@ -95,6 +95,7 @@ impl Storage {
         }
         check_state(&executed, &tip)?;
         store.nodes.insert_update(&executed.state);
+        store.values.apply(&executed.state);
         *store.tip.write() = Arc::new(store.tip().with_state(tip.head.clone(), executed.state.clone()));
         if !store.database.is_read_only() {
             store.queue.push(executed.state);
@@ -147,6 +148,7 @@ fn publish(store: &Store, committing: &mut CommitState, executed: &ExecutedBlock
     let number = executed.block.number();
     store.recent.insert(RecentBlock::new(executed));
     store.nodes.insert_update(&executed.state);
+    store.values.apply(&executed.state);
     {
         let mut tip = store.tip.write();
         *tip = Arc::new(tip.with_state(executed.block.clone(), executed.state.clone()));

@@ -10,6 +10,7 @@ use crate::{
     observations::ObservationsState,
     overlay::Tip,
     recent::RecentBlocks,
+    state_cache::{StateCache, StateId},
     writer::WriteQueue,
 };
 use alloy_primitives::{B256, Bytes};
@@ -50,10 +51,15 @@ pub(crate) struct Store {
     pub(crate) held_state: AtomicU64,
     /// The first block that is pinned against pruning for peers, or `u64::MAX` if there is none.
     pub(crate) held_block: AtomicU64,
+    /// The first block that sinks have not delivered, or `u64::MAX` if there is none.
+    pub(crate) undelivered_block: AtomicU64,
+    /// The number of blocks by which sinks may extend the retention window.
+    pub(crate) undelivered_blocks_max: AtomicU64,
     /// A sequence lock that is odd while an unwind is in progress.
     pub(crate) unwinds: AtomicU64,
     pub(crate) codes: Mutex<LruMap<B256, Bytes, ByLength>>,
     pub(crate) nodes: NodeCache,
+    pub(crate) values: StateCache,
     /// The head's number, for threads that wait for new blocks.
     pub(crate) heads: BlockNumberWatch,
     pub(crate) observations: ObservationsState,
@@ -88,6 +94,7 @@ impl Store {
     ) -> Self {
         Self {
             nodes: NodeCache::new(options.node_cache_bytes),
+            values: StateCache::new(StateId { number: tip.state_number, root: tip.state_root }),
             heads: BlockNumberWatch::new(tip.head.number()),
             observations: markers.observations,
             dir,
@@ -104,6 +111,8 @@ impl Store {
             first_state: AtomicU64::new(markers.first_state),
             held_state: AtomicU64::new(u64::MAX),
             held_block: AtomicU64::new(u64::MAX),
+            undelivered_block: AtomicU64::new(u64::MAX),
+            undelivered_blocks_max: AtomicU64::new(0),
             unwinds: AtomicU64::new(0),
             codes: Mutex::new(LruMap::new(ByLength::new(CODES_CACHED_MAX))),
         }

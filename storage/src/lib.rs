@@ -77,6 +77,7 @@ mod records;
 mod seal;
 mod snapshot;
 mod staged;
+mod state_cache;
 mod storage;
 pub mod trie;
 mod unwind;
@@ -94,8 +95,9 @@ pub use maintenance::{CheckProgress, CheckReport, CheckStage, ColumnStats, Conte
 pub use memory_disk::MemoryDisk;
 pub use observations::{
     AGGREGATES_MAX, AggregatePage, AggregateQuery, BindingChange, BlockObservations, Enrollment, IndexedObservation,
-    OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor, ObservationFilter, ObservationOrder,
-    ObservationOrigin, ObservationPage, ObservationQuery, ObservationRecord, RetainedHistory, SearchedBlocks,
+    NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
+    ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery, ObservationRecord,
+    RetainedHistory, SearchedBlocks,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,

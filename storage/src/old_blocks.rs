@@ -41,9 +41,10 @@ pub(crate) fn prune_except_latest(
 ) -> Result<(), StorageError> {
     let first = store.first_block().max(1);
     let next = store.tip().head.number().saturating_add(1);
-    let end = next
-        .saturating_sub(kept)
-        .min(store.first_state.load(Ordering::SeqCst).saturating_sub(ANCESTORS))
+    let expired = next.saturating_sub(kept).min(store.first_state.load(Ordering::SeqCst).saturating_sub(ANCESTORS));
+    let overdue = expired.saturating_sub(store.undelivered_blocks_max.load(Ordering::SeqCst));
+    let end = expired
+        .min(store.undelivered_block.load(Ordering::SeqCst).max(overdue))
         .min(store.held_block.load(Ordering::SeqCst))
         // Without an observation index, `next` is zero and the subtraction wraps around to no limit.
         .min(store.observations.next.get().wrapping_sub(1))

@@ -22,6 +22,7 @@ pub(crate) struct RecentBlock {
     pub(crate) total_difficulty: U256,
     /// For each transaction, the number of logs emitted by earlier transactions in the block.
     logs_before: Vec<u64>,
+    logs: u64,
     bytes: usize,
 }
 
@@ -39,6 +40,7 @@ impl RecentBlock {
             receipts: executed.receipts.clone(),
             total_difficulty: executed.total_difficulty,
             logs_before,
+            logs,
         }
     }
 
@@ -82,6 +84,23 @@ struct CachedBlocks {
 impl RecentBlocks {
     pub(crate) fn get(&self, number: u64) -> Option<Arc<RecentBlock>> {
         self.blocks.read().by_number.get(&number).cloned()
+    }
+
+    /// Returns the blocks in `first..=last` that have logs, or `None` if one is not cached or the limit is exceeded.
+    pub(crate) fn with_logs(&self, first: u64, last: u64, entries_max: u64) -> Option<Vec<Arc<RecentBlock>>> {
+        let Some(span) = last.checked_sub(first) else { return Some(Vec::new()) };
+        let mut left = entries_max.checked_sub(span)?.checked_sub(1)?;
+        let cached = self.blocks.read();
+        let mut blocks = cached.by_number.range(first..=last);
+        let mut found = Vec::new();
+        for number in first..=last {
+            let (_, block) = blocks.next().filter(|(cached, _)| **cached == number)?;
+            if block.logs > 0 {
+                left = left.checked_sub(block.logs)?.checked_sub(block.receipts.len() as u64)?;
+                found.push(block.clone());
+            }
+        }
+        Some(found)
     }
 
     pub(crate) fn insert(&self, block: RecentBlock) {
@@ -153,6 +172,18 @@ mod tests {
         recent.truncate(1);
         assert!(recent.get(1).is_some() && recent.get(2).is_none());
         assert_eq!(recent.blocks.read().bytes, recent.get(1).unwrap().bytes);
+    }
+
+    #[test]
+    fn range_of_blocks_must_be_cached_and_within_the_limit() {
+        let recent = RecentBlocks::default();
+        for number in [2, 3, 5] {
+            recent.insert(block(number, 0));
+        }
+        let count = |first, last, entries_max| recent.with_logs(first, last, entries_max).map(|blocks| blocks.len());
+        // Each block counts once, and has two receipts and two logs.
+        assert_eq!([count(2, 3, 10), count(2, 3, 9), count(3, 2, 0)], [Some(2), None, Some(0)]);
+        assert_eq!([count(1, 3, 99), count(3, 5, 99), count(5, 6, 99), count(0, u64::MAX, 99)], [None; 4]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use crate::{
     directory::Store,
     history::{self, HistoricalValue},
     overlay::Tip,
+    state_cache::StateId,
     trie::{NodeReader, leaves_from, prove},
 };
 use alloy_consensus::{TrieAccount, constants::KECCAK_EMPTY};
@@ -275,6 +276,10 @@ impl StateView {
         }
     }
 
+    const fn id(&self) -> StateId {
+        StateId { number: self.number, root: self.state_root }
+    }
+
     /// Returns whether the database holds, or is about to hold, the state of a later block.
     fn may_be_past(&self) -> bool {
         self.store.writing_to.load(Ordering::SeqCst) > self.number
@@ -283,17 +288,17 @@ impl StateView {
 
 impl StateReader for StateView {
     fn account(&self, address: &Address) -> Result<Option<Account>, StorageError> {
-        match self.tip.account(self.number, address) {
+        self.store.values.accounts.get(self.id(), *address, || match self.tip.account(self.number, address) {
             Some(diff) => Ok(diff.after),
             None => self.read(StateKey::Account(address), decode_account),
-        }
+        })
     }
 
     fn storage(&self, address: &Address, slot: &U256) -> Result<U256, StorageError> {
-        match self.tip.slot(self.number, address, slot) {
+        self.store.values.slots.get(self.id(), (*address, *slot), || match self.tip.slot(self.number, address, slot) {
             Some(value) => Ok(value),
             None => Ok(self.read(StateKey::Slot(address, slot), decode_slot)?.unwrap_or_default()),
-        }
+        })
     }
 
     fn code(&self, code_hash: &B256) -> Result<Bytes, StorageError> {

@@ -1,63 +1,25 @@
 // Tests the explorer in Chromium against a network with things, requests and asset histories.
 // Usage: demo tracking shipping --then node browser.mjs
-// PERVADE_URL is the network, PERVADE_BIN is the binary used to start a separate development node, and PICTURES is an
-// optional directory for screenshots of all views.
+// PERVADE_URL is the network, and PERVADE_BIN is the binary used to start further nodes. See pages.mjs for screenshots.
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import axe from 'axe-core';
 import { JsonRpcProvider, Wallet, id } from 'ethers';
-import { chromium } from 'playwright-core';
-import { MNEMONIC, assert, finish, step, until } from './report.mjs';
+import { testOperations } from './operations.mjs';
+import { SIZES, audit, browser, done, freePort, open, shows, step } from './pages.mjs';
+import { MNEMONIC, assert, finish, until } from './report.mjs';
 import { World } from './world.mjs';
 
-const { PERVADE_URL: url, PERVADE_BIN: binary, PICTURES: screenshotDirectory } = process.env;
+const { PERVADE_URL: url, PERVADE_BIN: binary } = process.env;
 // The time limits for rendering the first view and for displaying a new block.
 const FIRST_VIEW_MS_MAX = 1_000;
 const NEW_BLOCK_MS_MAX = 1_000;
+// The timeout of a step that checks both color schemes.
+const AUDIT_MS_MAX = 60_000;
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
 const provider = new JsonRpcProvider(url);
 const call = (method, ...params) => provider.send(method, params);
-
-// Opens a page and records its errors, dialogs and external requests, which `done` asserts to be empty.
-async function open(address = url, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: 'en-GB', ...options });
-  const page = await context.newPage();
-  page.errors = [];
-  page.on('pageerror', (error) => page.errors.push(error.stack));
-  page.on('console', (message) => message.type() === 'error' && page.errors.push(message.text()));
-  page.on('dialog', (dialog) => page.errors.push(`unexpected dialog: ${dialog.message()}`));
-  page.on('request', (request) => new URL(request.url()).hostname === '127.0.0.1' || page.errors.push(`external request to ${request.url()}`));
-  await page.goto(address);
-  return page;
-}
-
-const done = async (page) => {
-  assert.deepEqual(page.errors, []);
-  await page.context().close();
-};
-
-// Saves a screenshot of the page, using the browser to encode it as WebP.
-async function screenshot(page, name) {
-  if (!screenshotDirectory) return;
-  const png = (await page.screenshot()).toString('base64');
-  const canvas = await browser.newPage();
-  const webp = await canvas.evaluate(async (data) => {
-    const image = await createImageBitmap(await (await fetch(`data:image/png;base64,${data}`)).blob());
-    const target = new OffscreenCanvas(image.width, image.height);
-    target.getContext('2d').drawImage(image, 0, 0);
-    const bytes = new Uint8Array(await (await target.convertToBlob({ type: 'image/webp', quality: 0.9 })).arrayBuffer());
-    return Array.from(bytes);
-  }, png);
-  await canvas.close();
-  writeFileSync(join(screenshotDirectory, `${name}.webp`), Buffer.from(webp));
-}
-
-const text = (page) => page.locator('main').innerText();
-const shows = (page, expected) => until(`"${expected}"`, async () => (await text(page)).includes(expected));
 
 await step('renders the first view in less than a second', async () => {
   const page = await open('about:blank');
@@ -76,7 +38,7 @@ await step('renders the first view in less than a second', async () => {
 });
 
 await step('displays new blocks within a second', async () => {
-  const page = await open();
+  const page = await open(url);
   const shown = async () => Number((await page.locator('.figures dd').first().innerText()).replace(/\D/g, ''));
   await until('a number', shown);
   const number = Number(await call('eth_blockNumber')) + 1;
@@ -100,7 +62,7 @@ await step('displays the values, readings, positions, grants and triggers of a t
   await shows(page, 'may read, write, invoke, watch');
   await shows(page, 'are within 50 m');
   await page.getByText('Show as table').click();
-  await shows(page, 'temperature (Cel)');
+  await page.getByRole('columnheader', { name: 'temperature' }).waitFor();
   await done(page);
 });
 
@@ -117,6 +79,7 @@ await step('verifies every step of an asset history in the browser', async () =>
 async function openForged(change) {
   const page = await open('about:blank');
   await page.route('**/*', async (route) => {
+    if (route.request().method() !== 'POST') return route.fallback();
     const response = await route.fetch();
     await route.fulfill({ response, body: change(await response.text()) });
   });
@@ -142,7 +105,7 @@ await step('detects a position that does not match its log', async () => {
 });
 
 await step('labels an out-of-range timestamp as invalid', async () => {
-  const page = await openForged((body) => body.replace(/"timeMs":"0x[0-9a-f]+"/g, '"timeMs":"0xffffffffffffffff"'));
+  const page = await openForged((body) => body.replace(/"(timeMs|lastTimeMs)":"0x[0-9a-f]+"/g, '"$1":"0xffffffffffffffff"'));
   for (const view of ['', 'things', `thing/${container}`]) {
     await page.goto(`${url}/#/${view}`);
     await page.getByText('invalid date').first().waitFor();
@@ -161,7 +124,7 @@ await step('displays the lifecycle of a request and the gateways that agreed', a
 });
 
 await step('search finds things, blocks and transactions', async () => {
-  const page = await open();
+  const page = await open(url);
   await page.getByText('Latest block').waitFor();
   const { transactions } = await call('eth_getBlockByNumber', '0x1', false);
   const names = { 'urn:dev:container-4711': 'Container 4711', 4711: 'Container 4711', 1: 'Block 1', [transactions[0] ?? '0']: transactions[0] ? 'Transaction' : 'Block 0' };
@@ -180,35 +143,16 @@ await step('search finds things, blocks and transactions', async () => {
   await done(page);
 });
 
-const VIEWS = { overview: '', things: 'things', thing: `thing/${container}`, requests: 'requests', history: `history/${container}`, chain: 'chain', governance: 'governance' };
+const VIEWS = { requests: 'requests', request: 'request/1', history: `history/${container}`, chain: 'chain', block: 'block/1', container: `thing/${container}` };
 
-// Waits until a view has loaded and verified all of its data.
-async function settled(page) {
-  await page.locator('.panel').first().waitFor();
-  await until('all queries', async () => (await page.locator('.loading').count()) === 0 && !(await text(page)).includes('verifying'));
-}
-
-for (const [name, address] of Object.entries(VIEWS)) {
-  for (const colorScheme of ['light', 'dark']) {
-    await step(`${name} meets WCAG 2 AA, ${colorScheme}`, async () => {
-      const page = await open(`${url}/#/${address}`, { colorScheme });
-      await settled(page);
-      await screenshot(page, `${name}-${colorScheme}`);
-      // Playwright evaluates scripts through the debugger, which bypasses the content security policy.
-      await page.evaluate(axe.source);
-      const { violations } = await page.evaluate(() => globalThis.axe.run({ runOnly: ['wcag2a', 'wcag2aa'] }));
-      assert.deepEqual(violations.map((found) => `${found.help}: ${found.nodes[0].html}`), []);
+for (const [size, screen] of Object.entries(SIZES)) {
+  for (const [name, address] of Object.entries(VIEWS)) {
+    await step(`${name} is accessible and fits the screen, ${size}`, async () => {
+      const page = await open(`${url}/#/${address}`, screen);
+      await audit(page, name);
       await done(page);
-    });
+    }, AUDIT_MS_MAX);
   }
-  await step(`${name} fits a phone screen`, async () => {
-    const page = await open(`${url}/#/${address}`, { viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true });
-    await settled(page);
-    await screenshot(page, `${name}-phone`);
-    const width = await page.evaluate(() => document.documentElement.scrollWidth);
-    assert.ok(width <= 360, `${width} pixels wide`);
-    await done(page);
-  });
 }
 
 // A separate development node that the test can kill and restart.
@@ -216,12 +160,7 @@ class DevNode {
   directory = mkdtempSync(join(tmpdir(), 'pervade-explorer-'));
 
   async start() {
-    this.port ??= await new Promise((resolve) => {
-      const server = createServer().listen(0, '127.0.0.1', () => {
-        const { port } = server.address();
-        server.close(() => resolve(port));
-      });
-    });
+    this.port ??= await freePort();
     const ports = ['--http.port', String(this.port), '--ws.port', String(this.port)];
     this.process = spawn(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports], { stdio: 'ignore' });
     this.url = `http://127.0.0.1:${this.port}`;
@@ -268,6 +207,7 @@ await step('reconnects after the node restarts', async () => {
 
 await node.kill();
 rmSync(node.directory, { recursive: true });
+await testOperations(binary);
 await browser.close();
 provider.destroy();
 finish();

@@ -1,21 +1,24 @@
 // Benchmarks the explorer on a large data set. It measures how long views take to load, and how concurrent users affect
 // the block interval.
 // Usage: bench explorer -- node explorer_load.mjs
-// PERVADE_URL is the network, THING is a thing with many readings, and READERS is the number of concurrent users.
+// PERVADE_URL is the network, THINGS its number of things, FLEET its largest fleet and THING a thing with many readings.
+// READERS is the number of concurrent users, or 0 to measure only the views.
 import { JsonRpcProvider, Wallet } from 'ethers';
-import { chromium } from 'playwright-core';
+import { browser, newContext } from './pages.mjs';
 import { MNEMONIC, until } from './report.mjs';
 
-const { PERVADE_URL: url, THING: thing, READERS: readers = '50' } = process.env;
+const { PERVADE_URL: url, THINGS: things, FLEET: fleet, THING: thing, READERS: readers = '50' } = process.env;
 const REPETITIONS = 5;
+// The time in which each list must appear.
+const LIST_MS_MAX = 1_000;
+const LOADING_MS_MAX = 600_000;
 const MEASURED_MS = 20_000;
 const ROUNDS = 3;
 // The duration for which the requests of each view are recorded.
 const RECORDED_MS = 10_000;
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
 const provider = new JsonRpcProvider(url, undefined, { cacheTimeout: -1 });
-const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: 'en-GB' });
+const context = await newContext();
 const median = (times) => times.toSorted((left, right) => left - right)[Math.floor(times.length / 2)];
 
 // Prints the median and maximum time in milliseconds that `step` takes, after `prepare` has set up the page.
@@ -30,34 +33,71 @@ async function timed(label, prepare, step) {
     await page.close();
   }
   console.log(`${label.padEnd(46)} ${median(times).toFixed().padStart(6)} ms, max ${Math.max(...times).toFixed()} ms`);
+  return median(times);
+}
+
+async function timedList(label, prepare, step) {
+  if ((await timed(label, prepare, step)) <= LIST_MS_MAX) return;
+  console.log(`FAIL ${label} takes more than ${LIST_MS_MAX} ms`);
+  process.exitCode = 1;
 }
 
 const noSetup = () => {};
-const rows = (page) => page.locator('table.things tbody tr');
-const waitForRows = (page, count) => until(`${count} rows`, async () => (await rows(page).count()) === count);
+const heading = (page, name) => page.getByRole('heading', { name }).waitFor();
+const row = (page, table, hasText) => page.locator(`table.${table} tbody tr`, { hasText }).first().waitFor();
 const list = async (page) => {
   await page.goto(`${url}/#/things`);
-  await waitForRows(page, 50);
+  await heading(page, `${Number(things).toLocaleString('en-GB')} things`);
+};
+const map = async (page) => {
+  await list(page);
+  await page.locator('.cluster').first().waitFor();
+  await page.locator('.land[d]').waitFor({ state: 'attached' });
 };
 const chart = async (page) => {
   await page.goto(`${url}/#/thing/${thing}`);
   await page.locator('.chart canvas').waitFor();
 };
+const history = async (page) => {
+  await page.getByRole('button', { name: 'All', exact: true }).click();
+  // The last day has about 1,440 readings.
+  await page.locator('.summary', { hasNotText: /\b1,4\d\d readings/ }).waitFor();
+};
+
+await until('the catalog', async () => {
+  const { counts } = await provider.send('pervade_getCatalog', [{ limit: '0x0' }]);
+  return counts.located === Number(things);
+}, LOADING_MS_MAX);
 
 await timed('first view', noSetup, async (page) => {
   await page.goto(url);
   await page.getByText('Latest block').waitFor();
 });
-await timed('list of things', noSetup, list);
-await timed('next 50 things', list, async (page) => {
-  await page.getByRole('button', { name: 'Show more' }).click();
-  await waitForRows(page, 100);
+await timedList('list of all things', noSetup, list);
+await timedList('list of a fleet', noSetup, async (page) => {
+  await page.goto(`${url}/#/thing/${fleet}`);
+  await row(page, 'things');
 });
-await timed('filter things by ID', list, async (page) => {
-  await page.getByPlaceholder('Filter by ID').fill('truck-9876');
-  await waitForRows(page, 1);
+await timedList('list of alarms', noSetup, async (page) => {
+  await page.goto(`${url}/#/alarms`);
+  await row(page, 'alarms', '°C');
 });
-await timed('chart of a thing with a long history', noSetup, chart);
+await timedList('next page of things', map, async (page) => {
+  await page.getByLabel('Pages of things').getByRole('button', { name: 'Next' }).click();
+  await page.locator('[aria-busy="false"] table.things').waitFor();
+  await page.getByText('51–100 of').waitFor();
+});
+await timedList('sort things by temperature', map, async (page) => {
+  await page.getByRole('button', { name: 'temperature' }).click();
+  await page.locator('[aria-busy="false"] [aria-sort]', { hasText: 'temperature' }).waitFor();
+});
+await timedList('filter things by name', map, async (page) => {
+  await page.getByLabel('Filter things').fill(`truck ${things - 1}`);
+  await heading(page, /^1 thing$/);
+});
+await timed('map of all things', noSetup, map);
+await timed('chart of the last day', noSetup, chart);
+await timed('chart of a long history', chart, history);
 await timed('zoom into the chart', chart, async (page) => {
   const { x, y, width, height } = await page.locator('.chart canvas').boundingBox();
   await page.mouse.move(x + width * 0.5, y + height / 2);
@@ -67,6 +107,11 @@ await timed('zoom into the chart', chart, async (page) => {
   await page.getByRole('button', { name: 'Reset zoom' }).waitFor();
   await page.locator('.chart canvas').waitFor();
 });
+
+if (readers === '0') {
+  await browser.close();
+  process.exit();
+}
 
 // Records the requests of a view with their timing. Real users run their browsers on other machines, so the benchmark
 // replays the requests without a browser.
@@ -82,7 +127,7 @@ async function recordRequests(view) {
 }
 
 const recorded = [];
-for (const view of ['', '#/things', `#/thing/${thing}`, '#/requests', '#/chain']) recorded.push(await recordRequests(view));
+for (const view of ['', '#/things', `#/thing/${thing}`, '#/alarms', '#/chain']) recorded.push(await recordRequests(view));
 await browser.close();
 
 // Replays the requests of one view in a loop until `control.on` is cleared.

@@ -10,7 +10,7 @@ import {
 } from 'viem';
 import { generatePrivateKey, mnemonicToAccount, privateKeyToAccount } from 'viem/accounts';
 import {
-  Device, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
+  Device, PROTOCOL_VERSION, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
 } from 'pervade-client';
 import { LightClient } from 'pervade-client/light';
 import { Outbox } from 'pervade-client/outbox';
@@ -59,6 +59,13 @@ async function call(address, abi, functionName, args, value) {
   assert.equal(receipt.status, 'success', functionName);
   return receipt;
 }
+
+await step('the SDK knows the newest protocol version, and reads it from a header', async () => {
+  const { protocol } = await reader.request({ method: 'pervade_nodeStatus' });
+  assert.deepEqual([PROTOCOL_VERSION, await client.getProtocolVersion()], [protocol.supported, protocol.version]);
+  const upgraded = createPublicClient({ transport: custom({ request: async () => ({ nonce: '0x0002000000010004' }) }) }).extend(pervadeActions);
+  assert.equal(await upgraded.getProtocolVersion(), 3);
+});
 
 await step('signs the shared test vectors', async () => {
   const lines = readFileSync(new URL('../../sdk/vectors/messages.jsonl', import.meta.url), 'utf8').trim().split('\n');

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests clients with large installations against a fresh development node, in the same way as run.sh.
 #
-#     more.sh PERVADE_BINARY [NAME...]    runs ape, ponder or traces (1,000 blocks compared with anvil); default: all
+#     more.sh PERVADE_BINARY [NAME...]    runs ape, vyper, ponder or traces (1,000 blocks compared with anvil); default: all
 #     more.sh --install                   only installs these clients and those of run.sh
 #
 # The installation takes about 500 MB and uses lock files. Set OTTERSCAN to the directory with Otterscan's files to test
@@ -35,5 +35,6 @@ setup "$1"
 ! wanted traces || CLIENT_S_MAX=1800 client traces node traces.mjs "$http" "$ws" "$(../install-anvil.sh)" "${TRACED_BLOCKS:-1000}"
 [ -z "${OTTERSCAN:-}" ] || client otterscan node otterscan.mjs "$http" "$ws" "$OTTERSCAN"
 ! wanted ape || client ape ./ape.sh "$http" "$venv"
+! wanted vyper || client vyper "${venv%-ape}/bin/python" vyper_contract.py "$http" "$venv/bin/vyper"
 ! wanted ponder || client ponder node ponder.mjs "$http" "$ws"
 summarize

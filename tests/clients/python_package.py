@@ -25,7 +25,7 @@ from requests.exceptions import ConnectionError as ConnectionFailure
 from web3 import HTTPProvider
 from web3.exceptions import Web3RPCError
 
-from pervade_client import Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect, observations_of_log
+from pervade_client import PROTOCOL_VERSION, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect, observations_of_log
 from pervade_client.device import DeviceRequest, SigningDomain, digest
 from pervade_client.keys import KEYS
 
@@ -67,6 +67,12 @@ def expect_revert(name, body):
         assert error.name == name, error
         return error
     raise AssertionError(f"expected a revert with {name}")
+
+
+@step
+def knows_the_newest_protocol_version():
+    protocol = w3.manager.request_blocking("pervade_nodeStatus", [])["protocol"]
+    assert (PROTOCOL_VERSION, w3.pervade.protocol_version()) == (protocol["supported"], protocol["version"])
 
 
 @step

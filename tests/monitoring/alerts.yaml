@@ -103,6 +103,20 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{ labels: '{alertname="PervadeChainTimeAhead", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a node misses an upgrade
+    interval: 1m
+    input_series:
+      - { series: 'pervade_protocol_supported_version{job="pervade", instance="a"}', values: '1x9' }
+      - { series: 'pervade_protocol_scheduled_version{job="pervade", instance="a"}', values: '0 0 2 2 2 0x4' }
+      - { series: 'pervade_upgrade_required{job="pervade", instance="a"}', values: '0x4 1x4' }
+      - { series: 'pervade_protocol_supported_version{job="pervade", instance="b"}', values: '2x9' }
+      - { series: 'pervade_protocol_scheduled_version{job="pervade", instance="b"}', values: '0 0 2 2 2 0x4' }
+      - { series: 'pervade_upgrade_required{job="pervade", instance="b"}', values: '0x9' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{ labels: '{alertname="PervadeUpgradeScheduled", job="pervade", instance="a"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="PervadeUpgradeRequired", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a slow disk
     interval: 1m
     input_series:
@@ -164,3 +178,27 @@ tests:
       - { series: 'pervade_gateway_unfunded{job="pervade", instance="a"}', values: '0x3 1x17' }
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeGatewayUnfunded", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a sink that has stopped
+    interval: 1m
+    input_series:
+      - { series: 'pervade_sink_lag_seconds{job="pervade", instance="a", sink="erp"}', values: '0+60x30' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 23m, exp_samples: [{ labels: '{alertname="PervadeSinkBehind", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a failing sink
+    interval: 1m
+    input_series:
+      - { series: 'pervade_sink_failing{job="pervade", instance="a", sink="erp"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeSinkFailing", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a sink whose blocks were pruned
+    interval: 1m
+    input_series:
+      - { series: 'pervade_sink_pruned{job="pervade", instance="a", sink="erp"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeSinkPruned", job="pervade", instance="a"}', value: 1 }] }

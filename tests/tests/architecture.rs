@@ -1,17 +1,19 @@
 //! Checks that the crates are layered. Each arrow points to a dependency:
 //!
 //! ```text
+//! rules <- contracts, semantics, attestation
 //! contracts, light <- chainspec <- storage <-+
 //! semantics, attestation <- precompiles <----+- evm-ext <- txpool <- rpc <- node <- cli <- tests <- demo
 //! contracts, semantics, attestation <- gateway <--------------------------+
-//! light <- rpc-types <- client <- gateway, cli, examples                  |
+//! light <- rpc-types <- client <- gateway, sinks, cli, examples           |
 //! chainspec, light <- p2p, consensus <------------------------------------+
 //! ```
 use serde_json::Value;
 use std::{collections::BTreeMap, process::Command};
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 20] = [
+const LAYERS: [&str; 22] = [
+    "pervade-rules",
     "pervade-contracts",
     "pervade-light",
     "pervade-rpc-types",
@@ -26,6 +28,7 @@ const LAYERS: [&str; 20] = [
     "pervade-p2p",
     "pervade-consensus",
     "pervade-gateway",
+    "pervade-sinks",
     "pervade-rpc",
     "pervade-node",
     "pervade-cli",
@@ -35,8 +38,9 @@ const LAYERS: [&str; 20] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 10] = [
-    ("pervade-contracts", &[]),
+const STANDALONE: [(&str, &[&str]); 12] = [
+    ("pervade-rules", &[]),
+    ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
     ("pervade-rpc-types", &["pervade-light"]),
     ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
@@ -52,14 +56,15 @@ const STANDALONE: [(&str, &[&str]); 10] = [
             "pervade-semantics",
         ],
     ),
-    ("pervade-semantics", &[]),
-    ("pervade-attestation", &[]),
+    ("pervade-sinks", &["pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
+    ("pervade-semantics", &["pervade-rules"]),
+    ("pervade-attestation", &["pervade-rules"]),
     ("pervade-p2p", &["pervade-chainspec"]),
     ("pervade-consensus", &["pervade-chainspec", "pervade-light"]),
 ];
 
 /// The crates that must not link the EVM or the database.
-const PROTOCOL_CRATES: [&str; 9] = [
+const PROTOCOL_CRATES: [&str; 10] = [
     "pervade-contracts",
     "pervade-light",
     "pervade-rpc-types",
@@ -69,6 +74,7 @@ const PROTOCOL_CRATES: [&str; 9] = [
     "pervade-p2p",
     "pervade-consensus",
     "pervade-gateway",
+    "pervade-sinks",
 ];
 /// The EVM and database libraries.
 const HEAVY_LIBRARIES: [&str; 2] = ["revm", "rocksdb"];

@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::{SolCall, SolValue, sol};
 use bytes::Bytes as NetworkBytes;
-use pervade_chainspec::{ChainSpec, params::CONTRACT_DATABASE_ADDRESS};
+use pervade_chainspec::{ChainSpec, ProtocolVersion, params::CONTRACT_DATABASE_ADDRESS};
 use pervade_cli::commands::{export::export, import::import};
 use pervade_evm_ext::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, database_page};
 use pervade_node::{
@@ -109,6 +109,7 @@ impl DatabaseChain {
         let attributes = ProposalAttributes {
             timestamp: self.ledger.head().header().timestamp + 1,
             proposer: self.network.validator.address(),
+            supported_version: ProtocolVersion::V1,
             time_max: Duration::from_secs(10),
         };
         self.ledger.propose(&attributes, &mut TransactionList(vec![candidate].into_iter()))

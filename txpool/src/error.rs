@@ -9,6 +9,9 @@ pub enum PoolError {
     /// The transaction is already in the pool.
     #[error("already known")]
     AlreadyKnown,
+    /// This build does not support the protocol version of the next block.
+    #[error(transparent)]
+    UpgradeRequired(#[from] pervade_chainspec::UpgradeRequired),
     /// The input is empty or ends after the type byte (EIP-2718).
     #[error("typed transaction too short")]
     TooShort,

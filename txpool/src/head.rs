@@ -3,7 +3,7 @@ use crate::{PoolConfig, PoolError, rules::NextBlockRules, sender::SenderAccount,
 use alloy_consensus::Header;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, hex};
 use pervade_chainspec::{ChainSpec, params::PERMISSIONS_ALL};
-use pervade_evm_ext::governance;
+use pervade_evm_ext::{governance, upgrades};
 use pervade_storage::{Account, StateReader, Storage};
 use std::{
     sync::Arc,
@@ -91,6 +91,10 @@ impl PoolChain for StoredChain {
             Ok(limit) => rules.transaction_gas_limit = limit,
             // A storage error will stop the node, so the genesis limit suffices until then.
             Err(error) => warn!(%error, "failed to read the transaction gas limit"),
+        }
+        match upgrades::version(&self.spec, self.storage.latest_view(), next) {
+            Ok(version) => rules.version = version,
+            Err(error) => warn!(%error, "failed to read the protocol version"),
         }
         NextBlockRules { min_tip: self.min_tip, accepts_unprotected: self.accepts_unprotected, ..rules }
     }

@@ -170,6 +170,8 @@ impl TxPool {
             }
             state.rules().clone()
         };
+        // An outdated node cannot validate new transactions. It keeps the pooled ones for after its upgrade.
+        rules.spec.check_supported(rules.number, rules.version)?;
         rules.check_form(&transaction)?;
         // Check EIP-2 before consulting the cache, because block processing fills the cache without this check.
         if transaction.signature().normalize_s().is_some() {

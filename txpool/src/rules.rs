@@ -3,7 +3,7 @@ use crate::PoolError;
 use alloy_consensus::{Header, Transaction as _};
 use alloy_eips::Typed2718;
 use alloy_primitives::U256;
-use pervade_chainspec::{BlockForks, ChainSpec, EthereumHardfork, params::TRANSACTION_GAS_MAX};
+use pervade_chainspec::{BlockForks, ChainSpec, EthereumHardfork, ProtocolVersion, params::TRANSACTION_GAS_MAX};
 use pervade_evm_ext::{AdmissionError, check_fork_independent, check_transaction, is_merged_after, spec_id};
 use pervade_storage::Transaction;
 use revm::primitives::eip3860::MAX_INITCODE_SIZE;
@@ -16,6 +16,8 @@ pub(crate) struct NextBlockRules {
     pub(crate) number: u64,
     /// The block timestamp, in Unix seconds.
     pub(crate) timestamp: u64,
+    /// The protocol version, which this build may not support.
+    pub(crate) version: ProtocolVersion,
     /// Whether Paris rules or later apply.
     pub(crate) merged: bool,
     /// The base fee in wei per gas, or `None` before London.
@@ -42,6 +44,7 @@ impl NextBlockRules {
             spec: spec.clone(),
             number,
             timestamp,
+            version: spec.version_of(head),
             merged,
             base_fee: spec.next_base_fee(head, spec.forks_at(number, timestamp, merged)),
             gas_limit: head.gas_limit,
@@ -55,6 +58,7 @@ impl NextBlockRules {
     /// Returns whether a transaction that was valid under `before` may now be invalid.
     pub(crate) fn stricter_than(&self, before: &Self) -> bool {
         spec_id(&self.forks()) != spec_id(&before.forks())
+            || self.version != before.version
             || self.gas_limit < before.gas_limit
             || self.transaction_gas_limit < before.transaction_gas_limit
     }
@@ -111,7 +115,7 @@ impl NextBlockRules {
     }
 
     fn forks(&self) -> BlockForks<'_> {
-        self.spec.forks_at(self.number, self.timestamp, self.merged)
+        self.spec.forks_at(self.number, self.timestamp, self.merged).with_version(self.version)
     }
 
     /// Converts an admission error to the equivalent error of geth's pool.

@@ -4,7 +4,9 @@
 use alloy_consensus::{SignableTransaction, TxEip1559, crypto::secp256k1::sign_message};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, address, hex, keccak256};
-use pervade_chainspec::{Activation, BaseFeeRule, ChainSpec, NetworkParams, PermissionRule, ValidatorConfig};
+use pervade_chainspec::{
+    Activation, BaseFeeRule, ChainSpec, NetworkParams, PermissionRule, ProtocolVersion, ValidatorConfig,
+};
 use pervade_evm_ext::{ProposalAttributes, propose_block};
 use pervade_storage::{HistoryMode, Storage, StorageOptions, Transaction};
 use pervade_txpool::{PoolConfig, TxPool};
@@ -59,6 +61,7 @@ impl TestNode {
         let attributes = ProposalAttributes {
             timestamp: head.header().timestamp + 1,
             proposer: VALIDATOR,
+            supported_version: ProtocolVersion::V1,
             time_max: Duration::from_secs(10),
         };
         let view = self.storage.latest_view();

@@ -1,10 +1,10 @@
 //! Tests for content identifiers and for verifying file ranges.
 use crate::{
-    AttestationError, Codec, ContentId, CountingMeter, HashFunction,
-    limits::{BLOCK_BYTES_MAX, BLOCKS_MAX, CONTENT_ID_BYTES_MAX, FILE_DEPTH_MAX},
-    read_file, verify_file,
+    AttestationError, Codec, ContentId, CountingMeter, HashFunction, limits::CONTENT_ID_BYTES_MAX, read_file,
+    verify_file,
 };
 use cid::multibase::{self, Base};
+use pervade_rules::Rules;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -275,8 +275,8 @@ fn enforces_block_size_depth_and_count_limits() {
         let id = add(&mut store, Codec::Raw, HashFunction::Sha2_256, vec![1; bytes]);
         verify(&id, 0, 1, &[vec![1; bytes]])
     };
-    assert!(single(BLOCK_BYTES_MAX).is_ok());
-    assert!(matches!(single(BLOCK_BYTES_MAX + 1), Err(AttestationError::Limit { .. })));
+    assert!(single(Rules::LATEST.attestation.block_bytes_max).is_ok());
+    assert!(matches!(single(Rules::LATEST.attestation.block_bytes_max + 1), Err(AttestationError::Limit { .. })));
 
     let chain = |levels: usize| {
         let mut store = Store::new();
@@ -286,8 +286,11 @@ fn enforces_block_size_depth_and_count_limits() {
         }
         read_file(&id, 0, 0, &mut |id| store.get(id).map(Vec::as_slice), &mut CountingMeter::default())
     };
-    assert_eq!(chain(FILE_DEPTH_MAX), Ok(vec![1]));
-    assert_eq!(chain(FILE_DEPTH_MAX + 1), Err(AttestationError::UnixFs { reason: "too many levels" }));
+    assert_eq!(chain(Rules::LATEST.attestation.file_depth_max), Ok(vec![1]));
+    assert_eq!(
+        chain(Rules::LATEST.attestation.file_depth_max + 1),
+        Err(AttestationError::UnixFs { reason: "too many levels" })
+    );
 
     let wide = |leaves: usize| {
         let mut store = Store::new();
@@ -302,6 +305,6 @@ fn enforces_block_size_depth_and_count_limits() {
         read_file(&root, 0, 0, &mut |id| store.get(id).map(Vec::as_slice), &mut CountingMeter::default())
             .map(|read| read.len())
     };
-    assert_eq!(wide(BLOCKS_MAX - 3), Ok(BLOCKS_MAX - 3));
-    assert!(matches!(wide(BLOCKS_MAX - 2), Err(AttestationError::Limit { .. })));
+    assert_eq!(wide(Rules::LATEST.attestation.blocks_max - 3), Ok(Rules::LATEST.attestation.blocks_max - 3));
+    assert!(matches!(wide(Rules::LATEST.attestation.blocks_max - 2), Err(AttestationError::Limit { .. })));
 }

@@ -3,11 +3,12 @@ use super::{Signer, encode, map};
 use crate::{
     AttestationError, Claims, CountingMeter, DebugStatus, KeyType, Policy,
     limits::{
-        NONCE_BYTES_MAX, NONCE_BYTES_MIN, POLICY_BYTES_MAX, POLICY_DEBUG_STATUSES_MAX, POLICY_ISSUERS_MAX,
-        POLICY_MEASUREMENTS_MAX, TOKEN_AHEAD_S_MAX, TOKEN_MEASUREMENTS_MAX, TOKEN_NONCES_MAX,
+        NONCE_BYTES_MAX, NONCE_BYTES_MIN, POLICY_DEBUG_STATUSES_MAX, TOKEN_AHEAD_S_MAX, TOKEN_MEASUREMENTS_MAX,
+        TOKEN_NONCES_MAX,
     },
 };
 use coset::{CoseSign1Builder, HeaderBuilder, TaggedCborSerializable, cbor::Value};
+use pervade_rules::Rules;
 use sha2::{Digest, Sha256};
 
 const NOW_S: u64 = 1_000_000;
@@ -160,16 +161,16 @@ fn enforces_policy_and_token_limits() {
         let signer = Signer::new(KeyType::Ed25519, 3);
         map(&[(1, Value::Array(vec![signer.cose_key(); count]))])
     };
-    assert!(parse(&issuers(POLICY_ISSUERS_MAX)).is_ok());
-    assert!(is_limit(parse(&issuers(POLICY_ISSUERS_MAX + 1))));
+    assert!(parse(&issuers(Rules::LATEST.attestation.policy_issuers_max)).is_ok());
+    assert!(is_limit(parse(&issuers(Rules::LATEST.attestation.policy_issuers_max + 1))));
     let signer = Signer::new(KeyType::Ed25519, 3);
     let digests = |count: usize| policy(&signer, &[(4, Value::Array(vec![bytes(&[1; 20]); count]))]);
-    assert!(parse(&digests(POLICY_MEASUREMENTS_MAX)).is_ok());
-    assert!(is_limit(parse(&digests(POLICY_MEASUREMENTS_MAX + 1))));
+    assert!(parse(&digests(Rules::LATEST.attestation.policy_measurements_max)).is_ok());
+    assert!(is_limit(parse(&digests(Rules::LATEST.attestation.policy_measurements_max + 1))));
     let statuses = |count: usize| policy(&signer, &[(3, Value::Array(vec![Value::from(1); count]))]);
     assert!(parse(&statuses(POLICY_DEBUG_STATUSES_MAX)).is_ok());
     assert!(is_limit(parse(&statuses(POLICY_DEBUG_STATUSES_MAX + 1))));
-    assert!(is_limit(parse(&vec![0; POLICY_BYTES_MAX + 1])));
+    assert!(is_limit(parse(&vec![0; Rules::LATEST.attestation.policy_bytes_max + 1])));
 
     let claims = |label: i64, value: Value, count: usize| {
         Claims::parse(&map(&[(label, Value::Array(vec![value; count]))]), &mut CountingMeter::default())

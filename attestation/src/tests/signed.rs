@@ -1,7 +1,8 @@
 //! Tests for COSE_Sign1 messages.
 use super::{Signer, encode, untagged};
-use crate::{AttestationError, CountingMeter, KeyType, Sign1, limits::TOKEN_BYTES_MAX};
+use crate::{AttestationError, CountingMeter, KeyType, Sign1};
 use coset::{CoseSign1Builder, HeaderBuilder, ProtectedHeader, TaggedCborSerializable, cbor::Value, iana};
+use pervade_rules::Rules;
 
 fn parse(bytes: &[u8]) -> Result<Sign1, AttestationError> {
     Sign1::parse(bytes, &mut CountingMeter::default())
@@ -118,8 +119,8 @@ fn detects_any_bit_flip() {
 fn enforces_message_size_limit() {
     let signer = Signer::new(KeyType::Ed25519, 7);
     let with_payload = |payload: usize| untagged(signer.message(&vec![1; payload]));
-    let payload = TOKEN_BYTES_MAX - (with_payload(20_000).len() - 20_000);
-    assert_eq!(with_payload(payload).len(), TOKEN_BYTES_MAX);
+    let payload = Rules::LATEST.attestation.token_bytes_max - (with_payload(20_000).len() - 20_000);
+    assert_eq!(with_payload(payload).len(), Rules::LATEST.attestation.token_bytes_max);
     assert!(accepted(&signer, &with_payload(payload)));
     assert!(matches!(parse(&with_payload(payload + 1)), Err(AttestationError::Limit { .. })));
 }

@@ -5,6 +5,7 @@ pub mod datadir;
 pub mod device;
 pub mod devnet;
 pub mod export;
+pub mod fund;
 pub mod gateway;
 pub mod genesis;
 pub mod governance;
@@ -13,14 +14,18 @@ pub mod keys;
 pub mod mapping;
 pub mod new_contract;
 pub mod node;
+pub mod readings;
 pub mod reference;
+pub mod register_abi;
 pub mod signer;
+pub mod sink;
 pub mod snapshot;
 pub mod status;
 pub mod tables;
 pub mod testnet;
 pub mod thing;
 pub mod verify;
+mod verify_bundle;
 
 use crate::cli::{Cli, Command, GenesisCommand};
 use clap::Args;
@@ -106,6 +111,8 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Node(_) => Ok(()),
         Command::Devnet(args) => devnet::run(&args),
         Command::Gateway(args) => gateway::run(&args),
+        Command::Sink(command) => sink::run(command),
+        Command::Readings(command) => readings::run(&command),
         Command::Signer(args) => signer::run(&args),
         Command::Checkpoint(args) => checkpoint::run(&args),
         Command::Member(command) => governance::run_member(command),
@@ -119,6 +126,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Genesis(GenesisCommand::Check(args)) => genesis::check(args),
         Command::Admin(command) => admin::run(command),
         Command::Governance(command) => governance::run(command),
+        Command::Fund(args) => fund::run(&args),
         Command::Keys(command) => keys::run(command),
         Command::Datadir(command) => datadir::run(&command),
         Command::Tables(command) => tables::run(&command),
@@ -128,6 +136,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Man(args) => reference::man(&args),
         Command::Thing(command) => thing::run(command),
         Command::Fleet(command) => thing::fleet::run(command),
+        Command::RegisterAbi(args) => register_abi::run(&args),
         Command::NewContract(args) => new_contract::run(&args),
     }
 }

@@ -1,44 +1,116 @@
 //! `pervade new-contract`: creates a working contract project from a template.
-use clap::Args;
+use clap::{Args, ValueEnum};
 use pervade_node::NodeError;
 use std::{
-    fs,
+    fs::{self, OpenOptions},
+    io::Write,
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
 /// The maximum length of a contract name.
 const NAME_CHARS_MAX: usize = 64;
-/// The placeholder for the contract name in paths and file contents.
-const PLACEHOLDER: &str = "NAME";
 
-/// The project's files, embedded from the `contracts` directory.
-const FILES: [(&str, &str); 18] = [
-    (".gitignore", include_str!("../../../contracts/template/gitignore")),
-    ("README.md", include_str!("../../../contracts/template/README.md")),
-    ("chain.js", include_str!("../../../contracts/template/chain.js")),
-    ("foundry.toml", include_str!("../../../contracts/template/foundry.toml")),
-    ("package.json", include_str!("../../../contracts/template/package.json")),
-    ("thing.js", include_str!("../../../contracts/template/thing.js")),
-    ("src/NAME.sol", include_str!("../../../contracts/template/src/NAME.sol")),
-    ("test/NAME.test.js", include_str!("../../../contracts/template/test/NAME.test.js")),
-    ("src/pervade/DatabaseClient.sol", include_str!("../../../contracts/DatabaseClient.sol")),
-    ("src/pervade/IContractDatabase.sol", include_str!("../../../contracts/IContractDatabase.sol")),
-    ("src/pervade/IPrecompile.sol", include_str!("../../../contracts/IPrecompile.sol")),
-    ("src/pervade/ISemantics.sol", include_str!("../../../contracts/ISemantics.sol")),
-    ("src/pervade/IThings.sol", include_str!("../../../contracts/IThings.sol")),
-    ("src/pervade/PervasiveContract.sol", include_str!("../../../contracts/PervasiveContract.sol")),
-    ("src/pervade/SemanticClient.sol", include_str!("../../../contracts/SemanticClient.sol")),
-    ("src/pervade/Services.sol", include_str!("../../../contracts/Services.sol")),
-    ("src/pervade/ThingClient.sol", include_str!("../../../contracts/ThingClient.sol")),
-    ("src/pervade/TriggerClient.sol", include_str!("../../../contracts/TriggerClient.sol")),
+/// Embeds files from the `contracts` directory, as pairs of their path in the project and their text.
+macro_rules! embed {
+    ($($path:literal = $source:literal),* $(,)?) => {
+        &[$(($path, include_str!(concat!("../../../contracts/", $source)))),*]
+    };
+}
+
+/// Embeds files from the `contracts` directory under `src/pervade`.
+macro_rules! library {
+    ($($source:literal),* $(,)?) => {
+        &[$((concat!("src/pervade/", $source), include_str!(concat!("../../../contracts/", $source)))),*]
+    };
+}
+
+type Files = &'static [(&'static str, &'static str)];
+
+/// The interfaces, base contracts and Foundry mocks that every project gets.
+const LIBRARY: Files = library![
+    "DatabaseClient.sol",
+    "IContractDatabase.sol",
+    "IPrecompile.sol",
+    "ISemantics.sol",
+    "IThings.sol",
+    "PervasiveContract.sol",
+    "SemanticClient.sol",
+    "Services.sol",
+    "ThingClient.sol",
+    "TriggerClient.sol",
+    "test/MockDatabase.sol",
+    "test/MockGeodesy.sol",
+    "test/MockSemantics.sol",
+    "test/MockStorage.sol",
+    "test/MockThings.sol",
+    "test/MockTriggerQueues.sol",
+    "test/MockTriggerRules.sol",
+    "test/MockTriggers.sol",
+    "test/PervadeTest.sol",
 ];
+
+/// The files that all templates share.
+const COMMON: Files = embed![
+    ".gitignore" = "templates/gitignore",
+    "foundry.toml" = "templates/foundry.toml",
+    "solc.js" = "templates/solc.js",
+    "solidity.js" = "templates/solidity.js",
+];
+
+const SENSOR: Files = embed![
+    "README.md" = "templates/sensor/README.md",
+    "package.json" = "templates/sensor/package.json",
+    "chain.js" = "templates/sensor/chain.js",
+    "thing.js" = "templates/sensor/thing.js",
+    "src/NAME.sol" = "templates/sensor/src/NAME.sol",
+    "test/NAME.test.js" = "templates/sensor/test/NAME.test.js",
+    "test/NAME.t.sol" = "templates/sensor/test/NAME.t.sol",
+];
+
+const COLD_CHAIN: Files = embed![
+    "README.md" = "templates/cold-chain/README.md",
+    "package.json" = "templates/cold-chain/package.json",
+    "terms.json" = "templates/cold-chain/terms.json",
+    "trip.json" = "templates/cold-chain/trip.json",
+    "scripts/agree.js" = "templates/cold-chain/scripts/agree.js",
+    "scripts/cooler.js" = "templates/cold-chain/scripts/cooler.js",
+    "scripts/drive.js" = "templates/cold-chain/scripts/drive.js",
+    "scripts/settle.js" = "templates/cold-chain/scripts/settle.js",
+    "scripts/shipment.js" = "templates/cold-chain/scripts/shipment.js",
+    "mappings/truck.json" = "models/cold-chain/json-tracker.mapping.json",
+    "mappings/logger.json" = "models/climate/milesight-em300.mapping.json",
+    "src/ColdChain.sol" = "examples/ColdChain.sol",
+    "test/ColdChain.t.sol" = "../tests/clients/forge/test/ColdChain.t.sol",
+];
+
+/// The imports of the repository's examples, and what they become in a project.
+const IMPORTS: [(&str, &str); 4] = [
+    ("\"../IThings.sol", "\"./pervade/IThings.sol"),
+    ("\"../TriggerClient.sol", "\"./pervade/TriggerClient.sol"),
+    ("\"pervade/examples/", "\"../src/"),
+    ("\"pervade/", "\"../src/pervade/"),
+];
+
+/// A kind of project.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub enum Template {
+    /// A contract that reads a sensor and raises an alarm above a limit
+    #[default]
+    Sensor,
+    /// An escrow that pays a carrier, less a penalty for a warm shipment
+    ColdChain,
+}
 
 /// Arguments of `pervade new-contract`.
 #[derive(Debug, Args)]
 pub struct NewContractArgs {
-    /// Name of the Solidity contract and of the new project directory
+    /// Name of the Solidity contract and of the new project directory [default: Sensor or ColdChain]
     #[arg(value_name = "NAME", value_parser = contract_name)]
-    pub name: String,
+    pub name: Option<String>,
+    /// Kind of project
+    #[arg(long, value_enum, default_value_t)]
+    pub template: Template,
     /// Parent directory of the new project
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
@@ -49,11 +121,20 @@ pub struct NewContractArgs {
 /// # Errors
 /// Returns an error if the project directory already exists or a file cannot be written.
 pub fn run(args: &NewContractArgs) -> Result<(), NodeError> {
-    let NewContractArgs { name, dir } = args;
-    let project = dir.join(name);
-    fs::create_dir_all(dir).and_then(|()| fs::create_dir(&project)).map_err(NodeError::file("create", &project))?;
-    for (path, text) in FILES {
-        write(&project.join(path.replace(PLACEHOLDER, name)), &text.replace(PLACEHOLDER, name))?;
+    let (files, placeholder, default_name) = match args.template {
+        Template::Sensor => (SENSOR, "NAME", "Sensor"),
+        Template::ColdChain => (COLD_CHAIN, "ColdChain", "ColdChain"),
+    };
+    let name = args.name.as_deref().unwrap_or(default_name);
+    let project = args.dir.join(name);
+    let created = fs::create_dir_all(&args.dir).and_then(|()| fs::create_dir(&project));
+    created.map_err(NodeError::file("create", &project))?;
+    for (path, text) in LIBRARY.iter().chain(COMMON) {
+        write(&project.join(path), text)?;
+    }
+    for (path, text) in files {
+        let text = IMPORTS.iter().fold(text.replace(placeholder, name), |text, (old, new)| text.replace(old, new));
+        write(&project.join(path.replace(placeholder, name)), &text)?;
     }
     println!("{} is ready: cd {} && npm install && npm test", project.display(), project.display());
     Ok(())
@@ -75,7 +156,9 @@ fn write(path: &Path, text: &str) -> Result<(), NodeError> {
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent).map_err(NodeError::file("create", parent))?;
     }
-    fs::write(path, text).map_err(NodeError::file("write", path))
+    let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(NodeError::file("write", path))
 }
 
 #[cfg(test)]
@@ -85,12 +168,13 @@ mod tests {
     #[test]
     fn substitutes_name_and_does_not_overwrite_project() {
         let temp = tempfile::tempdir().unwrap();
-        let args = NewContractArgs { name: "Cellar".into(), dir: temp.path().to_owned() };
+        let args =
+            NewContractArgs { name: Some("Cellar".into()), template: Template::Sensor, dir: temp.path().to_owned() };
         run(&args).unwrap();
         let contract = fs::read_to_string(temp.path().join("Cellar/src/Cellar.sol")).unwrap();
         assert!(contract.contains("contract Cellar is PervasiveContract"), "{contract}");
         let imports = contract.matches("from \"./").count();
-        assert!(imports > 0 && !contract.contains(PLACEHOLDER), "{contract}");
+        assert!(imports > 0 && !contract.contains("NAME"), "{contract}");
         assert!(run(&args).is_err(), "an existing project must not be overwritten");
     }
 

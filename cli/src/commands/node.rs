@@ -1,7 +1,7 @@
 //! `pervade node`: runs a node.
 use alloy_signer_local::PrivateKeySigner;
 use clap::Args;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_node::{
     NodeError, OpenedChain, bootstrap,
     config::{LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
@@ -33,6 +33,9 @@ pub struct NodeArgs {
     /// Shut down when standard input closes. `pervade devnet` uses this to tie its validators to itself
     #[arg(long, hide = true)]
     pub lifeline: bool,
+    /// Behave like an older build that supports no later protocol version. Tests of upgrades use this
+    #[arg(long, hide = true, value_name = "VERSION")]
+    pub max_protocol_version: Option<u16>,
     /// The node's settings.
     #[command(flatten)]
     pub options: NodeOptions,
@@ -56,26 +59,36 @@ pub fn run(args: NodeArgs, log: LogOptions, verbosity: Option<u8>) -> Result<(),
     files::raise_limit(config.network.max_peers)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|e| NodeError::Stopped { part: "the runtime", reason: e.to_string() })?;
-    runtime.block_on(serve(&config, source, args.lifeline))
+    runtime.block_on(serve(&config, source, args.lifeline, args.max_protocol_version))
 }
 
-async fn serve(config: &NodeConfig, source: SettingsSource, lifeline: bool) -> Result<(), NodeError> {
+async fn serve(
+    config: &NodeConfig,
+    source: SettingsSource,
+    lifeline: bool,
+    version_max: Option<u16>,
+) -> Result<(), NodeError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
     if lifeline {
         shutdown.on_end_of_input()?;
     }
-    let (chain, role, banner) = match config.dev.enabled {
+    let limited = |spec: &Arc<ChainSpec>| match version_max {
+        Some(version) => Arc::new(spec.limited_to(ProtocolVersion::new(version))),
+        None => spec.clone(),
+    };
+    let (mut chain, role, banner) = match config.dev.enabled {
         true => open(config)?,
         false => {
             let setup = NodeSetup::read(config)?;
-            bootstrap::prepare(config, &setup.datadir, &setup.spec, &shutdown).await?;
+            bootstrap::prepare(config, &setup.datadir, &limited(&setup.spec), &shutdown).await?;
             if shutdown.is_triggered() {
                 return Ok(());
             }
             setup.open(config)?
         }
     };
+    chain.spec = limited(&chain.spec);
     let gateway = gateway_role(config, &chain.spec)?;
     let (chain_id, genesis, head) = (chain.spec.chain_id(), chain.spec.genesis_hash(), chain.storage.head());
     let datadir = chain.datadir.root().to_owned();

@@ -1,6 +1,6 @@
 //! `pervade signer`: runs a remote signer, which keeps a validator's key and sign state in a separate process.
 use clap::Args;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_consensus::{ChainIdentity, MissingSignState, Secp256k1Signer};
 use pervade_node::{
     NodeError,
@@ -50,6 +50,9 @@ pub struct SignerArgs {
     /// PEM file with the certificates of the authorized nodes, or of their certificate authority, for tls://
     #[arg(long, env = "PERVADE_SIGNER_CA", value_name = "FILE", requires = "cert")]
     pub ca: Option<PathBuf>,
+    /// Behave like an older build that supports no later protocol version. Tests of upgrades use this
+    #[arg(long, hide = true, value_name = "VERSION")]
+    pub max_protocol_version: Option<u16>,
 }
 
 impl SignerArgs {
@@ -76,6 +79,7 @@ impl SignerArgs {
 /// Returns an error if a file is invalid, the address cannot be bound, or the sign state cannot be written.
 pub fn run(args: &SignerArgs) -> Result<(), NodeError> {
     let spec = ChainSpec::read(&args.chain)?;
+    let spec = spec.limited_to(ProtocolVersion::new(args.max_protocol_version.unwrap_or(u16::MAX)));
     let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
     let directory = SignStateDirectory::open(&args.sign_state)?;
     let key = args.signing_key()?;
@@ -84,7 +88,7 @@ pub fn run(args: &SignerArgs) -> Result<(), NodeError> {
         None => MissingSignState::Fail,
     };
     let public_key = key.public_key();
-    let service = Arc::new(SignerService::open(key, chain, directory, missing)?);
+    let service = Arc::new(SignerService::open(key, chain, spec.supported_version(), directory, missing)?);
     super::block_on(async {
         let shutdown = Shutdown::default();
         shutdown.on_signals(crate::exit::force_exit)?;
@@ -93,6 +97,7 @@ pub fn run(args: &SignerArgs) -> Result<(), NodeError> {
             chain_id = chain.chain_id,
             %public_key,
             height = service.height(),
+            supported_version = %spec.supported_version(),
             listen = %args.listen,
             "signer started"
         );

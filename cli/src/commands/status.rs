@@ -6,7 +6,7 @@ use clap::Args;
 use pervade_chainspec::NodeId;
 use pervade_contracts::IGovernance::Member;
 use pervade_node::{NodeError, config::Period};
-use pervade_rpc_types::{ClusterStatus, JoinStatus, NodeStatus, ValidatorStatus};
+use pervade_rpc_types::{ClusterStatus, JoinStatus, NodeStatus, ProtocolStatus, ValidatorStatus};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{
@@ -100,6 +100,7 @@ fn not_ready_reason(status: &NodeStatus) -> Option<&'static str> {
     };
     let conditions = [
         (status.snapshot.is_some(), "it is downloading a snapshot"),
+        (status.protocol.upgrade_required, "upgrade required"),
         (cluster.is_some_and(is_isolated), "it has no peers"),
         (!status.lag.is_zero(), "it is behind its peers"),
         (cluster.is_some_and(|cluster| cluster.stall.is_some()), "consensus is stalled"),
@@ -128,6 +129,7 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         lines.push(("time", format!("chain time is {} s ahead of the node's clock", ahead.seconds)));
         lines.push(("effect", ahead.effect.to_string()));
     }
+    lines.extend(governance::protocol_lines(&status.protocol, now));
     let cluster = status.cluster.as_ref();
     match cluster {
         Some(cluster) => lines.extend(cluster_lines(cluster)),
@@ -139,7 +141,7 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
     let _ = writeln!(out, "validators {}, total power {power}; a quorum is more than two thirds", status.validators);
     for validator in &status.validator_set {
         let name = name_of(members, |member| member.accounts.contains(&validator.account));
-        let _ = writeln!(out, "  {}{name}", describe_validator(validator, cluster));
+        let _ = writeln!(out, "  {}{name}", describe_validator(validator, &status.protocol, cluster));
     }
     let names: Vec<_> = members.iter().filter(|member| !member.expelled).map(|member| member.name.as_str()).collect();
     if !names.is_empty() {
@@ -152,6 +154,9 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
     for OpenProposal { number, summary } in proposals {
         let _ = writeln!(out, "  {number}  {summary}");
     }
+    for sink in &status.sinks {
+        let _ = writeln!(out, "sink       {}", super::sink::describe(sink));
+    }
     let peers = cluster.map(|cluster| cluster.peers.as_slice()).unwrap_or_default();
     if !peers.is_empty() {
         let _ = writeln!(out, "peers      {}", peers.len());
@@ -160,7 +165,9 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         let ping = peer.ping_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         let node = peer.peer_id.parse::<NodeId>();
         let name = name_of(members, |member| node.as_ref().is_ok_and(|node| member.nodes.contains(&node.0)));
-        let _ = writeln!(out, "  {}  block {}{ping}{name}", peer.peer_id, peer.head);
+        let ready = describe_readiness(peer.supported_version, &status.protocol).map(|note| format!(", {note}"));
+        let ready = ready.unwrap_or_default();
+        let _ = writeln!(out, "  {}  block {}{ping}{ready}{name}", peer.peer_id, peer.head);
     }
     out
 }
@@ -223,8 +230,12 @@ fn describe_snapshot(snapshot: JoinStatus) -> String {
     }
 }
 
-/// Formats a validator as one line, with its signatures and missed proposals.
-fn describe_validator(validator: &ValidatorStatus, cluster: Option<&ClusterStatus>) -> String {
+/// Formats a validator as one line, with its signatures, missed proposals and readiness for an upgrade.
+fn describe_validator(
+    validator: &ValidatorStatus,
+    protocol: &ProtocolStatus,
+    cluster: Option<&ClusterStatus>,
+) -> String {
     let (signed, last, missed) = (validator.signed_blocks, validator.last_blocks, validator.missed_slots);
     let stall = cluster.and_then(|cluster| cluster.stall.as_ref());
     let is_inactive = stall.is_some_and(|stall| stall.missing.contains(&validator.account));
@@ -238,10 +249,19 @@ fn describe_validator(validator: &ValidatorStatus, cluster: Option<&ClusterStatu
     if missed > 0 {
         notes.push(format!("missed {missed} proposals"));
     }
+    notes.extend(describe_readiness(validator.supported_version, protocol));
     if cluster.is_some_and(|cluster| cluster.validator == Some(validator.account)) {
         notes.push("this node".to_owned());
     }
     format!("{:#x}  {}", validator.account, notes.join(", "))
+}
+
+/// Describes whether a node that supports version `supported` is ready for an upgrade, if there is anything to report.
+fn describe_readiness(supported: u16, protocol: &ProtocolStatus) -> Option<String> {
+    if supported < protocol.newest() {
+        return Some(format!("NOT READY for version {}", protocol.newest()));
+    }
+    (supported > protocol.version).then(|| format!("ready for version {supported}"))
 }
 
 #[cfg(test)]
@@ -256,7 +276,15 @@ mod tests {
 
     fn validator(account: u8, address: u8, power: u64, signed_blocks: u64, missed_slots: u64) -> ValidatorStatus {
         let (account, address) = (Address::repeat_byte(account), Address::repeat_byte(address));
-        ValidatorStatus { account, address, power, signed_blocks, last_blocks: 32, last_seen_block: 0, missed_slots }
+        ValidatorStatus {
+            account,
+            address,
+            power,
+            signed_blocks,
+            last_blocks: 32,
+            missed_slots,
+            ..ValidatorStatus::default()
+        }
     }
 
     #[test]
@@ -306,6 +334,21 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing from\n{text}");
         }
+    }
+
+    #[test]
+    fn shows_who_is_ready_for_an_upgrade() {
+        let scheduled = json!({ "version": 2, "time": 0, "readiness": "twoThirds", "readyPower": 1, "power": 2 });
+        let status = |scheduled| {
+            let validators = [1, 2].map(|version| json!({ "power": version, "supportedVersion": version }));
+            let protocol = json!({ "version": 1, "supported": 2, "scheduled": scheduled });
+            describe(&parse(json!({ "protocol": protocol, "validatorSet": validators })), &[], &[], 0)
+        };
+        let (before, after) = (status(Value::Null), status(scheduled));
+        assert!(before.contains("power 1\n") && before.contains("power 2, ready for version 2\n"), "{before}");
+        assert!(after.contains("power 1, NOT READY for version 2\n") && after.contains("power 2, ready"), "{after}");
+        let stopped = parse(json!({ "protocol": { "upgradeRequired": true } }));
+        assert_eq!(not_ready_reason(&stopped), Some("upgrade required"));
     }
 
     #[test]

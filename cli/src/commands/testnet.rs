@@ -88,6 +88,7 @@ impl NetworkArgs {
             base_fee: self.base_fee,
             balance_ether: BALANCE_ETHER,
             public_accounts: hosts.is_empty(),
+            member_accounts: false,
             members: self.members.clone(),
             closed: !self.open,
             hosts,

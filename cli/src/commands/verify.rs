@@ -25,6 +25,13 @@ const PAGES_MAX: usize = 1_024;
 /// Arguments of `pervade verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
+    /// Proof bundle from `pervade readings prove` or the explorer, which is verified without a node [default: verify the
+    /// node's head]
+    #[arg(value_name = "FILE")]
+    pub bundle: Option<PathBuf>,
+    /// Print each reading of the bundle
+    #[arg(long, requires = "bundle")]
+    pub list: bool,
     /// JSON-RPC URL of the node. Append /KEY to pass an API key
     #[arg(
         long,
@@ -34,9 +41,9 @@ pub struct VerifyArgs {
         default_value = "http://127.0.0.1:8545"
     )]
     pub rpc: String,
-    /// Genesis file of the chain, used as the root of trust
-    #[arg(long, value_name = "FILE")]
-    pub from_genesis: PathBuf,
+    /// Genesis file of the chain, used as the root of trust. A bundle that ends before --checkpoint does not need it
+    #[arg(long, value_name = "FILE", required_unless_present_all = ["bundle", "checkpoint"])]
+    pub from_genesis: Option<PathBuf>,
     /// Trusted block of this chain to start from instead of genesis, as printed by `pervade checkpoint`
     #[arg(long, value_name = "NUMBER:HASH")]
     pub checkpoint: Option<Checkpoint>,
@@ -58,7 +65,11 @@ pub struct VerifiedHead {
 /// # Errors
 /// Returns an error if the node does not respond or its data fails verification.
 pub fn run(args: &VerifyArgs) -> Result<(), NodeError> {
-    let spec = ChainSpec::read(&args.from_genesis)?;
+    let spec = args.from_genesis.as_deref().map(ChainSpec::read).transpose()?;
+    if let Some(file) = &args.bundle {
+        return super::verify_bundle::run(file, spec.as_ref(), args.checkpoint, args.list);
+    }
+    let spec = spec.ok_or(NodeError::Setting { setting: "from-genesis", reason: "is required".into() })?;
     let head = super::block_on(verify(&Remote::new(&args.rpc), &spec, args.checkpoint))??;
     println!("verified   block {} ({})", head.header.number, head.hash);
     println!("state root {}", head.header.state_root);

@@ -49,6 +49,11 @@ pub fn validator_dir(dir: &Path, index: usize) -> PathBuf {
     dir.join(format!("node{index}"))
 }
 
+/// Returns the path of a member's keystore, which exists if [`TestnetPlan::member_accounts`] was set.
+pub fn member_keystore(dir: &Path, name: &str) -> PathBuf {
+    dir.join("keys").join(format!("{name}.json"))
+}
+
 impl Testnet {
     /// Generates and writes the keys, the genesis and the settings. `now` is the genesis timestamp in Unix seconds.
     ///
@@ -85,12 +90,18 @@ impl Testnet {
             public_key: compressed_public_key(signer),
             power: params::POWER_DEFAULT,
         });
+        let accounts = if plan.member_accounts { mnemonic_accounts(FUNDED_ACCOUNTS)? } else { Vec::new() };
         let members = keys.iter().enumerate().map(|(index, (signer, peer_id))| {
             let name = plan.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"));
             let node = peer_id.parse().map_err(|reason| NodeError::Setting { setting: "nodekey", reason })?;
-            Ok(MemberConfig { nodes: vec![node], ..MemberConfig::new(name, signer.address()) })
+            let accounts = accounts.get(index).map(PrivateKeySigner::address).into_iter().collect();
+            Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, signer.address()) })
         });
-        let (spec, genesis) = genesis(plan, validators.collect(), members.collect::<Result<_, NodeError>>()?, now)?;
+        let members = members.collect::<Result<Vec<_>, NodeError>>()?;
+        let (spec, genesis) = genesis(plan, validators.collect(), members.clone(), now)?;
+        for (member, account) in members.iter().zip(&accounts) {
+            write_keystore(&member_keystore(dir, &member.name), account, "")?;
+        }
         let addresses: Vec<String> =
             keys.iter().enumerate().map(|(index, (_, peer_id))| plan.endpoints(index).multiaddress(peer_id)).collect();
         let mut dirs = Vec::with_capacity(keys.len());

@@ -17,7 +17,7 @@ mod files;
 mod settings;
 
 pub(crate) use files::write_new;
-pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorDir, validator_dir};
+pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorDir, member_keystore, validator_dir};
 pub use settings::{NodeEndpoints, TestnetPlan};
 pub(crate) use settings::{check_host, multiaddress};
 

@@ -24,6 +24,8 @@ pub struct TestnetPlan {
     /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
     /// networks.
     pub public_accounts: bool,
+    /// Whether each member gets one of those accounts, in order, with a keystore that has no password.
+    pub member_accounts: bool,
     /// The name of each validator's member. If empty, they are `member0`, `member1` and so on.
     pub members: Vec<String>,
     /// Whether the validators accept only the members' nodes and their configured peers.

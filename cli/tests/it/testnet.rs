@@ -24,6 +24,7 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 7,
         public_accounts: hosts.is_empty(),
+        member_accounts: false,
         members: Vec::new(),
         closed: true,
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
@@ -182,6 +183,8 @@ fn genesis_new_matches_testnet_genesis() {
     let fund = format!("{}=7", validator.account);
     let mut line = vec!["genesis", "new", "--validator", &named, "--fund", &fund, "--out", "new.json"];
     line.extend(["--chain-id", "4242", "--block-period-ms", "200", "--timestamp", "1800000000"]);
+    let member = format!("member0:{},{}", validator.account, testnet.spec.pervade().unwrap().members[0].nodes[0]);
+    line.extend(["--member", &member]);
     let created = run(dir.path(), &line);
     assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
     let spec = ChainSpec::read(&dir.path().join("new.json")).unwrap();

@@ -6,7 +6,7 @@
 //!   which the body was complete. If the parent's timestamp is ahead of that window because clocks were wrong, the
 //!   block must reuse it. This keeps the chain from halting until that time arrives. The window
 //!   extends further into the past as the propose timeout grows, so that it never rejects a slow block forever.
-//! - *Beneficiary*: if the chain pays fees to the proposer, the block must pay a validator that offered it as its own,
+//! - *Beneficiary*: a block that pays its proposer or announces its version must name a validator that offered it,
 //!   by signing its parts header or by proposing it without a polka round. Re-proposing a block earns nothing.
 //!
 //! Both rules are subjective, because clocks differ and nodes see different messages. A polka therefore overrides them:
@@ -58,7 +58,7 @@ impl Machine {
             head: None,
             offered_by: BTreeSet::new(),
             complete_unix_ms: None,
-            state: BodyState::Valid { timestamp_s: u64::MAX, paid: None },
+            state: BodyState::Valid { timestamp_s: u64::MAX, author: None },
             validity: Some(true),
             is_logged,
         };
@@ -160,7 +160,7 @@ impl Machine {
         let round = body.round;
         let proposer = height.core.proposer(round);
         match verdict {
-            BlockVerdict::Valid { timestamp_s, paid } => body.state = BodyState::Valid { timestamp_s, paid },
+            BlockVerdict::Valid { timestamp_s, author } => body.state = BodyState::Valid { timestamp_s, author },
             BlockVerdict::Invalid => {
                 body.state = BodyState::Invalid;
                 self.notice(Notice::InvalidProposal { height: number, round, block_hash });
@@ -196,8 +196,8 @@ impl Machine {
         let (is_valid, objection) = match (body.state, body.complete_unix_ms) {
             (BodyState::Validating, _) => return,
             (BodyState::Invalid, _) => (false, None),
-            (BodyState::Valid { timestamp_s, paid }, Some(local_ms)) if !has_polka => {
-                let objection = body.objection(timestamp_s, local_ms, age_ms_max, paid, parent_timestamp_s);
+            (BodyState::Valid { timestamp_s, author }, Some(local_ms)) if !has_polka => {
+                let objection = body.objection(timestamp_s, local_ms, age_ms_max, author, parent_timestamp_s);
                 (objection.is_none() && timestamp_s >= parent_timestamp_s, objection)
             }
             (BodyState::Valid { .. }, _) => (true, None),
@@ -300,10 +300,10 @@ impl CandidateBlock {
         timestamp_s: u64,
         local_ms: u64,
         age_ms_max: u64,
-        paid: Option<Address>,
+        author: Option<Address>,
         parent_timestamp_s: u64,
     ) -> Option<Objection> {
-        if paid.is_some_and(|account| !self.offered_by.contains(&account)) {
+        if author.is_some_and(|account| !self.offered_by.contains(&account)) {
             return Some(Objection::Beneficiary);
         }
         let offset_ms = offset_outside_window(timestamp_s, local_ms, age_ms_max)?;

@@ -143,7 +143,7 @@ pub(super) enum BodyState {
     /// Validation is in progress.
     Validating,
     /// The block is valid.
-    Valid { timestamp_s: u64, paid: Option<Address> },
+    Valid { timestamp_s: u64, author: Option<Address> },
     /// The block is invalid.
     Invalid,
 }

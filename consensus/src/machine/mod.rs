@@ -17,7 +17,7 @@ mod timers;
 
 use crate::{
     ValidatorSet,
-    action::Action,
+    action::{Action, Verdict},
     core::CoreSet,
     event::{Event, Now, Topic},
     files::RecoveredState,
@@ -61,7 +61,7 @@ pub struct MachineStatus {
     pub height: u64,
     /// The current round.
     pub round: u32,
-    /// The current step: `waiting`, `propose`, `prevote`, `precommit` or `decided`.
+    /// The current step: `waiting`, `propose`, `prevote`, `precommit`, `decided` or `halted`.
     pub step: &'static str,
     /// The consensus address of the current round's proposer.
     pub proposer: Option<Address>,
@@ -83,6 +83,8 @@ pub struct Machine {
     random: SplitMix64,
     now: Now,
     height: Option<HeightState>,
+    /// The last decided height, once [`Self::halt`] has been called.
+    halted_at: Option<u64>,
     recovered: RecoveredState,
     /// The height at which the WAL lost records that signatures depend on.
     corrupt_wal_height: Option<u64>,
@@ -155,6 +157,7 @@ impl Machine {
             address,
             now: Now::default(),
             height: None,
+            halted_at: None,
             recovered,
             corrupt_wal_height,
             key_in_use_elsewhere: false,
@@ -181,6 +184,9 @@ impl Machine {
 
     /// Processes one event and returns the actions to execute, in order.
     pub fn step(&mut self, now: Now, event: Event) -> Vec<Action> {
+        if let Some(head) = self.halted_at {
+            return self.step_halted(head, event);
+        }
         self.now.monotonic_ms = self.now.monotonic_ms.max(now.monotonic_ms);
         self.now.unix_ms = now.unix_ms;
         match event {
@@ -211,16 +217,33 @@ impl Machine {
         self.finish()
     }
 
+    /// Stops taking part in consensus and block sync for good, because the node cannot execute the blocks after `head`.
+    /// Call it in place of [`Event::StartHeight`]. The machine then only serves the blocks up to `head` to its peers.
+    pub fn halt(&mut self, head: u64) {
+        self.halted_at = Some(head);
+    }
+
+    fn step_halted(&mut self, head: u64, event: Event) -> Vec<Action> {
+        match event {
+            // A message may follow rules that this node does not know, so it neither forwards it nor blames the peer.
+            Event::Message { id, .. } => vec![Action::Verdict { id, verdict: Verdict::Ignore }],
+            Event::Request { id, peer, bytes } => self.server.on_request(id, peer, &bytes, head),
+            Event::BlocksLoaded { id, blocks } => self.server.on_loaded(id, blocks).into_iter().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns a summary of the consensus state.
     pub fn status(&self) -> MachineStatus {
-        let height = self.height.as_ref();
+        let height = self.height.as_ref().filter(|_| self.halted_at.is_none());
         let running = height.filter(|height| height.phase == HeightPhase::Running);
         MachineStatus {
-            height: height.map_or(0, |height| height.number),
+            height: height.map_or(self.halted_at.map_or(0, |head| head.saturating_add(1)), |height| height.number),
             round: running.and_then(|height| height.core.round()).unwrap_or(0),
             step: match height.map(|height| &height.phase) {
                 Some(HeightPhase::Running) => running.map_or("waiting", |height| height.core.step()),
                 Some(HeightPhase::Decided) => "decided",
+                None if self.halted_at.is_some() => "halted",
                 _ => "waiting",
             },
             proposer: height.map(|height| height.core.proposer(height.core.round().unwrap_or(0))),

@@ -126,7 +126,7 @@ impl SimulatedNode {
             && body[16..48] == parent[..]
             && timestamp_of(body) >= parent_timestamp_s;
         if follows {
-            BlockVerdict::Valid { timestamp_s: timestamp_of(body), paid: Some(beneficiary_of(body)) }
+            BlockVerdict::Valid { timestamp_s: timestamp_of(body), author: Some(beneficiary_of(body)) }
         } else {
             BlockVerdict::Invalid
         }

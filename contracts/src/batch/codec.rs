@@ -17,11 +17,10 @@
 //! Its base time is the earliest time of its entries, and its prefix is the longest common prefix of their IDs. Numbers
 //! have no padding.
 use super::{Batch, BatchFault, Device, Entry, Expansion, Stream};
-use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, FLEET_VARIABLES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX,
-};
+use crate::Rules;
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use alloy_primitives::{B256, Bytes};
+use pervade_rules::Limits;
 
 const VERSION: u8 = 1;
 const POSSIBLE_DUPLICATE: u8 = 1;
@@ -78,9 +77,18 @@ impl Batch {
     /// Returns an error unless `encoded` is the canonical encoding of a batch that respects the limits. The size of a
     /// payload is not checked, because it only causes the rejection of its entry.
     pub fn decode(encoded: &[u8]) -> Result<Self, BatchFault> {
+        Self::decode_with(encoded, &Rules::LATEST.limits)
+    }
+
+    /// Decodes a batch within the limits of a particular protocol version.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::decode`].
+    pub fn decode_with(encoded: &[u8], limits: &Limits) -> Result<Self, BatchFault> {
         let mut input = Reader(encoded);
-        let Header { stream, parent, groups } = input.header()?;
-        let entries = input.list(BATCH_MESSAGES_MAX, BatchFault::EntryCount, |input| input.entry(&groups))?;
+        let Header { stream, parent, groups } = input.header(limits)?;
+        let entries =
+            input.list(limits.batch_messages_max, BatchFault::EntryCount, |input| input.entry(&groups, limits))?;
         let batch = Self { stream, parent, entries };
         // This rejects padded numbers, unknown flags, trailing bytes and every other choice of groups.
         if batch.encode() == encoded { Ok(batch) } else { Err(BatchFault::NotCanonical) }
@@ -90,11 +98,11 @@ impl Batch {
     ///
     /// # Errors
     /// Returns the error of [`Self::decode`] if the encoding is invalid before its entries.
-    pub fn expansion(encoded: &[u8]) -> Result<Expansion, BatchFault> {
+    pub fn expansion(encoded: &[u8], limits: &Limits) -> Result<Expansion, BatchFault> {
         let mut input = Reader(encoded);
-        let longest = input.header()?.groups.iter().map(|group| group.prefix.len()).max().unwrap_or_default();
-        let entries = input.count()?.min(BATCH_MESSAGES_MAX);
-        Ok(Expansion { entries, prefix_bytes: longest.min(THING_ID_BYTES_MAX) })
+        let longest = input.header(limits)?.groups.iter().map(|group| group.prefix.len()).max().unwrap_or_default();
+        let entries = input.count()?.min(limits.batch_messages_max);
+        Ok(Expansion { entries, prefix_bytes: longest.min(limits.thing_id_bytes_max) })
     }
 }
 
@@ -221,16 +229,17 @@ impl<'a> Reader<'a> {
         (0..count).map(|_| item(self)).collect()
     }
 
-    fn header(&mut self) -> Result<Header<'a>, BatchFault> {
-        if self.0.len() > BATCH_BYTES_MAX {
+    fn header(&mut self, limits: &Limits) -> Result<Header<'a>, BatchFault> {
+        if self.0.len() > limits.batch_bytes_max {
             return Err(BatchFault::TooLarge);
         }
         if self.byte()? != VERSION {
             return Err(BatchFault::UnknownVersion);
         }
         let (parent, owner, is_quorum) = (self.array()?.into(), self.array()?.into(), self.byte()? != 0);
-        let gateways = self.list(REQUEST_GATEWAYS_MAX, BatchFault::GatewayCount, |input| Ok(input.array()?.into()))?;
-        let groups = self.list(BATCH_MESSAGES_MAX, BatchFault::EntryCount, Reader::group)?;
+        let gateways =
+            self.list(limits.request_gateways_max, BatchFault::GatewayCount, |input| Ok(input.array()?.into()))?;
+        let groups = self.list(limits.batch_messages_max, BatchFault::EntryCount, Reader::group)?;
         Ok(Header { stream: Stream { owner, gateways, is_quorum }, parent, groups })
     }
 
@@ -240,7 +249,7 @@ impl<'a> Reader<'a> {
         Ok(Group { fleet, mapping, base_ms, prefix })
     }
 
-    fn entry(&mut self, groups: &[Group<'_>]) -> Result<Entry, BatchFault> {
+    fn entry(&mut self, groups: &[Group<'_>], limits: &Limits) -> Result<Entry, BatchFault> {
         let group = groups.get(self.count()?).ok_or(BatchFault::Malformed)?;
         let flags = self.byte()?;
         let time_ms = group.base_ms.checked_add(self.number()?).ok_or(BatchFault::Malformed)?;
@@ -250,13 +259,13 @@ impl<'a> Reader<'a> {
             None => Device::Thing(self.array()?.into()),
             Some(fleet) => {
                 let id = text([group.prefix, self.bytes()?].concat())?;
-                if id.len() > THING_ID_BYTES_MAX {
+                if id.len() > limits.thing_id_bytes_max {
                     return Err(BatchFault::IdTooLong);
                 }
                 let value = |input: &mut Self| text(input.bytes()?.to_vec());
                 let enroll = match flags & ENROLL {
                     0 => Vec::new(),
-                    _ => self.list(FLEET_VARIABLES_MAX, BatchFault::ValueCount, value)?,
+                    _ => self.list(limits.fleet_variables_max, BatchFault::ValueCount, value)?,
                 };
                 Device::Instance { fleet, id, enroll }
             }

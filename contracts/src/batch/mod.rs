@@ -6,7 +6,7 @@ mod codec;
 #[cfg(test)]
 mod tests;
 
-use crate::limits::BATCH_MESSAGES_MAX;
+use crate::Rules;
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::SolValue;
@@ -17,7 +17,7 @@ pub use crate::IThings::BatchFault;
 /// `confirmations` argument of `ingest` concatenates them.
 pub const CONFIRMATION_BYTES: usize = 65;
 
-const _: () = assert!(BATCH_MESSAGES_MAX <= U256::BITS, "each entry needs a bit in a bitmap");
+const _: () = assert!(Rules::LATEST.limits.batch_messages_max <= U256::BITS, "each entry needs a bit in a bitmap");
 
 /// The unsigned messages of all things that have the same owner, gateways and minimum trust level.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -94,7 +94,7 @@ pub struct Batch {
     pub stream: Stream,
     /// The hash of the stream's previous batch, or zero for its first batch.
     pub parent: B256,
-    /// Between 1 and [`BATCH_MESSAGES_MAX`] messages.
+    /// Between 1 and `batch_messages_max` messages.
     pub entries: Vec<Entry>,
 }
 

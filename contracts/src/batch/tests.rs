@@ -1,5 +1,5 @@
 use super::*;
-use crate::limits::{BATCH_BYTES_MAX, FLEET_VARIABLES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX};
+use crate::Rules;
 use alloc::{format, vec};
 use alloy_primitives::hex;
 
@@ -94,11 +94,19 @@ fn enforces_each_limit_at_its_edge() {
         with(length - (with(length).encode().len() - length))
     };
     let cases: [(&dyn Fn(usize) -> Batch, _, _); 5] = [
-        (&entries, BATCH_MESSAGES_MAX, BatchFault::EntryCount),
-        (&gateways, REQUEST_GATEWAYS_MAX, BatchFault::GatewayCount),
-        (&bytes, BATCH_BYTES_MAX, BatchFault::TooLarge),
-        (&|length| one(instance(&"a".repeat(length), &[])), THING_ID_BYTES_MAX, BatchFault::IdTooLong),
-        (&|count| one(instance("a", &vec!["v"; count])), FLEET_VARIABLES_MAX, BatchFault::ValueCount),
+        (&entries, Rules::LATEST.limits.batch_messages_max, BatchFault::EntryCount),
+        (&gateways, Rules::LATEST.limits.request_gateways_max, BatchFault::GatewayCount),
+        (&bytes, Rules::LATEST.limits.batch_bytes_max, BatchFault::TooLarge),
+        (
+            &|length| one(instance(&"a".repeat(length), &[])),
+            Rules::LATEST.limits.thing_id_bytes_max,
+            BatchFault::IdTooLong,
+        ),
+        (
+            &|count| one(instance("a", &vec!["v"; count])),
+            Rules::LATEST.limits.fleet_variables_max,
+            BatchFault::ValueCount,
+        ),
     ];
     for (build, limit, expected) in cases {
         assert_eq!((fault(&build(limit)), fault(&build(limit + 1))), (None, Some(expected)));

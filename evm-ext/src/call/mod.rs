@@ -8,12 +8,14 @@ mod estimate;
 mod fees;
 mod handler;
 mod overrides;
+mod quick;
 mod request;
 mod result;
 mod runner;
 
 pub(crate) use handler::{CallHandler, halt_on_nonce_overflow};
 pub(crate) use overrides::apply_overrides;
+pub use quick::{QUICK_CALL_GAS_MAX, quick_call};
 pub use request::{AccountOverride, BlockOverrides, CallRequest, StateOverrides};
 pub(crate) use result::invalid_message;
 pub use result::{AccessListResult, CallOutcome, CallResult, halt_message, revert_reason};

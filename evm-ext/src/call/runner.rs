@@ -14,7 +14,7 @@ use crate::{
     state::{BlockState, StateError},
 };
 use alloy_primitives::{Address, TxKind, U256};
-use pervade_chainspec::params::SYSTEM_ACCOUNT;
+use pervade_chainspec::{BlockForks, params::SYSTEM_ACCOUNT};
 use pervade_storage::StateView;
 use revm::{
     ExecuteEvm, Inspector,
@@ -41,12 +41,22 @@ pub(crate) struct CallRunner<'a, I = ()> {
 impl<'a, I> CallRunner<'a, I> {
     /// Creates a runner with the environment's overrides applied.
     pub(crate) fn new(call_environment: &CallEnvironment<'a>, inspector: I) -> Result<Self, ExecutionError> {
+        let mut runner = Self::without_head_hash(call_environment, inspector)?;
+        runner.evm.ctx.chain.head_hash = Some(call_environment.header.hash_slow());
+        Ok(runner)
+    }
+
+    /// Like [`Self::new`], but does not hash the header. Such a runner must not run Pervade's precompiles.
+    pub(super) fn without_head_hash(
+        call_environment: &CallEnvironment<'a>,
+        inspector: I,
+    ) -> Result<Self, ExecutionError> {
         let CallEnvironment { spec, view, header, block_overrides, state_overrides, time_max, .. } = call_environment;
         let mut header = alloy_consensus::Header::clone(header);
         let merged = is_merged(spec, &header);
         header.number = block_overrides.number.map_or(header.number, |number| number.saturating_to());
         header.timestamp = block_overrides.time.unwrap_or(header.timestamp);
-        let forks = spec.forks_at(header.number, header.timestamp, merged);
+        let forks = spec.forks_of(&header, merged);
         let mut environment = environment(spec, &forks, &header);
         let (cfg, block) = (&mut environment.cfg, &mut environment.block);
         block.number = block_overrides.number.unwrap_or(block.number);
@@ -65,11 +75,10 @@ impl<'a, I> CallRunner<'a, I> {
         let mut state = BlockState::new(*view);
         // Overriding the timestamp with an earlier one does not deactivate precompiles.
         let latest = header.timestamp.max(call_environment.header.timestamp);
-        let forks = spec.forks_at(header.number, latest, merged);
+        let forks = BlockForks { timestamp: latest, ..forks };
         let mut precompiles = Precompiles::new(cfg.spec, PrecompileSet::active(spec, &forks, &mut state)?);
         apply_overrides(&mut state, &mut precompiles, state_overrides)?;
-        let mut control = Control::until(Instant::now().checked_add(*time_max).unwrap_or_else(Instant::now));
-        control.head_hash = Some(call_environment.header.hash_slow());
+        let control = Control::until(Instant::now().checked_add(*time_max).unwrap_or_else(Instant::now));
         let evm = build(state, environment, precompiles, inspector, control);
         let limit_ms = u64::try_from(time_max.as_millis()).unwrap_or(u64::MAX);
         let (has_system_account, has_free_gas) = (spec.pervade().is_some(), spec.has_free_gas());

@@ -6,10 +6,14 @@
 //!            but at least CANONICAL_WORK_PER_LOG_MIN
 //! ```
 use alloy_primitives::B256;
-use pervade_chainspec::params::{
-    CANONICAL_GAS_PER_PROGRAM_BYTE, CANONICAL_WORK_PER_GAS, CANONICAL_WORK_PER_LOG_MIN, CANONICAL_WORK_PER_OBSERVATION,
+use pervade_chainspec::{
+    Rules,
+    params::{
+        CANONICAL_GAS_PER_PROGRAM_BYTE, CANONICAL_WORK_PER_GAS, CANONICAL_WORK_PER_LOG_MIN,
+        CANONICAL_WORK_PER_OBSERVATION,
+    },
 };
-use pervade_semantics::{Error, Meter, limits::PROGRAM_BYTES_MAX};
+use pervade_semantics::{Error, Meter};
 use std::collections::BTreeSet;
 
 /// The decoding budget of one transaction.
@@ -30,7 +34,7 @@ pub(super) struct DecodeBudget {
 
 impl DecodeBudget {
     pub(super) fn new(gas_used: u64, items: usize) -> Self {
-        let largest = u64::try_from(PROGRAM_BYTES_MAX).unwrap_or(u64::MAX);
+        let largest = u64::try_from(Rules::LATEST.mapping.program_bytes_max).unwrap_or(u64::MAX);
         Self {
             left: gas_used.saturating_mul(CANONICAL_WORK_PER_GAS),
             items: u64::try_from(items).unwrap_or(u64::MAX),
@@ -117,8 +121,12 @@ mod tests {
     fn limits_mapping_bytes_and_charges_each_mapping_once() {
         let gas = 40_000;
         let mut budget = DecodeBudget::new(gas, 4);
-        assert_eq!(budget.load(B256::repeat_byte(1), PROGRAM_BYTES_MAX), Ok(()), "the largest mapping always fits");
-        assert_eq!(budget.load(B256::repeat_byte(1), PROGRAM_BYTES_MAX), Ok(()));
+        assert_eq!(
+            budget.load(B256::repeat_byte(1), Rules::LATEST.mapping.program_bytes_max),
+            Ok(()),
+            "the largest mapping always fits"
+        );
+        assert_eq!(budget.load(B256::repeat_byte(1), Rules::LATEST.mapping.program_bytes_max), Ok(()));
         let more = usize::try_from(gas / CANONICAL_GAS_PER_PROGRAM_BYTE).unwrap();
         assert_eq!(budget.load(B256::repeat_byte(2), more + 1), Err(Error::OutOfWork));
         assert_eq!(budget.load(B256::repeat_byte(3), more), Ok(()));

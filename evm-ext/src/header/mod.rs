@@ -33,7 +33,7 @@ pub fn validate_block(
     let header = block.header();
     let merged = is_merged_after(spec, parent_total_difficulty);
     rules::check_child(spec, parent, header, merged)?;
-    let forks = spec.forks_at(header.number, header.timestamp, merged);
+    let forks = spec.forks_of(header, merged);
     check_body(spec, block, &forks)?;
     if merged && !block.block.body.ommers.is_empty() {
         return invalid("ommers", "must be empty after the merge".into());

@@ -1,7 +1,7 @@
 //! Validates a header against its parent.
 use super::{difficulty::difficulty, invalid};
 use crate::BlockError;
-use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
+use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, EMPTY_ROOT_HASH, Header};
 use alloy_eips::eip4844::DATA_GAS_PER_BLOB;
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks};
 use alloy_primitives::{B64, B256, Bytes, keccak256};
@@ -24,7 +24,7 @@ const DAO_EXTRA_BLOCKS: u64 = 10;
 
 /// Checks a header against its parent. `merged` is whether post-merge rules apply to the block.
 pub(super) fn check_child(spec: &ChainSpec, parent: &Header, header: &Header, merged: bool) -> Result<(), BlockError> {
-    let forks = spec.forks_at(header.number, header.timestamp, merged);
+    let forks = spec.forks_of(header, merged);
     if parent.number.checked_add(1) != Some(header.number) {
         return invalid("number", format!("{} does not follow the parent's {}", header.number, parent.number));
     }
@@ -41,7 +41,7 @@ pub(super) fn check_child(spec: &ChainSpec, parent: &Header, header: &Header, me
         check_ethereum(parent, header, &forks)?;
     }
     if merged {
-        check_proof_of_stake(header)?;
+        check_proof_of_stake(spec, header)?;
     }
     check_fees(spec, parent, header, &forks)?;
     check_presence(header, &forks)
@@ -86,7 +86,7 @@ fn check_gas_limit(parent: &Header, header: &Header, forks: &BlockForks<'_>) -> 
 }
 
 /// Checks the rules in which Pervade differs from Ethereum: a block may have its parent's timestamp, and there is no
-/// randomness, beacon chain or blob gas. [`super::check_governed`] checks the gas limit and extra data.
+/// randomness, beacon chain or blob gas. [`super::check_governed`] checks the gas limit, extra data and nonce.
 fn check_pervade(parent: &Header, header: &Header) -> Result<(), BlockError> {
     if header.timestamp < parent.timestamp {
         return invalid("timestamp", format!("{} is before the parent's {}", header.timestamp, parent.timestamp));
@@ -100,15 +100,19 @@ fn check_pervade(parent: &Header, header: &Header) -> Result<(), BlockError> {
     if header.blob_gas_used.is_some_and(|gas| gas != 0) || header.excess_blob_gas.is_some_and(|gas| gas != 0) {
         return invalid("blobGasUsed", "must be zero: the chain has no blobs".into());
     }
+    // A withdrawal creates funds, and only a beacon chain could authorize it.
+    if header.withdrawals_root.is_some_and(|root| root != EMPTY_ROOT_HASH) {
+        return invalid("withdrawalsRoot", "must be the root of an empty list: there is no beacon chain".into());
+    }
     Ok(())
 }
 
-/// Checks the fields that are constant after the merge (EIP-3675).
-fn check_proof_of_stake(header: &Header) -> Result<(), BlockError> {
+/// Checks the fields that are constant after the merge (EIP-3675). Pervade uses the nonce for protocol versions.
+fn check_proof_of_stake(spec: &ChainSpec, header: &Header) -> Result<(), BlockError> {
     if !header.difficulty.is_zero() {
         return invalid("difficulty", format!("{}, must be zero after the merge", header.difficulty));
     }
-    if header.nonce != B64::ZERO {
+    if header.nonce != B64::ZERO && spec.pervade().is_none() {
         return invalid("nonce", format!("{}, must be zero after the merge", header.nonce));
     }
     if header.ommers_hash != EMPTY_OMMER_ROOT_HASH {

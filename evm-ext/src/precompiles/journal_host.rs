@@ -1,20 +1,19 @@
 //! [`JournalHost`]: the host for precompile calls inside a transaction. It charges gas, and a revert undoes its writes.
 use crate::{context::PervadeContext, state::StateError};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, Log, LogData, U256};
-use pervade_contracts::IPrecompile;
+use pervade_contracts::{GasPrices, IPrecompile};
 use pervade_precompiles::{PrecompileError, PrecompileHost, prices};
 use pervade_storage::StateReader;
 use revm::{
-    context_interface::{Cfg, ContextTr, JournalTr, context::SStoreResult},
+    context_interface::{ContextTr, JournalTr, context::SStoreResult},
     interpreter::Gas,
 };
-
-/// The base cost of a log, excluding topics and data (Yellow Paper, G_log).
-const LOG_GAS: u64 = 375;
 
 pub(super) struct JournalHost<'a, R: StateReader> {
     context: &'a mut PervadeContext<R>,
     gas: Gas,
+    /// The prices of the block's protocol version. The Ethereum fork has no effect on them.
+    prices: &'static GasPrices,
     /// Whether the transaction itself makes the call, so that no contract can revert it afterward.
     is_top_level: bool,
     /// The caller's meter, after the rest of the call has moved to another one.
@@ -23,7 +22,7 @@ pub(super) struct JournalHost<'a, R: StateReader> {
 
 impl<'a, R: StateReader> JournalHost<'a, R> {
     pub(super) fn new(context: &'a mut PervadeContext<R>, gas_limit: u64, is_top_level: bool) -> Self {
-        Self { context, gas: Gas::new(gas_limit), is_top_level, detached_from: None }
+        Self { prices: &context.chain.rules.gas, context, gas: Gas::new(gas_limit), is_top_level, detached_from: None }
     }
 
     /// Returns the meter that the caller pays for.
@@ -39,12 +38,7 @@ impl<'a, R: StateReader> JournalHost<'a, R> {
     }
 
     fn charge_account(&mut self, is_cold: bool) -> Result<(), PrecompileError> {
-        let params = self.context.cfg.gas_params();
-        let mut price = params.warm_storage_read_cost();
-        if is_cold {
-            price = price.saturating_add(params.cold_account_additional_cost());
-        }
-        self.charge(price)
+        self.charge(if is_cold { self.prices.cold_account } else { self.prices.warm_access })
     }
 }
 
@@ -82,33 +76,26 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         let journal = self.context.journal_mut();
         journal.load_account(account).map_err(PrecompileError::from)?;
         let loaded = journal.sload(account, slot).map_err(PrecompileError::from)?;
-        let params = self.context.cfg.gas_params();
-        let mut price = params.warm_storage_read_cost();
-        if loaded.is_cold {
-            price = price.saturating_add(params.cold_storage_additional_cost());
-        }
-        self.charge(price)?;
+        self.charge(if loaded.is_cold { self.prices.cold_slot } else { self.prices.warm_access })?;
         Ok(loaded.data)
     }
 
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError> {
         // EIP-2200: a write fails if no more than the call stipend is left.
-        if self.gas.remaining() <= self.context.cfg.gas_params().call_stipend() {
+        if self.gas.remaining() <= self.prices.slot_write_sentry {
             return Err(PrecompileError::OutOfGas);
         }
         let (stored, is_cold) = self.sstore(account, slot, value)?;
-        let params = self.context.cfg.gas_params();
-        let price = params.sstore_static_gas().saturating_add(params.sstore_dynamic_gas(true, &stored, is_cold));
-        let refund = params.sstore_refund(true, &stored);
-        self.charge(price)?;
-        self.gas.record_refund(refund);
+        self.charge(write_price(self.prices, &stored, is_cold))?;
+        self.gas.record_refund(write_refund(self.prices, &stored));
         Ok(())
     }
 
     fn log(&mut self, account: Address, topics: Vec<B256>, data: Bytes) -> Result<(), PrecompileError> {
-        let count = u8::try_from(topics.len()).map_err(|_| PrecompileError::OutOfGas)?;
+        let count = u64::try_from(topics.len()).map_err(|_| PrecompileError::OutOfGas)?;
         let size = u64::try_from(data.len()).map_err(|_| PrecompileError::OutOfGas)?;
-        let price = LOG_GAS.saturating_add(self.context.cfg.gas_params().log_cost(count, size));
+        let price = self.prices.log.saturating_add(count.saturating_mul(self.prices.log_topic));
+        let price = price.saturating_add(size.saturating_mul(self.prices.log_byte));
         self.charge(price)?;
         let data = LogData::new(topics, data).ok_or(PrecompileError::OutOfGas)?;
         self.context.journal_mut().log(Log { address: account, data });
@@ -136,9 +123,9 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         if wei.is_zero() {
             return Ok(());
         }
-        self.charge(prices::TRANSFER_GAS)?;
+        self.charge(self.prices.transfer)?;
         if is_empty {
-            self.charge(prices::NEW_ACCOUNT_GAS)?;
+            self.charge(self.prices.new_account)?;
         }
         match self.context.journal_mut().transfer(from, to, wei).map_err(PrecompileError::from)? {
             None => Ok(()),
@@ -147,15 +134,58 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
     }
 
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {
-        self.charge(prices::CONTENT_READ_GAS)?;
+        self.charge(self.prices.content_read)?;
         let content = self.context.journal_mut().db_mut().content(hash)?;
-        self.charge(prices::words(content.len()).saturating_mul(prices::CONTENT_READ_WORD_GAS))?;
+        self.charge(prices::words(content.len()).saturating_mul(self.prices.content_read_word))?;
         Ok(content)
     }
 
     fn keep_content(&mut self, content: Bytes) -> Result<B256, PrecompileError> {
-        let price = prices::CONTENT_WRITE_WORD_GAS.saturating_add(prices::KECCAK_WORD_GAS);
-        self.charge(prices::KECCAK_GAS.saturating_add(prices::words(content.len()).saturating_mul(price)))?;
+        let price = self.prices.content_write_word.saturating_add(self.prices.keccak_word);
+        self.charge(self.prices.keccak.saturating_add(prices::words(content.len()).saturating_mul(price)))?;
         Ok(self.context.journal_mut().db_mut().keep_content(content))
+    }
+}
+
+/// Returns the gas for writing a slot, by the net gas metering of EIP-2200 and EIP-2929.
+fn write_price(prices: &GasPrices, slot: &SStoreResult, is_cold: bool) -> u64 {
+    let is_first_change = slot.new_value != slot.present_value && slot.present_value == slot.original_value;
+    let price = if is_first_change { first_change_price(prices, slot) } else { prices.warm_access };
+    price.saturating_add(if is_cold { prices.cold_slot } else { 0 })
+}
+
+fn first_change_price(prices: &GasPrices, slot: &SStoreResult) -> u64 {
+    if slot.original_value.is_zero() { prices.slot_set } else { prices.slot_reset }
+}
+
+/// Returns the refund for writing a slot (EIP-3529). It is negative if the write undoes an earlier clearing.
+fn write_refund(prices: &GasPrices, slot: &SStoreResult) -> i64 {
+    if slot.new_value == slot.present_value {
+        return 0;
+    }
+    let signed = |applies: bool, gas: u64| if applies { i64::try_from(gas).unwrap_or(i64::MAX) } else { 0 };
+    let clearing = |value: U256| signed(value.is_zero() && !slot.original_value.is_zero(), prices.slot_clear_refund);
+    let overpaid = first_change_price(prices, slot).saturating_sub(prices.warm_access);
+    let restoring = signed(slot.new_value == slot.original_value, overpaid);
+    clearing(slot.new_value).saturating_sub(clearing(slot.present_value)).saturating_add(restoring)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_contracts::Rules;
+    use revm::{context_interface::cfg::GasParams, primitives::hardfork::SpecId};
+
+    #[test]
+    fn version_1_prices_a_write_like_sstore_in_osaka() {
+        let (prices, osaka) = (&Rules::V1.gas, GasParams::new_spec(SpecId::OSAKA));
+        for case in 0..54_u32 {
+            let [original_value, present_value, new_value] =
+                [case, case / 3, case / 9].map(|digit| U256::from(digit % 3));
+            let (slot, is_cold) = (SStoreResult { original_value, present_value, new_value }, case >= 27);
+            let expected = osaka.sstore_static_gas() + osaka.sstore_dynamic_gas(true, &slot, is_cold);
+            assert_eq!(write_price(prices, &slot, is_cold), expected, "{slot:?}");
+            assert_eq!(write_refund(prices, &slot), osaka.sstore_refund(true, &slot), "{slot:?}");
+        }
     }
 }

@@ -4,9 +4,10 @@ use crate::{
     context::PervadeContext,
     queries::governance::fork_time_in,
     state::{BlockState, StateError},
+    version::active_rules,
 };
 use alloy_primitives::{Address, Bytes};
-use pervade_chainspec::{BlockForks, ChainSpec, PervadeConfig};
+use pervade_chainspec::{BlockForks, ChainSpec, PervadeConfig, Rules};
 use pervade_contracts::SigningDomain;
 use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, PrecompileError};
 use pervade_storage::StateReader;
@@ -23,6 +24,7 @@ use std::{fmt, sync::Arc};
 pub struct PrecompileSet {
     /// The chain's configuration, or `None` if this is not a Pervade chain and the set is empty.
     chain: Option<Arc<PervadeConfig>>,
+    rules: &'static Rules,
     by_address: Vec<(Address, &'static dyn Precompile)>,
 }
 
@@ -32,7 +34,7 @@ impl PrecompileSet {
         chain: Arc<PervadeConfig>,
         precompiles: impl IntoIterator<Item = (Address, &'static dyn Precompile)>,
     ) -> Self {
-        Self { chain: Some(chain), by_address: precompiles.into_iter().collect() }
+        Self { chain: Some(chain), rules: Rules::V1, by_address: precompiles.into_iter().collect() }
     }
 
     /// Returns the precompiles that the genesis file or a governance vote has activated by this block. `state` is the
@@ -54,7 +56,7 @@ impl PrecompileSet {
                 by_address.push((address, precompile));
             }
         }
-        Ok(Self { chain: Some(chain), by_address })
+        Ok(Self { chain: Some(chain), rules: active_rules(spec, state, forks.number)?, by_address })
     }
 
     fn get(&self, address: Address) -> Option<(&PervadeConfig, &'static dyn Precompile)> {
@@ -113,6 +115,11 @@ impl Precompiles {
     /// Returns the chain's configuration, or `None` if this is not a Pervade chain.
     pub(crate) fn chain(&self) -> Option<Arc<PervadeConfig>> {
         self.own.chain.clone()
+    }
+
+    /// Returns the rules of the block's protocol version.
+    pub(crate) fn rules(&self) -> &'static Rules {
+        self.own.rules
     }
 
     /// Returns whether a Pervade precompile is active at this address.
@@ -241,6 +248,7 @@ fn precompile_call<'a, R: StateReader>(
 ) -> PrecompileCall<'a> {
     PrecompileCall {
         domain: SigningDomain { chain_id: context.cfg.chain_id, genesis_hash: context.chain.genesis_hash },
+        rules: context.chain.rules,
         head_hash: context.chain.head_hash,
         origin: context.tx.caller,
         block_number: context.block.number().saturating_to(),

@@ -1,7 +1,10 @@
 //! [`StateHost`]: the host for protocol steps between transactions and for queries outside of execution. It charges no
 //! gas and writes directly to the block's state.
 use super::state_error;
-use crate::state::{BlockState, StateError};
+use crate::{
+    state::{BlockState, StateError},
+    version::active_rules,
+};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_chainspec::ChainSpec;
 use pervade_contracts::IPrecompile;
@@ -61,6 +64,7 @@ pub(crate) fn protocol_step<R: StateReader, T>(
     let corrupt = |reason: String| StateError(StorageError::Corrupt { column: "slots", reason });
     let chain = spec.pervade().ok_or_else(|| corrupt("the chain has no precompiles".to_owned()))?;
     let call = PrecompileCall {
+        rules: active_rules(spec, state, block.number)?,
         domain: spec.signing_domain(),
         block_number: block.number,
         head_hash: block.hash,

@@ -146,7 +146,7 @@ pub(crate) fn fork_time_in<R: StateReader>(
     Ok(query(spec, state, number, |frame, number| fork_time(frame, address, number))?.flatten())
 }
 
-fn query<R: StateReader, T>(
+pub(super) fn query<R: StateReader, T>(
     spec: &ChainSpec,
     state: &mut BlockState<R>,
     number: u64,

@@ -3,6 +3,7 @@ mod database;
 pub mod governance;
 mod semantics;
 pub mod things;
+pub mod upgrades;
 
 pub use database::{database_entries, database_page};
 pub use semantics::{binding, mapping};

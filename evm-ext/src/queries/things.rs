@@ -5,7 +5,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
-use pervade_contracts::batch::Stream;
+use pervade_contracts::{IThings::triggerOfReturn, batch::Stream};
 use pervade_precompiles::{Frame, PrecompileError, things};
 use pervade_storage::{StateReader, StorageError};
 
@@ -76,6 +76,35 @@ pub fn thing_described_at(
     slot: U256,
 ) -> Result<Option<B256>, StorageError> {
     Ok(query(spec, state, StepBlock::at(number), |frame| things::described_at(frame, slot))?.flatten())
+}
+
+/// Returns a trigger, or `None` if there is none with this ID.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn trigger(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: U256,
+) -> Result<Option<triggerOfReturn>, StorageError> {
+    query(spec, state, StepBlock::at(number), |frame| things::trigger(frame, id))
+}
+
+/// Returns whether the condition that last fired a trigger still holds for a thing and subject.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn is_trigger_raised(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: U256,
+    thing: B256,
+    subject: B256,
+) -> Result<bool, StorageError> {
+    let read = |frame: &mut Frame<'_>| things::is_trigger_raised(frame, id, thing, subject);
+    Ok(query(spec, state, StepBlock::at(number), read)?.unwrap_or_default())
 }
 
 /// Returns a request, or `None` if there is none with this ID.

@@ -20,7 +20,7 @@ use alloy_eips::eip4895::Withdrawals;
 use alloy_evm::FromRecoveredTx;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::{ChainSpec, params::SYSTEM_ACCOUNT};
+use pervade_chainspec::{ChainSpec, HeaderVersions, params::SYSTEM_ACCOUNT};
 use pervade_precompiles::things::evaluation_gas;
 use pervade_storage::{Block, RecoveredBlock, StateView, Transaction};
 use revm::{
@@ -75,9 +75,11 @@ impl<'a> Simulator<'_, 'a> {
         let spec = self.environment.spec;
         let merged = is_merged_at(spec, &parent.0, &request.block_overrides);
         let mut header = self.header(&request.block_overrides, parent, merged);
-        if let Some(GovernedFields { gas_limit, extra_data, .. }) = governed(spec, &mut state, header.number)? {
+        if let Some(GovernedFields { version, gas_limit, extra_data, .. }) = governed(spec, &mut state, header.number)?
+        {
             header.gas_limit = request.block_overrides.gas_limit.unwrap_or(gas_limit);
             header.extra_data = extra_data;
+            header.nonce = HeaderVersions { version, announcement: None }.encode();
         }
         let control = Control::until(self.deadline);
         let logs = CallLogs::new(self.environment.trace_transfers);

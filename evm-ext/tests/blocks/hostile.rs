@@ -6,11 +6,8 @@ use crate::{
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, TxKind, U256, hex};
 use alloy_sol_types::{SolCall, SolEvent, SolValue, sol};
-use pervade_chainspec::{
-    PrecompileActivations,
-    params::{CALLBACK_GAS_MAX, SYSTEM_ACCOUNT},
-};
-use pervade_contracts::IThings;
+use pervade_chainspec::{PrecompileActivations, params::SYSTEM_ACCOUNT};
+use pervade_contracts::{IThings, Rules};
 use pervade_storage::{ExecutedBlock, StateReader};
 
 sol! {
@@ -82,7 +79,7 @@ fn hostile_action_does_not_affect_other_actions_or_block_limits() {
         let executed = block(&network, 1);
         assert_eq!(triggered(&executed), [(1, succeeds), (2, true)], "{behavior:?}");
         assert!(executed.receipts.iter().all(|receipt| receipt.success()), "{behavior:?}");
-        let max_gas = 21_000 + 2 * (u64::from(CALLBACK_GAS_MAX) + 524_000);
+        let max_gas = 21_000 + 2 * (u64::from(Rules::LATEST.limits.callback_gas_max) + 524_000);
         assert!(executed.block.header().gas_used <= max_gas, "{behavior:?}: {}", executed.block.header().gas_used);
         assert_eq!(slot(&network, harmless, CALLS), U256::ONE, "{behavior:?}");
         let calls = U256::from(u64::from(succeeds));

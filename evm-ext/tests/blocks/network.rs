@@ -3,7 +3,7 @@ use alloy_consensus::{SignableTransaction, TxEip1559, transaction::SignerRecover
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, ValidatorConfig};
+use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig};
 use pervade_evm_ext::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 use pervade_storage::{ExecutedBlock, HistoryMode, Storage, StorageOptions, Transaction};
 use std::{collections::VecDeque, sync::Arc, time::Duration};
@@ -66,7 +66,12 @@ impl Network {
         let head = self.storage.head();
         let mut queue = Queue::new(transactions);
         let timestamp = head.header().timestamp + seconds;
-        let attributes = ProposalAttributes { timestamp, proposer: PROPOSER, time_max: Duration::from_secs(60) };
+        let attributes = ProposalAttributes {
+            timestamp,
+            proposer: PROPOSER,
+            supported_version: ProtocolVersion::V1,
+            time_max: Duration::from_secs(60),
+        };
         let view = self.storage.latest_view();
         let proposal = propose_block(&self.spec, head.header(), head.hash, &view, &attributes, &mut queue).unwrap();
         (proposal, queue)
@@ -133,7 +138,7 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    fn new(transactions: impl IntoIterator<Item = Transaction>) -> Self {
+    pub(crate) fn new(transactions: impl IntoIterator<Item = Transaction>) -> Self {
         Self { waiting: transactions.into_iter().collect(), skipped: 0 }
     }
 }

@@ -127,7 +127,7 @@ fn every_header_field_is_checked() {
     let (proposal, _) = network.propose([transfer(0, 1)]);
     let good = proposal.executed.block.block.clone();
     check(&network, good.clone()).unwrap();
-    let broken: [(&str, Corruption); 19] = [
+    let broken: [(&str, Corruption); 20] = [
         ("number", |block| block.header.number += 1),
         ("timestamp", |block| block.header.timestamp -= 1),
         ("gasLimit", |block| block.header.gas_limit += 1),
@@ -147,6 +147,12 @@ fn every_header_field_is_checked() {
         ("logsBloom", |block| block.header.logs_bloom.0[0] ^= 1),
         ("transactionsRoot", |block| block.body.transactions.clear()),
         ("withdrawalsRoot", |block| block.body.withdrawals = None),
+        // The root is right, but the withdrawal would create funds.
+        ("withdrawalsRoot", |block| {
+            let withdrawals = vec![alloy_eips::eip4895::Withdrawal { amount: 1, ..Default::default() }];
+            block.header.withdrawals_root = Some(alloy_consensus::proofs::calculate_withdrawals_root(&withdrawals));
+            block.body.withdrawals = Some(withdrawals.into());
+        }),
     ];
     for (name, breaks) in broken {
         let mut block = good.clone();

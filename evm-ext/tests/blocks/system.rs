@@ -10,9 +10,12 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::{
     Activation,
-    params::{OPEN_BLOCK_INTERVAL, SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
+    params::{SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
 };
-use pervade_contracts::IThings::{self, Trigger, TriggerKind};
+use pervade_contracts::{
+    IThings::{self, Trigger, TriggerKind},
+    Rules,
+};
 use pervade_evm_ext::{BlockError, execute_block, recover_block, validate_block};
 use pervade_storage::{Block, ExecutedBlock, StateReader, Transaction};
 use std::sync::Arc;
@@ -192,10 +195,10 @@ fn transaction_larger_than_unreserved_gas_waits_for_open_block() {
         assert_eq!(proposal.executed.block.block.header.number, number);
         proposal.executed.block.senders.clone()
     };
-    for number in 2..OPEN_BLOCK_INTERVAL {
+    for number in 2..Rules::LATEST.limits.open_block_interval {
         assert_eq!(senders(number), [SYSTEM_ACCOUNT], "{number}");
     }
-    assert_eq!(senders(OPEN_BLOCK_INTERVAL), [alice().address(), SYSTEM_ACCOUNT]);
+    assert_eq!(senders(Rules::LATEST.limits.open_block_interval), [alice().address(), SYSTEM_ACCOUNT]);
 }
 
 #[test]

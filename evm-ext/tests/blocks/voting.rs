@@ -5,10 +5,13 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
     Activation, MemberConfig, PermissionRule, ValidatorConfig,
-    params::{GAS_LIMIT_MIN, GOVERNANCE_ADDRESS, TRANSACTION_GAS_MAX},
+    params::{GOVERNANCE_ADDRESS, TRANSACTION_GAS_MAX},
     validator_set_hash,
 };
-use pervade_contracts::IGovernance::{self, Action};
+use pervade_contracts::{
+    IGovernance::{self, Action},
+    Rules,
+};
 use pervade_evm_ext::{
     execute_block,
     governance::{chain_settings, permissions, transaction_gas_limit, validator_set},
@@ -79,22 +82,29 @@ fn header_commits_to_next_validator_set() {
 fn block_gas_limit_follows_vote() {
     let network = network(PermissionRule::Off);
     let name = B256::right_padding_from(b"gasLimit");
-    let arguments = (name, U256::from(GAS_LIMIT_MIN + 7)).abi_encode_params();
+    let arguments = (name, U256::from(Rules::LATEST.limits.gas_limit_min + 7)).abi_encode_params();
     let limits = [
         produce(&network, [propose(0, Action::SetParameter, arguments)]),
         produce(&network, []),
         produce(&network, []),
     ]
     .map(|executed| executed.block.block.header.gas_limit);
-    assert_eq!(limits, [GAS_LIMIT_MIN, GAS_LIMIT_MIN, GAS_LIMIT_MIN + 7]);
+    assert_eq!(
+        limits,
+        [
+            Rules::LATEST.limits.gas_limit_min,
+            Rules::LATEST.limits.gas_limit_min,
+            Rules::LATEST.limits.gas_limit_min + 7
+        ]
+    );
     let settings = chain_settings(&network.spec, network.storage.latest_view(), 4).unwrap().unwrap();
-    assert_eq!(settings.gas_limit, GAS_LIMIT_MIN + 7);
+    assert_eq!(settings.gas_limit, Rules::LATEST.limits.gas_limit_min + 7);
 }
 
 #[test]
 fn transaction_gas_limit_follows_vote() {
     let network = network(PermissionRule::Off);
-    let large = GAS_LIMIT_MIN - 1;
+    let large = Rules::LATEST.limits.gas_limit_min - 1;
     let transfer = |gas| transaction(&alice(), 0, TxKind::Call(PROPOSER), U256::ONE, gas, vec![]);
     let rejection = |gas| network.propose([transfer(gas)]).0.rejected.into_iter().map(|(_, reason)| reason).next();
     let mentions_cap = |rejection: Option<String>, cap: u64| rejection.unwrap().contains(&cap.to_string());

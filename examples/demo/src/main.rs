@@ -1,4 +1,4 @@
-//! Runs the paper's use cases on a local network and narrates them as they happen (`make demo`).
+//! Runs the paper's use cases and a cold-chain pilot on a local network and narrates them as they happen (`make demo`).
 //!
 //! ```text
 //!   terminal ◄── story ──► simulated devices ──► Mosquitto, RabbitMQ, HTTP, CoAP ──► gateways in four validators
@@ -7,6 +7,7 @@
 //!
 //! Each story checks its outcome, and the program fails if a check does not hold. The scenarios in
 //! [`pervade_tests::gateway`] test the same use cases more thoroughly.
+mod cold_chain;
 mod delivery;
 mod interactive;
 mod manufacturing;
@@ -24,7 +25,7 @@ use std::{
 };
 use story::Story;
 
-/// Run the paper's use cases on four validators with real brokers, and watch them in the explorer
+/// Run the paper's use cases and a cold-chain pilot on four validators with real brokers, and watch them in the explorer
 #[derive(Debug, Parser)]
 #[command(name = "demo")]
 struct Args {

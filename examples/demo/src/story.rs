@@ -1,5 +1,5 @@
-//! The list of stories. Each one demonstrates a use case from the paper.
-use crate::{delivery, manufacturing, network::DemoNetwork, shipping, tracking};
+//! The list of stories. Four of them demonstrate the use cases of the paper.
+use crate::{cold_chain, delivery, manufacturing, network::DemoNetwork, shipping, tracking};
 use std::time::Instant;
 
 /// A use case that the demo can run.
@@ -13,11 +13,14 @@ pub(crate) enum Story {
     Delivery,
     /// One contract monitors machines from three vendors and stops one that overheats
     Manufacturing,
+    /// A truck goes offline while it is warm, and its backlog still costs the carrier a penalty
+    ColdChain,
 }
 
 impl Story {
     /// All stories, in the default order.
-    pub(crate) const ALL: [Self; 4] = [Self::Shipping, Self::Tracking, Self::Delivery, Self::Manufacturing];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Shipping, Self::Tracking, Self::Delivery, Self::Manufacturing, Self::ColdChain];
 
     const fn title(self) -> &'static str {
         match self {
@@ -25,6 +28,7 @@ impl Story {
             Self::Tracking => "Asset tracking: an escrow pays when the goods arrive",
             Self::Delivery => "Delivery: a confirmation survives a network outage",
             Self::Manufacturing => "Manufacturing: one contract monitors machines from three vendors",
+            Self::ColdChain => "Cold chain: a truck goes offline while it is warm",
         }
     }
 
@@ -40,6 +44,7 @@ impl Story {
             Self::Tracking => tracking::run(network).await?,
             Self::Delivery => delivery::run(network).await?,
             Self::Manufacturing => manufacturing::run(network).await?,
+            Self::ColdChain => cold_chain::run(network).await?,
         }
         println!("  All checks passed in {:.1} s.", started.elapsed().as_secs_f64());
         Ok(())

@@ -1,5 +1,6 @@
 /** The internal calls of a transaction. They are displayed only if the node serves traces. */
 import { decodeCall } from "../chain";
+import { useIdentity } from "../directory";
 import { count, ether } from "../format";
 import { useQuery } from "../live";
 import { call, NodeError } from "../rpc";
@@ -36,11 +37,15 @@ export function InternalCalls({ transaction }: { transaction: Hex }) {
   );
 }
 
+function FunctionName({ frame: { to, input } }: { frame: CallFrame }) {
+  return <code>{decodeCall(to ?? null, input, useIdentity(to)?.contract?.abi)?.name ?? input.slice(0, 10)}</code>;
+}
+
 const CallTree = ({ calls }: { calls: CallFrame[] }) => (
   <ul class="tree">
     {calls.map((frame, index) => (
       <li key={index}>
-        <span class="muted">{frame.type.toLowerCase()}</span> {frame.to && <Account address={frame.to} />} <code>{decodeCall(frame.to ?? null, frame.input)?.name ?? frame.input.slice(0, 10)}</code>
+        <span class="muted">{frame.type.toLowerCase()}</span> {frame.to && <Account address={frame.to} />} <FunctionName frame={frame} />
         {frame.value && BigInt(frame.value) > 0n && ` with ${ether(frame.value)}`} <small>{count(frame.gasUsed)} gas</small>{" "}
         {frame.error && <Badge tone="bad">{frame.revertReason ?? frame.error}</Badge>}
         {frame.calls && <CallTree calls={frame.calls} />}

@@ -1,46 +1,49 @@
-/** A time series chart with drag-to-zoom. */
+/** A time series chart with limit lines, shaded excursions and drag-to-zoom. */
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { dateTime, toDisplayUnit, unitSymbol } from "../format";
-
-/** A data point: the time in Unix milliseconds, the value and the block number. */
-export type Point = [timeMs: number, value: number, block: number];
+import { dateTime, formatNumber, toDisplayUnit, unitSymbol } from "../format";
+import type { Limit, Series } from "../series";
 
 interface ChartProps {
-  points: Point[];
+  series: Series;
+  limits?: Limit[];
+  /** The periods in which a limit is exceeded, in Unix milliseconds. */
+  shaded: [number, number][];
   unit: string;
   /** The description of the chart for screen readers. */
   label: string;
-  /** Called with the times of the first and last point that the user selected, in Unix milliseconds. */
-  onRange: (first: number, last: number) => void;
+  /** Called with the range that the user selected, in Unix milliseconds. */
+  onRange: (from: number, to: number) => void;
 }
 
-const HEIGHT = 200;
+const HEIGHT = 260;
+/** The time that is displayed on either side of a single reading, in seconds. */
+const SINGLE_SECONDS = 300;
 
 const color = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-export function Chart({ points, unit, label, onRange }: ChartProps) {
+/** Returns the times, values, maxima and minima. A null breaks the line where readings are missing. */
+function columns({ series: { points, gapMs }, unit }: ChartProps): uPlot.AlignedData {
+  const rows = points.flatMap(({ timeMs, value, max, min }, index) => {
+    const row = [timeMs / 1000, ...[value, max, min].map((number) => toDisplayUnit(number, unit))];
+    const before = points[index - 1]?.timeMs ?? timeMs;
+    return timeMs - before > gapMs ? [[(before + timeMs) / 2000, null, null, null], row] : [row];
+  });
+  return [0, 1, 2, 3].map((column) => rows.map((row) => row[column])) as uPlot.AlignedData;
+}
+
+export function Chart(props: ChartProps) {
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
-  const currentPoints = useRef(points);
-  currentPoints.current = points;
-  const zoom = useRef(onRange);
-  zoom.current = onRange;
-  const data = (): uPlot.AlignedData => [points.map(([time]) => time / 1000), points.map(([, value]) => toDisplayUnit(value, unit))];
+  const current = useRef(props);
+  current.current = props;
 
   useEffect(() => {
     const host = container.current;
     if (!host) return;
     const draw = () => {
       plot.current?.destroy();
-      plot.current = new uPlot(options(host.clientWidth, unit, select), data(), host);
-    };
-    const select = (chart: uPlot) => {
-      const { left, width } = chart.select;
-      if (width < 4) return;
-      const [from, to] = [chart.posToVal(left, "x") * 1000, chart.posToVal(left + width, "x") * 1000];
-      const times = currentPoints.current.map(([time]) => time).filter((time) => time >= from && time <= to);
-      if (times.length > 1) zoom.current(Math.min(...times), Math.max(...times));
+      plot.current = new uPlot(options(host.clientWidth, () => current.current), columns(current.current), host);
     };
     draw();
     const sizes = new ResizeObserver(() => plot.current?.setSize({ width: host.clientWidth, height: HEIGHT }));
@@ -51,12 +54,18 @@ export function Chart({ points, unit, label, onRange }: ChartProps) {
       sizes.disconnect();
       scheme.removeEventListener("change", draw);
       plot.current?.destroy();
+      plot.current = undefined;
     };
-  }, [unit]);
+  }, [unitSymbol(props.unit)]);
 
-  useEffect(() => plot.current?.setData(data()), [points]);
+  useEffect(() => plot.current?.setData(columns(props)), [props.series, props.limits]);
 
-  return <div class="chart" ref={container} role="img" aria-label={label} />;
+  const limits = visibleLimits(props).map(({ value }) => formatNumber(value, props.unit));
+  return <div class="chart" ref={container} role="img" aria-label={`${props.label}${limits.length > 0 ? `. Limit: ${[...new Set(limits)].join(", ")}` : ""}`} />;
+}
+
+function visibleLimits({ limits = [], series: { points } }: ChartProps): Limit[] {
+  return limits.filter(({ fromMs, toMs }) => fromMs <= (points.at(-1)?.timeMs ?? 0) && toMs > (points[0]?.timeMs ?? 0));
 }
 
 const DIGITS = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 7 });
@@ -78,22 +87,58 @@ function timeLabels(ticks: number[], step: number): string[] {
   });
 }
 
-function options(width: number, unit: string, select: (chart: uPlot) => void): uPlot.Options {
+/** Shades the excursions, and draws each limit as a dashed line over its period. */
+function drawLimits(chart: uPlot, props: ChartProps): void {
+  const { ctx, bbox: { left, top, width, height } } = chart;
+  const x = (ms: number) => Math.min(left + width, Math.max(left, chart.valToPos(ms / 1000, "x", true)));
+  const [bad, pixel, labeled] = [color("--bad"), uPlot.pxRatio, new Set<number>()];
+  ctx.save();
+  [ctx.fillStyle, ctx.strokeStyle, ctx.globalAlpha] = [bad, bad, 0.13];
+  for (const [from, to] of props.shaded) ctx.fillRect(x(from) - pixel, top, x(to) - x(from) + 2 * pixel, height);
+  [ctx.globalAlpha, ctx.lineWidth, ctx.font, ctx.textAlign, ctx.textBaseline] = [1, 1.25 * pixel, `${12 * pixel}px system-ui, sans-serif`, "left", "bottom"];
+  ctx.setLineDash([6 * pixel, 4 * pixel]);
+  for (const { value, fromMs, toMs } of visibleLimits(props)) {
+    const y = chart.valToPos(toDisplayUnit(value, props.unit), "y", true);
+    ctx.beginPath();
+    ctx.moveTo(x(fromMs), y);
+    ctx.lineTo(x(toMs), y);
+    ctx.stroke();
+    if (!labeled.has(value)) ctx.fillText(`Limit ${formatNumber(value, props.unit)}`, left + 6 * pixel, y - 4 * pixel);
+    labeled.add(value);
+  }
+  ctx.restore();
+}
+
+function options(width: number, props: () => ChartProps): uPlot.Options {
   const [ink, line, accent] = [color("--muted"), color("--line"), color("--accent")];
-  const font = "12px system-ui, sans-serif";
-  const axis: uPlot.Axis = { stroke: ink, font, grid: { stroke: line, width: 1 }, ticks: { show: false } };
-  const symbol = unitSymbol(unit);
+  const axis: uPlot.Axis = { stroke: ink, font: "12px system-ui, sans-serif", grid: { stroke: line, width: 1 }, ticks: { show: false } };
+  const symbol = unitSymbol(props().unit);
   const format = (value: number | null) => (value === null ? "–" : `${DIGITS.format(value)} ${symbol}`);
+  const select = (chart: uPlot) => {
+    const { left, width: selected } = chart.select;
+    if (selected >= 4) props().onRange(chart.posToVal(left, "x") * 1000, chart.posToVal(left + selected, "x") * 1000);
+  };
+  const valueRange = (_: uPlot, min: number, max: number) => {
+    const limits = visibleLimits(props()).map(({ value }) => toDisplayUnit(value, props().unit));
+    return uPlot.rangeNum(Math.min(min, ...limits), Math.max(max, ...limits), 0.15, true);
+  };
+  // A reading between two gaps has no line, so it needs a point.
+  const isolated = ({ data: [, values = []] }: uPlot) => Array.from(values).flatMap((value, index) => (value != null && values[index - 1] == null && values[index + 1] == null ? [index] : []));
+  const extreme: uPlot.Series = { class: "extreme", stroke: `color-mix(in srgb, ${accent} 45%, transparent)`, points: { show: false } };
   return {
     width,
     height: HEIGHT,
     legend: { markers: { show: false } },
-    cursor: { y: false, points: { size: 7 } },
-    hooks: { setSelect: [select] },
-    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: 64, values: (_, ticks) => ticks.map(format) }],
+    cursor: { y: false, points: { size: 7 }, drag: { setScale: false } },
+    hooks: { setSelect: [select], drawAxes: [(chart) => drawLimits(chart, props())] },
+    scales: { x: { range: (_, min, max) => (max > min ? [min, max] : [min - SINGLE_SECONDS, max + SINGLE_SECONDS]) }, y: { range: valueRange } },
+    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: 60, values: (_, ticks) => ticks.map(format) }],
+    bands: [{ series: [2, 3], fill: `color-mix(in srgb, ${accent} 22%, transparent)` }],
     series: [
       { label: "Time", value: (_, seconds) => (seconds ? dateTime(seconds * 1000) : "–") },
-      { label: "Value", value: (_, value) => format(value), stroke: accent, width: 1.75, fill: `color-mix(in srgb, ${accent} 9%, transparent)`, points: { show: false } },
+      { label: "Value", value: (_, value) => format(value), stroke: accent, width: 1.75, points: { show: false, filter: isolated, size: 6, fill: accent } },
+      extreme,
+      { ...extreme },
     ],
   };
 }

@@ -1,7 +1,7 @@
 /** Layout components that all views share. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useReducer } from "preact/hooks";
-import { ago, dateTime, isDate } from "../format";
+import { ago, dateTime, isDate, shortDateTime, timeZone } from "../format";
 import type { QueryResult } from "../live";
 import { NodeError, UnreachableError } from "../rpc";
 
@@ -32,6 +32,13 @@ export function DetailList({ items }: { items: [string, ComponentChildren][] }) 
     </dl>
   );
 }
+
+/** An absolute time in the user's time zone. */
+export const Time = ({ ms }: { ms: number }) => (
+  <time dateTime={isDate(ms) ? new Date(ms).toISOString() : undefined} title={`${dateTime(ms)} (${timeZone})`}>
+    {shortDateTime(ms)}
+  </time>
+);
 
 /** A relative time that updates itself and has the absolute time as its tooltip. */
 export function RelativeTime({ ms }: { ms: number }) {

@@ -1,10 +1,181 @@
-/** A world map that needs no tile server. It draws bundled coastlines and borders, and zooms to fit its markers. */
-import { useId, useMemo } from "preact/hooks";
+/** A world map that needs no tile server. It draws bundled coastlines and borders, and can be panned and zoomed. */
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { feature } from "topojson-client";
 import type { GeometryCollection, Topology } from "topojson-specification";
+import type { Bounds } from "../catalog";
 import { count } from "../format";
 import { cached, useQuery } from "../live";
 import { go } from "../router";
+
+/** A point of the Mercator projection. Both coordinates are in degrees of longitude, and y grows to the south. */
+type Point = [x: number, y: number];
+
+/** A polyline with its bounding box (left, top, right, bottom). */
+interface Line {
+  points: Point[];
+  box: [number, number, number, number];
+}
+
+/** The center of a map and its scale in pixels per degree of longitude. */
+interface Camera {
+  x: number;
+  y: number;
+  scale: number;
+}
+
+/** The visible part of a map. */
+export interface Viewport {
+  width: number;
+  height: number;
+  bounds: Bounds;
+  /** Returns the pixel at which a position is drawn. */
+  pixel(position: { latitude: number; longitude: number }): Point;
+  /** Zooms in on an area, and returns false if that would change little. */
+  focus(area: Bounds): boolean;
+}
+
+/** The length of one degree of longitude at the equator, in meters. */
+const DEGREE_METERS = 111_320;
+const LATITUDE_MAX = 85;
+/** The largest scale at which coastlines are drawn. They are only accurate to about 500 meters. */
+const COAST_SCALE_MAX = 2_000;
+const SCALE_MAX = 400_000;
+/** The scale around a single position, which is small enough to include the neighboring countries. */
+const SINGLE_SCALE = 45;
+/** The distance in pixels from which a movement of the pointer pans the map instead of clicking. */
+const DRAG_MIN = 4;
+const RADIANS = Math.PI / 180;
+
+const clamp = (value: number, low: number, high: number): number => Math.min(high, Math.max(low, value));
+const project = (latitude: number): number => -Math.asinh(Math.tan(clamp(latitude, -LATITUDE_MAX, LATITUDE_MAX) * RADIANS)) / RADIANS;
+const unproject = (y: number): number => Math.atan(Math.sinh(-y * RADIANS)) / RADIANS;
+
+function toLine(positions: number[][]): Line {
+  const box: Line["box"] = [Infinity, Infinity, -Infinity, -Infinity];
+  let before = positions[0]?.[0] ?? 0;
+  const points = positions.map(([longitude = 0, latitude = 0]): Point => {
+    // Continue a line that crosses the date line, instead of drawing it across the map.
+    const [x, y] = [(before = longitude + 360 * Math.round((before - longitude) / 360)), project(latitude)];
+    [box[0], box[1], box[2], box[3]] = [Math.min(box[0], x), Math.min(box[1], y), Math.max(box[2], x), Math.max(box[3], y)];
+    return [x, y];
+  });
+  const turns = Math.round((box[0] + box[2]) / 720);
+  return turns === 0 ? { points, box } : { points: points.map(([x, y]) => [x - 360 * turns, y]), box: [box[0] - 360 * turns, box[1], box[2] - 360 * turns, box[3]] };
+}
+
+/** Loads the map data on first use. */
+const world = (): Promise<{ land: Line[]; borders: Line[] }> =>
+  cached("world", async () => {
+    const topology = (await (await fetch("world.json")).json()) as Topology<{ land: GeometryCollection }>;
+    const { scale, translate } = topology.transform as { scale: Point; translate: Point };
+    // TopoJSON arcs are delta-encoded in units of the scale.
+    const borders = topology.arcs.map((arc) => {
+      let [x, y] = [0, 0];
+      return toLine(arc.map(([right = 0, up = 0]) => [(x += right) * scale[0] + translate[0], (y += up) * scale[1] + translate[1]]));
+    });
+    const { features } = feature(topology, topology.objects.land);
+    const rings = features.flatMap(({ geometry }) => (geometry.type === "MultiPolygon" ? geometry.coordinates.flat() : geometry.type === "Polygon" ? geometry.coordinates : []));
+    return { land: rings.map(toLine), borders };
+  });
+
+function fit({ west, south, east, north }: Bounds, width: number, height: number): Camera {
+  const [top, bottom] = [project(north), project(south)];
+  const scale = Math.min((0.8 * width) / (east - west), (0.75 * height) / (bottom - top));
+  return { x: (west + east) / 2, y: (top + bottom) / 2, scale: Number.isFinite(scale) ? Math.min(scale, SCALE_MAX) : SINGLE_SCALE };
+}
+
+/** Returns an SVG path. It skips points that are too close to be visible, and simplifies what is far off the map. */
+function draw(lines: Line[], { x, y, scale }: Camera, width: number, height: number): string {
+  const [across, down] = [width / scale, height / scale];
+  let text = "";
+  for (const { points, box } of lines) {
+    if (box[0] > x + across || box[2] < x - across || box[1] > y + down || box[3] < y - down) continue;
+    let [left, top, command] = [Number.NaN, Number.NaN, "M"];
+    for (const point of points) {
+      const [right, bottom] = [width / 2 + clamp(point[0] - x, -across, across) * scale, height / 2 + clamp(point[1] - y, -down, down) * scale];
+      if (Math.abs(right - left) < 1 && Math.abs(bottom - top) < 1) continue;
+      text += `${command}${right.toFixed(1)} ${bottom.toFixed(1)}`;
+      [left, top, command] = [right, bottom, "L"];
+    }
+  }
+  return text;
+}
+
+/** Returns a scale bar of a round length. */
+function scaleBar({ y, scale }: Camera): { width: number; text: string } {
+  const pixelMeters = (DEGREE_METERS * Math.cos(unproject(y) * RADIANS)) / scale;
+  const power = 10 ** Math.floor(Math.log10(110 * pixelMeters));
+  const length = power * ([5, 2, 1].find((factor) => factor * power <= 110 * pixelMeters) ?? 1);
+  return { width: length / pixelMeters, text: length >= 1000 ? `${count(length / 1000)} km` : `${count(length)} m` };
+}
+
+/** A map that fits `extent` until the user moves it. `children` draws the markers. */
+export function BaseMap({ extent, label, children }: { extent: Bounds; label: string; children: (view: Viewport) => ComponentChildren }) {
+  const figure = useRef<HTMLElement>(null);
+  const [[width, height], setSize] = useState([0, 0]);
+  useLayoutEffect(() => {
+    const host = figure.current;
+    if (!host) return;
+    const sizes = new ResizeObserver(() => setSize([host.clientWidth, host.clientHeight]));
+    sizes.observe(host);
+    return () => sizes.disconnect();
+  }, []);
+  const [moved, setMoved] = useState<Camera>();
+  const [shift, setShift] = useState<Point>();
+  const pressed = useRef<Point>(undefined);
+  const camera = moved ?? fit(extent, width, height);
+  const { x, y, scale } = camera;
+  const move = (next: Camera) => setMoved({ x: clamp(next.x, -180, 180), y: clamp(next.y, -180, 180), scale: clamp(next.scale, width / 360, SCALE_MAX) });
+  const { value } = useQuery("world", world);
+  const hasCoasts = scale <= COAST_SCALE_MAX;
+  const [land, borders] = useMemo(() => (value && width && hasCoasts ? [value.land, value.borders].map((lines) => draw(lines, camera, width, height)) : []), [value, x, y, scale, width, height]);
+  const view: Viewport = {
+    width,
+    height,
+    bounds: { west: x - width / 2 / scale, east: x + width / 2 / scale, north: unproject(y - height / 2 / scale), south: unproject(y + height / 2 / scale) },
+    pixel: ({ latitude, longitude }) => [width / 2 + (longitude - x) * scale, height / 2 + (project(latitude) - y) * scale],
+    focus: (area) => {
+      const next = fit(area, width, height);
+      const helps = (area.east > area.west || area.north > area.south) && next.scale > 1.2 * scale;
+      if (helps) move(next);
+      return helps;
+    },
+  };
+  const release = () => {
+    if (shift) move({ x: x - shift[0] / scale, y: y - shift[1] / scale, scale });
+    pressed.current = undefined;
+    setShift(undefined);
+  };
+  const drag = (event: PointerEvent) => {
+    if (!pressed.current || !event.buttons) return;
+    const next: Point = [event.clientX - pressed.current[0], event.clientY - pressed.current[1]];
+    if (!shift && Math.hypot(...next) < DRAG_MIN) return;
+    (event.currentTarget as Element).setPointerCapture(event.pointerId);
+    setShift(next);
+  };
+  const bar = scaleBar(camera);
+  return (
+    <figure class="map" ref={figure}>
+      {width > 0 && (
+        <svg class={hasCoasts ? undefined : "inland"} role="img" aria-label={label} onPointerDown={(event) => (pressed.current = [event.clientX, event.clientY])} onPointerMove={drag} onPointerUp={release} onPointerCancel={release}>
+          <g transform={shift && `translate(${shift.join(" ")})`}>
+            <path class="land" d={land} />
+            <path class="border" d={borders} />
+            {children(view)}
+          </g>
+          <path class="scale" d={`M16 ${height - 22}v6h${bar.width}v-6`} />
+          <text x="16" y={height - 28}>{bar.text}</text>
+        </svg>
+      )}
+      <div class="zoom">
+        <button type="button" aria-label="Zoom in" onClick={() => move({ x, y, scale: scale * 2 })}>+</button>
+        <button type="button" aria-label="Zoom out" onClick={() => move({ x, y, scale: scale / 2 })}>−</button>
+        {moved && <button type="button" aria-label="Fit the map" onClick={() => setMoved(undefined)}>⌂</button>}
+      </div>
+    </figure>
+  );
+}
 
 export interface MapMarker {
   latitude: number;
@@ -14,145 +185,25 @@ export interface MapMarker {
   href: string;
 }
 
-type Point = [longitude: number, latitude: number];
-
-/** A polyline with its bounding box (west, south, east, north). */
-interface Line {
-  points: Point[];
-  box: [number, number, number, number];
-}
-
-interface World {
-  land: Line[];
-  borders: Line[];
-}
-
-const WIDTH = 720;
-const HEIGHT = 320;
-/** The length of one degree of latitude in meters. */
-const DEGREE_METERS = 111_320;
-/** The smallest span at which coastlines are drawn. They are only accurate to about 500 meters. */
-const COAST_DEGREES_MIN = 0.4;
-const SPAN_DEGREES_MIN = 0.002;
-/** The span around a single marker, which is wide enough to include the neighboring countries. */
-const SINGLE_MARKER_SPAN_DEGREES = 16;
-
-function withBounds(points: Point[]): Line {
-  const box: Line["box"] = [180, 90, -180, -90];
-  for (const [x, y] of points) {
-    box[0] = Math.min(box[0], x);
-    box[1] = Math.min(box[1], y);
-    box[2] = Math.max(box[2], x);
-    box[3] = Math.max(box[3], y);
-  }
-  return { points, box };
-}
-
-/** Loads the map data on first use. */
-const world = (): Promise<World> =>
-  cached("world", async () => {
-    const topology = (await (await fetch("world.json")).json()) as Topology<{ land: GeometryCollection }>;
-    const { scale, translate } = topology.transform as { scale: Point; translate: Point };
-    // TopoJSON arcs are delta-encoded in units of the scale.
-    const borders = topology.arcs.map((arc) => {
-      let [x, y] = [0, 0];
-      return withBounds(arc.map(([right = 0, up = 0]): Point => [(x += right) * scale[0] + translate[0], (y += up) * scale[1] + translate[1]]));
-    });
-    const { features } = feature(topology, topology.objects.land);
-    const rings = features.flatMap(({ geometry }) => (geometry.type === "MultiPolygon" ? geometry.coordinates.flat() : geometry.type === "Polygon" ? geometry.coordinates : []));
-    return { land: rings.map((ring) => withBounds(ring as Point[])), borders };
-  });
-
-/** Draws the markers on a map. If `joined` is set, a line connects them in order. */
-export function WorldMap({ markers, joined, label }: { markers: MapMarker[]; joined?: boolean; label: string }) {
-  const clip = useId();
-  const { value } = useQuery("world", world);
-  const view = fit(markers);
-  const { x, y, span } = view;
-  const showsCoasts = span >= COAST_DEGREES_MIN;
-  const [land, borders] = useMemo(() => (value && showsCoasts ? [paths(value.land, view), paths(value.borders, view)] : ["", ""]), [value, view.key]);
-  const scale = scaleBar(view);
+/** Draws positions in order, connected by a line. */
+export function RouteMap({ markers, label }: { markers: MapMarker[]; label: string }) {
+  const [latitudes, longitudes] = [markers.map(({ latitude }) => latitude), markers.map(({ longitude }) => longitude)];
+  const extent = { west: Math.min(...longitudes), east: Math.max(...longitudes), south: Math.min(...latitudes), north: Math.max(...latitudes) };
   return (
-    <figure class="map">
-      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={label}>
-        <clipPath id={clip}><rect width={WIDTH} height={HEIGHT} /></clipPath>
-        <g clip-path={`url(#${clip})`}>
-          {showsCoasts ? <><path class="land" d={land} /><path class="border" d={borders} /></> : <Grid />}
-          {joined && <path class="route" d={path(markers.map(({ longitude, latitude }) => [longitude, latitude]), view)} />}
-          {markers.map((marker, index) => (
-            <circle key={`${index} ${marker.title}`} class={index === markers.length - 1 ? "marker last" : "marker"} cx={x(marker.longitude)} cy={y(marker.latitude)} r={index === markers.length - 1 ? 7 : 3} onClick={() => go(marker.href)}>
-              <title>{marker.title}</title>
-            </circle>
-          ))}
-        </g>
-        <path class="scale" d={`M16 ${HEIGHT - 22}v6h${scale.width}v-6`} />
-        <text x="16" y={HEIGHT - 28}>{scale.text}</text>
-      </svg>
-    </figure>
+    <BaseMap extent={extent} label={label}>
+      {({ pixel }) => (
+        <>
+          <path class="route" d={`M${markers.map((marker) => pixel(marker).join(" ")).join("L")}`} />
+          {markers.map((marker, index) => {
+            const [[x, y], isLast] = [pixel(marker), index === markers.length - 1];
+            return (
+              <circle key={`${index} ${marker.title}`} class={isLast ? "marker last" : "marker"} cx={x} cy={y} r={isLast ? 7 : 3} onClick={() => go(marker.href)}>
+                <title>{marker.title}</title>
+              </circle>
+            );
+          })}
+        </>
+      )}
+    </BaseMap>
   );
-}
-
-function Grid() {
-  const step = WIDTH / 12;
-  const across = Array.from({ length: 13 }, (_, index) => `M${index * step} 0V${HEIGHT}`).join("");
-  const down = Array.from({ length: 7 }, (_, index) => `M0 ${index * step}H${WIDTH}`).join("");
-  return <path class="grid" d={`M0 0H${WIDTH}V${HEIGHT}H0z${across}${down}`} />;
-}
-
-interface Viewport {
-  x: (longitude: number) => number;
-  y: (latitude: number) => number;
-  /** The width in degrees of longitude. */
-  span: number;
-  latitude: number;
-  /** The bounding box (west, south, east, north). */
-  box: Line["box"];
-  key: string;
-}
-
-/** Returns an equirectangular viewport that contains all markers and is undistorted at its center. */
-function fit(markers: MapMarker[]): Viewport {
-  const latitudes = markers.map(({ latitude }) => latitude);
-  const longitudes = markers.map(({ longitude }) => longitude);
-  const center = (values: number[]) => (Math.min(...values) + Math.max(...values)) / 2;
-  const size = (values: number[]) => Math.max(...values) - Math.min(...values);
-  const [latitude, middle] = [center(latitudes), center(longitudes)];
-  const squeeze = Math.max(0.1, Math.cos((latitude * Math.PI) / 180));
-  const wanted = 1.5 * Math.max(size(longitudes), (size(latitudes) * WIDTH) / HEIGHT / squeeze);
-  const span = wanted > 0 ? Math.min(360, Math.max(wanted, SPAN_DEGREES_MIN)) : SINGLE_MARKER_SPAN_DEGREES;
-  const pixels = WIDTH / span;
-  const half = (span * squeeze * HEIGHT) / WIDTH / 2;
-  return {
-    x: (longitude) => WIDTH / 2 + (longitude - middle) * pixels,
-    y: (index) => HEIGHT / 2 - ((index - latitude) * pixels) / squeeze,
-    span,
-    latitude,
-    box: [middle - span / 2, latitude - half, middle + span / 2, latitude + half],
-    key: `${latitude} ${middle} ${span}`,
-  };
-}
-
-const paths = (lines: Line[], view: Viewport): string => lines.filter(({ box }) => overlap(box, view.box)).map(({ points }) => path(points, view)).join("");
-
-const overlap = (first: Line["box"], second: Line["box"]): boolean => first[0] <= second[2] && first[2] >= second[0] && first[1] <= second[3] && first[3] >= second[1];
-
-/** Returns the SVG path of a line, skipping points that are too close to the previous one to be visible. */
-function path(points: Point[], { x, y }: Viewport): string {
-  let text = "";
-  let [left, top] = [Number.NaN, Number.NaN];
-  for (const [longitude, latitude] of points) {
-    const [right, down] = [x(longitude), y(latitude)];
-    if (Math.abs(right - left) < 0.6 && Math.abs(down - top) < 0.6) continue;
-    text += `${text ? "L" : "M"}${right.toFixed(1)} ${down.toFixed(1)}`;
-    [left, top] = [right, down];
-  }
-  return text;
-}
-
-/** Returns a scale bar of a round length that is about one sixth of the map's width. */
-function scaleBar({ span, latitude }: Viewport): { width: number; text: string } {
-  const meters = span * DEGREE_METERS * Math.max(0.1, Math.cos((latitude * Math.PI) / 180));
-  const power = 10 ** Math.floor(Math.log10(meters / 6));
-  const length = power * ([5, 2, 1].find((factor) => factor * power <= meters / 6) ?? 1);
-  return { width: (length / meters) * WIDTH, text: length >= 1000 ? `${count(length / 1000)} km` : `${count(length)} m` };
 }

@@ -1,6 +1,8 @@
 /** Links to accounts, blocks, transactions, requests, triggers and things. */
 import { PRECOMPILES, accountOf, isSystem } from "../chain";
-import { count, shorten } from "../format";
+import { readDescription } from "../description";
+import { useIdentity } from "../directory";
+import { count, fleetName, shorten } from "../format";
 import { cached, useQuery } from "../live";
 import { call } from "../rpc";
 import { link } from "../router";
@@ -18,12 +20,19 @@ function Identicon({ address }: { address: string }) {
   );
 }
 
+/**
+ * A link to an account, under the name of its contract or member if it has one. Names are not unique, so the end of the
+ * address follows them.
+ */
 export function Account({ address, full }: { address: Hex; full?: boolean }) {
   const lower = address.toLowerCase();
-  const name = isSystem(address) ? "System" : PRECOMPILES[lower]?.name;
+  const { member, isActive, hasCode, contract } = useIdentity(address) ?? {};
+  const builtIn = isSystem(address) ? "System" : PRECOMPILES[lower]?.name;
+  const memberName = member && (isActive ? member.name : `formerly ${member.name}`);
+  const name = hasCode && (contract || member) ? [contract?.name, "contract", memberName && `of ${memberName}`].filter(Boolean).join(" ") : memberName;
   return (
-    <a class={name ? "account" : "account code"} href={link("account", lower)} title={address}>
-      {name ? name : <><Identicon address={lower} />{full ? address : shorten(lower)}</>}
+    <a class="account" href={link("account", lower)} title={address}>
+      {builtIn ?? <><Identicon address={lower} />{name ? <>{name} <small class="code">{full ? address : `…${lower.slice(-4)}`}</small></> : <span class="code">{full ? address : shorten(lower)}</span>}</>}
     </a>
   );
 }
@@ -42,15 +51,10 @@ export const TriggerNumber = ({ id }: { id: bigint | Hex }) => <a href={link("tr
 /** Returns the record of a thing, or `null` if it is not registered. The result is cached after the first lookup. */
 export const thing = (id: Hex): Promise<ThingRecord | null> => cached(`thing ${id}`, () => call("pervade_getThing", [id]));
 
-/** Returns the display name of a thing: the title of its description, or its ID. */
-export function titleOf(record: ThingRecord): string {
-  try {
-    const { title } = JSON.parse(record.description) as { title?: unknown };
-    if (typeof title === "string" && title.trim()) return title;
-  } catch {
-    // The chain accepts only valid JSON, but fall back to the ID anyway.
-  }
-  return record.id;
+/** Returns the display name of a thing or fleet: the title of its description, or its ID. */
+export function titleOf({ id, description }: ThingRecord): string {
+  const { title, isFleet } = readDescription(description);
+  return isFleet ? fleetName(title, id) : title.trim() || id;
 }
 
 /** The name of a thing, or its abbreviated hash while the name is unknown. */

@@ -2,14 +2,14 @@
 import { count, observed, propertyName, observedAt } from "../format";
 import { link } from "../router";
 import type { ObservationEntry, RetainedHistory } from "../types";
-import { RelativeTime } from "./layout";
+import { Time } from "./layout";
 import { Account, Source, Thing } from "./names";
 
 /** Shows the time of an observation, and marks a time that replaces the device's own and a possible duplicate. */
 export function ObservationTime({ entry }: { entry: ObservationEntry }) {
   return (
     <>
-      <RelativeTime ms={observedAt(entry)} />
+      <Time ms={observedAt(entry)} />
       {entry.observation.timeSource === "fallback" && <small title="The device's time is missing or implausible."> (arrival time)</small>}
       {entry.possibleDuplicate && <small title="After a fault, the gateway could not rule out that this message had already been published."> (possible duplicate)</small>}
     </>

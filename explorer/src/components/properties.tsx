@@ -10,7 +10,7 @@ export interface Property {
   unit: string;
 }
 
-const properties = (model: Hex): Promise<readonly Property[]> =>
+export const properties = (model: Hex): Promise<readonly Property[]> =>
   cached(`model ${model}`, () => readPrecompile<[string, readonly Property[]]>(SEMANTICS, "modelOf", [model]).then(([, found]) => found));
 
 const modelOfMapping = (mapping: Hex): Promise<Hex> => cached(`mapping ${mapping}`, () => readPrecompile<[Hex]>(SEMANTICS, "mappingOf", [mapping]).then(([model]) => model));

@@ -4,7 +4,7 @@ import { type LogQuery, newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { call } from "../rpc";
 import type { RequestRecord } from "../types";
-import { Empty, Panel, QueryView, Badge, type Tone, RelativeTime } from "./layout";
+import { Empty, Panel, QueryView, Badge, type Tone, Time } from "./layout";
 import { Account, RequestNumber, Thing } from "./names";
 
 const TONES: Record<string, Tone> = { fulfilled: "good", pending: "wait", queued: "wait", settled: "wait", parked: "bad", failed: "bad", expired: "bad" };
@@ -56,7 +56,7 @@ export function Requests({ title, query, limit = 8, things = false }: { title: s
                     {things && <> on <Thing id={request.thing} /></>} by <Account address={request.requester} />
                   </span>
                   <RequestStatus request={request} />
-                  <span class="timestamp"><RelativeTime ms={Number(request.created) * 1000} /></span>
+                  <span class="timestamp"><Time ms={Number(request.created) * 1000} /></span>
                 </li>
               ))}
             </ul>

@@ -5,7 +5,7 @@ import { useQuery } from "../live";
 import { link } from "../router";
 import type { Hex, ObservationEntry } from "../types";
 import { Panel } from "./layout";
-import { WorldMap } from "./map";
+import { RouteMap } from "./map";
 
 /** The maximum number of positions on the map. */
 const POSITIONS_MAX = 100;
@@ -16,7 +16,7 @@ export function Track({ source, latest }: { source: Hex; latest: ObservationEntr
 }
 
 function Positions({ source, property }: { source: Hex; property: Hex }) {
-  const { value } = useQuery(`positions ${source}`, () => newestObservations({ source, property, orderBy: "time" }, POSITIONS_MAX), true);
+  const { value } = useQuery(`positions ${source} ${property}`, () => newestObservations({ source, property, orderBy: "time" }, POSITIONS_MAX), true);
   if (!value || value.length === 0) return null;
   const markers = value.toReversed().map((entry) => ({
     ...position(entry.observation.value),
@@ -25,7 +25,7 @@ function Positions({ source, property }: { source: Hex; property: Hex }) {
   }));
   return (
     <Panel title="Location history">
-      <WorldMap markers={markers} joined label={`${plural(markers.length, "position")}, most recently at ${markers.at(-1)?.title}`} />
+      <RouteMap markers={markers} label={`${plural(markers.length, "position")}, most recently at ${markers.at(-1)?.title}`} />
     </Panel>
   );
 }

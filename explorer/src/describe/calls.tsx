@@ -1,14 +1,16 @@
 /** One-sentence descriptions of transactions. */
 import type { ComponentChildren } from "preact";
 import { type Decoded, GOVERNANCE, PRECOMPILES, decodeCall, isSystem } from "../chain";
+import { ABI_TABLE, useIdentity } from "../directory";
 import { REQUEST_FAILURES, dateTime, ether, plural } from "../format";
 import { Account, RequestNumber, Thing, TriggerNumber } from "../components/names";
 import type { Hex, Transaction } from "../types";
 import { proposal } from "./proposals";
+import { AbiFields } from "./values";
 
 /** The verb for each `IThings.Operation`. */
 const OPERATIONS = ["Reads", "Writes", "Invokes"];
-const GRANTS = ["read", "write", "invoke", "watch"];
+export const GRANTS = ["read", "write", "invoke", "watch"];
 
 /** Lists the operations in a grant's bit mask. */
 export const describeOperations = (operations: number): string =>
@@ -22,6 +24,8 @@ type CallDescriptions = Record<string, (args: Record<string, any>) => ComponentC
 
 const THINGS_CALLS: CallDescriptions = {
   register: ({ id }) => <>Registers the thing <q>{id}</q></>,
+  registerFleet: ({ id }) => <>Registers the fleet <q>{id}</q></>,
+  enroll: ({ fleet, instances }) => <>Enrolls {plural(instances.length, "device")} in <Thing id={fleet} /></>,
   update: ({ thing }) => <>Updates the description of <Thing id={thing} /></>,
   rotateKey: ({ thing }) => <>Rotates the key of <Thing id={thing} /></>,
   offerTransfer: ({ thing, to }) =>
@@ -61,7 +65,7 @@ const DATABASE_CALLS: CallDescriptions = {
   setEvents: () => <>Configures the events of a database</>,
   declare: () => <>Declares the columns of a table</>,
   add: () => <>Adds a row</>,
-  put: () => <>Writes a row</>,
+  put: ({ table, key }) => (table === ABI_TABLE ? <>Submits an ABI for <Account address={`0x${key.slice(26)}`} /></> : <>Writes a row</>),
   setField: () => <>Updates a field of a row</>,
   putMany: ({ keys }) => <>Writes {plural(keys.length, "row")}</>,
   remove: () => <>Removes a row</>,
@@ -131,11 +135,13 @@ function describeCall(to: Hex, { name, args }: Decoded): ComponentChildren {
 /** A one-sentence description of a transaction. */
 export function TransactionDescription({ transaction }: { transaction: Pick<Transaction, "from" | "to" | "input" | "value"> }) {
   const { from, to, input, value } = transaction;
+  const abi = useIdentity(to)?.contract?.abi;
   if (isSystem(from)) return describeSystemTransaction(transaction);
   if (!to) return <>Creates a contract</>;
   if (input === "0x") return <>Sends {ether(value)} to <Account address={to} /></>;
-  const decoded = decodeCall(to, input);
+  const decoded = decodeCall(to, input, abi);
   const amount = BigInt(value) > 0n && <>, with {ether(value)}</>;
+  if (decoded && abi) return <>Calls <code>{decoded.name}</code> on <Account address={to} />{Object.keys(decoded.args).length > 0 && <> (<AbiFields values={decoded.args} />)</>}{amount}</>;
   if (decoded) return <>{describeCall(to, decoded)}{amount}</>;
   return <>Calls <Account address={to} />{amount}</>;
 }

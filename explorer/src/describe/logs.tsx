@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { decodeErrorResult, hexToString } from "viem/utils";
 import { formatError } from "../../../sdk/javascript/src/error-format";
 import { PRECOMPILES, decodeLog } from "../chain";
+import { useIdentity } from "../directory";
 import { REQUEST_FAILURES, MESSAGE_REJECTIONS, count, ether, plural, shorten } from "../format";
 import { Account, RequestNumber, Source, Thing, TriggerNumber } from "../components/names";
 import { Reading } from "../components/properties";
@@ -10,6 +11,7 @@ import type { Hex, Log, Observation } from "../types";
 import { describeOperations, until } from "./calls";
 import { proposal } from "./proposals";
 import { describeFiring, suspensionReason } from "./triggers";
+import { AbiFields } from "./values";
 
 /** The description of a request's transition to each `IThings.Status`. */
 export const STATUSES = ["", "was created", "was queued", "was settled", "was fulfilled", "failed", "expired", "was canceled", "was parked because its callback failed"];
@@ -127,7 +129,9 @@ const TOKEN_EVENTS: Record<string, (args: Arguments) => ComponentChildren> = {
 };
 
 export function LogDescription({ log }: { log: Log }) {
-  const decoded = decodeLog(log);
+  const abi = useIdentity(log.address)?.contract?.abi;
+  const decoded = decodeLog(log, abi);
+  if (decoded && abi) return <><Account address={log.address} /> emitted <strong>{decoded.name}</strong>{Object.keys(decoded.args).length > 0 && <>: <AbiFields values={decoded.args} /></>}</>;
   const known = decoded && (PRECOMPILES[log.address.toLowerCase()] ? PRECOMPILE_EVENTS : TOKEN_EVENTS)[decoded.name];
   if (known) return known(decoded.args);
   return <><Account address={log.address} /> emitted a log{log.topics[0] && <> <span class="code">{shorten(log.topics[0])}</span></>}</>;

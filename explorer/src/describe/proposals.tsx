@@ -56,6 +56,12 @@ export function proposal(action: number, encodedArguments: Hex): ComponentChildr
         const [name] = decodeAbiParameters(parameters("string"), encodedArguments) as unknown as [string];
         return <>Expel member <q>{name}</q></>;
       }
+      case 7: {
+        const [version, time, readiness] = decodeAbiParameters(parameters("uint16", "uint64", "uint8"), encodedArguments) as unknown as [number, bigint, number];
+        return <>Upgrade to protocol version {version} on {dateTime(Number(time) * 1000)}, once {readiness === 0 ? "all validators are" : "more than two thirds of the voting power is"} ready</>;
+      }
+      case 8:
+        return <>Cancel the scheduled upgrade</>;
     }
   } catch {
     // The arguments are malformed, so the chain rejected the proposal as well.

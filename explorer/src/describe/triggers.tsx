@@ -9,6 +9,7 @@ export interface TriggerTerms {
   kind: number;
   thing: Hex;
   otherThing: Hex;
+  subject: Hex;
   model: Hex;
   property: Hex;
   comparison: number;
@@ -44,7 +45,7 @@ export interface Firing {
 export const STATUS = { active: 1, suspended: 2, ended: 3 } as const;
 
 const COMPARISONS = ["falls below", "falls to", "becomes", "is no longer", "rises to", "rises above"];
-const STATES = ["below", "at or below", "at", "other than", "at or above", "above"];
+export const STATES = ["below", "at or below", "at", "other than", "at or above", "above"];
 
 export const suspensionReason = (reason: number): string => (reason === 1 ? "insufficient funds" : "no grant to watch the thing");
 

@@ -6,8 +6,9 @@ import { count, dateTime, observed, position, observedAt } from "../format";
 import { uniqueBy, newestObservations } from "../queries";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
+import { Downloads } from "../components/action";
 import { Empty, Panel, ErrorMessage, QueryView, Badge } from "../components/layout";
-import { WorldMap } from "../components/map";
+import { RouteMap } from "../components/map";
 import { BlockNumber, Source, Thing, TransactionHash } from "../components/names";
 import { ObservationTime, ObservationValue, PrunedHistory, TrustLevel } from "../components/observations";
 import { link } from "../router";
@@ -80,10 +81,10 @@ function Timeline({ subject }: { subject: Hex }) {
               <PrunedHistory retained={retained} />
               {positions.length > 0 && (
                 <Panel title="Map">
-                  <WorldMap joined label={`${positions.length} positions`} markers={positions.map((entry) => ({ ...position(entry.observation.value), title: dateTime(observedAt(entry)), href: link("transaction", entry.transactionHash) }))} />
+                  <RouteMap label={`${positions.length} positions`} markers={positions.map((entry) => ({ ...position(entry.observation.value), title: dateTime(observedAt(entry)), href: link("transaction", entry.transactionHash) }))} />
                 </Panel>
               )}
-              <Panel title="Timeline">
+              <Panel title="Timeline" more={<Downloads name={`history ${subject.slice(2, 10)}`} filter={() => ({ subject })} />}>
                 <ol class="timeline">{all.map((step) => <StepRow key={`${step.first.transactionHash} ${step.first.source} ${step.first.log?.logIndex}`} step={step} chain={chain} />)}</ol>
                 <nav class="pages" aria-label="Pages">
                   {cursor && <button type="button" onClick={() => setCursor(undefined)}>First page</button>}

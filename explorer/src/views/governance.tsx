@@ -1,14 +1,15 @@
-/** The governance view: proposals, members, validators, gateways and parameters. */
-import { useState } from "preact/hooks";
-import { encodeFunctionData, stringToHex } from "viem/utils";
-import { GOVERNANCE, PRECOMPILES, readPrecompile } from "../chain";
-import { count, shorten, span } from "../format";
+/** The governance view: proposals, members, the protocol version, validators, gateways and parameters. */
+import { stringToHex } from "viem/utils";
+import { GOVERNANCE, readPrecompile } from "../chain";
+import type { Member } from "../directory";
+import { count, dateTime, shorten, span } from "../format";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
-import { Empty, Panel, ErrorMessage, QueryView, Badge, type Tone, RelativeTime } from "../components/layout";
-import { Account, TransactionHash } from "../components/names";
+import { useAction } from "../components/action";
+import { DetailList, Empty, Panel, QueryView, Badge, type Tone, Time } from "../components/layout";
+import { Account } from "../components/names";
 import type { Hex, Validator } from "../types";
-import { send, wallet } from "../wallet";
+import { connect } from "../wallet";
 import { peerId, permissionList, proposal } from "../describe/proposals";
 
 /** The number of proposals per call. */
@@ -24,7 +25,10 @@ export const Governance = () => (
   <>
     <h1>Governance</h1>
     <Proposals />
-    <Members />
+    <div class="columns">
+      <Members />
+      <Protocol />
+    </div>
     <div class="columns">
       <Validators />
       <Parameters />
@@ -67,7 +71,7 @@ function Proposal({ id, record: [proposer, action, encodedArguments, expiry, pow
     <li>
       <span>
         {count(id)}: {proposal(action, encodedArguments)}
-        <small> proposed by <MemberAccount address={proposer} />{status === OPEN && <>, voting ends <RelativeTime ms={Number(expiry) * 1000} /></>}</small>
+        <small> proposed by <Account address={proposer} />{status === OPEN && <>, voting ends <Time ms={Number(expiry) * 1000} /></>}</small>
       </span>
       <span>
         <Badge tone={tone}>{name}</Badge> <small>{count(powerFor)} for, {count(powerAgainst)} against</small>
@@ -77,42 +81,53 @@ function Proposal({ id, record: [proposer, action, encodedArguments, expiry, pow
   );
 }
 
-/** Buttons that vote through the browser's wallet. Only votes from validator accounts count. */
+/** Buttons that vote through the browser's wallet, which must hold a validator's account. */
 function Vote({ id }: { id: bigint }) {
-  const { status } = useLive();
-  const [sent, setSent] = useState<Hex>();
-  const [error, setError] = useState<Error>();
-  const provider = wallet();
-  if (!provider || !status) return <small>To vote, open this page in a browser with a wallet that holds a validator account.</small>;
-  const vote = (support: boolean) => {
-    const data = encodeFunctionData({ abi: PRECOMPILES[GOVERNANCE]?.abi ?? [], functionName: "vote", args: [id, support] });
-    send(provider, Number(status.chainId), GOVERNANCE, data).then(setSent, setError);
-  };
+  const { isRunning, run, outcome } = useAction();
+  const vote = (support: boolean) => run(async () => (await connect()).send(GOVERNANCE, "vote", [id, support]).then(() => "Your vote is recorded."));
   return (
-    <span class="choices">
-      <button type="button" onClick={() => vote(true)}>Vote for</button>
-      <button type="button" onClick={() => vote(false)}>Vote against</button>
-      {sent && <small>Sent: <TransactionHash hash={sent} /></small>}
-      {error && <ErrorMessage error={error} />}
-    </span>
+    <div class="actions">
+      <button type="button" disabled={isRunning} onClick={() => vote(true)}>Vote for</button>
+      <button type="button" disabled={isRunning} onClick={() => vote(false)}>Vote against</button>
+      {outcome}
+    </div>
   );
 }
 
-/** The result of `member`. */
-type Member = { id: number; name: string; admin: Hex; permissions: number; expelled: boolean; accounts: readonly Hex[]; nodes: readonly Hex[] };
+/** The protocol version, the scheduled upgrade, and the validators that are ready for it. */
+function Protocol() {
+  const { status } = useLive();
+  if (!status) return null;
+  const { protocol: { version, supported, scheduled }, validatorSet = [] } = status;
+  const wanted = scheduled?.version ?? version + 1;
+  const showsReadiness = !!scheduled || validatorSet.some(({ supportedVersion }) => supportedVersion >= wanted);
+  return (
+    <Panel title="Protocol">
+      <DetailList
+        items={[
+          ["Active version", String(version)],
+          ["This node supports", `version ${supported}`],
+          ["Scheduled upgrade", scheduled ? `Version ${scheduled.version} on ${dateTime(scheduled.time * 1000)}, once ${scheduled.readiness === "allValidators" ? "all validators are" : "more than two thirds of the voting power is"} ready` : "none"],
+          ["Ready", scheduled && `${count(scheduled.readyPower)} of ${count(scheduled.power)} voting power`],
+        ]}
+      />
+      {showsReadiness && (
+        <ul class="rows readiness">
+          {validatorSet.map(({ account, supportedVersion }) => (
+            <li key={account}>
+              <Account address={account} />
+              {supportedVersion >= wanted ? <Badge tone="good">ready for version {wanted}</Badge> : <Badge tone="wait">not ready: version {supportedVersion}</Badge>}
+            </li>
+          ))}
+        </ul>
+      )}
+    </Panel>
+  );
+}
 
 async function members(): Promise<Member[]> {
   const length = await readPrecompile<number>(GOVERNANCE, "memberCount");
   return Promise.all(Array.from({ length }, (_, index) => readPrecompile<Member>(GOVERNANCE, "member", [index + 1])));
-}
-
-/** An account, followed by the name of its member if it has one. */
-function MemberAccount({ address }: { address: Hex }) {
-  const { value } = useQuery(`member of ${address}`, async () => {
-    const [id, active] = await readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [address]);
-    return active ? (await readPrecompile<Member>(GOVERNANCE, "member", [id])).name : "";
-  });
-  return <><Account address={address} />{value && <small> {value}</small>}</>;
 }
 
 function Members() {
@@ -160,7 +175,7 @@ function Validators() {
                 <tbody>
                   {validators.map(({ account, power }) => (
                     <tr key={account}>
-                      <td><MemberAccount address={account} /></td>
+                      <td><Account address={account} /></td>
                       <td class="number">{count(Math.round(Number((1000n * BigInt(power)) / totalPower)) / 10)}%</td>
                     </tr>
                   ))}
@@ -168,7 +183,7 @@ function Validators() {
               </table>
             </Panel>
             <Panel title="Default gateways">
-              {gateways.length === 0 ? <Empty>None. Each thing must be assigned its own gateways.</Empty> : <ul class="plain">{gateways.map((gateway) => <li key={gateway}><MemberAccount address={gateway} /></li>)}</ul>}
+              {gateways.length === 0 ? <Empty>None. Each thing must be assigned its own gateways.</Empty> : <ul class="plain">{gateways.map((gateway) => <li key={gateway}><Account address={gateway} /></li>)}</ul>}
             </Panel>
           </div>
         );

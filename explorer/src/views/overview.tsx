@@ -1,18 +1,22 @@
-/** The overview: recent blocks, the latest observations, validators and gateways. */
+/** The overview: the state of all things, open alarms, recent blocks, the latest observations, validators and gateways. */
 import { useRef } from "preact/hooks";
 import { toHex } from "viem/utils";
+import { pageOf, useCatalog } from "../catalog";
 import { GOVERNANCE, readPrecompile } from "../chain";
 import { type BlockSummary, addressOfKey, summaries } from "../blocks";
 import { count, ether, localized, plural } from "../format";
 import { uniqueBy, newestObservations } from "../queries";
 import { head, useQuery, useLive } from "../live";
 import { call } from "../rpc";
+import { AlarmPanel } from "../components/alarms";
+import { StatusTiles } from "../components/thing-list";
 import { gasUsedPercent } from "../components/block-list";
 import { Account, RequestNumber } from "../components/names";
 import { Empty, Panel, QueryView, Badge, RelativeTime } from "../components/layout";
 import { ObservationList } from "../components/observations";
 import { go, link } from "../router";
 import type { Cluster, GatewayStatus, Hex, ObservationEntry, Validator } from "../types";
+import { Fleets } from "./things";
 
 /** The number of observations listed. Each source and property appears once, so busy sources do not hide quiet ones. */
 const OBSERVATIONS_LISTED = 10;
@@ -28,7 +32,9 @@ export function Overview() {
   const blocks = useRecentBlocks();
   return (
     <>
-      <h1 class="visually-hidden">Overview</h1>
+      <h1>Overview</h1>
+      <Operations />
+      <h2 class="section">Network</h2>
       <Statistics blocks={blocks} />
       <Panel title="Blocks" more={<a href="#/chain">All blocks</a>}>
         {blocks.length > 0 ? <GasChart blocks={blocks} /> : <Empty>No blocks yet.</Empty>}
@@ -40,6 +46,18 @@ export function Overview() {
           <Gateways />
         </div>
       </div>
+    </>
+  );
+}
+
+function Operations() {
+  const { value } = useCatalog("pervade_getCatalog", pageOf(0, 0));
+  if (!value?.counts.things) return null;
+  return (
+    <>
+      <StatusTiles counts={value.counts} onFocus={(focus) => go(focus === "things" ? link("things") : link("things", "", focus))} />
+      <AlarmPanel title="Open alarms" selection={{ open: true }} />
+      <Fleets />
     </>
   );
 }

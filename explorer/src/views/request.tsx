@@ -3,11 +3,11 @@ import { decodeAbiParameters, encodeFunctionData, hexToString, keccak256, toHex 
 import type { ComponentChildren } from "preact";
 import { type Binding, type SignedResponse, signersOf, decodeGossipedResponses } from "../responses";
 import { THINGS, readPrecompile, decodeCall, decodeLog, topic } from "../chain";
-import { REQUEST_FAILURES, count, dateTime, ether, plural, shorten, time } from "../format";
+import { REQUEST_FAILURES, count, dateTime, ether, plural, shorten } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { call, NodeError } from "../rpc";
-import { Empty, DetailList, Panel, QueryView, RelativeTime } from "../components/layout";
+import { Empty, DetailList, Panel, QueryView, RelativeTime, Time } from "../components/layout";
 import { Account, Thing, TransactionHash } from "../components/names";
 import { STATUS_LABELS, RequestOperation, RequestStatus, Requests } from "../components/requests";
 import { Reading } from "../components/properties";
@@ -160,13 +160,13 @@ function TimelineItem({ step: { log, transaction, receipt, signers }, request }:
   if (status === 3 && signers.length > 0) {
     details.push(<>{request.aggregation === "gateway" ? "signed by" : `${plural(signers.length, "gateway")} of ${request.gateways.length} agreed:`} {signers.map(({ signer }, index) => <span key={signer}>{index > 0 && ", "}<Account address={signer} /></span>)}</>);
     const times = signers.map(({ observedAtMs }) => observedAtMs);
-    details.push(<>observed at {time(Math.min(...times))}</>);
+    details.push(<>observed at {dateTime(Math.min(...times))}</>);
   }
   if (decoded?.args.code > 0) details.push(REQUEST_FAILURES[decoded?.args.code] ?? `code ${decoded?.args.code}`);
   return (
     <li class={[5, 6, 8].includes(status) ? "bad" : ""}>
       <strong>{title ?? STATUSES[status]}</strong>
-      <span class="timestamp"><RelativeTime ms={timeMs} /></span>
+      <span class="timestamp"><Time ms={timeMs} /></span>
       <p>
         {details.map((part, index) => <span key={index}>{part}, </span>)}
         {count(receipt.gasUsed)} gas, <TransactionHash hash={transaction.hash} />

@@ -1,10 +1,16 @@
-/** The search field, which accepts a block number, an address, a hash or a thing ID. */
+/** The search field, which accepts a block number, an address, a hash, or the name or ID of a thing. */
 import { keccak256, stringToHex } from "viem/utils";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { pageOf, queryCatalog } from "../catalog";
 import { head } from "../live";
 import { call } from "../rpc";
 import { go, link } from "../router";
 import type { Hex, ObservationPage } from "../types";
+
+/** The number of characters that always fit in the node's limit for a search string. */
+const TEXT_LENGTH_MAX = 64;
+/** The number of partial matches among which an exact one is sought. */
+const MATCHES_MAX = 20;
 
 /** Returns the link to the view that matches the search text, or `undefined` if nothing matches. */
 export async function find(text: string): Promise<string | undefined> {
@@ -15,15 +21,16 @@ export async function find(text: string): Promise<string | undefined> {
   if (/^0x[0-9a-f]{40}$/i.test(term)) return link("account", term.toLowerCase());
   if (/^0x[0-9a-f]{64}$/i.test(term)) return byHash(term.toLowerCase() as Hex);
   if (!term) return undefined;
-  // An unknown or ambiguous ID is an error, and then falls through to the list of all matches.
-  const thing = await call<Hex>("pervade_resolveThing", [term]).catch(() => undefined);
-  if (thing) return link("thing", thing);
+  const query = { text: term.slice(0, TEXT_LENGTH_MAX), ...pageOf(0, MATCHES_MAX) };
+  const [{ things }, { fleets }] = await Promise.all([queryCatalog("pervade_getCatalog", query), queryCatalog("pervade_getFleets", query)]);
+  const matches = [...things, ...fleets];
+  const [exact, ambiguous] = matches.filter(({ id, title }) => id === term || title?.toLowerCase() === term.toLowerCase());
+  if (exact && !ambiguous) return link("thing", exact.thing);
   const asset = keccak256(stringToHex(term));
   const subject = await call<ObservationPage>("pervade_getAssetHistory", [asset, { fromBlock: "earliest", limit: "0x1" }]);
   if (subject.observations.length > 0) return link("history", asset);
-  const { things } = await call<{ things: { thing: Hex }[] }>("pervade_getThings", [{ text: term, limit: "0x2" }]);
-  if (things.length === 0) return undefined;
-  return things[0] && things.length === 1 ? link("thing", things[0].thing) : link("things", term);
+  if (!matches[0]) return undefined;
+  return matches.length === 1 ? link("thing", matches[0].thing) : things.length > 0 ? link("things", query.text) : link("things");
 }
 
 async function byHash(hash: Hex): Promise<string | undefined> {

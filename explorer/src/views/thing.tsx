@@ -1,26 +1,36 @@
-/** The thing view: latest values, readings, positions, requests, triggers and grants. */
+/** The views of a thing and of a fleet. */
+import { useCatalog } from "../catalog";
 import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
 import { type Affordance, readDescription } from "../description";
-import { MESSAGE_REJECTIONS, plural } from "../format";
+import { MESSAGE_REJECTIONS, count, plural } from "../format";
 import { newestLogs, newestObservations } from "../queries";
-import { useQuery } from "../live";
+import { type QueryResult, useQuery } from "../live";
 import { call } from "../rpc";
-import { Empty, ErrorMessage, DetailList, Panel, QueryView, Badge } from "../components/layout";
-import { Account, BlockNumber, TransactionHash } from "../components/names";
+import { AlarmPanel } from "../components/alarms";
+import { Grants } from "../components/grants";
+import { Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
+import { Account, BlockNumber, Thing, TransactionHash, titleOf } from "../components/names";
 import { Readings } from "../components/readings";
 import { Requests } from "../components/requests";
 import { ObservationList, ObservationTime, ObservationValue } from "../components/observations";
+import { AlarmCount, StatusBadge, ThingList } from "../components/thing-list";
 import { Track } from "../components/track";
+import { Waiting } from "../components/waiting";
 import { link } from "../router";
 import type { Hex, Log, ObservationEntry, ObservationPage, ThingRecord } from "../types";
-import { describeOperations, until } from "../describe/calls";
 import type { Trigger } from "../describe/triggers";
 import { TriggerRows } from "./trigger";
+
+/** The number of the newest triggers that are displayed. */
+const TRIGGERS_MAX = 32;
+/** The refresh interval of the latest values. The node indexes them after their block, which may have no successor. */
+const VALUES_REFRESH_MS = 2_000;
+const TRUST_LEVELS = { none: "", gateway: "attested by one gateway", quorum: "attested by a quorum of gateways", device: "signed by the device" };
 
 export function ThingView({ id }: { id: Hex }) {
   const query = useQuery(`thing ${id}`, () => call<ThingRecord | null>("pervade_getThing", [id]), true);
   if (query.value === null) return <NotFound id={id} />;
-  return <QueryView query={query}>{(thing) => <ThingDetails thing={thing} />}</QueryView>;
+  return <QueryView query={query}>{(thing) => (readDescription(thing.description).isFleet ? <FleetDetails fleet={thing} /> : <ThingDetails thing={thing} />)}</QueryView>;
 }
 
 function NotFound({ id }: { id: Hex }) {
@@ -36,46 +46,84 @@ function NotFound({ id }: { id: Hex }) {
   );
 }
 
+function FleetDetails({ fleet }: { fleet: ThingRecord }) {
+  const { value: quota } = useQuery(`quota of ${fleet.thing}`, () => readPrecompile<[number, string]>(THINGS, "enrollmentQuotaOf", [fleet.thing]), true);
+  const triggers = useTriggers(fleet);
+  return (
+    <>
+      <header class="title">
+        <h1>{titleOf(fleet)}</h1>
+        <p class="muted">Owned by <Account address={fleet.owner} /></p>
+      </header>
+      <Waiting fleet={fleet.thing} />
+      <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />
+      <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />
+      <div class="columns">
+        <div>
+          <Triggers query={triggers} />
+          <Grants record={fleet} />
+        </div>
+        <Details thing={fleet} enrollment={quota && (quota[0] > 0 ? `Gateways may enroll ${plural(quota[0], "more device")}` : "New devices wait for approval")} />
+      </div>
+    </>
+  );
+}
+
 function ThingDetails({ thing }: { thing: ThingRecord }) {
-  const query = useQuery(`latest values of ${thing.thing}`, () => call<ObservationPage>("pervade_getLatestValues", [{ source: thing.thing, limit: "0x40" }]), true);
-  const { title, text, manufacturer, affordances } = readDescription(thing.description);
+  const query = useQuery(`latest values of ${thing.thing}`, () => call<ObservationPage>("pervade_getLatestValues", [{ source: thing.thing, limit: "0x40" }]), true, VALUES_REFRESH_MS);
+  const listed = useCatalog("pervade_getCatalog", { thing: thing.thing }).value?.things[0];
+  const triggers = useTriggers(thing);
+  const { text } = readDescription(thing.description);
   const latest = query.value?.observations ?? [];
   return (
     <>
-      <h1>{title || thing.id}</h1>
+      <header class="title">
+        <h1>{titleOf(thing)}</h1>
+        {listed && <p class="status"><StatusBadge status={listed.status} /> <AlarmCount alarms={listed.openAlarms} /></p>}
+        <p class="muted">{thing.fleet ? <><Thing id={thing.fleet} /> of</> : "Owned by"} <Account address={thing.owner} /></p>
+      </header>
       {text && <p class="lead">{text}</p>}
-      {query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : <LatestValues entries={latest} thing={thing} />}
-      <Readings source={thing.thing} latest={latest} />
+      {query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : query.value ? <LatestValues entries={latest} thing={thing} /> : <div class="loading" />}
+      <Readings source={thing.thing} name={titleOf(thing)} latest={latest} triggers={triggers.value?.map(({ trigger }) => trigger) ?? []} />
+      <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />
       <Track latest={latest} source={thing.thing} />
       <div class="columns">
         <div>
+          <Triggers query={triggers} />
+          <Grants record={thing} />
           <Requests title="Requests" query={{ address: THINGS, topics: [topic(THINGS, "Requested"), null, thing.thing] }} />
-          <Triggers thing={thing.thing} />
           <RejectedMessages thing={thing.thing} />
         </div>
         <div>
-          <Panel title="Details">
-            <DetailList
-              items={[
-                ["ID", <span class="code">{thing.id}</span>],
-                ["Manufacturer", manufacturer],
-                ["Owner", <Account address={thing.owner} />],
-                ["Gateways", thing.gateways.length > 0 ? thing.gateways.map((gateway) => <><Account key={gateway} address={gateway} /> </>) : "none, so it cannot receive requests"],
-                ["Key type", thing.keyType],
-                ["Registered", Number(thing.generation) > 1 && `${plural(Number(thing.generation), "time")}`],
-              ]}
-            />
-            <Affordances all={affordances} />
-            <details>
-              <summary>Thing Description</summary>
-              <pre>{pretty(thing.description)}</pre>
-            </details>
-          </Panel>
-          <Grants thing={thing.thing} />
+          <Details thing={thing} />
           <OtherSources thing={thing.thing} />
         </div>
       </div>
     </>
+  );
+}
+
+function Details({ thing, enrollment }: { thing: ThingRecord; enrollment?: string }) {
+  const { manufacturer, affordances, isFleet } = readDescription(thing.description);
+  return (
+    <Panel title="Details" more={!isFleet && <a href={link("history", thing.thing)}>Verified history</a>}>
+      <DetailList
+        items={[
+          ["ID", <span class="code">{thing.id}</span>],
+          ["Manufacturer", manufacturer],
+          ["Enrollment", enrollment],
+          ["Gateways", thing.gateways.length > 0 ? thing.gateways.map((gateway) => <><Account key={gateway} address={gateway} /> </>) : "none, so it cannot receive requests"],
+          ["Key", !isFleet && (thing.keyType === "none" ? "none, so it does not sign its messages" : thing.keyType)],
+          ["Minimum trust", TRUST_LEVELS[thing.trustLevel]],
+          ["Generation", Number(thing.generation) > 1 && count(thing.generation)],
+        ]}
+      />
+      <Affordances all={affordances} />
+      <details>
+        <summary>{isFleet ? "Thing Model" : "Thing Description"}</summary>
+        <pre tabIndex={0}>{pretty(thing.description)}</pre>
+      </details>
+    </Panel>
   );
 }
 
@@ -129,56 +177,28 @@ function Affordances({ all }: { all: Affordance[] }) {
   );
 }
 
-function Grants({ thing }: { thing: Hex }) {
-  const query = useQuery(
-    `grants ${thing}`,
-    async () => {
-      const { logs } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "Granted"), thing] }, 64);
-      const consumers = new Set(logs.map((log) => (decodeLog(log)?.args as { consumer: Hex }).consumer));
-      // The logs name the consumers, but only the state shows whether a transfer or a new registration ended their grants.
-      const grants = await Promise.all([...consumers].map(async (consumer) => {
-        const [operations, expiry] = await readPrecompile<[number, bigint]>(THINGS, "grantOf", [thing, consumer]);
-        return { consumer, operations, expiry };
-      }));
-      return grants.filter(({ operations }) => operations > 0);
-    },
-    true,
-  );
-  return (
-    <Panel title="Grants">
-      <QueryView query={query}>
-        {(grants) => (
-          <ul class="plain">
-            <li>The owner has full access.</li>
-            {grants.map(({ consumer, operations, expiry }) => (
-              <li key={consumer}>
-                <Account address={consumer} /> may {describeOperations(operations)} {until(expiry)}
-                {expiry * 1000n < BigInt(Date.now()) && <Badge tone="wait">expired</Badge>}
-              </li>
-            ))}
-          </ul>
-        )}
-      </QueryView>
-    </Panel>
-  );
-}
+type TriggerQuery = QueryResult<{ id: bigint; trigger: Trigger }[]>;
 
-function Triggers({ thing }: { thing: Hex }) {
-  const query = useQuery(
+/** Returns the triggers on a thing and on its fleet. */
+function useTriggers({ thing, fleet }: ThingRecord): TriggerQuery {
+  return useQuery(
     `triggers ${thing}`,
     async () => {
-      const { logs } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "TriggerCreated"), null, thing] }, 32);
+      const { logs } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "TriggerCreated"), null, fleet ? [thing, fleet] : thing] }, TRIGGERS_MAX);
       const ids = logs.map(({ topics }) => BigInt(topics[1] ?? 0));
       const triggers = await Promise.all(ids.map((id) => readPrecompile<Trigger>(THINGS, "triggerOf", [id]).catch(() => undefined)));
       return ids.flatMap((id, index) => (triggers[index] ? [{ id, trigger: triggers[index] }] : []));
     },
     true,
   );
+}
+
+function Triggers({ query }: { query: TriggerQuery }) {
   return (
     <Panel title="Triggers">
       <QueryView query={query}>
         {(triggers) =>
-          triggers.length === 0 ? <Empty>No triggers on this thing.</Empty> : <TriggerRows triggers={triggers} />
+          triggers.length === 0 ? <Empty>No contract has a trigger here.</Empty> : <TriggerRows triggers={triggers} />
         }
       </QueryView>
     </Panel>

@@ -1,103 +1,64 @@
-/** The list of things with their latest values. */
-import { useEffect, useState } from "preact/hooks";
-import { observedAt } from "../format";
-import { useQuery } from "../live";
-import { call } from "../rpc";
-import { Empty, Panel, ErrorMessage, QueryView, RelativeTime } from "../components/layout";
+/** The list of all fleets and things. */
+import { pageOf, useCatalog } from "../catalog";
+import { Panel } from "../components/layout";
 import { Account } from "../components/names";
-import { ObservationValue, TrustLevel } from "../components/observations";
+import { Pages, Scroll, useRemembered } from "../components/table";
+import { type Focus, ThingList } from "../components/thing-list";
+import { useWaiting } from "../components/waiting";
+import { count, fleetName } from "../format";
 import { link } from "../router";
-import type { Hex, ThingSummary } from "../types";
 
-interface ThingPage {
-  things: ThingSummary[];
-  next: Hex | null;
-}
+const FLEETS_PAGE_SIZE = 10;
+const FOCUSES = ["alarmed", "online", "stale", "offline", "unseen"];
 
-const PAGE_SIZE = 50;
-
-/** Lists things, filtered by ID. `text` is the initial filter. */
-export function Things({ text: first }: { text: string }) {
-  const [text, setText] = useState(first);
-  const [searched, search] = useState(first);
-  // Debounce the filter.
-  useEffect(() => {
-    const timer = setTimeout(() => search(text.trim()), 200);
-    return () => clearTimeout(timer);
-  }, [text]);
+/** `text` and `focus` are the initial filters. */
+export function Things({ text, focus }: { text: string; focus: string }) {
   return (
     <>
-      <h1>Things</h1>
-      <Panel
-        title={searched ? <>Things matching <q>{searched}</q></> : "All things"}
-        more={<input type="search" placeholder="Filter by ID" aria-label="Filter things by ID" value={text} onInput={(event) => setText(event.currentTarget.value)} />}
-      >
-        <ThingTable key={searched} text={searched} />
-      </Panel>
+      <header class="title">
+        <h1>Things</h1>
+        <a class="button primary" href="#/add">Add a device</a>
+      </header>
+      {!text && !focus && <Fleets />}
+      <ThingList scope={{}} name="things" initial={{ text, focus: FOCUSES.includes(focus) ? (focus as Focus) : "things" }} />
     </>
   );
 }
 
-/** The table of things. The first page updates live. Later pages are loaded on request and are not refreshed. */
-function ThingTable({ text }: { text: string }) {
-  const filter = { ...(text && { text }), limit: `0x${PAGE_SIZE.toString(16)}` };
-  const first = useQuery(`things ${text}`, () => call<ThingPage>("pervade_getThings", [filter]), true);
-  const [more, setMore] = useState<ThingPage>();
-  const [error, setError] = useState<Error>();
-  const next = more ? more.next : first.value?.next;
-  const load = () =>
-    call<ThingPage>("pervade_getThings", [{ ...filter, cursor: next }]).then(
-      // Keep a copy of the first page, because newly registered things push entries off it.
-      (page) => setMore({ things: [...((more ?? first.value)?.things ?? []), ...page.things], next: page.next }),
-      setError,
-    );
+export function Fleets() {
+  const [page, setPage] = useRemembered("fleets", 0);
+  const { value, isStale } = useCatalog("pervade_getFleets", pageOf(page, FLEETS_PAGE_SIZE));
+  const waiting = useWaiting();
+  if (!value?.total) return null;
+  const cell = (number: number, tone?: string) => <td class={`number ${number > 0 ? (tone ?? "") : "muted"}`}>{count(number)}</td>;
   return (
-    <QueryView query={first}>
-      {({ things }) => {
-        const fresh = new Set(things.map(({ thing }) => thing));
-        const all = [...things, ...(more?.things.filter(({ thing }) => !fresh.has(thing)) ?? [])];
-        if (all.length === 0 && !next) return text ? <Empty>No matching things.</Empty> : <NoThings />;
-        return (
-          <>
-            <table class="things">
-              <thead>
-                <tr>
-                  <th>Thing</th>
-                  <th>Latest value</th>
-                  <th>Updated</th>
-                  <th class="wide">Owner</th>
-                </tr>
-              </thead>
-              <tbody>
-                {all.map((thing) => <Row key={thing.thing} thing={thing} />)}
-              </tbody>
-            </table>
-            {error && <ErrorMessage error={error} />}
-            {next && <button type="button" onClick={load}>Show more</button>}
-          </>
-        );
-      }}
-    </QueryView>
+    <Panel title="Fleets">
+      <Scroll label="Table of fleets" isBusy={isStale}>
+        <table class="fleets">
+          <thead>
+            <tr>
+              <th>Fleet</th>
+              {["Devices", "In alarm", "Online", "Stale", "Offline", "Waiting"].map((name) => <th key={name} class="number">{name}</th>)}
+              <th>Owner</th>
+            </tr>
+          </thead>
+          <tbody>
+            {value.fleets.map(({ thing, id, title, owner, counts }) => (
+              <tr key={thing}>
+                <th scope="row"><a href={link("thing", thing)} title={id}>{fleetName(title, id)}</a></th>
+                {cell(counts.things)}
+                {cell(counts.alarmed, "bad")}
+                {cell(counts.online)}
+                {cell(counts.stale, "wait")}
+                {cell(counts.offline, "bad")}
+                {cell(waiting.filter(({ fleet }) => fleet === thing).length, "wait")}
+                <td><Account address={owner} /></td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </Scroll>
+      <Pages label="Pages of fleets" page={page} size={FLEETS_PAGE_SIZE} total={value.total} onPage={setPage} />
+    </Panel>
   );
 }
-
-function Row({ thing: { thing, id, title, owner, latest } }: { thing: ThingSummary }) {
-  return (
-    <tr>
-      <td>
-        <a href={link("thing", thing)}>{title || id}</a>
-        {title && <small class="id">{id}</small>}
-      </td>
-      <td>{latest ? <><ObservationValue entry={latest} /><TrustLevel entry={latest} /></> : <span class="muted">no data</span>}</td>
-      <td>{latest && <RelativeTime ms={observedAt(latest)} />}</td>
-      <td class="wide"><Account address={owner} /></td>
-    </tr>
-  );
-}
-
-const NoThings = () => (
-  <Empty>
-    No things are registered yet. To register one, run <code>pervade thing add</code> or call <code>register</code> on the Things precompile
-    with its ID, key and W3C Thing Description. The tutorials in the documentation explain each step.
-  </Empty>
-);

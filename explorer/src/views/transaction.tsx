@@ -1,6 +1,7 @@
 /** The transaction view: a summary, the decoded logs and the raw data. */
 import { useRef } from "preact/hooks";
 import { type Decoded, PRECOMPILES, decodeCall, isSystem } from "../chain";
+import { useIdentity } from "../directory";
 import { count, dateTime, ether } from "../format";
 import { useQuery } from "../live";
 import { call, NodeError } from "../rpc";
@@ -59,7 +60,7 @@ export function TransactionView({ hash }: { hash: Hex }) {
 
 function Details({ transaction, receipt, timestamp, entries, reason }: TransactionData & { transaction: Transaction }) {
   const system = isSystem(transaction.from);
-  const decoded = decodeCall(transaction.to, transaction.input);
+  const decoded = decodeCall(transaction.to, transaction.input, useIdentity(transaction.to)?.contract?.abi);
   const fee = receipt && BigInt(receipt.gasUsed) * BigInt(receipt.effectiveGasPrice);
   const byLog = new Map(entries.map((entry) => [entry.log?.logIndex, entry]));
   return (

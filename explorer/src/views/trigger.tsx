@@ -4,7 +4,7 @@ import { count, dateTime, ether, plural } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { NodeError } from "../rpc";
-import { Empty, DetailList, Panel, QueryView, Badge, RelativeTime } from "../components/layout";
+import { Empty, DetailList, Panel, QueryView, Badge, Time } from "../components/layout";
 import { Account, TransactionHash, TriggerNumber } from "../components/names";
 import type { Hex, Log } from "../types";
 import { STATUS, type Trigger, condition, describeFiring, suspensionReason } from "../describe/triggers";
@@ -38,12 +38,15 @@ export function TriggerView({ id }: { id: bigint }) {
   );
 }
 
+const TriggerStatus = ({ status }: { status: number }) =>
+  status === STATUS.suspended ? <Badge tone="bad">suspended</Badge> : status === STATUS.active ? <Badge tone="good">active</Badge> : <Badge tone="plain">ended</Badge>;
+
 function Details({ trigger: [owner, terms, status, firings, pending], logs }: { trigger: Trigger; logs: Log[] }) {
   const isSuspended = status === STATUS.suspended;
   return (
     <>
       <p class="lead">
-        Calls <Account address={owner} /> {condition(terms)}. {isSuspended ? <Badge tone="bad">suspended</Badge> : status === STATUS.active ? <Badge tone="good">active</Badge> : <Badge tone="plain">ended</Badge>}
+        Calls <Account address={owner} /> {condition(terms)}. <TriggerStatus status={status} />
       </p>
       {isSuspended && <p class="problem">The owner lacks funds or a grant. Once it has both, anyone can call <code>resumeTrigger</code> on the Things precompile.</p>}
       <Panel title="Firings">
@@ -74,7 +77,7 @@ function TimelineItem({ log }: { log: Log }) {
   return (
     <li class={isBad ? "bad" : ""}>
       <strong>{title}</strong>
-      <span class="timestamp"><RelativeTime ms={Number(log.blockTimestamp) * 1000} /></span>
+      <span class="timestamp"><Time ms={Number(log.blockTimestamp) * 1000} /></span>
       <p><TransactionHash hash={log.transactionHash} /></p>
     </li>
   );
@@ -106,7 +109,7 @@ export const TriggerRows = ({ triggers }: { triggers: { id: bigint; trigger: Tri
     {triggers.map(({ id, trigger: [owner, terms, status, firings] }) => (
       <li key={id}>
         <span><TriggerNumber id={id} /> of <Account address={owner as Hex} />: {condition(terms)}</span>
-        {status === STATUS.suspended ? <Badge tone="bad">suspended</Badge> : <Badge tone={firings > 0n ? "good" : "plain"}>fired {plural(Number(firings), "time")}</Badge>}
+        <span class="aside"><TriggerStatus status={status} /><small class="line">fired {plural(Number(firings), "time")}</small></span>
       </li>
     ))}
   </ul>

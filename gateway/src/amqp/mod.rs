@@ -11,20 +11,20 @@
 //!
 //! A form names either the device's queue or an existing exchange with a routing key. A missing queue is declared as
 //! durable, so that commands are kept while the device is offline.
+mod acks;
+mod binding;
+mod body;
+mod consumer;
 mod meter;
 mod stream;
+
+pub(crate) use binding::AmqpBinding;
 
 use crate::{
     error::{Failure, FailureCode},
     exchange::{BindingContext, BindingResponse, Exchange},
-    identity::{Identity, MessageId, StreamPosition, fingerprint},
     limits,
     policy::Admitted,
-    subscription::{
-        AckWindow,
-        Delivery::{First, Redelivered},
-        InboundMessage, SubscriptionSink,
-    },
     thing::{Operation, Security},
     transport,
 };
@@ -34,26 +34,18 @@ use futures_util::StreamExt;
 use lapin::{
     AsyncTcpStream, BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, Consumer, ErrorKind,
     message::Delivery,
-    options::{
-        BasicAckOptions, BasicConsumeOptions, BasicNackOptions, BasicPublishOptions, BasicQosOptions,
-        ConfirmSelectOptions, QueueBindOptions, QueueDeclareOptions,
-    },
-    types::{AMQPValue, FieldTable, ShortString},
+    options::{BasicConsumeOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions},
+    types::{FieldTable, ShortString},
     uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
 };
 use meter::{MemoryMeter, MessageTooLarge};
-use std::{collections::BTreeMap, convert::Infallible, sync::Mutex};
+use std::sync::Mutex;
 use stream::{MeteredStream, SocketlessRuntime, StreamGuard};
 
 /// The maximum frame size. `lapin` allocates a multiple of this as buffers for each connection.
 const FRAME_BYTES_MAX: u32 = 16 * 1024;
 /// The heartbeat interval in seconds.
 const HEARTBEAT_SECONDS: u16 = 30;
-/// The largest message that a subscription reads. A message up to this size that is too large for the chain is
-/// dead-lettered. A larger one is not read at all and blocks the queue until an operator removes it.
-const READ_BYTES_MAX: usize = limits::UNSETTLED_BYTES_MAX / 2;
-/// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
-const STREAM_OFFSET: &str = "x-stream-offset";
 /// The delivery mode of messages that survive a broker restart.
 const PERSISTENT: u8 = 2;
 
@@ -61,7 +53,7 @@ const PERSISTENT: u8 = 2;
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-pub(crate) async fn perform(
+async fn perform(
     context: &BindingContext,
     admitted: &Admitted,
     exchange: &Exchange,
@@ -114,9 +106,10 @@ pub(crate) async fn perform(
     };
     let replied = async {
         loop {
-            let delivery = next(&mut replies).await?;
+            let mut delivery = next(&mut replies).await?;
             meter.release(delivery.data.len());
             if delivery.properties.correlation_id().as_ref() == Some(&key) {
+                body::unwrap(&mut delivery)?;
                 let content_type = content_type(&delivery);
                 return Ok(BindingResponse { content_type, body: delivery.data.into(), is_retained: false });
             }
@@ -126,100 +119,6 @@ pub(crate) async fn perform(
     // confirm.
     let ((), response) = tokio::try_join!(confirmed, replied)?;
     Ok(response)
-}
-
-/// Consumes a queue until the connection fails. If the form names an exchange, a durable queue called `session` is
-/// bound to it.
-///
-/// # Errors
-/// Returns the [`Failure`] that ended the connection.
-pub(crate) async fn run_subscription(
-    context: &BindingContext,
-    admitted: &Admitted,
-    exchange: &Exchange,
-    session: &str,
-    sink: &mut SubscriptionSink,
-) -> Result<Infallible, Failure> {
-    let meter = MemoryMeter::new(READ_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
-    let endpoint = sink.connection.endpoint;
-    let position = sink.position.filter(|position| position.endpoint == endpoint);
-    let opening = async {
-        let destination = AmqpDestination::from_target(admitted)?;
-        let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
-        let channel = client.channel().await?;
-        let (channel, queue) = bind(&client, channel, &destination, session).await?;
-        let (channel, consumer) = consume(&client, channel, &queue.name, position).await?;
-        Ok::<_, Failure>((client, channel, consumer, queue.existed))
-    };
-    let limit = context.policy.config().attempt_timeout;
-    let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
-    // Dropping the connection or the channel would close it.
-    let (_client, _channel, mut consumer, existed) = opened?;
-    sink.connection.is_resumed = existed;
-    sink.set_established(true);
-    let sender = sink.sender();
-    let mut window = AckWindow::new();
-    let mut ackers = BTreeMap::new();
-    let mut next_number = 0_u64;
-    let mut waiting: Option<Delivery> = None;
-    loop {
-        tokio::select! {
-            delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
-                let delivery = match delivery {
-                    Err(failure) if failure.code == FailureCode::TooLarge => {
-                        // Retries fail until an operator removes the message, so keep increasing the backoff.
-                        sink.set_established(false);
-                        return Err(Failure { transient: true, ..failure });
-                    }
-                    other => other?,
-                };
-                if delivery.data.len() > limits::UPLINK_BYTES_MAX {
-                    // The chain cannot accept this message. Dead-letter it to prevent endless redelivery.
-                    let options = BasicNackOptions { requeue: false, ..Default::default() };
-                    match message_id(&delivery) {
-                        // A stream closes the connection of a consumer that rejects a message.
-                        MessageId::Offset(_) => delivery.acker.ack(BasicAckOptions::default()).await,
-                        _ => delivery.acker.nack(options).await,
-                    }
-                    .map_err(failure)?;
-                    meter.release(delivery.data.len());
-                    let failure = Failure::too_large_for(limits::UPLINK_BYTES_MAX);
-                    sink.report_error(failure.of_message(delivery.routing_key.as_str(), Vec::new()));
-                } else {
-                    waiting = Some(delivery);
-                }
-            }
-            permit = sender.reserve(), if waiting.is_some() => {
-                let permit = permit?;
-                if let Some(delivery) = waiting.take() {
-                    let content_type = content_type(&delivery);
-                    let kind = if delivery.redelivered { Redelivered } else { First };
-                    let id = message_id(&delivery);
-                    let identity = Identity { connection: sink.connection, id, is_redelivered: delivery.redelivered };
-                    ackers.insert(next_number, (delivery.acker, id));
-                    next_number = next_number.saturating_add(1);
-                    let topic = delivery.routing_key.as_str().to_owned();
-                    let message = window.put(delivery.data.into(), content_type);
-                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, ..message }));
-                }
-            }
-            settlement = window.settled() => {
-                meter.release(settlement.bytes);
-                let Some((acker, id)) = ackers.remove(&settlement.number) else { continue };
-                if settlement.accepted {
-                    if let MessageId::Offset(offset) = id {
-                        sink.position = Some(StreamPosition { endpoint, offset });
-                    }
-                    acker.ack(BasicAckOptions::default()).await.map_err(failure)?;
-                } else {
-                    let options = BasicNackOptions { requeue: true, ..Default::default() };
-                    acker.nack(options).await.map_err(failure)?;
-                    // Reconnect after a delay, because the broker would otherwise redeliver immediately.
-                    return Err(Failure::unreachable("message was released without acknowledgment; reconnecting"));
-                }
-            }
-        }
-    }
 }
 
 /// The virtual host and the queue or exchange that a form addresses.
@@ -327,68 +226,6 @@ async fn declare(client: &AmqpConnection, channel: Channel, queue: &str) -> Resu
             Ok((channel, false))
         }
         Err(error) => Err(failure(error)),
-    }
-}
-
-/// The queue of a subscription.
-struct BoundQueue {
-    name: ShortString,
-    /// Whether the queue existed before this connection, and may therefore have a backlog.
-    existed: bool,
-}
-
-/// Declares the queue of a subscription and binds it to the exchange, if there is one.
-async fn bind(
-    client: &AmqpConnection,
-    channel: Channel,
-    destination: &AmqpDestination,
-    session: &str,
-) -> Result<(Channel, BoundQueue), Failure> {
-    let queue = destination.queue.as_deref().unwrap_or(session);
-    let (channel, existed) = declare(client, channel, queue).await?;
-    let name = short_string(queue)?;
-    if destination.queue.is_none() {
-        let (exchange, key) = destination.exchange_and_key()?;
-        let bound = channel.queue_bind(name.clone(), exchange, key, QueueBindOptions::default(), FieldTable::default());
-        bound.await.map_err(failure)?;
-    }
-    Ok((channel, BoundQueue { name, existed }))
-}
-
-/// Starts a consumer. A stream continues after `position`.
-async fn consume(
-    client: &AmqpConnection,
-    mut channel: Channel,
-    queue: &ShortString,
-    mut position: Option<StreamPosition>,
-) -> Result<(Channel, Consumer), Failure> {
-    loop {
-        let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
-        channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
-        let mut arguments = FieldTable::default();
-        if let Some(StreamPosition { offset, .. }) = position {
-            let next = i64::try_from(offset.saturating_add(1)).unwrap_or(i64::MAX);
-            arguments.insert(short_string(STREAM_OFFSET)?, AMQPValue::LongLongInt(next));
-        }
-        match channel.basic_consume(queue.clone(), short_string("")?, BasicConsumeOptions::default(), arguments).await {
-            Ok(consumer) => return Ok((channel, consumer)),
-            // The queue is not a stream, although it once was or one of its messages had the header.
-            Err(error) if reply_code(&error) == Some(PRECONDITION_FAILED) && position.take().is_some() => {
-                channel = client.channel().await?;
-            }
-            Err(error) => return Err(failure(error)),
-        }
-    }
-}
-
-fn message_id(delivery: &Delivery) -> MessageId {
-    let header = delivery.properties.headers().as_ref().and_then(|headers| headers.inner().get(STREAM_OFFSET));
-    match header.and_then(AMQPValue::as_long_long_int).and_then(|offset| u64::try_from(offset).ok()) {
-        Some(offset) => MessageId::Offset(offset),
-        None => {
-            let id = delivery.properties.message_id().as_ref().map(ShortString::as_str);
-            MessageId::Queued(id.filter(|id| !id.is_empty()).map(|id| fingerprint([id.as_bytes()])))
-        }
     }
 }
 

@@ -7,29 +7,81 @@ mod observation;
 mod socket;
 
 use crate::{
+    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
     error::{Failure, FailureCode},
     exchange::{BindingResponse, Exchange},
     limits,
     policy::Admitted,
-    target::Scheme,
-    thing::Operation,
+    subscription::SubscriptionSink,
+    target::{Target, check_traversal},
+    thing::{Form, Operation},
 };
+use async_trait::async_trait;
 use coap_lite::{CoapOption, MessageClass, Packet, RequestType, ResponseType};
 use message::{BlockOption, content_format, request, response_content_type};
-pub(crate) use observation::run_subscription;
 use serde_json::Value;
 use socket::CoapSocket;
+use std::convert::Infallible;
 
 /// The payload size of outgoing blocks. It fits into an IPv6 datagram together with the options.
 const BLOCK_BYTES: usize = 1_024;
 /// The maximum number of blocks in a body, enough for the largest response in 64-byte blocks.
 const BLOCKS_MAX: usize = limits::RESPONSE_BYTES_MAX / 64;
 
+static PROFILE: Profile = Profile {
+    name: "CoAP",
+    messages: MessageDelivery::Latest,
+    commands: CommandDelivery::Keyed,
+    corroboration: Corroboration::SameMessages,
+    schemes: &[SchemeSpec { name: "coap", default_port: 5683, has_tls: false }],
+    prefix: "cov",
+    vocabularies: &[
+        "https://www.w3.org/2019/wot/cov#",
+        "https://www.w3.org/2019/wot/coap#",
+        "http://www.example.org/coap-binding#",
+    ],
+    section: None,
+};
+
+/// The CoAP binding. It supports no security scheme, because CoAP cannot authenticate without DTLS or OSCORE.
+pub(crate) struct CoapBinding;
+
+#[async_trait]
+impl Binding for CoapBinding {
+    fn profile(&self) -> &'static Profile {
+        &PROFILE
+    }
+
+    fn locate(&self, target: &mut Target, _: &Form, _: Operation) -> Result<(), Failure> {
+        check_traversal(target)
+    }
+
+    fn method<'a>(&self, form: &'a Form) -> Option<&'a str> {
+        form.term("cov:method").or_else(|| form.term("cov:methodName"))
+    }
+
+    async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
+        perform(call.admitted, call.exchange).await
+    }
+
+    async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+        observation::run_subscription(call.admitted, call.exchange, sink).await
+    }
+
+    /// UDP has no connection, so this requests the list of resources (RFC 6690). Any response proves that the device
+    /// is there.
+    async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
+        let target = Target { path: "/.well-known/core".to_owned(), query: None, ..call.admitted.target().clone() };
+        let mut socket = CoapSocket::connect(call.admitted.address()).await?;
+        socket.exchange(request(&target, RequestType::Get)?).await.map(|_| Vec::new())
+    }
+}
+
 /// Executes one read, write or invocation over CoAP.
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResponse, Failure> {
+async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResponse, Failure> {
     let method = method(exchange)?;
     let mut socket = CoapSocket::connect(admitted.address()).await?;
     let mut template = request(admitted.target(), method)?;
@@ -59,7 +111,7 @@ pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<
 }
 
 fn method(exchange: &Exchange) -> Result<RequestType, Failure> {
-    let named = exchange.form.method(Scheme::Coap);
+    let named = CoapBinding.method(&exchange.form);
     Ok(match (named, exchange.operation) {
         (Some("GET"), _) | (None, Operation::ReadProperty) => RequestType::Get,
         (Some("PUT"), _) | (None, Operation::WriteProperty) => RequestType::Put,

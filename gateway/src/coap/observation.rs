@@ -41,7 +41,7 @@ const SEEN_IDS_MAX: usize = 64;
 ///
 /// # Errors
 /// Returns the [`Failure`] that ended the observation. Its code is `RejectedByThing` if the resource is not observable.
-pub(crate) async fn run_subscription(
+pub(super) async fn run_subscription(
     admitted: &Admitted,
     exchange: &Exchange,
     sink: &mut SubscriptionSink,

@@ -20,10 +20,6 @@
 //! host = "plc-7.plant.example"
 //! address = "10.20.0.7"
 //!
-//! [[broker]]                        # optional; for a broker that ties permissions to the MQTT client ID
-//! host = "broker.plant.example"
-//! client_id_prefix = "plant-"
-//!
 //! [[credential]]
 //! host = "api.carrier.example"
 //! port = 8443
@@ -40,27 +36,32 @@
 //! url = "http://127.0.0.1:8080"     # an IPFS gateway or local node; needs an allow rule and possibly an alias
 //! ```
 //!
-//! File paths are relative to the directory of the configuration file.
+//! Each binding may have a section of its own, such as `[[broker]]` for MQTT. File paths are relative to the directory of the configuration file.
 mod credential;
 
 pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret};
 
 use crate::{
+    binding::{BINDINGS, CommandDelivery, Scheme, Settings},
     error::GatewayError,
-    limits,
-    target::{Scheme, Target, TargetHost},
+    http, limits,
+    target::{Target, TargetHost},
     telegram::{KeyFile, RawKeyFile},
     tenant::{Audience, Permission, RawTenant, Tenant},
+    webhook::{WEBHOOK_BASE, WebhookSettings},
 };
 use credential::RawCredential;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use std::{
     fs,
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
+
+/// The top-level fields that belong to no binding.
+const COMMON_FIELDS: &str = "ca, attempt_ms, fees, allow, alias, credential, ipfs, keys, tenant";
 
 /// A validated gateway configuration. The default configuration allows nothing.
 #[derive(Debug, Clone)]
@@ -69,7 +70,10 @@ pub struct GatewayConfig {
     pub(crate) authorities: Vec<Vec<u8>>,
     pub(crate) allow: Vec<AllowRule>,
     pub(crate) aliases: Vec<(TargetHost, IpAddr)>,
-    pub(crate) brokers: Vec<BrokerSettings>,
+    /// The parsed sections of the bindings.
+    sections: Vec<Settings>,
+    /// Whether every target is allowed. Only [`crate::Bindings::probe_directly`] sets this.
+    pub(crate) is_unrestricted: bool,
     pub(crate) credentials: Vec<CredentialEntry>,
     pub(crate) ipfs: Vec<Target>,
     pub(crate) keys: Vec<Arc<KeyFile>>,
@@ -97,15 +101,6 @@ pub(crate) struct AllowRule {
     pub(crate) audience: Audience,
 }
 
-/// The settings for one MQTT broker.
-#[derive(Debug, Clone)]
-pub(crate) struct BrokerSettings {
-    pub(crate) host: TargetHost,
-    /// The port, or `None` for every port of the host.
-    pub(crate) port: Option<u16>,
-    pub(crate) client_id_prefix: String,
-}
-
 /// An exact host, or all subdomains of a domain.
 #[derive(Debug, Clone)]
 pub(crate) enum HostPattern {
@@ -114,7 +109,6 @@ pub(crate) enum HostPattern {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct RawConfig {
     #[serde(default)]
     ca: Vec<PathBuf>,
@@ -126,8 +120,6 @@ struct RawConfig {
     #[serde(default)]
     alias: Vec<RawAlias>,
     #[serde(default)]
-    broker: Vec<RawBroker>,
-    #[serde(default)]
     credential: Vec<RawCredential>,
     #[serde(default)]
     ipfs: Vec<RawIpfsGateway>,
@@ -135,6 +127,8 @@ struct RawConfig {
     keys: Vec<RawKeyFile>,
     #[serde(default)]
     tenant: Vec<RawTenant>,
+    #[serde(flatten)]
+    sections: toml::Table,
 }
 
 #[derive(Deserialize)]
@@ -159,14 +153,6 @@ struct RawAlias {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawBroker {
-    host: String,
-    port: Option<u16>,
-    client_id_prefix: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct RawIpfsGateway {
     url: String,
 }
@@ -178,7 +164,8 @@ impl Default for GatewayConfig {
             authorities: Vec::new(),
             allow: Vec::new(),
             aliases: Vec::new(),
-            brokers: Vec::new(),
+            sections: Vec::new(),
+            is_unrestricted: false,
             credentials: Vec::new(),
             ipfs: Vec::new(),
             keys: Vec::new(),
@@ -193,7 +180,7 @@ impl GatewayConfig {
     /// Allows `tenants` every operation on a URL such as `mqtt://localhost/plant` and on every path below it.
     ///
     /// If the host is an IP address or `localhost`, an alias is added too, so that it is reachable even if it is not
-    /// public.
+    /// public. Commands that a device cannot recognize as repeated stay off (see [`CommandDelivery::Unkeyed`]).
     ///
     /// # Errors
     /// Returns [`GatewayError::Field`] if the URL is invalid, its scheme is not supported, or there are no tenants.
@@ -217,10 +204,34 @@ impl GatewayConfig {
         let whole = (!path.is_empty()).then(|| path.to_owned());
         for path in whole.into_iter().chain([format!("{path}/**")]) {
             let host = HostPattern::Exactly(target.host.clone());
-            let audience = Audience::all_operations(tenants);
+            let audience = match target.scheme.profile().commands {
+                CommandDelivery::Keyed => Audience::all_operations(tenants),
+                CommandDelivery::Unkeyed | CommandDelivery::None => Audience::without_commands(tenants),
+            };
             self.allow.push(AllowRule { scheme: target.scheme, host, port: target.port, path, audience });
         }
         Ok(())
+    }
+
+    /// Receives the webhooks of `tenants` over plain HTTP on `address`, in place of a `[webhook]` section.
+    ///
+    /// # Errors
+    /// Returns [`GatewayError::Field`] if there are no tenants or the file has such a section.
+    pub fn listen_for_webhooks(&mut self, address: SocketAddr, tenants: &[Tenant]) -> Result<(), GatewayError> {
+        if self.settings::<WebhookSettings>().is_some() {
+            return Err(invalid_field(
+                "webhooks".to_owned(),
+                address,
+                "the file has a [webhook] section; use only one",
+            ));
+        }
+        self.sections.push(Arc::new(WebhookSettings::plain(address)));
+        self.allow_url(WEBHOOK_BASE, tenants)
+    }
+
+    /// Returns the section that a binding has parsed into the type `T`, if the configuration has it.
+    pub(crate) fn settings<T: 'static>(&self) -> Option<&T> {
+        self.sections.iter().find_map(|section| section.downcast_ref())
     }
 
     /// Removes the gas limit of the tenants that have no budget of their own, as suits a development network.
@@ -241,7 +252,6 @@ impl GatewayConfig {
             ("ca", parsed.ca.len()),
             ("allow", parsed.allow.len()),
             ("alias", parsed.alias.len()),
-            ("broker", parsed.broker.len()),
             ("credential", parsed.credential.len()),
             ("keys", parsed.keys.len()),
         ];
@@ -287,12 +297,12 @@ impl GatewayConfig {
                 .enumerate()
                 .map(|(i, alias)| alias.check(i, &enumerate("alias")))
                 .collect::<Result<_, _>>()?,
-            brokers: parsed
-                .broker
+            sections: parsed
+                .sections
                 .into_iter()
-                .enumerate()
-                .map(|(i, broker)| broker.check(i, &enumerate("broker")))
+                .map(|(name, value)| configure(file, &name, value))
                 .collect::<Result<_, _>>()?,
+            is_unrestricted: false,
             credentials: parsed
                 .credential
                 .into_iter()
@@ -362,39 +372,47 @@ impl RawAlias {
     }
 }
 
-impl RawBroker {
-    fn check(self, index: usize, field: &impl Fn(usize, &str) -> String) -> Result<BrokerSettings, GatewayError> {
-        let Self { host: name, port, client_id_prefix } = self;
-        let is_printable = client_id_prefix.bytes().all(|byte| byte.is_ascii_graphic());
-        if !is_printable || client_id_prefix.len() > limits::CLIENT_ID_PREFIX_BYTES_MAX {
-            let problem = "must have at most 100 ASCII letters, digits or punctuation marks";
-            return Err(invalid_field(field(index, "client_id_prefix"), client_id_prefix, problem));
-        }
-        Ok(BrokerSettings { host: host(field(index, "host"), &name)?, port, client_id_prefix })
-    }
-}
-
 impl RawIpfsGateway {
     fn check(self, field: String) -> Result<Target, GatewayError> {
         let target = Target::parse(&self.url, None).ok();
-        let target = target.filter(|target| matches!(target.scheme, Scheme::Http | Scheme::Https));
+        let target = target.filter(|target| http::is_profile(target.scheme.profile()));
+        let target = target.filter(|target| crate::target::check_traversal(target).is_ok());
         target
             .filter(|target| target.query.is_none())
             .ok_or_else(|| invalid_field(field, &self.url, "expected an http or https URL without a query"))
     }
 }
 
-fn host(field: String, text: &str) -> Result<TargetHost, GatewayError> {
+/// Has the binding that owns the section `name` parse it.
+fn configure(file: &Path, name: &str, value: toml::Value) -> Result<Settings, GatewayError> {
+    let Some(binding) = BINDINGS.iter().find(|binding| binding.profile().section == Some(name)) else {
+        let sections: Vec<_> = BINDINGS.iter().filter_map(|binding| binding.profile().section).collect();
+        let problem = format!("unknown field `{name}`, expected one of {COMMON_FIELDS}, {}", sections.join(", "));
+        return Err(GatewayError::Syntax { file: file.to_owned(), problem });
+    };
+    if let Some(entries) = value.as_array().filter(|entries| entries.len() > limits::CONFIGURED_MAX) {
+        return Err(invalid_field(name.to_owned(), entries.len(), "at most 1,024 entries are allowed"));
+    }
+    binding.configure(value, file.parent().unwrap_or(Path::new(".")))
+}
+
+/// Deserializes the section of a binding.
+pub(crate) fn section<T: DeserializeOwned>(name: &str, value: toml::Value) -> Result<T, GatewayError> {
+    let invalid = |error: toml::de::Error| invalid_field(name.to_owned(), error.to_string().trim(), "invalid section");
+    value.try_into().map_err(invalid)
+}
+
+pub(crate) fn host(field: String, text: &str) -> Result<TargetHost, GatewayError> {
     TargetHost::parse(text)
         .ok_or_else(|| invalid_field(field, text, "expected a host name or an IP address (IPv6 in brackets)"))
 }
 
-fn invalid_field(field: String, value: impl ToString, problem: &'static str) -> GatewayError {
+pub(crate) fn invalid_field(field: String, value: impl ToString, problem: &'static str) -> GatewayError {
     GatewayError::Field { field, value: value.to_string(), problem }
 }
 
 /// Reads a small text file. `field` is the error prefix described at [`GatewayError::File`].
-fn read(field: String, file: &Path) -> Result<String, GatewayError> {
+pub(crate) fn read(field: String, file: &Path) -> Result<String, GatewayError> {
     let error = |error| GatewayError::File { field: field.clone(), file: file.to_owned(), error };
     let too_long = || std::io::Error::other("file exceeds 64 KiB");
     if fs::metadata(file).map_err(error)?.len() > limits::SECRET_FILE_BYTES_MAX {

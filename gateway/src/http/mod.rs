@@ -6,16 +6,18 @@
 mod long_poll;
 
 use crate::{
+    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
     config::{Credential, KeyPlacement, Secret},
     error::{Failure, FailureCode, innermost},
     exchange::{BindingContext, BindingResponse, Exchange},
     limits,
     policy::{Admitted, Policy},
     subscription::SubscriptionSink,
-    target::{Scheme, TargetHost},
-    thing::{Operation, Security},
-    transport,
+    target::{Target, check_traversal},
+    thing::{Form, Operation, Security},
+    transport::{self, Transport},
 };
+use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
@@ -27,9 +29,59 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use std::{convert::Infallible, net::IpAddr, pin::pin};
+use std::{convert::Infallible, pin::pin};
 use tokio::io::AsyncReadExt;
 use url::form_urlencoded;
+
+static PROFILE: Profile = Profile {
+    name: "HTTP",
+    messages: MessageDelivery::Latest,
+    commands: CommandDelivery::Keyed,
+    corroboration: Corroboration::SameMessages,
+    schemes: &[
+        SchemeSpec { name: "http", default_port: 80, has_tls: false },
+        SchemeSpec { name: "https", default_port: 443, has_tls: true },
+    ],
+    prefix: "htv",
+    vocabularies: &["http://www.w3.org/2011/http#"],
+    section: None,
+};
+
+/// Returns whether a profile is that of this binding.
+pub(crate) fn is_profile(profile: &Profile) -> bool {
+    std::ptr::eq(profile, &PROFILE)
+}
+
+/// The HTTP binding.
+pub(crate) struct HttpBinding;
+
+#[async_trait]
+impl Binding for HttpBinding {
+    fn profile(&self) -> &'static Profile {
+        &PROFILE
+    }
+
+    fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
+        method(form, operation)?;
+        check_traversal(target)
+    }
+
+    fn method<'a>(&self, form: &'a Form) -> Option<&'a str> {
+        form.term("htv:methodName")
+    }
+
+    fn check_security(&self, policy: &Policy, target: &Target, security: &[Security]) -> Result<(), Failure> {
+        authorize(&mut HeaderMap::new(), &mut String::new(), policy, target, security)
+    }
+
+    async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
+        perform(call.context, call.admitted, call.exchange).await
+    }
+
+    async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+        long_poll::run_subscription(call, sink).await
+    }
+}
 
 /// Executes one read, write or invocation over HTTP.
 ///
@@ -41,7 +93,12 @@ pub(crate) async fn perform(
     exchange: &Exchange,
 ) -> Result<BindingResponse, Failure> {
     let request = request(&context.policy, admitted, exchange)?;
-    let (reader, writer) = tokio::io::split(transport::connect(context, admitted).await?);
+    round_trip(transport::connect(context, admitted).await?, request).await
+}
+
+/// Sends one request on a new connection.
+async fn round_trip(transport: Box<dyn Transport>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
+    let (reader, writer) = tokio::io::split(transport);
     let counted = tokio::io::join(reader.take(limits::HTTP_BYTES_MAX), writer);
     let (sender, connection) = handshake(TokioIo::new(counted)).await.map_err(|error| failure(&error))?;
     match select(pin!(send(sender, request)), pin!(connection)).await {
@@ -49,19 +106,6 @@ pub(crate) async fn perform(
         // The connection closed, but the complete response may already be buffered.
         Either::Right((_, response)) => response.await,
     }
-}
-
-/// Long-polls a property or an event until a request fails.
-///
-/// # Errors
-/// Returns the [`Failure`] that ended the polling.
-pub(crate) async fn run_subscription(
-    context: &BindingContext,
-    admitted: &Admitted,
-    exchange: &Exchange,
-    sink: &mut SubscriptionSink,
-) -> Result<Infallible, Failure> {
-    long_poll::run_subscription(exchange, || perform(context, admitted, exchange), sink).await
 }
 
 async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
@@ -78,13 +122,8 @@ async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>
 
 fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Request<Full<Bytes>>, Failure> {
     let target = admitted.target();
-    let host = match target.host {
-        TargetHost::Address(IpAddr::V6(ip)) => format!("[{ip}]"),
-        ref host => host.to_string(),
-    };
-    let host = if target.port == target.scheme.default_port() { host } else { format!("{host}:{}", target.port) };
     let mut headers = HeaderMap::new();
-    headers.insert(HOST, header(&host)?);
+    headers.insert(HOST, header(&target.authority())?);
     // Accept other media types with a low priority, because the mapping may still be able to decode them.
     headers.insert(ACCEPT, header(&format!("{}, */*;q=0.1", exchange.form.response_type))?);
     let mut path = target.path_and_query();
@@ -93,7 +132,7 @@ fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<
         headers.remove(name);
     }
     headers.extend(named);
-    authorize(&mut headers, &mut path, policy, admitted, exchange)?;
+    authorize(&mut headers, &mut path, policy, target, &exchange.form.security)?;
     if exchange.operation.is_command() {
         headers.insert("idempotency-key", header(&exchange.key_text())?);
     }
@@ -102,7 +141,11 @@ fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<
     }
     let body = Full::new(exchange.body.clone().unwrap_or_default().into());
     let malformed = |error: hyper::http::Error| Failure::malformed(error.to_string());
-    let mut request = Request::builder().method(method(exchange)?).uri(path).body(body).map_err(malformed)?;
+    let mut request = Request::builder()
+        .method(method(&exchange.form, exchange.operation)?)
+        .uri(path)
+        .body(body)
+        .map_err(malformed)?;
     *request.headers_mut() = headers;
     Ok(request)
 }
@@ -115,13 +158,13 @@ fn header(text: &str) -> Result<HeaderValue, Failure> {
 ///
 /// # Errors
 /// Returns an `UnsupportedForm` failure for an unsupported method or subprotocol.
-pub(crate) fn method(exchange: &Exchange) -> Result<Method, Failure> {
-    let named = exchange.form.method(Scheme::Http);
-    let default = match exchange.operation {
+fn method(form: &Form, operation: Operation) -> Result<Method, Failure> {
+    let named = HttpBinding.method(form);
+    let default = match operation {
         Operation::ReadProperty => Method::GET,
         Operation::WriteProperty => Method::PUT,
         Operation::InvokeAction => Method::POST,
-        Operation::ObserveProperty | Operation::SubscribeEvent => match exchange.form.subprotocol.as_deref() {
+        Operation::ObserveProperty | Operation::SubscribeEvent => match form.subprotocol.as_deref() {
             None | Some("longpoll") => Method::GET,
             Some(other) => {
                 return Err(Failure::unsupported(format!("unsupported subprotocol {other}; use longpoll")));
@@ -174,11 +217,10 @@ fn authorize(
     headers: &mut HeaderMap,
     path: &mut String,
     policy: &Policy,
-    admitted: &Admitted,
-    exchange: &Exchange,
+    target: &Target,
+    schemes: &[Security],
 ) -> Result<(), Failure> {
-    let target = admitted.target();
-    for security in &exchange.form.security {
+    for security in schemes {
         match security {
             Security::NoSec => {}
             Security::Basic => {
@@ -214,7 +256,7 @@ fn authorize(
                     _ => return Err(policy.no_credential(target, "apikey")),
                 }
             }
-            Security::Other(scheme) => {
+            Security::Other(scheme) | Security::Extension { scheme, .. } => {
                 return Err(Failure::unsupported(format!("unsupported security scheme {scheme}")));
             }
         }

@@ -49,6 +49,11 @@ pub(crate) struct FeedState {
     /// The time up to which all messages of the source have been received, in Unix milliseconds.
     #[prost(uint64, tag = "7")]
     pub(crate) complete_until_ms: u64,
+    /// The [`crate::QueuePosition`] of the last message. The epoch is 0 if it has none.
+    #[prost(fixed64, tag = "8")]
+    pub(crate) queue_epoch: u64,
+    #[prost(uint64, tag = "9")]
+    pub(crate) queue_number: u64,
 }
 
 /// The record of a delivery whose acknowledgment may not have reached the broker.

@@ -2,7 +2,10 @@
 //!
 //! Only the packet codec of `rumqttc` is used. Its event loop is unsuitable because it resolves host names itself,
 //! verifies the certificate against the address that it connects to, and controls acknowledgments and reconnection.
-use super::packets::{self, ConnectError, ConnectOptions, Incoming, MqttMessage, OVERHEAD_BYTES, Version};
+use super::{
+    broker::BrokerTerms,
+    packets::{self, ConnectError, ConnectOptions, Incoming, MqttMessage, OVERHEAD_BYTES, Version},
+};
 use crate::{error::Failure, transport::Transport};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,6 +17,7 @@ const READ_BYTES: usize = 16 * 1024;
 pub(super) struct MqttConnection {
     transport: Box<dyn Transport>,
     version: Version,
+    terms: BrokerTerms,
     received: BytesMut,
     /// The number of bytes of an oversized message that remain to be discarded.
     discard_bytes: usize,
@@ -22,30 +26,45 @@ pub(super) struct MqttConnection {
 }
 
 impl MqttConnection {
-    /// Performs the MQTT handshake. Returns the connection and whether the broker resumed an existing session.
+    /// Performs the MQTT handshake.
     pub(super) async fn open(
         transport: Box<dyn Transport>,
         version: Version,
         options: &ConnectOptions,
-    ) -> Result<(Self, bool), ConnectError> {
+    ) -> Result<Self, ConnectError> {
         let packet_bytes_max = options.payload_bytes_max.saturating_add(OVERHEAD_BYTES);
-        let mut connection =
-            Self { transport, version, received: BytesMut::new(), discard_bytes: 0, packet_bytes_max, next_id: 0 };
+        let mut connection = Self {
+            transport,
+            version,
+            terms: BrokerTerms::default(),
+            received: BytesMut::new(),
+            discard_bytes: 0,
+            packet_bytes_max,
+            next_id: 0,
+        };
         let mut bytes = BytesMut::new();
         packets::connect(version, options, &mut bytes)?;
         connection.send(&bytes).await?;
         let packet = match connection.packet().await {
             // Some brokers close the connection when they do not support the protocol version.
             Ok(None) | Err(_) if version == Version::V5 => return Err(ConnectError::OtherVersion),
-            Ok(None) => return Err(Failure::unreachable("broker closed the connection").into()),
+            Ok(None) => {
+                let advice = "check that the port expects this scheme, and that the broker allows the client";
+                return Err(Failure::unreachable(format!("broker closed the connection; {advice}")).into());
+            }
             Err(failure) => return Err(failure.into()),
             Ok(Some(RawPacket::Complete(packet))) => packet,
             Ok(Some(RawPacket::TooLarge { .. })) => {
                 return Err(Failure::malformed("CONNACK packet is too large").into());
             }
         };
-        let session_present = packets::read_connack(version, packet)?;
-        Ok((connection, session_present))
+        connection.terms = packets::read_connack(version, packet)?;
+        Ok(connection)
+    }
+
+    /// Returns what the broker has announced for this connection.
+    pub(super) fn terms(&self) -> BrokerTerms {
+        self.terms
     }
 
     pub(super) fn version(&self) -> Version {
@@ -70,6 +89,9 @@ impl MqttConnection {
     pub(super) async fn publish(&mut self, message: MqttMessage) -> Result<u16, Failure> {
         let (id, mut bytes) = (self.id(), BytesMut::new());
         packets::publish(self.version, id, message, &mut bytes)?;
+        if let Some(limit) = self.terms.packet_bytes_max.filter(|limit| bytes.len() > *limit as usize) {
+            return Err(Failure::rejected_by_broker(&format!("it accepts packets of at most {limit} bytes")));
+        }
         self.send(&bytes).await?;
         Ok(id)
     }
@@ -201,6 +223,7 @@ mod tests {
         let connection = MqttConnection {
             transport: Box::new(near),
             version: Version::V311,
+            terms: BrokerTerms::default(),
             received,
             discard_bytes: 0,
             packet_bytes_max,

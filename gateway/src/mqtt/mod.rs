@@ -1,4 +1,4 @@
-//! The MQTT binding. It uses MQTT 5 with a fallback to 3.1.1, and QoS 1.
+//! The MQTT binding, over TCP or WebSocket. It uses MQTT 5 with a fallback to 3.1.1, and QoS 1.
 //!
 //! A read returns the first message on the property's topic, which arrives immediately if it is retained. A command is
 //! published and completes when the broker acknowledges it for at least one subscriber. If the form has an
@@ -6,51 +6,48 @@
 //!
 //! The idempotency key is sent as correlation data (MQTT 5) or as a member of a JSON object (3.1.1). The response must
 //! repeat it in the same way.
+mod binding;
+mod broker;
 mod connection;
 mod packets;
 mod route;
 mod subscriber;
+mod websocket;
 mod will;
 
+pub(crate) use binding::MqttBinding;
 pub use will::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 
 use crate::{
+    binding::Call,
     error::Failure,
-    exchange::{BindingContext, BindingResponse, Exchange},
+    exchange::{BindingResponse, Exchange},
     limits,
     policy::{Admitted, Policy},
     subscription::SubscriptionSink,
     thing::Operation,
-    transport,
 };
+use broker::Broker;
 use bytes::Bytes;
 use connection::MqttConnection;
-use packets::{ConnectError, ConnectOptions, Incoming, MqttMessage, Version};
-use rand::Rng;
+use packets::{Incoming, MqttMessage, Version};
 use route::Route;
 use std::convert::Infallible;
 
-const SESSION_LOST_WARNING: &str =
-    "broker lost the gateway's session and its queued messages; enable persistence on the broker";
+const SESSION_LOST_WARNING: &str = "broker lost the gateway's session and its queued messages; enable persistence on the broker or raise its session expiry";
+
+const CLEAN_SESSION_WARNING: &str =
+    "messages were lost while the gateway was reconnecting, because session_seconds is 0";
 
 /// Executes one read, write or invocation over MQTT.
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-pub(crate) async fn perform(
-    context: &BindingContext,
-    admitted: &Admitted,
-    exchange: &Exchange,
-) -> Result<BindingResponse, Failure> {
+async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
+    let Call { context, admitted, exchange } = call;
     let topic = topic(admitted)?;
     let response_topic = response_topic(&context.policy, admitted, exchange)?;
-    let options = ConnectOptions {
-        client_id: client_id(context, admitted, &format!("pv{:020x}", rand::rng().random::<u64>())),
-        login: context.policy.login(admitted.target(), &exchange.form.security)?,
-        keeps_session: false,
-        payload_bytes_max: limits::RESPONSE_BYTES_MAX,
-    };
-    let (mut connection, _) = open(context, admitted, &options).await?;
+    let mut connection = Broker::of(call).open(None, limits::RESPONSE_BYTES_MAX).await?;
     let response = if exchange.operation == Operation::ReadProperty {
         read(&mut connection, &topic).await
     } else {
@@ -82,7 +79,7 @@ async fn command(
         connection.subscribe(topic).await?;
         loop {
             match connection.next().await? {
-                Incoming::Subscribed => break,
+                Incoming::Subscribed { .. } => break,
                 Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
                 // Ignore responses to other clients.
                 _ => {}
@@ -90,6 +87,7 @@ async fn command(
         }
     }
     let retain = exchange.form.terms.get("mqv:retain") == Some(&serde_json::Value::Bool(true));
+    connection.terms().check_command(retain)?;
     let payload = match connection.version() {
         Version::V5 => exchange.body.clone(),
         Version::V311 => exchange.body_with_key(),
@@ -139,25 +137,15 @@ async fn command(
 ///
 /// # Errors
 /// Returns the [`Failure`] that ended the connection.
-pub(crate) async fn run_subscription(
-    context: &BindingContext,
-    admitted: &Admitted,
-    exchange: &Exchange,
-    session: &str,
-    sink: &mut SubscriptionSink,
-) -> Result<Infallible, Failure> {
-    let route = Route::new(&context.policy, admitted.target(), &exchange.form, sink)?;
-    let options = ConnectOptions {
-        client_id: client_id(context, admitted, &route.session(session)),
-        login: context.policy.login(admitted.target(), &exchange.form.security)?,
-        keeps_session: true,
-        payload_bytes_max: route.payload_bytes_max(),
-    };
+async fn run_subscription(call: Call<'_>, session: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+    let Call { context, admitted, exchange } = call;
+    let route = Route::new(&context.policy, admitted.target(), &exchange.form, &mut sink.sparkplug)?;
     let opening = async {
-        let (mut connection, session_present) = open(context, admitted, &options).await?;
-        sink.connection.is_resumed = session_present;
-        if std::mem::replace(&mut sink.had_session, true) && !session_present {
-            sink.loss = Some(SESSION_LOST_WARNING);
+        let broker = Broker::of(call);
+        let mut connection = broker.open(Some(&route.session(session)), route.payload_bytes_max()).await?;
+        sink.connection.is_resumed = connection.terms().is_session_present;
+        if std::mem::replace(&mut sink.had_session, true) && !sink.connection.is_resumed {
+            sink.loss = Some(if broker.keeps_sessions() { SESSION_LOST_WARNING } else { CLEAN_SESSION_WARNING });
         }
         // Subscribe even in a resumed session, because the permission may have been revoked.
         route.subscribe(&mut connection, sink).await?;
@@ -166,33 +154,6 @@ pub(crate) async fn run_subscription(
     let limit = context.policy.config().attempt_timeout;
     let connection = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())??;
     subscriber::run(connection, route, sink).await
-}
-
-/// Returns the client ID for a session name, with the prefix that the operator has configured for the broker.
-fn client_id(context: &BindingContext, admitted: &Admitted, name: &str) -> String {
-    let (target, brokers) = (admitted.target(), &context.policy.config().brokers);
-    match brokers.iter().find(|broker| broker.host == target.host && broker.port.is_none_or(|port| port == target.port))
-    {
-        Some(broker) => format!("{}{name}", broker.client_id_prefix),
-        None => name.to_owned(),
-    }
-}
-
-/// Connects with the newest protocol version that the broker supports.
-async fn open(
-    context: &BindingContext,
-    admitted: &Admitted,
-    options: &ConnectOptions,
-) -> Result<(MqttConnection, bool), Failure> {
-    for version in [Version::V5, Version::V311] {
-        let transport = transport::connect(context, admitted).await?;
-        match MqttConnection::open(transport, version, options).await {
-            Ok(opened) => return Ok(opened),
-            Err(ConnectError::Failed(failure)) => return Err(failure),
-            Err(ConnectError::OtherVersion) => {}
-        }
-    }
-    Err(Failure::unsupported("broker supports neither MQTT 5 nor MQTT 3.1.1"))
 }
 
 /// Returns the topic that is encoded in the target's path.
@@ -210,7 +171,7 @@ fn topic_matches(received: &str, subscribed: &str) -> bool {
 fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Option<String>, Failure> {
     let Some(topic) = exchange.form.term("mqv:responseTopic") else { return Ok(None) };
     let mut target = admitted.target().clone();
-    target.set_topic(topic)?;
+    binding::set_topic(&mut target, topic)?;
     policy.check_allow_list(&target)?;
     Ok(Some(topic.to_owned()))
 }

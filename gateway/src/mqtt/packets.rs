@@ -1,4 +1,5 @@
 //! Encoding and decoding of the client-side packets of MQTT 5 (OASIS 2019) and 3.1.1 (OASIS 2014).
+use super::broker::BrokerTerms;
 use crate::{error::Failure, limits};
 use bytes::{Bytes, BytesMut};
 use rumqttc::{
@@ -7,15 +8,17 @@ use rumqttc::{
     v5::mqttbytes::{QoS as QoS5, v5},
 };
 
-/// The keep-alive interval in seconds.
+/// The keep-alive interval in seconds, which is the shortest one that AWS IoT Core grants.
 pub(super) const KEEP_ALIVE_SECONDS: u16 = 30;
 /// The allowance for the topic and properties of a packet, in addition to its payload.
 pub(super) const OVERHEAD_BYTES: usize = 4 * 1024;
 
 /// An MQTT protocol version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 pub(super) enum Version {
+    #[serde(rename = "5")]
     V5,
+    #[serde(rename = "3.1.1")]
     V311,
 }
 
@@ -23,8 +26,10 @@ pub(super) enum Version {
 pub(super) struct ConnectOptions {
     pub(super) client_id: String,
     pub(super) login: Option<(String, String)>,
-    /// Whether the broker should keep the session after the client disconnects.
+    /// Whether the connection continues an existing session.
     pub(super) keeps_session: bool,
+    /// The time for which an MQTT 5 broker should keep the session after the client disconnects.
+    pub(super) session_seconds: u32,
     pub(super) payload_bytes_max: usize,
 }
 
@@ -72,7 +77,11 @@ pub(super) enum Incoming {
     },
     /// The broker accepted a published message, but its topic has no subscribers.
     NoSubscribers,
-    Subscribed,
+    /// The broker accepted a subscription.
+    Subscribed {
+        /// Whether it granted only QoS 0, with which messages can be lost.
+        is_at_most_once: bool,
+    },
     /// The broker rejected a publication or subscription for the given reason.
     Rejected(String),
     Other,
@@ -86,8 +95,8 @@ pub(super) fn connect(version: Version, options: &ConnectOptions, bytes: &mut By
     }
 }
 
-/// Decodes a CONNACK packet and returns whether the broker resumed an existing session.
-pub(super) fn read_connack(version: Version, packet: BytesMut) -> Result<bool, ConnectError> {
+/// Decodes a CONNACK packet.
+pub(super) fn read_connack(version: Version, packet: BytesMut) -> Result<BrokerTerms, ConnectError> {
     match version {
         Version::V5 => read_connack_v5(packet),
         Version::V311 => read_connack_v4(packet),
@@ -181,9 +190,7 @@ fn write_v4(packet: v4::Packet, bytes: &mut BytesMut) -> Result<(), Failure> {
 fn connect_v5(options: &ConnectOptions) -> v5::Packet {
     let mut properties = v5::ConnectProperties::new();
     properties.receive_maximum = u16::try_from(limits::UNSETTLED_MAX).ok();
-    if options.keeps_session {
-        properties.session_expiry_interval = u32::try_from(limits::SESSION_EXPIRY.as_secs()).ok();
-    }
+    properties.session_expiry_interval = Some(options.session_seconds).filter(|seconds| *seconds != 0);
     let connect = v5::Connect {
         keep_alive: KEEP_ALIVE_SECONDS,
         client_id: options.client_id.clone(),
@@ -204,31 +211,60 @@ fn connect_v4(options: &ConnectOptions) -> v4::Packet {
     v4::Packet::Connect(connect)
 }
 
-fn read_connack_v5(mut packet: BytesMut) -> Result<bool, ConnectError> {
-    use v5::ConnectReturnCode::{ServerBusy, ServerUnavailable, Success, UnsupportedProtocolVersion};
+fn read_connack_v5(mut packet: BytesMut) -> Result<BrokerTerms, ConnectError> {
+    use v5::ConnectReturnCode::{
+        ConnectionRateExceeded, QuotaExceeded, ServerBusy, ServerUnavailable, Success, UnsupportedProtocolVersion,
+    };
     // An MQTT 3.1.1 CONNACK has four bytes. An MQTT 5 CONNACK has at least five.
     if packet.len() == 4 {
         return Err(ConnectError::OtherVersion);
     }
     match v5::Packet::read(&mut packet, None).map_err(malformed)? {
-        v5::Packet::ConnAck(ack) => match ack.code {
-            Success => Ok(ack.session_present),
+        v5::Packet::ConnAck(v5::ConnAck { session_present, code, properties }) => match code {
+            Success => Ok(terms_v5(session_present, properties)),
             UnsupportedProtocolVersion => Err(ConnectError::OtherVersion),
-            ServerBusy | ServerUnavailable => Err(Failure::unreachable("broker is busy or unavailable").into()),
-            other => Err(Failure::rejected(format!("broker rejected the connection: {other:?}")).into()),
+            ServerBusy | ServerUnavailable | QuotaExceeded | ConnectionRateExceeded => {
+                Err(Failure::unreachable(format!("broker is busy or unavailable: {code:?}")).into())
+            }
+            _ => Err(rejection(&explained(code, properties.and_then(|properties| properties.reason_string)))),
         },
         _ => Err(Failure::malformed("broker did not respond with CONNACK").into()),
     }
 }
 
-fn read_connack_v4(mut packet: BytesMut) -> Result<bool, ConnectError> {
+fn terms_v5(is_session_present: bool, properties: Option<v5::ConnAckProperties>) -> BrokerTerms {
+    let Some(properties) = properties else { return BrokerTerms { is_session_present, ..BrokerTerms::default() } };
+    BrokerTerms {
+        is_session_present,
+        session_seconds: properties.session_expiry_interval,
+        keep_alive_seconds: properties.server_keep_alive,
+        packet_bytes_max: properties.max_packet_size,
+        lacks_qos1: properties.max_qos == Some(0),
+        lacks_retain: properties.retain_available == Some(0),
+    }
+}
+
+/// Describes a reason code, with the broker's own explanation if it gives one.
+fn explained(code: impl std::fmt::Debug, explanation: Option<String>) -> String {
+    let Some(text) = explanation else { return format!("{code:?}") };
+    let printable = text.chars().filter(|character| !character.is_control()).take(limits::NAME_BYTES_MAX);
+    format!("{code:?} ({})", printable.collect::<String>())
+}
+
+fn rejection(reason: &str) -> ConnectError {
+    let advice = "check the gateway's [[credential]], that the form asks for a login (--login), and that the broker \
+                  allows the client ID (client_id_prefix)";
+    Failure::rejected(format!("broker rejected the connection: {reason}; {advice}")).into()
+}
+
+fn read_connack_v4(mut packet: BytesMut) -> Result<BrokerTerms, ConnectError> {
     use v4::ConnectReturnCode::{RefusedProtocolVersion, ServiceUnavailable, Success};
     match v4::Packet::read(&mut packet, usize::MAX).map_err(malformed)? {
         v4::Packet::ConnAck(ack) => match ack.code {
-            Success => Ok(ack.session_present),
+            Success => Ok(BrokerTerms { is_session_present: ack.session_present, ..BrokerTerms::default() }),
             RefusedProtocolVersion => Err(ConnectError::OtherVersion),
             ServiceUnavailable => Err(Failure::unreachable("broker is busy or unavailable").into()),
-            other => Err(Failure::rejected(format!("broker rejected the connection: {other:?}")).into()),
+            other => Err(rejection(&format!("{other:?}"))),
         },
         _ => Err(Failure::malformed("broker did not respond with CONNACK").into()),
     }
@@ -253,16 +289,19 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
         Packet::PubAck(ack) => match ack.reason {
             PubAckReason::Success => Incoming::Published { id: ack.pkid },
             PubAckReason::NoMatchingSubscribers => Incoming::NoSubscribers,
-            other => Incoming::Rejected(format!("{other:?}")),
+            other => Incoming::Rejected(explained(other, ack.properties.and_then(|all| all.reason_string))),
         },
         Packet::SubAck(ack) => {
             match ack.return_codes.iter().find(|code| !matches!(code, SubscribeReasonCode::Success(_))) {
-                None => Incoming::Subscribed,
-                Some(code) => Incoming::Rejected(format!("{code:?}")),
+                None => Incoming::Subscribed {
+                    is_at_most_once: ack.return_codes.contains(&SubscribeReasonCode::Success(QoS5::AtMostOnce)),
+                },
+                Some(code) => Incoming::Rejected(explained(code, ack.properties.and_then(|all| all.reason_string))),
             }
         }
         Packet::Disconnect(end) => {
-            return Err(Failure::unreachable(format!("broker disconnected: {:?}", end.reason_code)));
+            let reason = explained(end.reason_code, end.properties.and_then(|all| all.reason_string));
+            return Err(Failure::unreachable(format!("broker disconnected: {reason}")));
         }
         _ => Incoming::Other,
     })
@@ -281,7 +320,9 @@ fn incoming_v4(mut packet: BytesMut) -> Result<Incoming, Failure> {
         }),
         Packet::PubAck(ack) => Incoming::Published { id: ack.pkid },
         Packet::SubAck(ack) if ack.return_codes.iter().all(|code| matches!(code, SubscribeReasonCode::Success(_))) => {
-            Incoming::Subscribed
+            Incoming::Subscribed {
+                is_at_most_once: ack.return_codes.contains(&SubscribeReasonCode::Success(QoS4::AtMostOnce)),
+            }
         }
         Packet::SubAck(_) => Incoming::Rejected("subscription failed".to_owned()),
         _ => Incoming::Other,

@@ -1,5 +1,5 @@
 //! Determines the topics of a subscription and attributes incoming messages to things.
-use super::{connection::MqttConnection, packets::MqttMessage, will::Will};
+use super::{binding::check_unshared, connection::MqttConnection, packets::MqttMessage, will::Will};
 use crate::{
     error::Failure,
     filter::{NameRules, TopicFilter, Variables},
@@ -38,7 +38,7 @@ pub(super) struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// Creates the route for the target of a form.
+    /// Creates the route for the target of a form. `host` is the Sparkplug state of earlier connections.
     ///
     /// # Errors
     /// Returns an error if the form's will is invalid, or if the allow list does not cover all of the route's topics.
@@ -46,15 +46,15 @@ impl<'a> Route<'a> {
         policy: &'a Policy,
         target: &'a Target,
         form: &Form,
-        sink: &mut SubscriptionSink,
+        host: &mut Option<SparkplugHost>,
     ) -> Result<Self, Failure> {
         let topic = target.names()?.join("/");
         let (will, names) = (Will::of(form)?, NameRules::of(form)?);
         let filter = form.filter.clone().map_or_else(|| TopicFilter::parse(&topic), Ok)?;
-        sink.sparkplug =
-            sink.sparkplug.take().filter(|host| host.has_topic(&topic)).or_else(|| SparkplugHost::new(&topic));
+        *host = host.take().filter(|host| host.has_topic(&topic)).or_else(|| SparkplugHost::new(&topic));
+        let is_sparkplug = host.is_some();
         let allow = |topic: &String| allow(policy, target, topic);
-        let topics = match &mut sink.sparkplug {
+        let topics = match host {
             Some(host) => {
                 let is_wanted = form.terms.get(SEQUENCE_TERM).is_none_or(|term| *term != false);
                 let mut sequenced = host.topics(TopicScope::EdgeNode).into_iter();
@@ -73,7 +73,18 @@ impl<'a> Route<'a> {
             }
         };
         topics.iter().try_for_each(allow)?;
-        Ok(Self { policy, target, filter, names, topics, is_sparkplug: sink.sparkplug.is_some(), will })
+        Ok(Self { policy, target, filter, names, topics, is_sparkplug, will })
+    }
+
+    /// Returns the topic filters in the order in which they are subscribed to.
+    pub(super) fn topics(&self) -> &[String] {
+        &self.topics
+    }
+
+    /// Returns the failure for a subscription that the broker rejects after it has granted `granted` others.
+    pub(super) fn rejection(&self, granted: usize, reason: &str) -> Failure {
+        let topic = self.topics.get(granted).map_or("", String::as_str);
+        Failure::rejected(format!("broker rejected the subscription to {topic}: {reason}"))
     }
 
     /// Reports a problem with one message, unless its topic belongs to none of the route's devices.
@@ -87,7 +98,7 @@ impl<'a> Route<'a> {
     }
 
     fn is_one_topic(&self) -> bool {
-        !self.is_sparkplug && self.filter.levels().all(|level| level.is_some())
+        !self.is_sparkplug && self.filter.is_one_topic()
     }
 
     /// Returns the session name to use at the broker.
@@ -148,6 +159,10 @@ impl<'a> Route<'a> {
         let (variables, presence) = match (self.names.captures(&self.filter, &message.topic), will_variables) {
             // A name that spans several levels must not swallow the suffix of a will's topic.
             (Some(variables), Some(will)) if variables != will && self.filter.captures(&message.topic).is_none() => {
+                (will, self.will.presence(&message.payload))
+            }
+            // A wildcard in the data topic must not swallow it either.
+            (Some(_), Some(will)) if self.filter.has_wildcard() && self.will.topic.as_ref() != Some(&self.filter) => {
                 (will, self.will.presence(&message.payload))
             }
             (Some(variables), will) if self.will.is_among_data(&message.payload, will.is_some()) => {
@@ -223,6 +238,7 @@ impl<'a> Route<'a> {
 
 /// Checks that the allow list covers a topic or filter at the broker of `target`.
 fn allow(policy: &Policy, target: &Target, topic: &str) -> Result<(), Failure> {
+    check_unshared(topic)?;
     let mut target = target.clone();
     target.set_filter(&TopicFilter::parse(topic)?)?;
     policy.check_allow_list(&target)
@@ -231,7 +247,13 @@ fn allow(policy: &Policy, target: &Target, topic: &str) -> Result<(), Failure> {
 /// Returns whether `filter` matches every topic that `other` matches. A broker may deliver a message once for each
 /// matching filter.
 fn covers(filter: &str, other: &str) -> bool {
-    let (levels, others) = (filter.split('/'), other.split('/'));
-    levels.clone().count() == others.clone().count()
-        && levels.zip(others).all(|(own, other)| own == "+" || own == other)
+    let mut others = other.split('/');
+    for level in filter.split('/') {
+        match others.next() {
+            Some(_) if level == "#" => return true,
+            Some(other) if level == "+" || level == other => {}
+            _ => return false,
+        }
+    }
+    others.next().is_none()
 }

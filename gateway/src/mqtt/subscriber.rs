@@ -1,7 +1,7 @@
 //! The event loop of an MQTT subscription for a single thing, a fleet or Sparkplug edge nodes.
 use super::{
     connection::MqttConnection,
-    packets::{Incoming, KEEP_ALIVE_SECONDS, MqttMessage},
+    packets::{Incoming, MqttMessage},
     route::{Route, RoutedMessage},
 };
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     subscription::{AckWindow, InboundMessage, SubscriptionSink},
 };
 use futures_util::FutureExt;
-use std::{collections::VecDeque, convert::Infallible, time::Duration};
+use std::{collections::VecDeque, convert::Infallible};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 /// The number of pings without any incoming packet after which the connection is considered lost.
@@ -32,10 +32,11 @@ pub(super) async fn run(
     let mut unsettled = AckQueue::default();
     // Each message has the packet ID to acknowledge once it and all earlier messages are settled.
     let mut waiting: VecDeque<(RoutedMessage, u16)> = VecDeque::new();
-    let ping_interval = Duration::from_secs(u64::from(KEEP_ALIVE_SECONDS) / 2);
+    let ping_interval = connection.terms().ping_interval();
     let mut pings = interval_at(Instant::now() + ping_interval, ping_interval);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut last_received, mut missed_pings, mut queued) = (Instant::now(), 0_u32, 0_usize);
+    let mut granted = 0_usize;
     // The identity of the next waiting message.
     let mut identity = Identity::default();
     loop {
@@ -45,7 +46,7 @@ pub(super) async fn run(
                 (last_received, missed_pings) = (Instant::now(), 0);
                 match incoming? {
                     Incoming::MqttMessage(message) => {
-                        if !sink.is_established() {
+                        if granted == 0 {
                             queued = queued.saturating_add(1);
                             sink.loss = sink.loss.or((queued == DEFAULT_QUEUE_LENGTH).then_some(QUEUE_FULL_WARNING));
                         }
@@ -61,8 +62,11 @@ pub(super) async fn run(
                         route.report(&topic, Failure::too_large_for(route.payload_bytes_max()), sink);
                         connection.acknowledge(&[id]).await?;
                     }
-                    Incoming::Subscribed => sink.set_established(true),
-                    Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
+                    Incoming::Subscribed { .. } => {
+                        granted = granted.saturating_add(1);
+                        sink.set_established(granted >= route.topics().len());
+                    }
+                    Incoming::Rejected(reason) => return Err(route.rejection(granted, &reason)),
                     _ => {}
                 }
             }

@@ -35,6 +35,9 @@ impl Will {
             Some(_) => Err(Failure::malformed(format!("{name} must be a non-empty string"))),
         };
         let filter = term(WILL_TOPIC_TERM)?.map(|topic| TopicFilter::parse(&topic)).transpose()?;
+        if filter.as_ref().is_some_and(TopicFilter::has_rest) {
+            return Err(Failure::malformed(format!("{WILL_TOPIC_TERM} must not end with #")));
+        }
         if form.filter.is_none() && filter.iter().flat_map(TopicFilter::levels).any(|level| level.is_none()) {
             return Err(Failure::malformed(format!("{WILL_TOPIC_TERM} may have wildcards only in a fleet")));
         }

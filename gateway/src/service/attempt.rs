@@ -11,8 +11,7 @@ use crate::{
 };
 use alloy_primitives::{B256, Bytes, I256, hex::encode_prefixed};
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, REQUEST_RESULT_BYTES_MAX};
-use pervade_contracts::{Fetch, SigningDomain, digest};
+use pervade_contracts::{Fetch, Rules, SigningDomain, digest};
 use pervade_semantics::{number::Decimal, to_i256};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
@@ -184,7 +183,9 @@ async fn to_result(
         }
         _ => apply_mapping(chain, request.mapping_id, request.thing, &response.body).await?,
     };
-    let bytes_max = usize::try_from(request.max_result_bytes).unwrap_or(usize::MAX).min(REQUEST_RESULT_BYTES_MAX);
+    let bytes_max = usize::try_from(request.max_result_bytes)
+        .unwrap_or(usize::MAX)
+        .min(Rules::LATEST.limits.request_result_bytes_max);
     if outcome.result.len() > bytes_max {
         let reason = format!("result has {} bytes, but the limit is {bytes_max}", outcome.result.len());
         return Ok(AttemptOutcome::failed(FailureCode::TooLarge as u16, reason));
@@ -194,7 +195,7 @@ async fn to_result(
 
 /// Parses a device's signed response to a request that was created at `created`, in Unix seconds.
 fn parse_signed_response(body: &[u8], created: u64) -> AttemptOutcome {
-    let earliest_ms = created.saturating_mul(1_000).saturating_sub(OBSERVED_AHEAD_MS_MAX);
+    let earliest_ms = created.saturating_mul(1_000).saturating_sub(Rules::LATEST.limits.observed_ahead_ms_max);
     match serde_json::from_slice::<DeviceResponse>(body) {
         Ok(DeviceResponse { observed_at_ms, .. }) if observed_at_ms < earliest_ms => AttemptOutcome::failed(
             FailureCode::Malformed as u16,
@@ -300,7 +301,13 @@ mod tests {
         let code = |time_ms: u64| {
             parse_signed_response(format!(r#"{{"observedAtMs": {time_ms}, "signature": "0x01"}}"#).as_bytes(), 100).code
         };
-        assert_eq!((code(100_000 - OBSERVED_AHEAD_MS_MAX), code(99_999 - OBSERVED_AHEAD_MS_MAX)), (0, 4));
+        assert_eq!(
+            (
+                code(100_000 - Rules::LATEST.limits.observed_ahead_ms_max),
+                code(99_999 - Rules::LATEST.limits.observed_ahead_ms_max)
+            ),
+            (0, 4)
+        );
     }
 
     #[test]

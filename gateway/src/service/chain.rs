@@ -1,14 +1,14 @@
 //! Typed access to the JSON-RPC methods and contract calls that the gateway needs.
 use super::node::NodeRpc;
 use crate::{GatewayError, Operation};
-use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use alloy_primitives::{Address, B64, B256, Bytes, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IContractDatabase, ISemantics, IThings, SigningDomain};
 pub(crate) use pervade_rpc_types::{
     Aggregation, ContentRange, RegisteredThing, RequestOperation, RequestStatus, ThingRequest, TrustLevel,
 };
-use pervade_rpc_types::{Capabilities, RequestPage, ThingPage, TypedDataDomain};
+use pervade_rpc_types::{Capabilities, NodeStatus, RequestPage, ThingPage, TypedDataDomain};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
@@ -43,6 +43,34 @@ pub(crate) struct ChainHead {
     pub(crate) number: U64,
     pub(crate) timestamp: U64,
     pub(crate) base_fee_per_gas: Option<U256>,
+    #[serde(default)]
+    pub(crate) nonce: B64,
+}
+
+impl ChainHead {
+    /// Returns the block's protocol version.
+    pub(crate) fn protocol_version(&self) -> u16 {
+        pervade_client::protocol_version(self.nonce.0)
+    }
+}
+
+/// Checks that the node has not stopped for an upgrade. Other failures are left to the calls that follow.
+///
+/// # Errors
+/// Returns an error if the node needs an upgrade.
+pub(crate) async fn check_node_version(node: &dyn NodeRpc) -> Result<(), GatewayError> {
+    let method = "pervade_nodeStatus";
+    let status = node.call(method, json!([])).await.ok();
+    match status.and_then(|status| serde_json::from_str::<NodeStatus>(status.get()).ok()) {
+        Some(status) if status.protocol.upgrade_required => Err(upgrade_required(method)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the error for an outdated node. It counts as an outage, because the gateway's transactions are not at fault.
+fn upgrade_required(method: &'static str) -> GatewayError {
+    let reason = "upgrade required: the node does not support the chain's protocol version; upgrade it or use another";
+    GatewayError::Node { method, reason: reason.to_owned() }
 }
 
 /// The result of comparing a payload with a thing's latest values on chain.
@@ -289,7 +317,11 @@ impl Chain {
     }
 
     pub(crate) async fn send(&self, transaction: &Bytes) -> Result<B256, GatewayError> {
-        self.rpc("eth_sendRawTransaction", json!([transaction])).await
+        let method = "eth_sendRawTransaction";
+        self.rpc(method, json!([transaction])).await.map_err(|error| match error {
+            GatewayError::Rpc { message, .. } if message.starts_with("upgrade required") => upgrade_required(method),
+            error => error,
+        })
     }
 }
 

@@ -1,5 +1,5 @@
 //! An estimate of the chain's time between blocks, which gateways use to timestamp responses.
-use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
+use pervade_chainspec::Rules;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// A clock that adds the elapsed local time to the timestamp of the latest block.
@@ -28,7 +28,7 @@ impl ChainClock {
             return false;
         }
         // The chain rejects later timestamps. The clock only gets this far ahead if the host's clock is fast.
-        let latest_ms = timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX);
+        let latest_ms = timestamp.saturating_mul(1_000).saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
         let was_ahead = self.seconds(now).saturating_mul(1_000) > latest_ms;
         if self.last_reading_ms > latest_ms {
             self.last_reading_ms = 0;

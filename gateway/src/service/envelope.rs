@@ -8,8 +8,7 @@
 //! `thing` defaults to the thing that the topic belongs to, and `mappingId` defaults to zero.
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, Rules};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -45,9 +44,13 @@ pub(crate) fn read(body: &[u8], default_thing: B256) -> Result<IThings::Message,
     if message.signature.is_empty() {
         return Err("the signature is empty".to_owned());
     }
-    if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
+    if message.payload.len() > Rules::LATEST.limits.payload_bytes_max
+        || message.signature.len() > Rules::LATEST.limits.signature_bytes_max
+    {
         return Err(format!(
-            "payload exceeds {PAYLOAD_BYTES_MAX} bytes or signature exceeds {SIGNATURE_BYTES_MAX} bytes"
+            "payload exceeds {} bytes or signature exceeds {signature_bytes_max} bytes",
+            Rules::LATEST.limits.payload_bytes_max,
+            signature_bytes_max = Rules::LATEST.limits.signature_bytes_max
         ));
     }
     Ok(message)
@@ -91,7 +94,7 @@ mod tests {
             payload: vec![0; bytes].into(),
             signature: vec![1; 64].into(),
         };
-        assert!(read(&with_payload(PAYLOAD_BYTES_MAX).abi_encode(), THING).is_ok());
-        assert!(read(&with_payload(PAYLOAD_BYTES_MAX + 1).abi_encode(), THING).is_err());
+        assert!(read(&with_payload(Rules::LATEST.limits.payload_bytes_max).abi_encode(), THING).is_ok());
+        assert!(read(&with_payload(Rules::LATEST.limits.payload_bytes_max + 1).abi_encode(), THING).is_err());
     }
 }

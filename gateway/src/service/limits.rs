@@ -123,8 +123,11 @@ pub const JOURNAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub const SUBSCRIPTIONS_MAX: usize = 1_024;
 /// The maximum number of tenants, so that each can have an attempt running.
 pub const TENANTS_MAX: usize = ATTEMPTS_RUNNING_MAX;
-/// The default gas budget of a tenant for one period.
-pub const BUDGET_GAS: u64 = 100_000_000;
+/// The default gas budget for one period of a tenant that the operator has named. It suffices for 100,000 devices that
+/// report once a minute, and for catching up with their backlog.
+pub const BUDGET_GAS: u64 = 3_000_000_000;
+/// The default gas budget for one period that all other accounts share.
+pub const BUDGET_GAS_ANYONE: u64 = 100_000_000;
 /// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
 pub const BUDGET_PERIOD: Duration = Duration::from_secs(60);
 /// The interval at which the allowances of the tenants that must pay are read.

@@ -100,7 +100,10 @@ impl Gateway {
     /// Runs the gateway until the future is dropped, retrying after node errors.
     pub async fn run(self) {
         let (journal, status) = (self.journal.clone(), self.status.clone());
-        tokio::join!(backlog::report(&journal, &status), Box::pin(self.serve()));
+        let bindings = self.bindings.clone();
+        status.update(|status| status.webhook_url.clear());
+        let servers = bindings.serve(|url| status.update(|status| status.webhook_url = url));
+        tokio::join!(backlog::report(&journal, &status), servers, Box::pin(self.serve()));
     }
 
     async fn serve(self) {
@@ -108,8 +111,11 @@ impl Gateway {
         self.status.set_tenants(state.tenant_statuses());
         let mut last_logged = None;
         loop {
-            let opened = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await;
-            let error = match opened {
+            let opened = async {
+                chain::check_node_version(&*self.node).await?;
+                Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await
+            };
+            let error = match opened.await {
                 Ok(mut session) => match session.step(&mut state).await {
                     Ok(()) => {
                         if last_logged.take().is_some() {

@@ -17,8 +17,7 @@ use crate::FailureCode;
 use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX};
-use pervade_contracts::{SignedResponse, SigningDomain, ThingResponse, digest};
+use pervade_contracts::{Rules, SignedResponse, SigningDomain, ThingResponse, digest};
 
 /// The failure code for a request whose gateways cannot reach a quorum.
 pub(crate) const NO_QUORUM: u16 = 6;
@@ -72,7 +71,7 @@ impl GatewayResponse {
 
     /// Decodes a response, or returns `None` if the bytes are malformed.
     pub fn decode(message: &[u8]) -> Option<Self> {
-        if message.len() > HEAD_BYTES.saturating_add(PAYLOAD_BYTES_MAX) {
+        if message.len() > HEAD_BYTES.saturating_add(Rules::LATEST.limits.payload_bytes_max) {
             return None;
         }
         let mut rest = message;
@@ -144,7 +143,7 @@ impl GatewayResponse {
     /// gateway.
     pub fn is_acceptable(&self, now_ms: u64) -> bool {
         let is_code = self.code <= CODE_MAX && self.code != NO_QUORUM;
-        is_code && self.observed_at_ms <= now_ms.saturating_add(OBSERVED_AHEAD_MS_MAX)
+        is_code && self.observed_at_ms <= now_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max)
     }
 
     /// Converts the response into a proof entry. The result is only included if the chain cannot derive it from the
@@ -222,14 +221,14 @@ mod tests {
     #[test]
     fn enforces_result_size_limit() {
         let encoded = |bytes: usize| response(&vec![1; bytes]).encode();
-        assert!(GatewayResponse::decode(&encoded(PAYLOAD_BYTES_MAX)).is_some());
-        assert!(GatewayResponse::decode(&encoded(PAYLOAD_BYTES_MAX + 1)).is_none());
+        assert!(GatewayResponse::decode(&encoded(Rules::LATEST.limits.payload_bytes_max)).is_some());
+        assert!(GatewayResponse::decode(&encoded(Rules::LATEST.limits.payload_bytes_max + 1)).is_none());
     }
 
     #[test]
     fn rejects_future_timestamps_and_invalid_codes() {
         let response = response(b"");
-        let (at, now) = (response.observed_at_ms, response.observed_at_ms - OBSERVED_AHEAD_MS_MAX);
+        let (at, now) = (response.observed_at_ms, response.observed_at_ms - Rules::LATEST.limits.observed_ahead_ms_max);
         assert!(response.is_acceptable(now) && response.is_acceptable(at) && !response.is_acceptable(now - 1));
         assert!(!GatewayResponse { observed_at_ms: u64::MAX, ..response.clone() }.is_acceptable(at));
         let counts = |code| GatewayResponse { code, ..response.clone() }.is_acceptable(at);

@@ -122,6 +122,7 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_streams_led", "Streams in which this gateway is the leader");
     describe_counter!("pervade_gateway_attempts_total", "Request attempts, by failure code (0 is success)");
     describe_counter!("pervade_gateway_reports_total", "Gateway transactions, by outcome");
+    describe_counter!("pervade_gateway_webhook_requests_total", "Requests to the webhook server, by outcome");
     describe_counter!("pervade_gateway_messages_total", "Device messages, by outcome");
 }
 

@@ -385,7 +385,12 @@ mod tests {
     }
 
     fn head(number: u64, base_fee: u64) -> ChainHead {
-        ChainHead { number: U64::from(number), timestamp: U64::ZERO, base_fee_per_gas: Some(U256::from(base_fee)) }
+        ChainHead {
+            number: U64::from(number),
+            timestamp: U64::ZERO,
+            base_fee_per_gas: Some(U256::from(base_fee)),
+            nonce: Default::default(),
+        }
     }
 
     /// Returns a sender with two pending transactions of a million gas at a base fee of 10 wei.

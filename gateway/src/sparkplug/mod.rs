@@ -21,7 +21,7 @@ use crate::{
     limits::{NAME_BYTES_MAX, RESPONSE_BYTES_MAX},
 };
 use payload::{Metric, Payload};
-use pervade_chainspec::params::PAYLOAD_BYTES_MAX;
+use pervade_chainspec::Rules;
 use prost::Message;
 use schnellru::{ByLength, LruMap};
 use sequence::Sequence;
@@ -41,7 +41,7 @@ const BIRTHS_BYTES_MAX: usize = 16 << 20;
 /// The maximum size of a message after its aliases are resolved, which can make it a hundred times larger.
 const COMPLETED_BYTES_MAX: usize = 1 << 20;
 /// The maximum size of the metrics in one on-chain payload, leaving space for the payload's timestamp.
-const PART_BYTES_MAX: usize = PAYLOAD_BYTES_MAX - 16;
+const PART_BYTES_MAX: usize = Rules::LATEST.limits.payload_bytes_max - 16;
 /// The minimum interval between rebirth requests to an edge node.
 const REBIRTH_INTERVAL: Duration = Duration::from_secs(10);
 /// The name of the metric that requests a rebirth.

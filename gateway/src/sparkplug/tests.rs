@@ -1,5 +1,6 @@
 use super::*;
 use alloy_primitives::hex;
+use pervade_contracts::Rules;
 use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter};
 
 /// A birth produced by pysparkplug 0.6.1: bdSeq = 0, Temperature (Int8, alias 1) = -5, F (Float, alias 2) = 21.5.
@@ -134,7 +135,7 @@ fn splits_large_birth_and_bounds_alias_expansion() {
         |alias: u64| Metric { name: Some(format!("{alias:01019}").into()), alias: Some(alias), ..Metric::default() };
     let parts = handle_message(&mut host, "NBIRTH/a", &encoded((0..100).map(named).collect()));
     let metrics = |part: &SparkplugEvent| match part {
-        SparkplugEvent::Data { payload, .. } if payload.len() <= PAYLOAD_BYTES_MAX => {
+        SparkplugEvent::Data { payload, .. } if payload.len() <= Rules::LATEST.limits.payload_bytes_max => {
             Payload::decode(&payload[..]).unwrap().metrics.len()
         }
         _ => panic!("too large"),

@@ -3,7 +3,8 @@ use super::{Principal, Tenant};
 use crate::{
     Failure, GatewayConfig, GatewayError,
     service::limits::{
-        ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_PERIOD, BUDGET_PERIOD_MAX, MAILBOX_MAX, SUBSCRIPTIONS_MAX, TENANTS_MAX,
+        ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, BUDGET_PERIOD, BUDGET_PERIOD_MAX, MAILBOX_MAX,
+        SUBSCRIPTIONS_MAX, TENANTS_MAX,
     },
 };
 use alloy_primitives::Address;
@@ -96,8 +97,9 @@ impl Tenants {
         let attempts = share("attempts", ATTEMPTS_RUNNING_MAX, |section| section.attempts)?;
         let limits = named.iter().map(|tenant| {
             let section = sections.get(tenant);
+            let default_gas = if *tenant == Tenant::Anyone { BUDGET_GAS_ANYONE } else { BUDGET_GAS };
             let limits = TenantLimits {
-                gas: section.and_then(|section| section.gas).or(config.has_default_budget.then_some(BUDGET_GAS)),
+                gas: section.and_then(|section| section.gas).or(config.has_default_budget.then_some(default_gas)),
                 period: section.and_then(|section| section.period_seconds).map_or(BUDGET_PERIOD, Duration::from_secs),
                 must_pay: section.is_some_and(|section| section.must_pay),
                 subscriptions: section.and_then(|section| section.subscriptions).unwrap_or(subscriptions),

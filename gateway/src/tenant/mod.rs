@@ -113,6 +113,11 @@ impl Audience {
         Self { tenants: tenants.to_vec(), operations }
     }
 
+    /// Creates an audience that may only read and subscribe.
+    pub(crate) fn without_commands(tenants: &[Tenant]) -> Self {
+        Self { tenants: tenants.to_vec(), operations: vec![Permission::Read, Permission::Subscribe] }
+    }
+
     /// Validates the audience of the section called `section`, such as `allow[2]`.
     ///
     /// # Errors
@@ -174,6 +179,14 @@ pub(crate) struct Scope {
 impl Scope {
     pub(crate) fn new(origin: Option<DescriptionOrigin>, operation: Operation) -> Self {
         Self { origin, operation: operation.into(), effect: operation.into() }
+    }
+
+    /// Returns the tenant for which the operation runs. The operator counts as [`Tenant::Anyone`].
+    pub(crate) fn tenant(self) -> Tenant {
+        match self.origin {
+            Some(DescriptionOrigin::Owner(principal)) => principal.tenant,
+            Some(DescriptionOrigin::Operator) | None => Tenant::Anyone,
+        }
     }
 
     /// Returns the scope for an HTTP or CoAP method that a form specifies. Without this, a "read" with the method

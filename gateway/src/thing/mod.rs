@@ -6,8 +6,14 @@ mod input;
 
 pub use input::Input;
 
-use crate::{error::Failure, filter::TopicFilter, limits, target::Scheme, tenant::Principal};
-use alloy_primitives::B256;
+use crate::{
+    binding::{MessageDelivery, Profile, Scheme},
+    error::Failure,
+    filter::TopicFilter,
+    limits,
+    tenant::Principal,
+};
+use alloy_primitives::{Address, B256};
 use serde_json::{Map, Value};
 
 /// An operation on an affordance. Contracts request the first three, and the gateway uses the others to receive
@@ -77,21 +83,14 @@ pub(crate) struct Form {
     pub(crate) filter: Option<TopicFilter>,
     /// The protocol binding terms, keyed with their canonical prefixes, such as `htv:methodName` or `cov:method`.
     pub(crate) terms: Map<String, Value>,
+    /// The members of the form's affordance other than `forms`, such as `type`, `unit` and `input`.
+    pub(crate) schema: Map<String, Value>,
 }
 
 impl Form {
     /// Returns the value of a binding term if it is a string.
     pub(crate) fn term(&self, name: &str) -> Option<&str> {
         self.terms.get(name).and_then(Value::as_str)
-    }
-
-    /// Returns the request method that the form specifies for a scheme, if any.
-    pub(crate) fn method(&self, scheme: Scheme) -> Option<&str> {
-        match scheme {
-            Scheme::Http | Scheme::Https => self.term("htv:methodName"),
-            Scheme::Coap => self.term("cov:method").or_else(|| self.term("cov:methodName")),
-            Scheme::Mqtt | Scheme::Mqtts | Scheme::Amqp | Scheme::Amqps => None,
-        }
     }
 }
 
@@ -103,6 +102,11 @@ pub(crate) enum Security {
     Bearer,
     /// An API key. The operator's configuration determines its name and place, so those of the description are ignored.
     ApiKey,
+    /// A scheme from the vocabulary of a protocol binding, such as `uav:channelsec`, with its prefixed members.
+    Extension {
+        scheme: String,
+        terms: Map<String, Value>,
+    },
     /// A scheme that the gateway does not support.
     Other(String),
 }
@@ -123,6 +127,15 @@ pub enum DescriptionOrigin {
     Operator,
 }
 
+/// The on-chain identities of a thing and of the gateway that serves it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Assignment {
+    /// The identifier of the thing or fleet.
+    pub thing: B256,
+    /// The account of the gateway.
+    pub gateway: Address,
+}
+
 /// A parsed Thing Description.
 #[derive(Debug, Clone)]
 pub struct Thing {
@@ -131,6 +144,7 @@ pub struct Thing {
     prefixes: Vec<(String, &'static str)>,
     document: Map<String, Value>,
     pub(crate) origin: Option<DescriptionOrigin>,
+    pub(crate) assignment: Option<Assignment>,
 }
 
 impl Thing {
@@ -149,13 +163,19 @@ impl Thing {
             return Err(Failure::malformed("description is not a JSON object"));
         };
         let base = document.get("base").and_then(Value::as_str).map(str::to_owned);
-        Ok(Self { base, prefixes: prefixes(document.get("@context")), document, origin: None })
+        Ok(Self { base, prefixes: prefixes(document.get("@context")), document, origin: None, assignment: None })
     }
 
     /// Sets the origin of the description. A thing without an origin can use only the rules that serve anyone.
     #[must_use]
     pub fn with_origin(self, origin: DescriptionOrigin) -> Self {
         Self { origin: Some(origin), ..self }
+    }
+
+    /// Sets the on-chain identities, by which a webhook finds its path and its secret.
+    #[must_use]
+    pub fn with_assignment(self, assignment: Assignment) -> Self {
+        Self { assignment: Some(assignment), ..self }
     }
 
     /// Returns the member `name` of an affordance.
@@ -178,14 +198,23 @@ impl Thing {
     pub(crate) fn is_read_via_subscription(&self, property: &str) -> bool {
         let first = |operation| self.forms(operation, property).ok()?.into_iter().next();
         first(Operation::ReadProperty).is_some_and(|form| {
-            let is_broker = self.has_scheme(&form, "mqtt") || self.has_scheme(&form, "amqp");
+            let is_broker = self.profile(&form).is_some_and(|profile| profile.messages == MessageDelivery::Queued);
             is_broker && first(Operation::ObserveProperty) == Some(form)
         })
     }
 
-    /// Returns whether a form uses `scheme`, with or without TLS.
-    fn has_scheme(&self, form: &Form, scheme: &str) -> bool {
-        self.base().filter(|_| !form.href.contains("://")).unwrap_or(&form.href).starts_with(scheme)
+    /// Returns the profile of the binding that a form's URL scheme selects.
+    fn profile(&self, form: &Form) -> Option<&'static Profile> {
+        let (scheme, _) = self.base().filter(|_| !form.href.contains("://")).unwrap_or(&form.href).split_once("://")?;
+        Scheme::named(scheme).map(Scheme::profile)
+    }
+
+    /// Returns the first property that can be read, or else the first action.
+    pub fn first_requestable(&self) -> Option<(Operation, String)> {
+        [Operation::ReadProperty, Operation::InvokeAction].into_iter().find_map(|operation| {
+            let mut names = self.document.get(operation.affordances())?.as_object()?.keys();
+            names.find(|name| self.forms(operation, name).is_ok()).map(|name| (operation, name.clone()))
+        })
     }
 
     /// Returns the properties and events that the gateway should subscribe to, each group ordered by name.
@@ -234,7 +263,11 @@ impl Thing {
             .take(limits::FORMS_MAX)
             .collect();
         // Long polling can miss messages, so try HTTP forms last.
-        forms.sort_by_key(|form| operation.is_subscription() && self.has_scheme(form, "http"));
+        let is_http = |form: &Form| self.profile(form).is_some_and(crate::http::is_profile);
+        forms.sort_by_key(|form| operation.is_subscription() && is_http(form));
+        let members = found.iter().filter(|(name, _)| *name != "forms");
+        let schema: Map<_, _> = members.map(|(name, value)| (name.clone(), value.clone())).collect();
+        forms.iter_mut().for_each(|form| form.schema.clone_from(&schema));
         if forms.is_empty() {
             return Err(Failure::unsupported(format!("no form of {affordance} supports {}", operation.name())));
         }
@@ -278,6 +311,7 @@ impl Thing {
             href: text("href")?.replace("{{", "%7B%7B").replace("}}", "%7D%7D"),
             subprotocol: text("subprotocol").map(str::to_owned),
             filter: None,
+            schema: Map::new(),
             content_type: content_type.to_owned(),
             response_type: response_type.unwrap_or(content_type).to_owned(),
             has_response_type: response_type.or(text("contentType")).is_some(),
@@ -325,6 +359,10 @@ impl Thing {
                 let one: Vec<_> = parts("oneOf").into_iter().flatten().take(limits::SECURITY_SCHEMES_MAX).collect();
                 return if one.is_empty() { vec![vec![Security::Other("combo".into())]] } else { one };
             }
+            Some(scheme) if scheme.contains(':') => Security::Extension {
+                scheme: canonical(scheme, &self.prefixes),
+                terms: definition.map(|definition| self.terms(definition, 1)).unwrap_or_default(),
+            },
             scheme => Security::Other(scheme.unwrap_or(name).to_owned()),
         };
         vec![vec![resolved]]
@@ -339,15 +377,10 @@ fn cartesian_product(requirements: impl Iterator<Item = Vec<Vec<Security>>>) -> 
     })
 }
 
-/// The protocol binding vocabularies and their canonical W3C prefixes.
-const VOCABULARIES: [(&str, &str); 6] = [
-    ("http://www.w3.org/2011/http#", "htv"),
-    ("https://www.w3.org/2019/wot/mqtt#", "mqv"),
-    ("http://www.example.org/mqtt-binding#", "mqv"),
-    ("https://www.w3.org/2019/wot/cov#", "cov"),
-    ("https://www.w3.org/2019/wot/coap#", "cov"),
-    ("http://www.example.org/coap-binding#", "cov"),
-];
+/// Returns the IRI of each protocol binding vocabulary with its canonical W3C prefix.
+fn vocabularies() -> impl Iterator<Item = (&'static str, &'static str)> {
+    Profile::all().flat_map(|profile| profile.vocabularies.iter().map(move |iri| (*iri, profile.prefix)))
+}
 
 /// Returns the prefixes that a context defines for known vocabularies (JSON-LD 1.1, section 4.4).
 fn prefixes(context: Option<&Value>) -> Vec<(String, &'static str)> {
@@ -359,7 +392,7 @@ fn prefixes(context: Option<&Value>) -> Vec<(String, &'static str)> {
     let terms = contexts.iter().take(limits::CONTEXTS_MAX).filter_map(Value::as_object).flatten();
     let known = |(prefix, vocabulary): (&String, &Value)| {
         let vocabulary = vocabulary.as_str().or_else(|| vocabulary.get("@id")?.as_str());
-        let found = VOCABULARIES.iter().find(|(iri, _)| vocabulary == Some(iri))?;
+        let found = vocabularies().find(|(iri, _)| vocabulary == Some(*iri))?;
         Some((prefix.clone(), found.1))
     };
     terms.filter_map(known).collect()
@@ -367,7 +400,7 @@ fn prefixes(context: Option<&Value>) -> Vec<(String, &'static str)> {
 
 /// Rewrites a term to use the canonical prefix of its vocabulary.
 fn canonical(term: &str, prefixes: &[(String, &'static str)]) -> String {
-    let whole = VOCABULARIES.iter().find_map(|(iri, canonical)| Some((*canonical, term.strip_prefix(iri)?)));
+    let whole = vocabularies().find_map(|(iri, canonical)| Some((canonical, term.strip_prefix(iri)?)));
     let short = || {
         let (prefix, name) = term.split_once(':')?;
         prefixes.iter().find(|(known, _)| known == prefix).map(|(_, canonical)| (*canonical, name))

@@ -16,7 +16,7 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use pervade_gateway::{
-    Bindings, FailureCode, MessageId, Operation, StreamPosition, Thing,
+    Bindings, FailureCode, InboundMessage, MessageId, Operation, StreamPosition, Thing,
     limits::{UNSETTLED_BYTES_MAX, UPLINK_BYTES_MAX},
 };
 use std::{fs, process::Command, time::Duration};
@@ -26,9 +26,9 @@ use tokio::time::timeout;
 const HOST: &str = "broker.example";
 
 /// A RabbitMQ broker with persistent queues and its own Erlang port mapper (epmd).
-struct Broker {
+pub struct Broker {
     directory: TempDir,
-    port: u16,
+    pub port: u16,
     tls_port: u16,
     epmd_port: u16,
     server: Option<Server>,
@@ -39,7 +39,7 @@ impl Broker {
         Self::with("", "")
     }
 
-    fn with(plugin: &str, settings: &str) -> Self {
+    pub fn with(plugin: &str, settings: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (port, tls_port, epmd_port) = (free_port(), free_port(), free_port());
         let config = format!(
@@ -81,7 +81,7 @@ impl Broker {
         self.server.take().unwrap().kill();
     }
 
-    async fn device(&self) -> Channel {
+    pub async fn device(&self) -> Channel {
         let uri = format!("amqp://pervade:s3cret@127.0.0.1:{}/%2f", self.port);
         let connection = Connection::connect(&uri, ConnectionProperties::default()).await.unwrap();
         let channel = connection.create_channel().await.unwrap();
@@ -102,7 +102,7 @@ impl Drop for Broker {
     }
 }
 
-fn gateway(port: u16, more: &str, password: &str) -> Bindings {
+pub fn gateway(port: u16, more: &str, password: &str) -> Bindings {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("password"), password).unwrap();
     let config = more.to_owned()
@@ -114,7 +114,7 @@ fn gateway(port: u16, more: &str, password: &str) -> Bindings {
     bindings_in(directory.path(), &config, MockResolver::none())
 }
 
-fn queue(port: u16, name: &str, members: &str) -> Thing {
+pub fn queue(port: u16, name: &str, members: &str) -> Thing {
     thing(&format!("amqp://{HOST}:{port}/"), &format!(r#", "security": "basic", "amqv:queue": "{name}"{members}"#))
 }
 
@@ -351,6 +351,52 @@ async fn slow_rabbitmq_redelivers_messages_until_accepted() {
     message_with_body(&mut seven, r#""b""#).await.ack_handle.accept();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_rabbitmq_numbers_redeliveries_until_the_broker_restarts() {
+    let mut broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    let (up, heartbeat) = (queue(broker.port, "up", ""), exchange(broker.port, "amq.topic", "heartbeat"));
+    with_retries(|| invoke(&gateway, &up, "{}")).await.unwrap();
+    let position = |message: &InboundMessage| match message.identity.id {
+        MessageId::Queued { position, .. } => position,
+        other => panic!("{other:?}"),
+    };
+    let mut events = subscribe(&gateway, &heartbeat).await;
+    let mut held = Vec::new();
+    for _ in 0..3 {
+        with_retries(|| invoke(&gateway, &heartbeat, "{}")).await.unwrap();
+        held.push(message(&mut events).await);
+    }
+    let positions: Vec<_> = held.iter().map(|message| position(message).unwrap()).collect();
+    assert!(positions.iter().map(|position| position.number).eq(1..=3));
+    held.remove(0).ack_handle.accept();
+    drop(held);
+    let again = [message(&mut events).await, message(&mut events).await];
+    assert!(again.iter().map(|message| position(message).unwrap()).eq(positions[1..].iter().copied()));
+
+    // A restart can undo acknowledgments, so the count must not survive it.
+    drop(events);
+    broker.kill();
+    broker.launch();
+    let mut events = subscribe(&gateway, &heartbeat).await;
+    assert_eq!(position(&message(&mut events).await), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_rabbitmq_is_drained_while_it_blocks_publishers() {
+    let mut broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    let heartbeat = exchange(broker.port, "amq.topic", "heartbeat");
+    let events = subscribe(&gateway, &heartbeat).await;
+    with_retries(|| invoke(&gateway, &heartbeat, r#"{"data": 1}"#)).await.unwrap();
+    drop(events);
+    broker.kill();
+    let settings = broker.directory.path().join("rabbitmq.conf");
+    fs::write(&settings, fs::read_to_string(&settings).unwrap() + "vm_memory_high_watermark.absolute = 1MB\n").unwrap();
+    broker.launch();
+    message_with_body(&mut subscribe(&gateway, &heartbeat).await, "1").await;
+}
+
 #[tokio::test]
 async fn slow_rabbitmq_mqtt_supports_topics_with_dots() {
     let port = free_port();
@@ -407,7 +453,7 @@ async fn slow_rabbitmq_redelivers_in_order_and_resumes_streams() {
         assert_eq!(matches!(last, MessageId::Offset(_)), kind == "stream");
         // A queue must ignore the position of a stream that it has replaced.
         let offset = if let MessageId::Offset(offset) = last { offset } else { 1_000 };
-        let mut events = resume(Some(StreamPosition { endpoint, offset })).await;
+        let mut events = resume(Some(StreamPosition::After { endpoint, offset })).await;
         let mut again = vec![message_with_body(&mut events, "1").await];
         for _ in 2..=4 {
             again.push(message(&mut events).await);

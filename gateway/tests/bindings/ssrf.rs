@@ -54,6 +54,8 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("*", "https://127.0.0.1:PORT/"),
     ("*", "coap://127.0.0.1:PORT/"),
     ("*", "coap://2130706433:PORT/"),
+    ("*", "modbus+tcp://2130706433:PORT/1/1"),
+    ("*", "opc.tcp://loopback.evil.example:PORT/?id=i=85"),
     ("*", "coap://0x7f.1:PORT/"),
     ("*", "coap://0177.1:PORT/"),
     ("*", "coap://[::1]:PORT/"),
@@ -191,7 +193,7 @@ fn gateway(kind: &str, port: u16) -> Bindings {
     config +=
         &format!("[[allow]]\n{SERVES}scheme = 'http'\nhost = 'allowed.example'\nport = {port}\npath = '/good/*'\n");
     if kind != "list" {
-        for scheme in ["http", "https", "coap", "mqtt", "mqtts", "amqp", "amqps"] {
+        for scheme in ["http", "https", "coap", "mqtt", "mqtts", "amqp", "amqps", "modbus+tcp", "opc.tcp"] {
             config += &allow(scheme, "*.evil.example", port);
             for host in [
                 "127.0.0.1",
@@ -257,7 +259,8 @@ async fn terms_cannot_bypass_allow_list() {
         ("mqtt://broker.example:PORT/plant/x", r#""mqv:topic": "other/x""#),
         ("mqtt://broker.example:PORT/plant/x", r#""mqv:topic": "plant/x/y""#),
         ("mqtt://broker.example:PORT/plant/x", r#""mqv:topic": "/plant/x""#),
-        ("mqtt://broker.example:PORT", r#""mqv:topic": "plant/+""#),
+        ("mqtt://broker.example:PORT", r#""mqv:topic": "plant/#""#),
+        ("mqtt://broker.example:PORT", r#""mqv:topic": "+/x""#),
         ("mqtt://broker.example:PORT", r#""mqv:topic": "plant/x", "mqv:responseTopic": "other/x""#),
         ("amqp://broker.example:PORT/plant", r#""amqv:queue": "safe""#),
         ("amqp://broker.example:PORT/other", r#""amqv:queue": "door""#),

@@ -125,7 +125,6 @@ async fn tenant_cannot_copy_or_forge_the_topics_and_queues_of_another() {
         (&mqtt, "mqtt://plant.example:1/victim/level", ""),
         (&mqtt, "mqtt://plant.example:1/attacker/../victim/level", ""),
         (&mqtt, "mqtt://plant.example:1/attacker/x", r#", "mqv:topic": "victim/level""#),
-        (&mqtt, "mqtt://plant.example:1/attacker/x", r#", "mqv:topic": "$share/attacker/victim/level""#),
         (&amqp, "amqp://plant.example:1/victim/level", ""),
         (&amqp, "amqp://plant.example:1/victim", r#", "amqv:exchange": "", "amqv:routingKey": "attacker""#),
     ] {
@@ -134,6 +133,13 @@ async fn tenant_cannot_copy_or_forge_the_topics_and_queues_of_another() {
         for result in [subscribed, read(gateway, &copy).await.map(drop), write(gateway, &copy, "99").await.map(drop)] {
             assert_eq!(result.unwrap_err().code, FailureCode::NotAllowed, "{href}{members}");
         }
+    }
+    for (topic, code) in
+        [("$share/attacker/victim/level", FailureCode::Malformed), ("+/level", FailureCode::NotAllowed)]
+    {
+        let copy = by_attacker(thing("mqtt://plant.example:1", &format!(r#", "mqv:topic": "{topic}""#)));
+        let subscribed = mqtt.subscribe(&copy, Operation::SubscribeEvent, "e", "g").await.map(drop);
+        assert_eq!(subscribed.unwrap_err().code, code, "{topic}");
     }
     let reply = by_attacker(thing("mqtt://plant.example:1/attacker/x", r#", "mqv:responseTopic": "victim/level""#));
     let replied = mqtt.perform(&reply, Operation::InvokeAction, "a", &Input::default(), KEY).await;

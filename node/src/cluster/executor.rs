@@ -9,9 +9,10 @@ use crate::{
     ledger::{ClusterLedger, Verdict},
     metrics,
     pacing::{Pacing, next_base_fee, unix_seconds, work_due_s},
+    signer::SignerClient,
 };
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::ValidatorConfig;
+use pervade_chainspec::{ProtocolVersion, ValidatorConfig};
 use pervade_consensus::{BlockVerdict, DecidedBlock, Event, PublicKey, Secp256k1Verifier, StartHeight};
 use pervade_evm_ext::ProposalAttributes;
 use pervade_p2p::{NetworkHandle, PeerHead};
@@ -42,6 +43,7 @@ pub(super) struct Executor {
     pub(super) view: Arc<LocalView>,
     /// This node's consensus key, if it is a validator.
     pub(super) public_key: Option<PublicKey>,
+    pub(super) remote_signer: Option<SignerClient>,
     /// The account that proposes blocks: the one registered for this node's key in the next height's validator set.
     pub(super) account: Option<Address>,
     /// The validator set of the current height. It is empty before the first height.
@@ -77,6 +79,7 @@ impl Executor {
         let ledger = self.ledger.ledger();
         let pacing = Pacing::for_next_block(ledger)?.unwrap_or_default();
         let due_s = work_due_s(ledger)?;
+        let upgrade_required = ledger.protocol_status()?.upgrade_required;
         let head = ledger.head();
         let height = head.number().saturating_add(1);
         let validators = self.ledger.validators(height)?;
@@ -90,7 +93,7 @@ impl Executor {
             self.validators.clone_from(&validators);
         }
         let start = StartHeight { height, parent_timestamp_s: head.header().timestamp, validators };
-        Ok(NextHeight { start, pacing, due_s })
+        Ok(NextHeight { start, pacing, due_s, upgrade_required })
     }
 
     /// Builds a block. Returns `None` if the round is already over, this node is not a validator, or the checkpoint
@@ -109,6 +112,7 @@ impl Executor {
         let attributes = ProposalAttributes {
             timestamp: unix_seconds().max(head.header().timestamp),
             proposer,
+            supported_version: self.supported_version(),
             time_max: BUILD_TIME_MAX.min(Duration::from_millis(budget_ms / BUDGET_DIVISOR)),
         };
         let base_fee = next_base_fee(self.ledger.ledger(), attributes.timestamp);
@@ -137,7 +141,7 @@ impl Executor {
             Verdict::Invalid { reason: "the height is already decided".into() }
         };
         let verdict = match verdict {
-            Verdict::Valid { timestamp_s, paid } => BlockVerdict::Valid { timestamp_s, paid },
+            Verdict::Valid { timestamp_s, author } => BlockVerdict::Valid { timestamp_s, author },
             Verdict::Mismatch { reason } => {
                 tracing::warn!(height, %block_hash, reason, "block does not match the expected hash");
                 BlockVerdict::Mismatch
@@ -172,6 +176,12 @@ impl Executor {
             .update_members(members::member_peers(self.ledger.ledger().spec(), self.ledger.ledger().storage())?);
         let transactions = head.senders.len();
         Ok(JobOutcome::Committed { transactions, next: self.next_height()? })
+    }
+
+    /// Returns the highest protocol version that both this node and its remote signer support.
+    fn supported_version(&self) -> ProtocolVersion {
+        let own = self.ledger.ledger().spec().supported_version();
+        self.remote_signer.as_ref().map_or(own, |signer| own.min(signer.supported_version()))
     }
 
     fn is_next(&self, height: u64) -> bool {

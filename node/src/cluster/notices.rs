@@ -143,7 +143,7 @@ pub(super) fn notice(notice: &Notice, own: Option<Address>, view: &LocalView) {
         }
         Notice::WrongBeneficiary { height, round, block_hash } => {
             metrics::invalid_proposal();
-            tracing::warn!(height, round, %block_hash, "proposed block pays its fees to an account other than its proposer");
+            tracing::warn!(height, round, %block_hash, "proposed block pays or announces for a validator other than its proposer");
         }
         Notice::Syncing { height, target } => tracing::debug!(height, target, "downloading blocks"),
         Notice::SigningDisabled { height, reason } => {

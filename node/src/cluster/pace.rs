@@ -113,6 +113,7 @@ mod tests {
     fn height(block_period: Duration, empty_block_period: Option<Duration>, due_s: Option<u64>) -> NextHeight {
         let parent_timestamp_s = unix_ms() / 1000;
         NextHeight {
+            upgrade_required: false,
             start: StartHeight { height: 1, parent_timestamp_s, validators: Vec::new() },
             pacing: Pacing { block_period, empty_block_period },
             due_s,

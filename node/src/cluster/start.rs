@@ -190,7 +190,7 @@ impl ConsensusLauncher {
         // A remote signer tracks its own signatures.
         let signatures = DoppelgangerDetector::new(address(local_key), self.recovered.signing);
         let (settings, verifier) = (settings(self.chain, &network), Arc::new(Secp256k1Verifier::default()));
-        let machine = match self.remote_signer {
+        let machine = match self.remote_signer.clone() {
             Some(client) => {
                 remote::watch(client.clone(), view.clone(), outcomes.clone(), shutdown.clone());
                 let signer =
@@ -210,6 +210,7 @@ impl ConsensusLauncher {
             network: network.clone(),
             view: view.clone(),
             public_key,
+            remote_signer: self.remote_signer,
             account: None,
             validators: Vec::new(),
             outcomes: outcomes.clone(),

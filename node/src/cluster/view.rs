@@ -184,6 +184,7 @@ impl LocalView {
                 peer_id: peer.peer.to_string(),
                 agent: peer.agent.clone(),
                 head: peer.head.number,
+                supported_version: peer.supported_version,
                 score: peer.score,
                 ping_ms: peer.ping_ms,
             })

@@ -52,6 +52,8 @@ pub(super) struct NextHeight {
     pub(super) pacing: Pacing,
     /// The time at which scheduled calls require a block, in Unix seconds.
     pub(super) due_s: Option<u64>,
+    /// Whether the height has a protocol version that this build does not support.
+    pub(super) upgrade_required: bool,
 }
 
 /// The channel to the executor.

@@ -17,6 +17,7 @@ struct ConfigFile {
     password: Option<PathBuf>,
     metrics: Option<SocketAddr>,
     ipcpath: Option<PathBuf>,
+    sinks: Option<PathBuf>,
     closed: Option<bool>,
     discovery: Option<bool>,
     snapshots: Option<bool>,
@@ -62,7 +63,12 @@ fn parse(text: &str) -> Result<NodeOptions, String> {
     Ok(NodeOptions {
         chain: ChainOptions { chain: file.chain, datadir: file.datadir },
         store: StoreOptions { gcmode: file.gcmode, cache: file.cache },
-        operator: OperatorOptions { password: file.password, metrics: file.metrics, ipcpath: file.ipcpath },
+        operator: OperatorOptions {
+            password: file.password,
+            metrics: file.metrics,
+            ipcpath: file.ipcpath,
+            sinks: file.sinks,
+        },
         network: NetworkOptions {
             closed: file.closed,
             discovery: file.discovery,

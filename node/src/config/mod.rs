@@ -18,7 +18,7 @@ use crate::{
 };
 use alloy_primitives::U256;
 use clap::Args;
-use pervade_chainspec::params;
+use pervade_chainspec::Rules;
 use pervade_p2p::{Admission, Multiaddr, NetworkConfig, PeerId};
 use pervade_rpc::{RpcConfig, RpcLimits};
 use pervade_storage::{HistoryMode, StorageOptions};
@@ -186,7 +186,7 @@ impl NodeOptions {
 impl GatewaySettings {
     /// Returns whether the embedded gateway is enabled.
     pub fn is_enabled(&self) -> bool {
-        self.config.is_some() || !self.allow.0.is_empty()
+        self.config.is_some() || !self.allow.0.is_empty() || self.webhooks.is_some()
     }
 }
 
@@ -233,8 +233,11 @@ impl NodeConfig {
         if !self.gateway.is_enabled() && self.gateway.key.is_some() {
             return invalid("gateway.key", "requires --gateway or --gateway.allow to enable the gateway".into());
         }
-        if self.gateway.allow.0.is_empty() && !self.gateway.tenants.0.is_empty() {
-            return invalid("gateway.tenants", "requires --gateway.allow; a gateway file lists its own tenants".into());
+        if self.gateway.allow.0.is_empty() && self.gateway.webhooks.is_none() && !self.gateway.tenants.0.is_empty() {
+            return invalid(
+                "gateway.tenants",
+                "requires --gateway.allow or --gateway.webhooks; a gateway file lists its own tenants".into(),
+            );
         }
         if self.network.backfill.is_some() && self.history.chain.is_some() {
             return invalid(
@@ -245,8 +248,10 @@ impl NodeConfig {
         if self.dev.accounts > DEV_ACCOUNTS_MAX {
             return invalid("dev.accounts", format!("{} exceeds the maximum of {DEV_ACCOUNTS_MAX}", self.dev.accounts));
         }
-        if self.dev.enabled && !(params::GAS_LIMIT_MIN..=params::GAS_LIMIT_MAX).contains(&self.dev.gaslimit) {
-            let (min, max) = (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX);
+        if self.dev.enabled
+            && !(Rules::LATEST.limits.gas_limit_min..=Rules::LATEST.limits.gas_limit_max).contains(&self.dev.gaslimit)
+        {
+            let (min, max) = (Rules::LATEST.limits.gas_limit_min, Rules::LATEST.limits.gas_limit_max);
             return invalid("dev.gaslimit", format!("{} is not between {min} and {max}", self.dev.gaslimit));
         }
         // In geth, 0 means unlimited. Reject it here instead of silently failing every call.

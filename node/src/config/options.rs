@@ -58,6 +58,9 @@ section! {
     values {
         /// Number of recent blocks whose state is kept with --gcmode full [default: 10000]
         blocks: u64 ["history.blocks", "PERVADE_HISTORY_BLOCKS", "N"] = 10_000;
+        /// Number of blocks beyond --history.chain that are kept for sinks that have not delivered them [default:
+        /// 1000000]
+        sinks: u64 ["history.sinks", "PERVADE_HISTORY_SINKS", "N"] = 1_000_000;
     }
     optional {
         /// Number of recent blocks to keep with --gcmode full. Older blocks are pruned with their transactions,
@@ -78,6 +81,8 @@ section! {
         metrics: SocketAddr ["metrics", "PERVADE_METRICS", "ADDR:PORT"];
         /// Serve JSON-RPC on this Unix socket, including the admin namespace. Only the current user can connect
         ipcpath: PathBuf ["ipcpath", "PERVADE_IPCPATH", "FILE"];
+        /// TOML file with sinks to run inside the node, each with the settings of `pervade sink run`
+        sinks: PathBuf ["sinks", "PERVADE_SINKS", "FILE"];
     }
 }
 
@@ -89,7 +94,8 @@ section! {
         /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant. Enables the gateway
         /// without a configuration file [default: none]
         allow: List ["gateway.allow", "PERVADE_GATEWAY_ALLOW", "URLS"] = List::default();
-        /// Accounts whose things may use the URLs of --gateway.allow, or * for anyone [default: none; * with --dev]
+        /// Accounts whose things may use --gateway.allow and --gateway.webhooks, or * for anyone [default: none; * with
+        /// --dev]
         tenants: List ["gateway.tenants", "PERVADE_GATEWAY_TENANTS", "ACCOUNTS"] = List::default();
         /// Megabytes of device messages that the gateway keeps in the data directory until they are on chain [default:
         /// 4096]
@@ -98,6 +104,8 @@ section! {
     optional {
         /// Run an embedded gateway with this TOML file, which lists its allowed URLs and credentials
         config: PathBuf ["gateway", "PERVADE_GATEWAY", "FILE"];
+        /// Receive webhooks over HTTP on this address. Enables the gateway without a configuration file
+        webhooks: SocketAddr ["gateway.webhooks", "PERVADE_GATEWAY_WEBHOOKS", "ADDR:PORT"];
         /// Keystore (version 3) of the gateway's account. With --dev, defaults to the last funded account
         key: PathBuf ["gateway.key", "PERVADE_GATEWAY_KEY", "FILE"];
         /// File whose first line is the password for --gateway.key. If unset, the node prompts for it

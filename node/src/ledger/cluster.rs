@@ -16,7 +16,7 @@ use alloy_consensus::{
 };
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_rlp::{Decodable, Encodable};
-use pervade_chainspec::{BeneficiaryRule, ValidatorConfig};
+use pervade_chainspec::{BeneficiaryRule, HeaderVersions, ValidatorConfig};
 use pervade_evm_ext::{BlockError, KnownSenders, ProposalAttributes, TransactionSource};
 use pervade_storage::{Block, ExecutedBlock};
 use std::sync::Arc;
@@ -47,9 +47,9 @@ pub enum Verdict {
     Valid {
         /// The block's timestamp in Unix seconds. It has not been checked against the clock.
         timestamp_s: u64,
-        /// The block's beneficiary, if the chain pays fees to the proposer. The caller knows the round and must check
-        /// that this validator is the proposer.
-        paid: Option<Address>,
+        /// The validator that the block pays as its proposer or announces a protocol version for, if any. The caller
+        /// knows the round and must check that this validator is the proposer.
+        author: Option<Address>,
     },
     /// The bytes do not match the hash: they are not a block, the header has another hash, or the body does not match
     /// the header. A block that contradicts the trusted checkpoint has this verdict too, because it does not match the
@@ -104,9 +104,6 @@ impl ClusterLedger {
         if !self.ledger.fits_checkpoint(self.ledger.head().number().saturating_add(1), hash)? {
             return Ok(Verdict::Mismatch { reason: "the block does not lead to the checkpoint".to_owned() });
         }
-        if let Some(cached) = self.candidates.get(&hash) {
-            return Ok(self.valid(cached.block.header()));
-        }
         let block = match decode(bytes) {
             Ok(block) => block,
             Err(reason) => return Ok(Verdict::Mismatch { reason }),
@@ -115,7 +112,10 @@ impl ClusterLedger {
         if found != hash {
             return Ok(Verdict::Mismatch { reason: format!("hash: the header hashes to {found}") });
         }
-        let valid = self.valid(&block.header);
+        // The hash does not prove that these bytes have the cached block's body.
+        if let Some(cached) = self.candidates.get(&hash).filter(|cached| cached.block.block == block) {
+            return self.valid(cached.block.header());
+        }
         let outcome = match self.execute(block, known) {
             Ok(executed) => Ok(executed),
             Err(NodeError::Block { source, .. }) if !matches!(*source, BlockError::Storage(_)) => {
@@ -125,8 +125,9 @@ impl ClusterLedger {
         };
         match outcome {
             Ok(executed) => {
+                let valid = self.valid(executed.block.header());
                 self.candidates.insert(executed);
-                Ok(valid)
+                valid
             }
             // A peer may have attached a different body to a valid header.
             Err(reason) if body_matches_header(bytes) => Ok(Verdict::Invalid { reason }),
@@ -188,10 +189,20 @@ impl ClusterLedger {
     }
 
     /// Returns the verdict for a valid block with this header.
-    fn valid(&self, header: &Header) -> Verdict {
+    fn valid(&self, header: &Header) -> Result<Verdict, NodeError> {
         let rule = self.ledger.spec().pervade().map(|pervade| pervade.beneficiary);
-        let paid = (rule == Some(BeneficiaryRule::Proposer)).then_some(header.beneficiary);
-        Verdict::Valid { timestamp_s: header.timestamp, paid }
+        let author = match HeaderVersions::announcement_in(header) {
+            // Validation has checked that an announcement is the beneficiary's.
+            _ if rule == Some(BeneficiaryRule::Proposer) => Some(header.beneficiary),
+            Some(announcement) => {
+                let mut accounts: Vec<_> =
+                    self.validators(header.number)?.iter().map(|validator| validator.account).collect();
+                accounts.sort_unstable();
+                accounts.get(announcement.index()).copied()
+            }
+            None => None,
+        };
+        Ok(Verdict::Valid { timestamp_s: header.timestamp, author })
     }
 }
 

@@ -29,8 +29,9 @@ use alloy_primitives::{B256, Bytes, U256};
 use pervade_chainspec::{BeneficiaryRule, ChainSpec};
 use pervade_evm_ext::{
     BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
-    propose_block, recover_block, validate_block,
+    propose_block, recover_block, upgrades, validate_block,
 };
+use pervade_rpc::{ProtocolStatus, protocol_status};
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError};
 use std::sync::Arc;
 
@@ -49,8 +50,10 @@ impl Ledger {
     ///
     /// # Errors
     /// Returns an error if the data is corrupt: stored blocks fail to re-execute, or their headers do not match the
-    /// validator sets.
+    /// validator sets. Returns [`NodeError::UpgradeRequired`] if a newer build has stored blocks of a later version.
     pub fn open(spec: Arc<ChainSpec>, storage: Storage) -> Result<Self, NodeError> {
+        let head = storage.head();
+        spec.check_supported(head.number(), spec.version_of(head.header()))?;
         replay_lost_state(&spec, &storage)?;
         let ledger = Self { spec, storage, ancestry: None };
         ledger.check_validators()?;
@@ -92,6 +95,14 @@ impl Ledger {
     /// Returns the latest block.
     pub fn head(&self) -> Arc<RecoveredBlock> {
         self.storage.head()
+    }
+
+    /// Returns the protocol version of the next block, the scheduled upgrade, and this build's support for them.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    pub fn protocol_status(&self) -> Result<ProtocolStatus, NodeError> {
+        Ok(protocol_status(&self.spec, &self.storage.latest_view())?)
     }
 
     /// Builds a block on top of the head with transactions from `source`. Nothing is written.
@@ -149,6 +160,9 @@ impl Ledger {
                 format!("is {}, but the head is block {} ({})", block.header().parent_hash, head.number(), head.hash);
             return Err(BlockError::Invalid { field: "parentHash", reason });
         }
+        // Check this first, because a block of a later version may also violate the rules that this build knows.
+        let number = head.number().saturating_add(1);
+        self.spec.check_supported(number, upgrades::version(&self.spec, view, number)?)?;
         validate_block(&self.spec, head.header(), parent_difficulty, &block, &self.storage)?;
         self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, parent_difficulty);

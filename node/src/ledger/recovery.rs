@@ -20,6 +20,7 @@ pub fn replay_lost_state(spec: &ChainSpec, storage: &Storage) -> Result<u64, Nod
             tracing::info!(first = number, last, "re-executing blocks to recover their state");
         }
         let block = storage.block(number)?.ok_or(StorageError::UnknownBlock { number })?;
+        spec.check_supported(number, spec.version_of(block.header()))?;
         let parent = number.checked_sub(1).ok_or(StorageError::UnknownBlock { number })?;
         let parent_difficulty = total_difficulty(storage, parent)?;
         let total = parent_difficulty.saturating_add(block.header().difficulty);

@@ -1,18 +1,19 @@
 //! The node's client for a remote signer, with automatic reconnection.
 use super::{
     SignerAddress, TlsFiles,
-    protocol::{SignerRequest, SignerResponse, SignerStream, receive, send},
+    protocol::{Greeting, SignerRequest, SignerResponse, SignerStream, receive, send},
 };
 use crate::{NodeError, shutdown::Shutdown};
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_primitives::{B256, Bytes};
+use pervade_chainspec::ProtocolVersion;
 use pervade_consensus::{ChainIdentity, ConsensusError, PublicKey, Secp256k1Verifier, Signature, Statement, Verifier};
 use rustls::pki_types::ServerName;
 use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU16, Ordering},
     },
     time::Duration,
 };
@@ -47,6 +48,8 @@ pub struct SignerClient(Arc<SignerConnection>);
 struct SignerConnection {
     dialer: SignerDialer,
     public_key: PublicKey,
+    /// The highest protocol version that the signer supported when it last connected.
+    supported_version: AtomicU16,
     verifier: Secp256k1Verifier,
     stream: Mutex<Option<Box<dyn SignerStream>>>,
     /// Whether a signing request failed because the signer was unavailable. If so, consensus must be notified when it
@@ -75,11 +78,12 @@ impl SignerClient {
         let mut warned_at: Option<Instant> = None;
         loop {
             match dialer.dial().await {
-                Ok((stream, public_key)) => {
-                    tracing::info!(signer = %dialer.address, %public_key, "connected to the remote signer");
+                Ok((stream, Greeting { public_key, supported_version })) => {
+                    tracing::info!(signer = %dialer.address, %public_key, %supported_version, "connected to the remote signer");
                     return Ok(Self(Arc::new(SignerConnection {
                         dialer,
                         public_key,
+                        supported_version: AtomicU16::new(supported_version.get()),
                         verifier: Secp256k1Verifier::default(),
                         stream: Mutex::new(Some(stream)),
                         has_failed_request: AtomicBool::new(false),
@@ -102,6 +106,11 @@ impl SignerClient {
     /// Returns the signer's public key.
     pub fn public_key(&self) -> PublicKey {
         self.0.public_key
+    }
+
+    /// Returns the highest protocol version that the signer supports.
+    pub fn supported_version(&self) -> ProtocolVersion {
+        ProtocolVersion::new(self.0.supported_version.load(Ordering::Relaxed))
     }
 
     /// Requests a signature for a statement. See [`pervade_consensus::ValidatorSigner::sign`].
@@ -157,8 +166,9 @@ impl SignerClient {
     }
 
     async fn reconnect(&self) -> Result<Box<dyn SignerStream>, ConsensusError> {
-        let (stream, public_key) = self.0.dialer.dial().await?;
+        let (stream, Greeting { public_key, supported_version }) = self.0.dialer.dial().await?;
         if public_key == self.0.public_key {
+            self.0.supported_version.store(supported_version.get(), Ordering::Relaxed);
             return Ok(stream);
         }
         Err(unavailable(format!("its key changed to {public_key}; restart this node if that is intended")))
@@ -226,12 +236,12 @@ impl SignerDialer {
         Ok(Self { address: settings.address.clone(), tls, chain })
     }
 
-    /// Connects and completes the handshake. Returns the stream and the signer's public key.
-    async fn dial(&self) -> Result<(Box<dyn SignerStream>, PublicKey), ConsensusError> {
+    /// Connects and completes the handshake. Returns the stream and the signer's greeting.
+    async fn dial(&self) -> Result<(Box<dyn SignerStream>, Greeting), ConsensusError> {
         let mut stream = with_timeout(self.connect()).await.map_err(unavailable)?;
         let greeting = exchange(&mut *stream, &SignerRequest::Hello(self.chain)).await.map_err(unavailable)?;
-        let public_key = PublicKey::try_from(&content(greeting)?[..]).map_err(unavailable)?;
-        Ok((stream, public_key))
+        let greeting = Greeting::decode(&content(greeting)?).ok_or_else(|| unavailable("malformed hello response"))?;
+        Ok((stream, greeting))
     }
 
     async fn connect(&self) -> io::Result<Box<dyn SignerStream>> {

@@ -9,13 +9,15 @@
 //!                       content: the bytes to sign, see `pervade_light::signing`
 //!        3 join         last: zero; content: a new validator's unsigned `join` transaction
 //! response  [code, content]
-//!   code 0 success      content: the public key (33 bytes) for a hello, otherwise the signature (65 bytes)
+//!   code 0 success      content: for a hello, the public key (33 bytes) and the highest protocol version that the
+//!                       signer supports (2 bytes); otherwise the signature (65 bytes)
 //!        1 rejected     content: the reason in UTF-8; a retry will be rejected too
 //!        2 unavailable  content: the reason in UTF-8; a retry may succeed
 //! ```
 use alloy_primitives::{B256, Bytes};
 use alloy_rlp::{Decodable, Encodable, RlpDecodable, RlpEncodable};
-use pervade_consensus::ChainIdentity;
+use pervade_chainspec::ProtocolVersion;
+use pervade_consensus::{ChainIdentity, PublicKey};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -30,7 +32,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> SignerStream for S {}
 /// A request from a node to its signer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SignerRequest {
-    /// Check that the signer is alive and on the same chain, and get its public key.
+    /// Check that the signer is alive and on the same chain, and get its [`Greeting`].
     Hello(ChainIdentity),
     /// Sign a statement.
     Sign { message: Bytes, last: B256 },
@@ -44,6 +46,26 @@ pub(super) enum SignerResponse {
     Success(Bytes),
     Rejected(String),
     Unavailable(String),
+}
+
+/// The content of the response to a hello.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Greeting {
+    pub(super) public_key: PublicKey,
+    pub(super) supported_version: ProtocolVersion,
+}
+
+impl Greeting {
+    pub(super) fn encoded(&self) -> Bytes {
+        [self.public_key.as_slice(), &self.supported_version.get().to_be_bytes()].concat().into()
+    }
+
+    /// Decodes a greeting, and ignores the fields that later signers append.
+    pub(super) fn decode(content: &[u8]) -> Option<Self> {
+        let (public_key, rest) = content.split_first_chunk::<33>()?;
+        let supported_version = ProtocolVersion::new(u16::from_be_bytes(*rest.first_chunk()?).max(1));
+        Some(Self { public_key: PublicKey::from(*public_key), supported_version })
+    }
 }
 
 #[derive(RlpEncodable, RlpDecodable)]
@@ -173,6 +195,10 @@ mod tests {
         let sign = SignerRequest::Sign { message: vec![0xaa, 0xbb].into(), last: B256::repeat_byte(0x22) };
         assert_eq!(hex::encode(sign.encoded()), "e6".to_owned() + "01" + "02" + "a0" + &"22".repeat(32) + "82aabb");
         assert_eq!(hex::encode(SignerResponse::Rejected("no".into()).encoded()), "c401826e6f");
+        let greeting = Greeting { public_key: PublicKey::repeat_byte(2), supported_version: ProtocolVersion::new(3) };
+        assert_eq!(hex::encode(greeting.encoded()), "02".repeat(33) + "0003");
+        assert_eq!(Greeting::decode(&[&greeting.encoded()[..], b"later"].concat()), Some(greeting));
+        assert_eq!(Greeting::decode(&greeting.encoded()[..34]), None);
     }
 
     #[test]

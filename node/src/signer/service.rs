@@ -2,11 +2,12 @@
 use super::{
     joining::join_digest,
     key::{KeyAdapter, SigningKey},
-    protocol::{SignerRequest, SignerResponse},
+    protocol::{Greeting, SignerRequest, SignerResponse},
 };
 use crate::NodeError;
 use alloy_primitives::Bytes;
 use parking_lot::Mutex;
+use pervade_chainspec::ProtocolVersion;
 use pervade_consensus::{ChainIdentity, ConsensusError, DirectoryStore, MissingSignState, ProtectedSigner, Signature};
 use std::{
     fs::{File, TryLockError},
@@ -47,6 +48,7 @@ impl SignStateDirectory {
 /// A key with its sign state, shared by all connections.
 pub struct SignerService {
     chain: ChainIdentity,
+    supported_version: ProtocolVersion,
     key: Arc<dyn SigningKey>,
     signer: Mutex<ProtectedSigner>,
     /// The directory lock, which is held until the service is dropped.
@@ -54,20 +56,22 @@ pub struct SignerService {
 }
 
 impl SignerService {
-    /// Opens the key's sign state, or creates it if `missing` permits.
+    /// Opens the key's sign state, or creates it if `missing` permits. The validator's node announces no protocol
+    /// version above `supported_version`.
     ///
     /// # Errors
     /// Returns an error if the sign state is missing, is corrupt or belongs to another key.
     pub fn open(
         key: Arc<dyn SigningKey>,
         chain: ChainIdentity,
+        supported_version: ProtocolVersion,
         directory: SignStateDirectory,
         missing: MissingSignState,
     ) -> Result<Self, NodeError> {
         let SignStateDirectory { store, lock } = directory;
         let adapter = Box::new(KeyAdapter(key.clone()));
         match ProtectedSigner::open(adapter, chain, Box::new(store), missing) {
-            Ok(signer) => Ok(Self { chain, key, signer: Mutex::new(signer), _lock: lock }),
+            Ok(signer) => Ok(Self { chain, supported_version, key, signer: Mutex::new(signer), _lock: lock }),
             Err(ConsensusError::SignStateMissing { file }) => {
                 let reason = format!(
                     "sign state file `{file}` not found; move it here from data/consensus of the validator's node. If the key \
@@ -103,7 +107,8 @@ impl SignerService {
 
     fn handle_hello(&self, chain: &ChainIdentity) -> SignerResponse {
         if *chain == self.chain {
-            return SignerResponse::Success(Bytes::copy_from_slice(self.key.public_key().as_slice()));
+            let greeting = Greeting { public_key: self.key.public_key(), supported_version: self.supported_version };
+            return SignerResponse::Success(greeting.encoded());
         }
         let name = |chain: &ChainIdentity| format!("{} with genesis {}", chain.chain_id, chain.genesis_hash);
         SignerResponse::Rejected(format!(

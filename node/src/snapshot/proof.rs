@@ -146,6 +146,7 @@ impl<'a> HeadWalk<'a> {
         let BlockRecord { block, receipts, certificate, next_validators, ancestors } = record;
         let is_change = self.advance(&block.header, &certificate, &next_validators)?;
         let (number, hash) = (self.state.height, self.state.block_hash);
+        self.spec.check_supported(number, self.spec.version_of(&block.header))?;
         if let Some(field) = find_mismatch(&block, &receipts, &ancestors, self.spec.genesis_hash()) {
             let reason = format!("its {field} do not match its header");
             return Err(NodeError::Unverified { number, hash, reason });

@@ -2,6 +2,7 @@
 use crate::network::{FixedSource, ledger, network, transfer};
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_rlp::{Decodable, Encodable};
+use pervade_chainspec::ProtocolVersion;
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction};
 use pervade_node::{
     NodeError,
@@ -28,8 +29,12 @@ fn propose(cluster: &mut ClusterLedger, network: &DevNetwork, timestamp: u64) ->
     let hash = *transaction.tx_hash();
     let transaction = Arc::new(Transaction::from(transaction));
     let candidate = ProposalTransaction { transaction, hash, sender: from.address() };
-    let attributes =
-        ProposalAttributes { timestamp, proposer: network.validator.address(), time_max: Duration::from_secs(10) };
+    let attributes = ProposalAttributes {
+        timestamp,
+        proposer: network.validator.address(),
+        supported_version: ProtocolVersion::V1,
+        time_max: Duration::from_secs(10),
+    };
     cluster.propose(&attributes, &mut FixedSource(vec![candidate].into_iter())).unwrap()
 }
 
@@ -70,7 +75,7 @@ fn proposed_block_validates_and_commits_on_all_nodes() {
         let block = propose(&mut proposer, &network, NOW);
         assert_eq!(block.transactions, 1);
         let verdict = validator.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
-        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, paid: Some(network.validator.address()) });
+        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
         for cluster in [&mut proposer, &mut validator, &mut follower] {
             // The follower commits the block without having validated it first.
             let executed = cluster.decide(block.hash, &block.bytes, certificate.clone(), &no_known_senders).unwrap();
@@ -128,12 +133,15 @@ fn wrong_body_is_mismatch_and_does_not_invalidate_block() {
         (changed(&block.bytes, |block| block.body.ommers.push(block.header.clone())), ""),
         (changed(&block.bytes, |block| block.header.gas_used += 1), "hash"),
     ];
-    for (bytes, expected) in cases {
-        let reason = mismatch(cluster.validate(block.hash, &bytes, &no_known_senders).unwrap());
-        assert!(reason.contains(expected), "{expected}: {reason}");
+    // The second time, the valid block is cached.
+    for _ in 0..2 {
+        for (bytes, expected) in &cases {
+            let reason = mismatch(cluster.validate(block.hash, bytes, &no_known_senders).unwrap());
+            assert!(reason.contains(expected), "{expected}: {reason}");
+        }
+        let verdict = cluster.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
+        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
     }
-    let verdict = cluster.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
-    assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, paid: Some(network.validator.address()) });
 }
 
 #[test]

@@ -7,3 +7,4 @@ mod network;
 mod signer;
 mod snapshot;
 mod snapshot_peers;
+mod upgrades;

@@ -30,7 +30,13 @@ fn service(directory: &Path) -> Result<Arc<SignerService>, NodeError> {
         true => MissingSignState::Fail,
         false => MissingSignState::Create { low_watermark: 0 },
     };
-    Ok(Arc::new(SignerService::open(key, CHAIN, SignStateDirectory::open(directory)?, missing)?))
+    Ok(Arc::new(SignerService::open(
+        key,
+        CHAIN,
+        pervade_chainspec::ProtocolVersion::V1,
+        SignStateDirectory::open(directory)?,
+        missing,
+    )?))
 }
 
 /// Reopens the sign state. A request that was in flight when the signer stopped may hold the lock briefly.

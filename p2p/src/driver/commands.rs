@@ -62,6 +62,7 @@ impl Driver {
                 direction,
                 agent: peer.agent.clone(),
                 head: peer.status?.head,
+                supported_version: peer.status?.supported_version,
                 score: self.reputation.score(id, now),
                 trusted: self.swarm.behaviour().gate.is_trusted(id),
                 ping_ms: peer.ping.map(|ping| u64::try_from(ping.as_millis()).unwrap_or(u64::MAX)),

@@ -99,6 +99,9 @@ pub fn status(chain_id: u64, genesis: [u8; 32]) -> Vec<u8> {
     let fork_hash = alloy_eips::eip2124::ForkHash::from(alloy_primitives::B256::from(genesis)).0;
     bytes.extend(fork_hash);
     bytes.extend([0; 8 + 8 + 32 + 8 + 8]);
+    // The highest protocol version, and the digest of its rules.
+    bytes.extend(1_u16.to_be_bytes());
+    bytes.extend([0; 32]);
     bytes
 }
 

@@ -7,9 +7,8 @@
 //!
 //! Lengths and time differences are encoded as unsigned LEB128. An empty chunk is a single zero byte.
 use super::{Result, limit_exceeded};
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError};
 use alloy_primitives::Bytes;
-use pervade_chainspec::params::DATABASE_VALUE_BYTES_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 /// The size of a timestamp in bytes, which lasts until the year 10889.
@@ -21,8 +20,6 @@ pub(super) const TIME_MAX: u64 = (1 << (8 * TIME_BYTES)) - 1;
 /// Every append rewrites its chunk, and every chunk needs a slot, so both larger and smaller chunks would make
 /// appending more expensive.
 pub(super) const CHUNK_BYTES: usize = 160;
-/// The maximum size in bytes of a chunk that cannot be split. It is large enough for the largest value.
-const CHUNK_BYTES_MAX: usize = DATABASE_VALUE_BYTES_MAX + 64;
 
 /// A time in Unix milliseconds and a value.
 pub(super) type SeriesEntry = (u64, Bytes);
@@ -52,15 +49,15 @@ pub(super) fn encode(frame: &mut Frame<'_>, entries: &[SeriesEntry]) -> Result<V
     if bytes.is_empty() {
         bytes.push(0);
     }
-    if bytes.len() > CHUNK_BYTES_MAX {
-        return Err(limit_exceeded(Limit::ChunkBytes, CHUNK_BYTES_MAX));
+    if bytes.len() > frame.rules().limits.database_chunk_bytes_max {
+        return Err(limit_exceeded(Limit::ChunkBytes, frame.rules().limits.database_chunk_bytes_max));
     }
     Ok(bytes)
 }
 
 /// Decodes the entries of a chunk.
 pub(super) fn decode(frame: &mut Frame<'_>, bytes: &Bytes) -> Result<Vec<SeriesEntry>> {
-    frame.charge_words(bytes.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(bytes.len(), frame.rules().gas.abi_word)?;
     let mut entries = Vec::new();
     let mut reader = ChunkReader { bytes, at: 0 };
     if bytes.len() <= TIME_BYTES {
@@ -81,7 +78,7 @@ pub(super) fn decode(frame: &mut Frame<'_>, bytes: &Bytes) -> Result<Vec<SeriesE
 
 /// Charges the price of one ABI word for each entry that is encoded or decoded.
 fn charge_entries(frame: &mut Frame<'_>, count: usize) -> Result<()> {
-    frame.charge(u64::try_from(count).unwrap_or(u64::MAX).saturating_mul(prices::ABI_WORD_GAS))
+    frame.charge(u64::try_from(count).unwrap_or(u64::MAX).saturating_mul(frame.rules().gas.abi_word))
 }
 
 fn write_number(bytes: &mut Vec<u8>, mut number: u64) {

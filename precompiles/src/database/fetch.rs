@@ -15,15 +15,12 @@ use super::{IContractDatabase, Result, proofs::verification_revert, providers};
 use crate::{
     Frame, PrecompileError,
     meter::GasMeter,
-    prices,
     things::{self, ContentRange, RequestSource},
 };
 use IContractDatabase::{FetchFault, ProviderKind};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
-use pervade_attestation::{
-    ContentId, Policy, PublicKey, limits::BLOCKS_MAX, verify_file, verify_quorum, verify_signed,
-};
+use pervade_attestation::{ContentId, Policy, PublicKey, verify_file, verify_quorum, verify_signed};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IPrecompile::Limit, IThings};
 
@@ -41,7 +38,7 @@ pub(super) fn fetch(frame: &mut Frame<'_>, call: IContractDatabase::fetchCall) -
 
 /// Creates a request for a byte range of a file, given its content identifier.
 pub(super) fn fetch_content(frame: &mut Frame<'_>, call: IContractDatabase::fetchContentCall) -> Result<U256> {
-    frame.charge_words(call.cid.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(call.cid.len(), frame.rules().gas.abi_word)?;
     let id = ContentId::parse(&call.cid)
         .map_err(|error| verification_revert(error, &IContractDatabase::InvalidContent {}))?;
     if call.request.maxResultBytes < call.length {
@@ -68,7 +65,7 @@ pub(crate) fn proved_data(frame: &mut Frame<'_>, provider: B256, nonce: B256, re
     let provider = providers::load_provider(frame, provider)?;
     let now_s = frame.call().block_timestamp;
     let key_count = u64::try_from(provider.keys.len()).unwrap_or(u64::MAX);
-    frame.charge(key_count.saturating_mul(prices::KEY_GAS))?;
+    frame.charge(key_count.saturating_mul(frame.rules().gas.key))?;
     let keys = provider.keys.iter().map(|key| PublicKey::from_cose(key)).collect::<std::result::Result<Vec<_>, _>>();
     let invalid = IContractDatabase::InvalidAttestation {};
     let keys = keys.map_err(|error| verification_revert(error, &invalid))?;
@@ -89,13 +86,13 @@ pub(crate) fn proved_data(frame: &mut Frame<'_>, provider: B256, nonce: B256, re
 /// # Errors
 /// Reverts with `InvalidContent` or `LimitExceeded` if the blocks do not verify.
 pub(crate) fn content_data(frame: &mut Frame<'_>, range: &ContentRange, blocks: &[u8]) -> Result<Bytes> {
-    frame.charge_words(blocks.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(blocks.len(), frame.rules().gas.abi_word)?;
     let invalid = IContractDatabase::InvalidContent {};
     let config = AbiDecoderConfig::new().strict(true);
     let decoded = <(sol_data::Array<sol_data::Bytes>,)>::abi_decode_params_with_config(blocks, config);
     let Ok((blocks,)) = decoded else { return Err(PrecompileError::custom(&invalid)) };
-    if blocks.len() > BLOCKS_MAX {
-        return Err(super::limit_exceeded(Limit::ContentBlocks, BLOCKS_MAX));
+    if blocks.len() > frame.rules().attestation.blocks_max {
+        return Err(super::limit_exceeded(Limit::ContentBlocks, frame.rules().attestation.blocks_max));
     }
     let blocks: Vec<&[u8]> = blocks.iter().map(AsRef::as_ref).collect();
     let mut meter = GasMeter(frame);

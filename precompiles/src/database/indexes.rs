@@ -23,7 +23,6 @@ use crate::{
 };
 use IContractDatabase::IndexKind;
 use alloy_primitives::U256;
-use pervade_chainspec::params::DATABASE_INDEXES_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 const OFFSET: Field = Field::new(0, 16);
@@ -76,7 +75,7 @@ impl Indexes {
     }
 
     fn all(self) -> impl Iterator<Item = Index> {
-        (0..DATABASE_INDEXES_MAX).map_while(move |position| self.get(position))
+        (0..U256::BITS / INDEX_BITS).map_while(move |position| self.get(position))
     }
 
     fn get(self, position: usize) -> Option<Index> {
@@ -221,7 +220,7 @@ impl Indexes {
             (true, true) => self.values(frame, index)?.downwards(to, from),
             (true, false) => self.values(frame, index)?.downwards(known.min(to), from),
         };
-        let (mut rows, entries) = (Vec::new(), page_entries(page.limit));
+        let (mut rows, entries) = (Vec::new(), page_entries(frame, page.limit));
         while let Some(value) = values.next(frame)? {
             let cursor_at = |number| CURSOR_SET.set_u64(CURSOR_VALUE.set_u64(number, value), 1);
             if rows.len() == entries {
@@ -262,7 +261,7 @@ impl Indexes {
         };
         let mut rows = Vec::new();
         while let Some(row) = walk.next(frame)? {
-            if rows.len() == page_entries(page.limit) {
+            if rows.len() == page_entries(frame, page.limit) {
                 return Ok((rows, U256::from(row)));
             }
             rows.push(row);

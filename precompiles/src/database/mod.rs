@@ -53,7 +53,7 @@ use IContractDatabase::Events;
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use owners::Database;
-use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, PAGE_ENTRIES_MAX};
+use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS;
 use pervade_contracts::IContractDatabase;
 
 type Result<T> = std::result::Result<T, PrecompileError>;
@@ -70,7 +70,7 @@ impl Precompile for ContractDatabase {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes> {
         use Access::{Payable, View, Write};
         use IContractDatabase as abi;
-        match frame.selector()? {
+        match frame.active_selector(CONTRACT_DATABASE_ADDRESS)? {
             abi::openCall::SELECTOR => frame.dispatch(Write, owners::open),
             abi::ownerOfCall::SELECTOR => frame.dispatch(View, owners::owner_of),
             abi::offerCall::SELECTOR => frame.dispatch(Write, owners::offer),
@@ -135,10 +135,10 @@ fn emit_removal<E: SolEvent>(frame: &mut Frame<'_>, database: &Database, removed
 }
 
 /// Returns the page size for a `limit` argument.
-fn page_entries(limit: U256) -> usize {
+fn page_entries(frame: &Frame<'_>, limit: U256) -> usize {
     match limit.saturating_to::<usize>() {
-        0 => PAGE_ENTRIES_MAX,
-        limit => limit.min(PAGE_ENTRIES_MAX),
+        0 => frame.rules().limits.page_entries_max,
+        limit => limit.min(frame.rules().limits.page_entries_max),
     }
 }
 

@@ -213,7 +213,7 @@ pub(super) fn writers(
     let list = database.list(frame)?;
     let (first, count) = (frame.elements(list)?, load(frame, list)?);
     let mut page = IContractDatabase::writersReturn { accounts: Vec::new(), tables: Vec::new(), next: call.cursor };
-    while page.next < count && page.accounts.len() < page_entries(call.limit) {
+    while page.next < count && page.accounts.len() < page_entries(frame, call.limit) {
         let (account, table) = read_element(frame, first, page.next)?;
         page.accounts.push(Address::from_word(account.into()));
         page.tables.push(table.into());

@@ -9,14 +9,12 @@ use super::{IContractDatabase, PROVIDERS, Result, emit, limit_exceeded, load, pr
 use crate::{
     Frame, PrecompileError,
     meter::GasMeter,
-    prices,
     slots::{self, Field},
 };
 use IContractDatabase::{ProviderFault, ProviderKind};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_attestation::{Policy, PublicKey};
-use pervade_chainspec::params::DATABASE_PROVIDER_KEYS_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 const OWNER: Field = Field::new(0, 160);
@@ -30,7 +28,7 @@ pub(super) fn set(frame: &mut Frame<'_>, call: IContractDatabase::setProviderCal
     let provider = frame.keccak(&(owner, U256::from(call.kind as u8), call.thing).abi_encode())?;
     let slot = frame.mapping(PROVIDERS, provider)?;
     let details = (call.keys, call.policy).abi_encode_params();
-    frame.charge_words(details.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(details.len(), frame.rules().gas.abi_word)?;
     let hash = frame.keep_content(details)?;
     let head = KIND.set_u64(OWNER.set_address(U256::ZERO, owner), u64::from(call.kind as u8));
     store(frame, slot, PRESENT.set_u64(head, 1))?;
@@ -58,7 +56,7 @@ pub(super) fn load_provider(frame: &mut Frame<'_>, provider: B256) -> Result<ICo
     let thing = load(frame, slots::offset(slot, 1))?;
     let hash = load(frame, slots::offset(slot, 2))?;
     let details = frame.content(B256::from(hash))?;
-    frame.charge_words(details.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(details.len(), frame.rules().gas.abi_word)?;
     let (keys, policy) = <(Vec<Bytes>, Bytes)>::abi_decode_params(&details)
         .map_err(|_| PrecompileError::internal("the provider's stored keys and policy are corrupt"))?;
     let kind = ProviderKind::try_from(KIND.get(head).saturating_to::<u8>()).unwrap_or(ProviderKind::Content);
@@ -68,8 +66,8 @@ pub(super) fn load_provider(frame: &mut Frame<'_>, provider: B256) -> Result<ICo
 /// Validates that a provider has usable keys or a usable policy if its kind needs them, and has none otherwise.
 fn check(frame: &mut Frame<'_>, call: &IContractDatabase::setProviderCall) -> Result<()> {
     let takes_keys = matches!(call.kind, ProviderKind::Signed | ProviderKind::Quorum);
-    if call.keys.len() > DATABASE_PROVIDER_KEYS_MAX {
-        return Err(limit_exceeded(Limit::ProviderKeys, DATABASE_PROVIDER_KEYS_MAX));
+    if call.keys.len() > frame.rules().limits.database_provider_keys_max {
+        return Err(limit_exceeded(Limit::ProviderKeys, frame.rules().limits.database_provider_keys_max));
     }
     if takes_keys == call.keys.is_empty() {
         return Err(invalid_provider(ProviderFault::Keys));
@@ -80,7 +78,7 @@ fn check(frame: &mut Frame<'_>, call: &IContractDatabase::setProviderCall) -> Re
     let invalid = IContractDatabase::InvalidAttestation {};
     let mut keys = Vec::with_capacity(call.keys.len());
     for key in &call.keys {
-        frame.charge(prices::KEY_GAS)?;
+        frame.charge(frame.rules().gas.key)?;
         let key = PublicKey::from_cose(key).map_err(|error| verification_revert(error, &invalid))?;
         // A duplicate key would let one signer count twice toward a quorum.
         if keys.contains(&key) {

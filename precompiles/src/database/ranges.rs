@@ -74,7 +74,7 @@ impl Series {
                 {
                     continue;
                 }
-                if found.len() == page_entries(page.limit) {
+                if found.len() == page_entries(frame, page.limit) {
                     let position_in_time = u64::try_from(position).unwrap_or_default();
                     return Ok((
                         found,

@@ -18,7 +18,6 @@ use crate::{
     slots::{self, Field},
 };
 use alloy_primitives::{B256, Bytes, U256};
-use pervade_chainspec::params::DATABASE_VALUE_BYTES_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 const EXTENT: Field = Field::new(0, 6);
@@ -167,8 +166,8 @@ impl Row {
 
     /// Writes the whole value. If `splits` is set, a long value starts inline.
     pub(super) fn set_value(&mut self, frame: &mut Frame<'_>, value: &Bytes, splits: bool) -> Result<()> {
-        if value.len() > DATABASE_VALUE_BYTES_MAX {
-            return Err(limit_exceeded(Limit::ValueBytes, DATABASE_VALUE_BYTES_MAX));
+        if value.len() > frame.rules().limits.database_value_bytes_max {
+            return Err(limit_exceeded(Limit::ValueBytes, frame.rules().limits.database_value_bytes_max));
         }
         let capacity = self.capacity();
         let (extent, inline) = match (self.fits_inline(value.len()), splits) {

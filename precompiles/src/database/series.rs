@@ -22,7 +22,6 @@ use crate::{
     slots::{self, Field},
 };
 use alloy_primitives::{B256, Bytes, U256};
-use pervade_chainspec::params::DATABASE_VALUE_BYTES_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 /// The lowest byte of a head slot that points to the last chunk. No inline value or blob hash ends in this byte.
@@ -259,7 +258,7 @@ impl Series {
     pub(super) fn append(&mut self, frame: &mut Frame<'_>, entries: impl Iterator<Item = SeriesEntry>) -> Result<()> {
         let mut open: Option<OpenChunk> = None;
         for entry in entries {
-            check(entry.0, &entry.1)?;
+            check(frame, entry.0, &entry.1)?;
             // While entries arrive in order, the last chunk is written only once for all of them.
             let mut chunk = match open.take() {
                 Some(open) if open.extends_series(entry.0) => open,
@@ -289,7 +288,7 @@ impl Series {
         let Some((mut chunk, index)) = self.find(frame, time_ms, index)? else { return Ok(false) };
         match value {
             Some(value) => {
-                check(time_ms, &value)?;
+                check(frame, time_ms, &value)?;
                 if let Some(entry) = chunk.entries.get_mut(index) {
                     entry.1 = value;
                 }
@@ -413,12 +412,12 @@ impl OpenChunk {
     }
 }
 
-fn check(time_ms: u64, value: &[u8]) -> Result<()> {
+fn check(frame: &Frame<'_>, time_ms: u64, value: &[u8]) -> Result<()> {
     if time_ms > chunks::TIME_MAX {
         return Err(limit_exceeded(Limit::EntryTimeMs, chunks::TIME_MAX));
     }
-    if value.len() > DATABASE_VALUE_BYTES_MAX {
-        return Err(limit_exceeded(Limit::ValueBytes, DATABASE_VALUE_BYTES_MAX));
+    if value.len() > frame.rules().limits.database_value_bytes_max {
+        return Err(limit_exceeded(Limit::ValueBytes, frame.rules().limits.database_value_bytes_max));
     }
     Ok(())
 }

@@ -7,7 +7,6 @@ use crate::{
     error::{check_limit, check_same_length},
 };
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::params::DATABASE_WRITES_MAX;
 use pervade_contracts::IPrecompile::Limit;
 
 pub(super) fn append(frame: &mut Frame<'_>, call: abi::appendCall) -> Result<abi::appendReturn> {
@@ -22,7 +21,7 @@ pub(super) fn append_many(frame: &mut Frame<'_>, call: abi::appendManyCall) -> R
     let abi::appendManyCall { database, series, timesMs: times_ms, values } = call;
     let writable = Database::writable(frame, database, series)?;
     check_same_length(times_ms.len(), values.len())?;
-    check_limit(Limit::BatchItems, values.len(), DATABASE_WRITES_MAX)?;
+    check_limit(Limit::BatchItems, values.len(), frame.rules().limits.database_writes_max)?;
     let entries = times_ms.into_iter().zip(values);
     Series::load(frame, database, series)?.append(frame, entries.clone())?;
     for (time_ms, value) in entries {

@@ -13,16 +13,13 @@ use crate::{
     slots,
 };
 use alloy_primitives::{B256, Bytes, U256};
-use pervade_chainspec::params::{
-    DATABASE_COLUMNS_BYTES_MAX, DATABASE_INDEXES_MAX, DATABASE_KEYS_MAX, DATABASE_WRITES_MAX,
-};
 use pervade_contracts::IPrecompile::Limit;
 
 pub(super) fn declare(frame: &mut Frame<'_>, call: abi::declareCall) -> Result<abi::declareReturn> {
     let abi::declareCall { database, table: name, columns, indexes } = call;
     Database::owned(frame, database)?;
-    check_limit(Limit::ColumnsBytes, columns.len(), DATABASE_COLUMNS_BYTES_MAX)?;
-    check_limit(Limit::Indexes, indexes.len(), DATABASE_INDEXES_MAX)?;
+    check_limit(Limit::ColumnsBytes, columns.len(), frame.rules().limits.database_columns_bytes_max)?;
+    check_limit(Limit::Indexes, indexes.len(), frame.rules().limits.database_indexes_max)?;
     let mut table = Table::find(frame, database, name)?;
     table.declare(frame, !indexes.is_empty())?;
     Indexes::declare(frame, table.slot, &indexes)?;
@@ -65,7 +62,7 @@ pub(super) fn put_many(frame: &mut Frame<'_>, call: abi::putManyCall) -> Result<
     let abi::putManyCall { database, table: name, keys, values } = call;
     let writable = Database::writable(frame, database, name)?;
     check_same_length(keys.len(), values.len())?;
-    check_limit(Limit::BatchItems, keys.len(), DATABASE_WRITES_MAX)?;
+    check_limit(Limit::BatchItems, keys.len(), frame.rules().limits.database_writes_max)?;
     let mut table = Table::find(frame, database, name)?;
     for (key, value) in keys.into_iter().zip(values) {
         table.put(frame, key, &value)?;
@@ -80,7 +77,7 @@ pub(super) fn get(frame: &mut Frame<'_>, call: abi::getCall) -> Result<Bytes> {
 }
 
 pub(super) fn get_many(frame: &mut Frame<'_>, call: abi::getManyCall) -> Result<Vec<Bytes>> {
-    check_limit(Limit::BatchItems, call.keys.len(), DATABASE_KEYS_MAX)?;
+    check_limit(Limit::BatchItems, call.keys.len(), frame.rules().limits.database_keys_max)?;
     let table = Table::find(frame, call.database, call.table)?;
     values(frame, &table, &call.keys)
 }

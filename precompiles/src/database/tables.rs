@@ -235,7 +235,7 @@ impl Table {
         };
         let mut keys = Vec::new();
         while let Some(number) = numbers.next(frame)? {
-            if keys.len() == page_entries(page.limit) {
+            if keys.len() == page_entries(frame, page.limit) {
                 return Ok((keys, U256::from(number)));
             }
             keys.push(self.key(frame, number)?);

@@ -98,12 +98,9 @@ pub fn is_attributed(frame: &mut Frame<'_>, address: Address) -> Result<bool> {
 
 /// Records that `creator` is behind a new contract.
 ///
-/// On a chain without permissions, an account without a member has nothing to pass on, so nothing is recorded for it.
+/// This applies to a creator without a member too. Otherwise its contracts could create others in their callers' names.
 pub fn record_creation(frame: &mut Frame<'_>, creator: Address, contract: Address) -> Result<()> {
     let creator = Account::load(frame, creator)?;
-    if creator.member.is_none() && frame.call().chain.permissions == PermissionRule::Off {
-        return Ok(());
-    }
     let contract = Account::load_own(frame, contract)?;
     let mut word = CREATOR.set_address(contract.word, creator.root);
     // A vote may have named the address as an admin before the contract existed.

@@ -1,11 +1,13 @@
 //! The changes that proposals make. A change is validated when it is proposed and again when it is enacted.
 use super::{
     FORKS, GATEWAY_LIST, GATEWAYS,
-    IGovernance::{Action, ProposalFault},
+    IGovernance::{Action, ProposalFault, Readiness},
     PERMISSIONS, Validation, invalid,
     members::{self, Admission},
     parameters::{self, Parameter},
-    timeline, validators,
+    timeline,
+    upgrades::{self, Upgrade},
+    validators,
 };
 use crate::{
     Frame, PrecompileError,
@@ -14,10 +16,10 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::{
-    Activation,
+    Activation, ProtocolVersion,
     params::{
-        CONTRACT_DATABASE_ADDRESS, ENACTMENT_DELAY_BLOCKS, FORK_NOTICE_SECONDS_MIN, GATEWAYS_MAX, GOVERNANCE_ADDRESS,
-        PERMISSIONS_ALL, PRECOMPILE_ADDRESSES, SEMANTICS_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS,
+        CONTRACT_DATABASE_ADDRESS, ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS, PERMISSIONS_ALL, PRECOMPILE_ADDRESSES,
+        SEMANTICS_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS,
     },
 };
 
@@ -35,6 +37,8 @@ pub(super) enum Change {
     Fork { name: String, time: u64 },
     Admission(Admission),
     Expulsion { name: String },
+    Upgrade(Upgrade),
+    UpgradeCancellation,
 }
 
 /// The result of an attempt to enact a change.
@@ -80,7 +84,16 @@ impl Change {
                 Self::Admission(Admission { name, admin, permissions, nodes })
             }
             Action::ExpelMember => Self::Expulsion { name: read::<(sol_data::String,)>(arguments)?.0 },
-            Action::__Invalid => return Err(invalid(ProposalFault::MalformedArguments)),
+            Action::ScheduleUpgrade => {
+                let (version, time, readiness) =
+                    read::<(sol_data::Uint<16>, sol_data::Uint<64>, Readiness)>(arguments)?;
+                if readiness == Readiness::__Invalid {
+                    return Err(invalid(ProposalFault::MalformedArguments));
+                }
+                Self::Upgrade(Upgrade { version: ProtocolVersion::new(version), time, readiness })
+            }
+            Action::CancelUpgrade if arguments.is_empty() => Self::UpgradeCancellation,
+            Action::CancelUpgrade | Action::__Invalid => return Err(invalid(ProposalFault::MalformedArguments)),
         })
     }
 
@@ -90,7 +103,7 @@ impl Change {
             Self::Validator { account, public_key, power } => {
                 let (_, set) = validators::latest(frame)?;
                 match validators::changed(frame, &set, *account, public_key, *power)? {
-                    Ok(after) if validators::may_follow(&set, &after) => Ok(()),
+                    Ok(after) if validators::may_follow(frame, &set, &after) => Ok(()),
                     Ok(_) => Err(invalid(ProposalFault::PowerChangeTooLarge)),
                     Err(reason) => Err(reason),
                 }
@@ -104,6 +117,8 @@ impl Change {
             Self::Fork { name, time } => check_fork(frame, name, *time)?,
             Self::Admission(admission) => admission.check(frame)?,
             Self::Expulsion { name } => members::check_expulsion(frame, name)?,
+            Self::Upgrade(upgrade) => upgrade.check(frame)?,
+            Self::UpgradeCancellation => upgrades::check_cancellation(frame)?,
         })
     }
 
@@ -121,7 +136,7 @@ impl Change {
                 let Ok(after) = validators::changed(frame, &set, *account, public_key, *power)? else {
                     return Ok(Enactment::Obsolete);
                 };
-                if !validators::may_follow(&before, &after) {
+                if !validators::may_follow(frame, &before, &after) {
                     return Ok(Enactment::MustWait);
                 }
                 validators::store(frame, from_block, &after)?;
@@ -142,6 +157,8 @@ impl Change {
             }
             Self::Admission(admission) => admission.enact(frame, from_block)?,
             Self::Expulsion { name } => members::expel(frame, name, from_block)?,
+            Self::Upgrade(upgrade) => upgrade.schedule(frame)?,
+            Self::UpgradeCancellation => upgrades::unschedule(frame)?,
         }
         Ok(Enactment::Enacted(from_block))
     }
@@ -187,13 +204,20 @@ fn check_fork(frame: &mut Frame<'_>, name: &str, time: u64) -> Result<Validation
     if fork_time(frame, *address, frame.call().block_number)?.is_some_and(|activation| activation <= now) {
         return Ok(Err(invalid(ProposalFault::ForkActive)));
     }
-    let earliest = now.saturating_add(FORK_NOTICE_SECONDS_MIN);
+    Ok(check_notice(frame, time))
+}
+
+/// Validates that operators have enough time to prepare for an activation at `time`.
+pub(super) fn check_notice(frame: &Frame<'_>, time: u64) -> Validation {
+    let earliest = frame.call().block_timestamp.saturating_add(frame.rules().limits.fork_notice_seconds_min);
     if time < earliest {
-        let diagnostic =
-            format!("the notice period is {FORK_NOTICE_SECONDS_MIN} seconds, so the earliest time is {earliest}");
-        return Ok(Err(invalid(ProposalFault::ForkTooSoon).with_diagnostic(diagnostic)));
+        let diagnostic = format!(
+            "the notice period is {} seconds, so the earliest time is {earliest}",
+            frame.rules().limits.fork_notice_seconds_min
+        );
+        return Err(invalid(ProposalFault::ForkTooSoon).with_diagnostic(diagnostic));
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
 fn gateway_count(frame: &mut Frame<'_>) -> Result<u64, PrecompileError> {
@@ -236,9 +260,9 @@ fn check_gateway(frame: &mut Frame<'_>, account: Address, enabled: bool) -> Resu
     Ok(match (enabled, gateways.contains(&account)) {
         (true, true) => Err(invalid(ProposalFault::AlreadyGateway).with_diagnostic(account)),
         (false, false) => Err(invalid(ProposalFault::NotGateway).with_diagnostic(account)),
-        (true, false) if gateways.len() >= GATEWAYS_MAX => {
+        (true, false) if gateways.len() >= frame.rules().limits.gateways_max => {
             Err(invalid(ProposalFault::TooManyGateways)
-                .with_diagnostic(format!("the chain has {GATEWAYS_MAX} gateways")))
+                .with_diagnostic(format!("the chain has {} gateways", frame.rules().limits.gateways_max)))
         }
         _ => Ok(()),
     })
@@ -261,7 +285,7 @@ fn set_gateway(frame: &mut Frame<'_>, account: Address, enabled: bool, from_bloc
 fn free_index(frame: &mut Frame<'_>) -> Result<u64, PrecompileError> {
     let list = gateway_list(frame)?;
     let number = frame.call().block_number;
-    if list.len() >= GATEWAYS_MAX {
+    if list.len() >= frame.rules().limits.gateways_max {
         for (index, account) in (0u64..).zip(list.iter()) {
             if !is_gateway_at(frame, *account, number)? && !is_gateway_at(frame, *account, u64::MAX)? {
                 let slot = frame.mapping_of_account(GATEWAYS, *account)?;

@@ -13,9 +13,7 @@ use crate::{
     things::signatures::{digest_in, signer},
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{
-    ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS, MEMBER_ACCOUNTS_MAX, MEMBER_NODES_MAX, SYSTEM_ACCOUNT,
-};
+use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT};
 use pervade_contracts::{IPrecompile::Limit, JoinMember};
 
 type Result<T> = std::result::Result<T, PrecompileError>;
@@ -54,8 +52,8 @@ impl Administered {
     }
 
     fn list(&mut self, frame: &mut Frame<'_>, account: Address) -> Result<()> {
-        if !self.roster.list(account) {
-            return Err(limit_exceeded(Limit::MemberAccounts, MEMBER_ACCOUNTS_MAX));
+        if !self.roster.list(frame, account) {
+            return Err(limit_exceeded(Limit::MemberAccounts, frame.rules().limits.member_accounts_max));
         }
         self.roster.save(frame)
     }
@@ -104,7 +102,7 @@ pub(super) fn add_node(frame: &mut Frame<'_>, call: abi::addNodeCall) -> Result<
     let Administered { id, mut roster, .. } = Administered::load(frame)?;
     if !roster.nodes.contains(&call.node) {
         roster.nodes.push(call.node);
-        check_limit(Limit::MemberNodes, roster.nodes.len(), MEMBER_NODES_MAX)?;
+        check_limit(Limit::MemberNodes, roster.nodes.len(), frame.rules().limits.member_nodes_max)?;
         roster.save(frame)?;
         frame.emit(GOVERNANCE_ADDRESS, &abi::MemberNodeSet { memberId: id, node: call.node, enabled: true })?;
     }

@@ -10,7 +10,7 @@
 //! synced. Until then the proposal stays open and can expire. An invited key may send transactions even on a chain with
 //! permissions.
 use super::{INVITATIONS, actions::Change, validators};
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError};
 use alloy_primitives::{Address, FixedBytes, U256};
 use pervade_chainspec::{consensus_address, params::GOVERNANCE_ADDRESS};
 
@@ -21,7 +21,7 @@ pub(super) fn new_key(frame: &mut Frame<'_>, change: &Change) -> Result<Option<A
     if set.iter().any(|validator| validator.public_key == *public_key) {
         return Ok(None);
     }
-    frame.charge(prices::KEY_GAS)?;
+    frame.charge(frame.rules().gas.key)?;
     // An invalid key was already rejected when it was proposed.
     Ok(FixedBytes::<33>::try_from(&public_key[..]).ok().and_then(|key| consensus_address(&key)))
 }

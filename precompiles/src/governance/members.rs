@@ -18,10 +18,7 @@ use crate::{
     slots::{Field, address_word, offset, word},
 };
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::{
-    NodeId, is_member_name,
-    params::{GOVERNANCE_ADDRESS, MEMBER_ACCOUNTS_MAX, MEMBER_NODES_MAX, MEMBERS_MAX},
-};
+use pervade_chainspec::{NodeId, is_member_name, params::GOVERNANCE_ADDRESS};
 use std::collections::BTreeSet;
 
 const STANDING: u64 = 1;
@@ -32,8 +29,6 @@ const PERMISSIONS: Field = Field::new(160, 8);
 const IS_EXPELLED: Field = Field::new(168, 1);
 /// The block number that selects the latest standing, even if it does not apply yet.
 pub(super) const LATEST: u64 = u64::MAX;
-/// The gas for copying or comparing one name, account or node of the genesis file.
-const GENESIS_ENTRY_GAS: u64 = 3;
 
 type Result<T> = std::result::Result<T, PrecompileError>;
 
@@ -99,11 +94,11 @@ impl Roster {
     }
 
     /// Lists an account, unless it is listed already. Returns `false` if the list is full.
-    pub(super) fn list(&mut self, account: Address) -> bool {
+    pub(super) fn list(&mut self, frame: &Frame<'_>, account: Address) -> bool {
         if !self.accounts.contains(&account) {
             self.accounts.push(account);
         }
-        self.accounts.len() <= MEMBER_ACCOUNTS_MAX
+        self.accounts.len() <= frame.rules().limits.member_accounts_max
     }
 }
 
@@ -113,7 +108,7 @@ pub(super) fn remove<T: PartialEq>(list: &mut Vec<T>, item: &T) -> bool {
 }
 
 fn charge_entries(frame: &mut Frame<'_>, entries: usize) -> Result<()> {
-    frame.charge(GENESIS_ENTRY_GAS.saturating_mul(entries as u64))
+    frame.charge(frame.rules().gas.genesis_entry.saturating_mul(entries as u64))
 }
 
 fn load_list(frame: &mut Frame<'_>, slot: U256) -> Result<Vec<B256>> {
@@ -155,6 +150,7 @@ fn name_slot(frame: &mut Frame<'_>, name: &str) -> Result<U256> {
 /// Returns the ID of the member with this name, even if its admission has not taken effect yet.
 pub(super) fn named(frame: &mut Frame<'_>, name: &str) -> Result<Option<u32>> {
     let chain = frame.call().chain;
+    frame.charge_words(name.len(), frame.rules().gas.member_name_word)?;
     charge_entries(frame, chain.members.len())?;
     if let Some((id, _)) = (1..).zip(chain.members.iter()).find(|(_, member)| member.name == name) {
         return Ok(Some(id));
@@ -214,13 +210,15 @@ impl Admission {
         if Account::load(frame, self.admin)?.member.is_some_and(|member| Some(member) != id) {
             return Ok(Err(invalid(ProposalFault::AdminOfOtherMember).with_diagnostic(self.admin)));
         }
-        if id.is_none() && count(frame)? as usize >= MEMBERS_MAX {
-            return Ok(Err(invalid(ProposalFault::TooManyMembers).with_diagnostic(format!("at most {MEMBERS_MAX}"))));
+        if id.is_none() && count(frame)? as usize >= frame.rules().limits.members_max {
+            return Ok(Err(invalid(ProposalFault::TooManyMembers)
+                .with_diagnostic(format!("at most {}", frame.rules().limits.members_max))));
         }
-        if self.nodes.len() > MEMBER_NODES_MAX || self.nodes.iter().collect::<BTreeSet<_>>().len() != self.nodes.len() {
-            return Ok(Err(
-                invalid(ProposalFault::InvalidMemberNodes).with_diagnostic(format!("at most {MEMBER_NODES_MAX}"))
-            ));
+        if self.nodes.len() > frame.rules().limits.member_nodes_max
+            || self.nodes.iter().collect::<BTreeSet<_>>().len() != self.nodes.len()
+        {
+            return Ok(Err(invalid(ProposalFault::InvalidMemberNodes)
+                .with_diagnostic(format!("at most {}", frame.rules().limits.member_nodes_max))));
         }
         Ok(Ok(()))
     }
@@ -241,12 +239,12 @@ impl Admission {
         // A vote never removes a node, because disconnecting validators could halt the chain. A full list does not block
         // the vote: the new admin can make room.
         for node in &self.nodes {
-            if roster.nodes.len() < MEMBER_NODES_MAX && !roster.nodes.contains(node) {
+            if roster.nodes.len() < frame.rules().limits.member_nodes_max && !roster.nodes.contains(node) {
                 roster.nodes.push(*node);
             }
         }
         // Whoever holds the previous admin key must not be able to block the vote by filling the list.
-        if !roster.list(self.admin)
+        if !roster.list(frame, self.admin)
             && let Some(previous) = standing_at(frame, id, LATEST)?
         {
             remove(&mut roster.accounts, &previous.admin);

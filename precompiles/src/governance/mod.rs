@@ -1,4 +1,4 @@
-//! The Governance precompile: validators vote on members, validators, gateways, parameters, permissions and forks.
+//! The Governance precompile: validators vote on members, validators, gateways, parameters, permissions and upgrades.
 //!
 //! ```text
 //! propose, vote --> tally at current power --> more than 2/3 --> enact --> timelines, validator sets
@@ -30,6 +30,7 @@
 //! 15    mapping(bytes32 nameHash => uint32 id) of the members admitted by vote
 //! 16    mapping(address => Account)                  accounts.rs
 //! 17    bool whether any account has been revoked or any member expelled
+//! 18-21 protocol versions                            upgrades.rs
 //! ```
 //!
 //! Empty storage stands for the values in the chain specification. The genesis state therefore contains no governance
@@ -42,6 +43,7 @@ mod members;
 mod parameters;
 mod proposals;
 mod timeline;
+mod upgrades;
 mod validators;
 
 pub(crate) use accounts::quota_key;
@@ -51,12 +53,15 @@ pub use members::member_nodes;
 pub use parameters::settings_at;
 pub(crate) use parameters::{Parameter, value_at};
 pub use proposals::{enact_waiting, invitation_of, waiting_that_fits};
+pub use upgrades::{
+    ActiveVersion, ReadyPower, Upgrade, advance_upgrades, announced_version, ready_power, scheduled_upgrade, version_at,
+};
 pub use validators::set_at;
 
 use crate::{Access, Frame, Precompile, PrecompileError, PrecompileRevert};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS, PAGE_ENTRIES_MAX};
+use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS};
 use pervade_contracts::IGovernance::{self, ProposalFault};
 
 const PROPOSAL_COUNT: U256 = U256::ZERO;
@@ -77,6 +82,10 @@ const MEMBERS: U256 = U256::from_limbs([14, 0, 0, 0]);
 const MEMBER_NAMES: U256 = U256::from_limbs([15, 0, 0, 0]);
 const ACCOUNTS: U256 = U256::from_limbs([16, 0, 0, 0]);
 const HAS_RESTRICTIONS: U256 = U256::from_limbs([17, 0, 0, 0]);
+const UPGRADE_COUNT: U256 = U256::from_limbs([18, 0, 0, 0]);
+const ACTIVATIONS: U256 = U256::from_limbs([19, 0, 0, 0]);
+const SCHEDULED_UPGRADE: U256 = U256::from_limbs([20, 0, 0, 0]);
+const ANNOUNCED_VERSIONS: U256 = U256::from_limbs([21, 0, 0, 0]);
 
 /// The result of validating a proposal.
 ///
@@ -94,7 +103,7 @@ pub struct Governance;
 impl Precompile for Governance {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
         use IGovernance as abi;
-        match frame.selector()? {
+        match frame.active_selector(GOVERNANCE_ADDRESS)? {
             abi::validatorsCall::SELECTOR => frame.dispatch(Access::View, |frame, _: abi::validatorsCall| {
                 Ok(to_abi_validators(set_at(frame, frame.call().block_number)?))
             }),
@@ -113,7 +122,7 @@ impl Precompile for Governance {
                     return Err(PrecompileError::custom(&abi::UnknownParameter { name: call.name }));
                 };
                 let value = U256::from(value_at(frame, parameter, frame.call().block_number)?);
-                let (minimum, maximum) = parameter.range();
+                let (minimum, maximum) = parameter.range(frame.rules());
                 Ok(abi::parameterReturn { value, minimum: U256::from(minimum), maximum: U256::from(maximum) })
             }),
             abi::permissionsOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::permissionsOfCall| {
@@ -125,8 +134,14 @@ impl Precompile for Governance {
             abi::proposalOfCall::SELECTOR => frame.dispatch(Access::View, proposals::proposal_of),
             abi::proposalsCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::proposalsCall| {
                 let count: u64 = frame.load(GOVERNANCE_ADDRESS, PROPOSAL_COUNT)?.saturating_to();
-                Ok(page_of_ids(count, call.cursor, call.limit))
+                Ok(page_of_ids(frame, count, call.cursor, call.limit))
             }),
+            abi::protocolVersionCall::SELECTOR => frame.dispatch(Access::View, upgrades::protocol_version),
+            abi::scheduledUpgradeCall::SELECTOR => frame.dispatch(Access::View, upgrades::scheduled),
+            abi::supportedVersionCall::SELECTOR => frame
+                .dispatch(Access::View, |frame, call: abi::supportedVersionCall| {
+                    Ok(announced_version(frame, call.validator)?.get())
+                }),
             abi::memberCountCall::SELECTOR => {
                 frame.dispatch(Access::View, |frame, _: abi::memberCountCall| members::current_count(frame))
             }
@@ -156,9 +171,10 @@ fn to_abi_validators(set: Vec<pervade_chainspec::ValidatorConfig>) -> Vec<IGover
     set.into_iter().map(to_abi).collect()
 }
 
-fn page_of_ids(count: u64, cursor: U256, limit: U256) -> IGovernance::proposalsReturn {
+fn page_of_ids(frame: &Frame<'_>, count: u64, cursor: U256, limit: U256) -> IGovernance::proposalsReturn {
     let first = cursor.saturating_to::<u64>().max(1);
-    let entries = limit.saturating_to::<u64>().min(u64::try_from(PAGE_ENTRIES_MAX).unwrap_or(u64::MAX));
+    let entries =
+        limit.saturating_to::<u64>().min(u64::try_from(frame.rules().limits.page_entries_max).unwrap_or(u64::MAX));
     let end = first.saturating_add(entries).min(count.saturating_add(1));
     let next = if end <= count && entries > 0 { end } else { 0 };
     IGovernance::proposalsReturn { proposalIds: (first..end).map(U256::from).collect(), next: U256::from(next) }

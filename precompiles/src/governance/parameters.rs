@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::{PervadeConfig, params};
+use pervade_chainspec::{PervadeConfig, Rules, params};
 
 /// A chain parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,20 +67,22 @@ impl Parameter {
     }
 
     /// Returns the minimum and maximum value.
-    pub(crate) const fn range(self) -> (u64, u64) {
+    pub(crate) const fn range(self, rules: &Rules) -> (u64, u64) {
+        let limits = &rules.limits;
         match self {
-            Self::GasLimit => (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX),
-            Self::TransactionGasLimit => (params::TRANSACTION_GAS_MAX, params::TRANSACTION_GAS_LIMIT_MAX),
-            Self::BlockPeriodMs => (0, params::BLOCK_PERIOD_MS_MAX),
-            Self::EmptyBlockPeriodMs => (0, params::EMPTY_BLOCK_PERIOD_MS_MAX),
-            Self::SystemGasSharePercent => (params::SYSTEM_GAS_SHARE_PERCENT_MIN, params::SYSTEM_GAS_SHARE_PERCENT_MAX),
-            Self::FetchFee => (0, params::FETCH_FEE_MAX),
-            Self::ParkedSeconds => (params::PARKED_SECONDS_MIN, params::PARKED_SECONDS_MAX),
-            Self::QuotaGas => (params::QUOTA_GAS_MIN, params::QUOTA_GAS_MAX),
+            Self::GasLimit => (limits.gas_limit_min, limits.gas_limit_max),
+            Self::TransactionGasLimit => (params::TRANSACTION_GAS_MAX, limits.transaction_gas_limit_max),
+            Self::BlockPeriodMs => (0, limits.block_period_ms_max),
+            Self::EmptyBlockPeriodMs => (0, limits.empty_block_period_ms_max),
+            Self::SystemGasSharePercent => (limits.system_gas_share_percent_min, limits.system_gas_share_percent_max),
+            Self::FetchFee => (0, limits.fetch_fee_max),
+            Self::ParkedSeconds => (limits.parked_seconds_min, limits.parked_seconds_max),
+            Self::QuotaGas => (limits.quota_gas_min, limits.quota_gas_max),
         }
     }
 
-    fn genesis(self, chain: &PervadeConfig) -> u64 {
+    fn genesis(self, chain: &PervadeConfig, rules: &Rules) -> u64 {
+        let limits = &rules.limits;
         match self {
             Self::GasLimit => chain.gas_limit,
             Self::TransactionGasLimit => chain.transaction_gas_limit,
@@ -88,8 +90,8 @@ impl Parameter {
             Self::EmptyBlockPeriodMs => chain.empty_block_period_ms,
             Self::SystemGasSharePercent => chain.system_gas_share_percent,
             Self::FetchFee => 0,
-            Self::ParkedSeconds => params::PARKED_SECONDS_DEFAULT,
-            Self::QuotaGas => params::QUOTA_GAS_DEFAULT,
+            Self::ParkedSeconds => limits.parked_seconds_default,
+            Self::QuotaGas => limits.quota_gas_default,
         }
     }
 }
@@ -98,7 +100,7 @@ impl Parameter {
 pub(crate) fn value_at(frame: &mut Frame<'_>, parameter: Parameter, number: u64) -> Result<u64, PrecompileError> {
     let slot = frame.mapping(PARAMETERS, parameter.key())?;
     let voted = timeline::at(frame, slot, number)?;
-    Ok(voted.map_or_else(|| parameter.genesis(frame.call().chain), |value| value.saturating_to()))
+    Ok(voted.map_or_else(|| parameter.genesis(frame.call().chain, frame.rules()), |value| value.saturating_to()))
 }
 
 /// Returns the chain's configuration with the parameter values of a block.
@@ -118,7 +120,7 @@ pub(super) fn check(
     parameter: Parameter,
     value: U256,
 ) -> Result<Validation<u64>, PrecompileError> {
-    let (minimum, maximum) = parameter.range();
+    let (minimum, maximum) = parameter.range(frame.rules());
     let name = parameter.name();
     let Some(value) = u64::try_from(value).ok().filter(|value| (minimum..=maximum).contains(value)) else {
         let diagnostic = format!("{name} must be {minimum} to {maximum}");

@@ -22,7 +22,7 @@ use crate::{
     slots::{Field, offset},
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{GOVERNANCE_ADDRESS, PROPOSAL_ARGUMENTS_BYTES_MAX, PROPOSAL_SECONDS_MAX};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 
 const PROPOSER: Field = Field::new(0, 160);
 const ACTION: Field = Field::new(160, 8);
@@ -129,16 +129,16 @@ impl Tally {
 pub(super) fn propose(frame: &mut Frame<'_>, call: IGovernance::proposeCall) -> Result<U256> {
     let proposer = authorized(frame)?;
     let reject = |revert| Err(PrecompileError::Revert(revert));
-    if call.arguments.len() > PROPOSAL_ARGUMENTS_BYTES_MAX {
-        let diagnostic = format!("they have more than {PROPOSAL_ARGUMENTS_BYTES_MAX} bytes");
+    if call.arguments.len() > frame.rules().limits.proposal_arguments_bytes_max {
+        let diagnostic = format!("they have more than {} bytes", frame.rules().limits.proposal_arguments_bytes_max);
         return reject(invalid(ProposalFault::ArgumentsTooLong).with_diagnostic(diagnostic));
     }
     let now = frame.call().block_timestamp;
     if call.expiry <= now {
         return reject(invalid(ProposalFault::ExpiryPassed));
     }
-    if call.expiry.saturating_sub(now) > PROPOSAL_SECONDS_MAX {
-        let diagnostic = format!("it expires in more than {PROPOSAL_SECONDS_MAX} seconds");
+    if call.expiry.saturating_sub(now) > frame.rules().limits.proposal_seconds_max {
+        let diagnostic = format!("it expires in more than {} seconds", frame.rules().limits.proposal_seconds_max);
         return reject(invalid(ProposalFault::ExpiryTooLate).with_diagnostic(diagnostic));
     }
     let change = Change::decode(call.action, &call.arguments).map_err(PrecompileError::Revert)?;
@@ -301,7 +301,7 @@ pub fn waiting_that_fits(frame: &mut Frame<'_>) -> Result<Option<U256>> {
     let after = super::validators::changed(frame, &latest, account, &public_key, power)?;
     // A change that has become invalid also leaves the queue.
     let fits = after.map_or(true, |after| {
-        super::validators::may_follow(&before, &after) || !super::validators::may_follow(&latest, &after)
+        super::validators::may_follow(frame, &before, &after) || !super::validators::may_follow(frame, &latest, &after)
     });
     Ok(fits.then_some(id))
 }

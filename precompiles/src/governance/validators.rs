@@ -8,14 +8,11 @@
 //! ```
 use super::{ProposalFault, SET_COUNT, SETS, Validation, invalid};
 use crate::{
-    Frame, PrecompileError, prices,
+    Frame, PrecompileError,
     slots::{Field, offset},
 };
 use alloy_primitives::{Address, Bytes, U256};
-use pervade_chainspec::{
-    ValidatorConfig, check_validator_set,
-    params::{GOVERNANCE_ADDRESS, POWER_CHANGE_DIVISOR, POWER_CHANGE_VALIDATORS_MIN},
-};
+use pervade_chainspec::{ValidatorConfig, check_validator_set, params::GOVERNANCE_ADDRESS};
 use std::{cmp::Ordering, collections::BTreeMap};
 
 const FROM_BLOCK: Field = Field::new(0, 64);
@@ -149,7 +146,7 @@ pub(super) fn changed(
         return Ok(Err(invalid(ProposalFault::NotValidator).with_diagnostic(account)));
     }
     // Validation checks that each key is a point on the curve.
-    frame.charge(prices::SECP256K1_GAS.saturating_mul(u64::try_from(after.len()).unwrap_or(u64::MAX)))?;
+    frame.charge(frame.rules().gas.secp256k1.saturating_mul(u64::try_from(after.len()).unwrap_or(u64::MAX)))?;
     Ok(check_validator_set(&after)
         .map(|()| after)
         .map_err(|reason| invalid(ProposalFault::InvalidValidatorSet).with_diagnostic(reason)))
@@ -159,8 +156,8 @@ pub(super) fn changed(
 ///
 /// Neither the added nor the removed power may exceed a third of the total. A new key for the same account counts as
 /// both.
-pub(super) fn may_follow(before: &[ValidatorConfig], after: &[ValidatorConfig]) -> bool {
-    if before.len() < POWER_CHANGE_VALIDATORS_MIN {
+pub(super) fn may_follow(frame: &Frame<'_>, before: &[ValidatorConfig], after: &[ValidatorConfig]) -> bool {
+    if before.len() < frame.rules().limits.power_change_validators_min {
         return true;
     }
     let powers = |set: &[ValidatorConfig]| -> BTreeMap<(Address, Bytes), u64> {
@@ -174,5 +171,5 @@ pub(super) fn may_follow(before: &[ValidatorConfig], after: &[ValidatorConfig]) 
     };
     let total = before.values().copied().fold(0u64, u64::saturating_add);
     let changed = gained(&before, &after).max(gained(&after, &before));
-    changed.saturating_mul(POWER_CHANGE_DIVISOR) <= total
+    changed.saturating_mul(frame.rules().limits.power_change_divisor) <= total
 }

@@ -76,7 +76,7 @@ fn authorize(frame: &mut Frame<'_>, contract: Address, deployment: &Bytes) -> Re
         return Ok(());
     }
     // Deriving the address hashes at most 85 bytes.
-    frame.charge(HASH_GAS)?;
+    frame.charge(frame.rules().gas.binding_hash)?;
     let address = match deployment.len() {
         32 => U256::abi_decode(deployment)
             .ok()
@@ -90,9 +90,6 @@ fn authorize(frame: &mut Frame<'_>, contract: Address, deployment: &Bytes) -> Re
         _ => Err(not_authorized(caller)),
     }
 }
-
-/// The gas for Keccak-256 over three words: 30 plus 6 per word.
-const HASH_GAS: u64 = 48;
 
 fn signature_hash(loaded: &LoadedMapping, format: Format) -> Result<B256, PrecompileError> {
     if loaded.mapping.format() != format {

@@ -2,7 +2,10 @@
 use super::ISemantics;
 use crate::{Frame, PrecompileError, PrecompileRevert};
 use alloy_primitives::{B256, U256};
-use pervade_contracts::IPrecompile::{self, Limit};
+use pervade_contracts::{
+    IPrecompile::{self, Limit},
+    Rules,
+};
 use pervade_semantics::{Error, Meter};
 
 /// A meter that charges one gas for each unit of work before the work is done.
@@ -17,6 +20,10 @@ impl Meter for MappingGasMeter<'_, '_> {
             self.stopped = Some(error);
             Error::OutOfWork
         })
+    }
+
+    fn rules(&self) -> &'static Rules {
+        self.frame.rules()
     }
 }
 

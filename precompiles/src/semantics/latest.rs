@@ -18,7 +18,7 @@ use crate::{
     slots::{INLINE_BYTES_MAX, offset},
 };
 use alloy_primitives::{B256, I256, U256};
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, SEMANTICS_ADDRESS};
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_semantics::{Observation, Property, TimeSource, ValueKind, limits::PROPERTIES_MAX};
 
 /// The offset of the first data slot.
@@ -88,7 +88,11 @@ impl<'a> LatestValues<'a> {
         let before = self.load_words(frame, number)?;
         let mut page = Page::decode(&before, self.properties_of(number));
         let first = number.saturating_mul(PAGE_PROPERTIES);
-        let now_ms = frame.call().block_timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX);
+        let now_ms = frame
+            .call()
+            .block_timestamp
+            .saturating_mul(1_000)
+            .saturating_add(frame.rules().limits.observed_ahead_ms_max);
         for ((entry, observation), index) in page.entries.iter_mut().zip(newest).zip(first..) {
             let Some(observation) = observation else { continue };
             if entry.is_some_and(|known| known.stamp.time_ms > observation.time_ms && known.stamp.time_ms <= now_ms) {

@@ -1,16 +1,16 @@
 //! Stores mappings, and caches their compiled form in memory.
 use super::{
-    ISemantics, MAPPINGS,
+    ISemantics, MAPPINGS, StoredDocument,
     errors::{revert, unknown_mapping},
     load_document, models, store_document,
 };
-use crate::{Frame, PrecompileError, error::check_limit, prices};
+use crate::{Frame, PrecompileError, error::check_limit};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolCall, SolValue};
 use parking_lot::Mutex;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::IPrecompile::Limit;
-use pervade_semantics::{Format, Mapping, SemanticModel, limits, prices as work};
+use pervade_contracts::{IPrecompile::Limit, ProtocolVersion, Rules};
+use pervade_semantics::{Format, Mapping, SemanticModel};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -30,6 +30,7 @@ static COMPILED: Mutex<MappingCache> = Mutex::new(MappingCache { mappings: BTree
 /// A cache hit must match it, because with state overrides an ID need not be the hash of the stored document.
 #[derive(PartialEq)]
 struct MappingSource {
+    version: ProtocolVersion,
     model: SemanticModel,
     format: ISemantics::Format,
     program: Bytes,
@@ -61,10 +62,10 @@ pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineMappingCall)
     if !frame.load(SEMANTICS_ADDRESS, slot)?.is_zero() {
         return Ok(id);
     }
-    check_limit(Limit::MappingBytes, call.program.len(), limits::PROGRAM_BYTES_MAX)?;
+    check_limit(Limit::MappingBytes, call.program.len(), frame.rules().mapping.program_bytes_max)?;
     charge_compiling(frame, call.program.len())?;
     let model = models::load(frame, call.model)?;
-    Mapping::compile(&model, format(call.format)?, &call.program).map_err(revert)?;
+    Mapping::compile_with(&model, format(call.format)?, &call.program, frame.rules()).map_err(revert)?;
     store_document(frame, slot, &document)?;
     let event = ISemantics::MappingDefined { mappingId: id, model: call.model, format: call.format };
     frame.emit(SEMANTICS_ADDRESS, &event)?;
@@ -75,19 +76,19 @@ pub(super) fn mapping_of(
     frame: &mut Frame<'_>,
     call: ISemantics::mappingOfCall,
 ) -> Result<ISemantics::mappingOfReturn, PrecompileError> {
-    let (model, format, program) = document(frame, call.mappingId)?;
+    let (_, (model, format, program)) = document(frame, call.mappingId)?;
     Ok(ISemantics::mappingOfReturn { model, format, program })
 }
 
-/// Loads and compiles a mapping. The gas is the same whether or not it is cached.
+/// Loads a mapping and compiles it under the version that defined it. The gas is the same whether or not it is cached.
 ///
 /// # Errors
 /// Reverts with `UnknownMapping` if it does not exist.
 pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, PrecompileError> {
-    let (model_id, form, program) = document(frame, id)?;
+    let (version, (model_id, form, program)) = document(frame, id)?;
     let program_bytes = program.len();
     charge_compiling(frame, program_bytes)?;
-    let source = MappingSource { model: models::load(frame, model_id)?, format: form, program };
+    let source = MappingSource { version, model: models::load(frame, model_id)?, format: form, program };
     let find = |compiled: &MappingCache| {
         compiled.mappings.get(&id).filter(|(known, _)| *known == source).map(|(_, mapping)| mapping.clone())
     };
@@ -95,7 +96,8 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, Pre
     let mapping = match known {
         Some(mapping) => mapping,
         None => {
-            let mapping = Mapping::compile(&source.model, format(form)?, &source.program);
+            let rules = Rules::for_version(version).ok_or_else(|| unknown_mapping(id))?;
+            let mapping = Mapping::compile_with(&source.model, format(form)?, &source.program, rules);
             let mapping = Arc::new(mapping.map_err(|_| unknown_mapping(id))?);
             COMPILED.lock().insert(id, (source, mapping.clone()));
             mapping
@@ -113,14 +115,14 @@ pub(super) struct LoadedMapping {
     pub(super) program_bytes: usize,
 }
 
-fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError> {
-    let document = load_document(frame, MAPPINGS, id)?.ok_or_else(|| unknown_mapping(id))?;
-    frame.charge_words(document.len(), prices::ABI_WORD_GAS)?;
-    Document::abi_decode_params(&document).map_err(|_| unknown_mapping(id))
+fn document(frame: &mut Frame<'_>, id: B256) -> Result<(ProtocolVersion, Document), PrecompileError> {
+    let StoredDocument { version, bytes } = load_document(frame, MAPPINGS, id)?.ok_or_else(|| unknown_mapping(id))?;
+    frame.charge_words(bytes.len(), frame.rules().gas.abi_word)?;
+    Ok((version, Document::abi_decode_params(&bytes).map_err(|_| unknown_mapping(id))?))
 }
 
 fn charge_compiling(frame: &mut Frame<'_>, bytes: usize) -> Result<(), PrecompileError> {
-    frame.charge(work::COMPILE_BYTE.saturating_mul(u64::try_from(bytes).unwrap_or(u64::MAX)))
+    frame.charge(frame.rules().work.compile_byte.saturating_mul(u64::try_from(bytes).unwrap_or(u64::MAX)))
 }
 
 pub(super) fn format(format: ISemantics::Format) -> Result<Format, PrecompileError> {

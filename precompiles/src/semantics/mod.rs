@@ -13,7 +13,7 @@
 //! slot  content
 //! 0     mapping(bytes32 model => Document)         abi.encode(iri, properties)
 //! 1     mapping(bytes32 mappingId => Document)     abi.encode(model, format, program)
-//!         Document: +0 uint64 length, +1 the value (blobs.rs)
+//!         Document: +0 bits 0-63 length, 64-79 the protocol version that defined it; +1 the value (blobs.rs)
 //! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model)); see `latest`
 //! 3     mapping(address => mapping(bytes32 topic0 or selector => bytes32 mappingId))
 //! ```
@@ -34,19 +34,19 @@ pub(crate) use observations::Provenance;
 pub use queries::{StoredMapping, binding, mapping};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 
-use crate::{Access, Frame, Precompile, PrecompileError};
+use crate::{Access, Frame, Precompile, PrecompileError, slots::Field};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::ISemantics;
+use pervade_contracts::{ISemantics, ProtocolVersion};
 
 const MODELS: U256 = U256::ZERO;
 const MAPPINGS: U256 = U256::from_limbs([1, 0, 0, 0]);
 const LATEST: U256 = U256::from_limbs([2, 0, 0, 0]);
 const BINDINGS: U256 = U256::from_limbs([3, 0, 0, 0]);
 
-/// The gas per word for parsing, normalizing and hashing an identifier.
-const SUBJECT_WORD_GAS: u64 = 32 * pervade_semantics::prices::PARSE_BYTE;
+const DOCUMENT_LENGTH: Field = Field::new(0, 64);
+const DOCUMENT_VERSION: Field = Field::new(64, 16);
 
 /// The Semantics precompile.
 pub struct Semantics;
@@ -54,7 +54,7 @@ pub struct Semantics;
 impl Precompile for Semantics {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
         use ISemantics as abi;
-        match frame.selector()? {
+        match frame.active_selector(SEMANTICS_ADDRESS)? {
             abi::defineModelCall::SELECTOR => frame.dispatch(Access::Write, models::define),
             abi::modelOfCall::SELECTOR => frame.dispatch(Access::View, models::model_of),
             abi::defineMappingCall::SELECTOR => frame.dispatch(Access::Write, mappings::define),
@@ -74,7 +74,7 @@ impl Precompile for Semantics {
             }),
             abi::latestCall::SELECTOR => frame.dispatch(Access::View, latest::value),
             abi::subjectOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::subjectOfCall| {
-                frame.charge_words(call.identifier.len(), SUBJECT_WORD_GAS)?;
+                frame.charge_words(call.identifier.len(), frame.rules().gas.subject_word)?;
                 Ok(pervade_semantics::subject(&call.identifier))
             }),
             abi::trustLevelOfCall::SELECTOR => frame.dispatch(Access::View, latest::trust_level),
@@ -93,19 +93,28 @@ impl Precompile for Semantics {
     }
 }
 
-/// Stores a document's length in `slot` and its value in the next slot.
+/// A model or a mapping as the state holds it.
+struct StoredDocument {
+    /// The protocol version that defined it.
+    version: ProtocolVersion,
+    bytes: Bytes,
+}
+
+/// Stores a document's length and the protocol version in `slot`, and its value in the next slot.
 fn store_document(frame: &mut Frame<'_>, slot: U256, document: &[u8]) -> Result<(), PrecompileError> {
-    frame.store(SEMANTICS_ADDRESS, slot, U256::from(document.len()))?;
+    let head = DOCUMENT_VERSION.set_u64(U256::from(document.len()), frame.rules().version.get().into());
+    frame.store(SEMANTICS_ADDRESS, slot, head)?;
     frame.store_value(SEMANTICS_ADDRESS, crate::slots::offset(slot, 1), document)
 }
 
 /// Loads the document with this ID from the Solidity mapping at `table`, if it exists.
-fn load_document(frame: &mut Frame<'_>, table: U256, id: B256) -> Result<Option<Bytes>, PrecompileError> {
+fn load_document(frame: &mut Frame<'_>, table: U256, id: B256) -> Result<Option<StoredDocument>, PrecompileError> {
     let slot = frame.mapping(table, id)?;
-    let length: u64 = frame.load(SEMANTICS_ADDRESS, slot)?.saturating_to();
+    let head = frame.load(SEMANTICS_ADDRESS, slot)?;
+    let length = DOCUMENT_LENGTH.get(head).saturating_to();
     if length == 0 {
         return Ok(None);
     }
-    let length = usize::try_from(length).unwrap_or(usize::MAX);
-    frame.load_value(SEMANTICS_ADDRESS, crate::slots::offset(slot, 1), length).map(Some)
+    let bytes = frame.load_value(SEMANTICS_ADDRESS, crate::slots::offset(slot, 1), length)?;
+    Ok(Some(StoredDocument { version: ProtocolVersion::new(DOCUMENT_VERSION.get(head).saturating_to()), bytes }))
 }

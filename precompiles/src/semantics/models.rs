@@ -4,26 +4,29 @@ use super::{
     errors::{revert, unknown_model},
     load_document, store_document,
 };
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError};
 use alloy_primitives::B256;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{Property, SemanticModel, ValueKind, prices as work};
+use pervade_semantics::{Property, SemanticModel, ValueKind};
 
 /// The IRI and properties of a model. The model's ID is the hash of their ABI encoding.
 type Document = (String, Vec<ISemantics::Property>);
 
 pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -> Result<B256, PrecompileError> {
     let document = call.abi_encode().split_off(4);
+    frame.charge_words(document.len(), frame.rules().gas.model_word)?;
     let id = frame.keccak(&document)?;
     let slot = frame.mapping(MODELS, id)?;
     if !frame.load(SEMANTICS_ADDRESS, slot)?.is_zero() {
         return Ok(id);
     }
     for property in &call.properties {
-        frame.charge(work::STEP)?;
-        frame.charge_words(property.iri.len(), prices::KECCAK_WORD_GAS)?;
-        frame.charge(work::UNIT_BYTE.saturating_mul(u64::try_from(property.unit.len()).unwrap_or(u64::MAX)))?;
+        frame.charge(frame.rules().work.step)?;
+        frame.charge_words(property.iri.len(), frame.rules().gas.keccak_word)?;
+        frame.charge(
+            frame.rules().work.unit_byte.saturating_mul(u64::try_from(property.unit.len()).unwrap_or(u64::MAX)),
+        )?;
     }
     // The check for duplicates compares each property with all earlier ones.
     let pairs = call.properties.len().saturating_mul(call.properties.len());
@@ -51,8 +54,8 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<SemanticModel, Pre
 }
 
 fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError> {
-    let document = load_document(frame, MODELS, id)?.ok_or_else(|| unknown_model(id))?;
-    frame.charge_words(document.len(), prices::ABI_WORD_GAS)?;
+    let document = load_document(frame, MODELS, id)?.ok_or_else(|| unknown_model(id))?.bytes;
+    frame.charge_words(document.len(), frame.rules().gas.abi_word)?;
     Document::abi_decode_params(&document).map_err(|_| unknown_model(id))
 }
 

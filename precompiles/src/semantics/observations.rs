@@ -5,7 +5,7 @@ use super::{
     latest::{LatestKey, LatestValues},
     mappings::{self, LoadedMapping, format},
 };
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, Bytes, I256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -13,7 +13,7 @@ use pervade_contracts::IThings::TrustLevel;
 use pervade_semantics::{
     DecodedPayload, Extracted, Observation, TimeSource, ValueKind, ValueRejected, from_i256,
     number::{Decimal, Rounding},
-    prices as work, to_i256, ucum,
+    to_i256, ucum,
 };
 
 /// The attributes of a payload's delivery that are recorded with its observations.
@@ -183,7 +183,7 @@ fn converted(
     rounding: Rounding,
 ) -> Result<I256, PrecompileError> {
     let bytes = u64::try_from(from.len().saturating_add(to.len())).unwrap_or(u64::MAX);
-    frame.charge(work::UNIT_BYTE.saturating_mul(bytes).saturating_add(prices::CONVERT_GAS))?;
+    frame.charge(frame.rules().work.unit_byte.saturating_mul(bytes).saturating_add(frame.rules().gas.convert))?;
     metered(frame, |_| {
         let number = Decimal::new(from_i256(number), exponent.into())?;
         ucum::convert(&number, from, to, to_exponent.into(), rounding)
@@ -208,6 +208,6 @@ pub(super) fn extract(
         Extracted::Bool(flag) => (ISemantics::ValueKind::Bool, flag.abi_encode()),
         Extracted::Bytes(bytes) => (ISemantics::ValueKind::Bytes, bytes),
     };
-    frame.charge_words(value.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(value.len(), frame.rules().gas.abi_word)?;
     Ok(ISemantics::extractReturn { kind, value: value.into() })
 }

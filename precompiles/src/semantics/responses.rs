@@ -13,14 +13,11 @@ use super::{
     mappings::{self, LoadedMapping},
     observations::{Provenance, record_all, to_abi},
 };
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{
-    DecodedPayload, Error, EventTime, Observation, Property, TimeSource, ValueKind, limits::OBSERVATIONS_MAX,
-    prices as work,
-};
+use pervade_semantics::{DecodedPayload, Error, EventTime, Observation, Property, TimeSource, ValueKind};
 
 /// A compiled mapping that decodes a thing's payloads.
 #[derive(Clone)]
@@ -87,18 +84,18 @@ impl PayloadDecoder {
         frame: &mut Frame<'_>,
         encoded: &[u8],
     ) -> Result<Option<Vec<Observation>>, PrecompileError> {
-        frame.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
+        frame.charge_words(encoded.len(), frame.rules().gas.abi_word)?;
         let config = AbiDecoderConfig::new().strict(true);
         let decoded = <(sol_data::Array<ISemantics::Observation>,)>::abi_decode_params_with_config(encoded, config);
         let Ok((list,)) = decoded else { return Ok(None) };
-        if list.len() > OBSERVATIONS_MAX {
+        if list.len() > self.0.mapping.limits().observations_max {
             return Ok(None);
         }
         let properties = self.0.mapping.model().properties();
         let mut observations = Vec::with_capacity(list.len());
         for observed in list {
             // Each observation needs a linear search through the model's properties.
-            frame.charge(work::STEP)?;
+            frame.charge(frame.rules().work.step)?;
             let Some(observation) = canonical(observed, properties) else { return Ok(None) };
             observations.push(observation);
         }
@@ -137,7 +134,7 @@ pub(crate) fn is_defined(frame: &mut Frame<'_>, mapping: B256) -> Result<bool, P
 pub(crate) fn encode(frame: &mut Frame<'_>, observations: &[Observation]) -> Result<Bytes, PrecompileError> {
     let list: Vec<_> = observations.iter().cloned().map(to_abi).collect();
     let encoded = (list,).abi_encode_params();
-    frame.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
+    frame.charge_words(encoded.len(), frame.rules().gas.abi_word)?;
     Ok(encoded.into())
 }
 

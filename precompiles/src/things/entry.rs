@@ -39,7 +39,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_attestation::PublicKey;
-use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{batch::Stream, fleet};
 use std::collections::BTreeMap;
 
@@ -73,8 +73,6 @@ pub(super) const ENROLLMENT_QUOTA: u64 = 12;
 pub(super) const PREFIX: u64 = 13;
 pub(super) const LOCKS: u64 = 14;
 pub(super) const OFFER: u64 = 20;
-/// The gas per word for finding and substituting the placeholders of a Thing Model.
-const MODEL_WORD_GAS: u64 = 300;
 
 /// The kind of a registry entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,7 +148,8 @@ impl Thing {
         let thing =
             Self::at_slot(frame, description.wrapping_sub(U256::from(DESCRIPTION)), &mut FleetCache::default())?;
         let is_entry = thing.is_registered()
-            && stored_length(frame.load(THINGS_ADDRESS, offset(thing.slot, ID))?) <= THING_ID_BYTES_MAX;
+            && stored_length(frame.load(THINGS_ADDRESS, offset(thing.slot, ID))?)
+                <= frame.rules().limits.thing_id_bytes_max;
         Ok(is_entry.then_some(thing))
     }
 
@@ -289,7 +288,8 @@ impl Thing {
             (self.settings().id(frame)?, self.settings().model(frame)?, self.values(frame)?);
         let named: Vec<_> =
             fleet::variables(&fleet_id, &model).into_iter().zip(values.iter().map(String::as_str)).collect();
-        let id = fleet::instance_id(&fleet_id, &named).map_err(PrecompileError::internal)?;
+        let id =
+            fleet::instance_id_with(&fleet_id, &named, &frame.rules().limits).map_err(PrecompileError::internal)?;
         let description = fleet::describe(&model, &fleet_id, &id, &named).map_err(PrecompileError::internal)?;
         Ok((id, description.into_bytes().into()))
     }
@@ -310,7 +310,7 @@ impl Thing {
     /// Returns the Thing Model of a fleet.
     pub(super) fn model(&self, frame: &mut Frame<'_>) -> Result<String> {
         let model = self.document(frame)?;
-        frame.charge_words(model.len(), MODEL_WORD_GAS)?;
+        frame.charge_words(model.len(), frame.rules().gas.thing_model_word)?;
         Ok(String::from_utf8_lossy(&model).into_owned())
     }
 

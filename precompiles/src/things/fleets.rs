@@ -13,11 +13,8 @@ use crate::{
     slots::{offset, word},
 };
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IPrecompile::Limit, fleet};
-
-/// The gas for validating an instance's values, and for building and hashing its ID.
-const INSTANCE_GAS: u64 = 3_000;
 
 pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) -> Result<B256> {
     let owner = frame.call().caller;
@@ -51,7 +48,7 @@ pub(super) fn set_enrollment_quota(
 ) -> Result<IThings::setEnrollmentQuotaReturn> {
     let entry = load(frame, call.fleet)?;
     entry.check_owner(frame)?;
-    check_limit(Limit::IdPrefixBytes, call.prefix.len(), THING_ID_BYTES_MAX)?;
+    check_limit(Limit::IdPrefixBytes, call.prefix.len(), frame.rules().limits.thing_id_bytes_max)?;
     frame.store(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA), U256::from(call.quota))?;
     frame.store_bytes(THINGS_ADDRESS, offset(entry.slot, PREFIX), call.prefix.as_bytes())?;
     frame.emit(
@@ -75,7 +72,7 @@ pub(super) fn enrollment_quota_of(
 }
 
 pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result<Vec<B256>> {
-    check_limit(Limit::BatchItems, call.instances.len(), ENROLL_INSTANCES_MAX)?;
+    check_limit(Limit::BatchItems, call.instances.len(), frame.rules().limits.enroll_instances_max)?;
     let entry = load(frame, call.fleet)?;
     entry.check_not_offered(frame)?;
     let caller = frame.call().caller;
@@ -103,7 +100,7 @@ pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result
 }
 
 pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall) -> Result<Vec<IThings::Instance>> {
-    check_limit(Limit::BatchItems, call.things.len(), BATCH_MESSAGES_MAX)?;
+    check_limit(Limit::BatchItems, call.things.len(), frame.rules().limits.batch_messages_max)?;
     let instance = |name| {
         let entry = Thing::at(frame, name)?;
         let fleet = entry.fleet();
@@ -137,13 +134,13 @@ impl Template {
     }
 
     fn instance<'a>(&self, frame: &mut Frame<'_>, values: &'a [String]) -> Result<Candidate<'a>> {
-        frame.charge(INSTANCE_GAS)?;
+        frame.charge(frame.rules().gas.instance)?;
         let invalid = |reason: String| PrecompileError::with_diagnostic(&IThings::InvalidInstance {}, reason);
         if values.len() != self.variables.len() {
             return Err(invalid(format!("an instance needs one value for each of {}", self.variables.join(", "))));
         }
         let named: Vec<_> = self.variables.iter().zip(values).collect();
-        let id = fleet::instance_id(&self.id, &named).map_err(invalid)?;
+        let id = fleet::instance_id_with(&self.id, &named, &frame.rules().limits).map_err(invalid)?;
         let name = fleet::instance_name(self.name, &id);
         Ok(Candidate { id, name, entry: Thing::at(frame, name)?, values })
     }

@@ -16,14 +16,14 @@ use super::{
     entry::Thing,
     fleets::{self, GatewayEnrollment},
     recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
-    refunds::{self, Refunds, calldata_gas},
-    signatures::{DIGEST_GAS, digest_in, signer},
+    refunds::{Refunds, calldata_gas},
+    signatures::{digest_in, signer},
     triggers::Inbox,
 };
 use crate::{
     Frame, PrecompileError,
     error::not_authorized,
-    prices::{KECCAK_GAS, KECCAK_WORD_GAS, words},
+    prices::words,
     slots::{Field, offset, word},
 };
 use alloy_primitives::{B256, U256};
@@ -36,22 +36,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const POSITION: Field = Field::new(0, 64);
 const BLOCK: Field = Field::new(64, 64);
-/// The gas per word for decoding a batch and checking that its encoding is canonical.
-const DECODE_WORD_GAS: u64 = 9;
-/// The gas per entry for decoding it and finding its group.
-const ENTRY_GAS: u64 = 100;
-/// The gas per entry and per word of the batch's longest ID prefix, for copying, validating and comparing the prefix.
-const PREFIX_WORD_GAS: u64 = 40;
-/// An upper bound on the gas for the calldata and the verification of one confirmation.
-const CONFIRMATION_GAS_MAX: u64 = 4_100;
 
 pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &mut Inbox) -> Result<U256> {
     // Gateways read the batch from the transaction's calldata.
     if !frame.is_top_level() {
         return Err(custom(&IThings::CallerIsNotAccount {}));
     }
-    let mut refunds =
-        Refunds::start(frame, calldata_gas(&call.batch).saturating_add(calldata_gas(&call.confirmations)));
+    let mut refunds = Refunds::start(
+        frame,
+        calldata_gas(frame, &call.batch).saturating_add(calldata_gas(frame, &call.confirmations)),
+    );
     let batch = decode(frame, &call.batch)?;
     let (gateway, is_dry_run) = (frame.call().caller, frame.call().caller.is_zero());
     if !is_dry_run && !batch.stream.gateways.contains(&gateway) {
@@ -74,7 +68,7 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
         refunds.start_message(frame);
         let is_accepted = entries.publish(frame, entry, index)?;
         accepted.set_bit(index.into(), is_accepted);
-        refunds.end_message(frame, is_accepted.then_some(batch.stream.owner), calldata_gas(&entry.payload));
+        refunds.end_message(frame, is_accepted.then_some(batch.stream.owner), calldata_gas(frame, &entry.payload));
     }
 
     let position = POSITION.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?).saturating_add(1);
@@ -98,11 +92,13 @@ pub(super) fn stream_head(frame: &mut Frame<'_>, call: IThings::streamHeadCall) 
 
 /// Decodes a batch. All of the work is charged first, so an invalid batch pays for it too.
 fn decode(frame: &mut Frame<'_>, encoded: &[u8]) -> Result<Batch> {
-    frame.charge_words(encoded.len(), DECODE_WORD_GAS)?;
-    let expansion = Batch::expansion(encoded).map_err(invalid)?;
-    let entry_gas = words(expansion.prefix_bytes).saturating_mul(PREFIX_WORD_GAS).saturating_add(ENTRY_GAS);
+    frame.charge_words(encoded.len(), frame.rules().gas.batch_word)?;
+    let expansion = Batch::expansion(encoded, &frame.rules().limits).map_err(invalid)?;
+    let entry_gas = words(expansion.prefix_bytes)
+        .saturating_mul(frame.rules().gas.batch_prefix_word)
+        .saturating_add(frame.rules().gas.batch_entry);
     frame.charge(entry_gas.saturating_mul(expansion.entries as u64))?;
-    Batch::decode(encoded).map_err(invalid)
+    Batch::decode_with(encoded, &frame.rules().limits).map_err(invalid)
 }
 
 fn invalid(fault: BatchFault) -> PrecompileError {
@@ -111,8 +107,9 @@ fn invalid(fault: BatchFault) -> PrecompileError {
 
 /// Charges for hashing an ABI encoding of four words and `bytes` more bytes.
 fn charge_hash(frame: &mut Frame<'_>, bytes: usize) -> Result<()> {
-    frame.charge(KECCAK_GAS + 4 * KECCAK_WORD_GAS)?;
-    frame.charge_words(bytes, KECCAK_WORD_GAS)
+    let gas = &frame.rules().gas;
+    frame.charge(gas.keccak_word.saturating_mul(4).saturating_add(gas.keccak))?;
+    frame.charge_words(bytes, frame.rules().gas.keccak_word)
 }
 
 fn stream_id(frame: &mut Frame<'_>, stream: &Stream) -> Result<B256> {
@@ -123,8 +120,8 @@ fn stream_id(frame: &mut Frame<'_>, stream: &Stream) -> Result<B256> {
 /// Charges for the steps that a dry run skips: the confirmations of all other gateways, and the refund.
 fn charge_dry_run(frame: &mut Frame<'_>, stream: &Stream) -> Result<()> {
     let others = if stream.is_quorum { stream.gateways.len().saturating_sub(1) } else { 0 };
-    frame.charge(CONFIRMATION_GAS_MAX.saturating_mul(others as u64))?;
-    frame.charge(DIGEST_GAS + refunds::PAYMENT_GAS)
+    frame.charge(frame.rules().gas.confirmation.saturating_mul(others as u64))?;
+    frame.charge(frame.rules().gas.digest.saturating_add(frame.rules().gas.refund_payment))
 }
 
 /// Checks that enough of the stream's gateways confirm a batch. The caller counts as one of them.

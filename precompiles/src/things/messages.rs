@@ -20,7 +20,7 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_attestation::PublicKey;
-use pervade_chainspec::params::{BATCH_MESSAGES_MAX, SIGNATURE_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{DeviceMessage, IPrecompile::Limit};
 use std::collections::BTreeMap;
 
@@ -45,8 +45,8 @@ pub(super) fn publish_batch(
     call: IThings::publishBatchCall,
     inbox: &mut Inbox,
 ) -> Result<Vec<u16>> {
-    check_limit(Limit::BatchItems, call.messages.len(), BATCH_MESSAGES_MAX)?;
-    let calldata: Vec<u64> = call.messages.iter().map(|message| calldata_gas(&message.abi_encode())).collect();
+    check_limit(Limit::BatchItems, call.messages.len(), frame.rules().limits.batch_messages_max)?;
+    let calldata: Vec<u64> = call.messages.iter().map(|message| calldata_gas(frame, &message.abi_encode())).collect();
     let mut refunds = Refunds::start(frame, calldata.iter().sum());
     let mut codes = Vec::with_capacity(call.messages.len());
     let mut messages = Messages::new(inbox);
@@ -72,7 +72,7 @@ pub(super) fn is_published(frame: &mut Frame<'_>, call: IThings::isPublishedCall
 }
 
 pub(super) fn are_published(frame: &mut Frame<'_>, call: IThings::arePublishedCall) -> Result<Vec<bool>> {
-    check_limit(Limit::BatchItems, call.things.len(), BATCH_MESSAGES_MAX)?;
+    check_limit(Limit::BatchItems, call.things.len(), frame.rules().limits.batch_messages_max)?;
     check_same_length(call.things.len(), call.sequences.len())?;
     let mut published = Vec::with_capacity(call.things.len());
     for (id, sequence) in call.things.into_iter().zip(call.sequences) {
@@ -107,8 +107,10 @@ impl<'a> Messages<'a> {
         let (name, mapping, time_ms) = (message.thing, message.mappingId, message.observedAtMs);
         let content = Content { name, mapping, time_ms, payload: &message.payload };
         content.check(frame)?;
-        if message.signature.len() > SIGNATURE_BYTES_MAX {
-            return Err(RejectionCode::TooLong.exceeds(Limit::SignatureBytes, SIGNATURE_BYTES_MAX as u64));
+        if message.signature.len() > frame.rules().limits.signature_bytes_max {
+            return Err(
+                RejectionCode::TooLong.exceeds(Limit::SignatureBytes, frame.rules().limits.signature_bytes_max as u64)
+            );
         }
         let thing = self.recorder.find(frame, name)?;
         match message.signature.is_empty() {

@@ -63,8 +63,8 @@ mod wheel;
 
 pub use description::check as check_description;
 pub use queries::{
-    RequestRecord, ThingRecord, described_at, fleet_of, next_due_time, request, requests, requests_of_gateway, stream,
-    thing, with_id,
+    RequestRecord, ThingRecord, described_at, fleet_of, is_trigger_raised, next_due_time, request, requests,
+    requests_of_gateway, stream, thing, trigger, with_id,
 };
 pub use queue::ScheduledCall;
 pub use requests::{ContentRange, keep_parent_hash};
@@ -75,9 +75,11 @@ pub use triggers::evaluation_gas;
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::{SolCall, SolError};
-use pervade_chainspec::params::CALLBACK_OVERHEAD_GAS;
-use pervade_contracts::IThings::{self, TrustLevel};
-use scheduler::INTRINSIC_GAS;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IThings::{self, TrustLevel},
+    Rules,
+};
 
 const fn slot(index: u64) -> U256 {
     U256::from_limbs([index, 0, 0, 0])
@@ -110,7 +112,9 @@ const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
-const CALLBACK_OVERHEAD_GAS_WORST: u64 = INTRINSIC_GAS + CALLBACK_OVERHEAD_GAS;
+///
+/// Stored deposits were computed with it and are released with it, so no later version may need more.
+const CALLBACK_OVERHEAD_GAS_WORST: u64 = Rules::V1.gas.scheduled_intrinsic + Rules::V1.limits.callback_overhead_gas;
 
 type Result<T> = std::result::Result<T, PrecompileError>;
 
@@ -125,7 +129,7 @@ impl Precompile for Things {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes> {
         use Access::{Payable, View, Write};
         use IThings as abi;
-        match frame.selector()? {
+        match frame.active_selector(THINGS_ADDRESS)? {
             abi::registerCall::SELECTOR => frame.dispatch(Write, registry::register),
             abi::updateCall::SELECTOR => frame.dispatch(Write, registry::update),
             abi::rotateKeyCall::SELECTOR => frame.dispatch(Write, registry::rotate_key),
@@ -145,7 +149,10 @@ impl Precompile for Things {
             abi::gatewaysOfCall::SELECTOR => frame.dispatch(View, registry::gateways_of),
             abi::grantOfCall::SELECTOR => frame.dispatch(View, grants::grant_of),
             abi::registerFleetCall::SELECTOR => frame.dispatch(Write, fleets::register),
-            abi::enrollCall::SELECTOR => frame.dispatch(Write, fleets::enroll),
+            abi::enrollCall::SELECTOR => {
+                frame.charge_words(frame.call().input.len(), frame.rules().gas.enroll_word)?;
+                frame.dispatch(Write, fleets::enroll)
+            }
             abi::setEnrollmentQuotaCall::SELECTOR => frame.dispatch(Write, fleets::set_enrollment_quota),
             abi::enrollmentQuotaOfCall::SELECTOR => frame.dispatch(View, fleets::enrollment_quota_of),
             abi::instancesOfCall::SELECTOR => frame.dispatch(View, fleets::instances_of),

@@ -19,7 +19,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::{OWNER_FLEETS_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrecompile::Limit;
 
 /// A single thing or fleet in an account's namespace. It may be unregistered, or belong to another account by now.
@@ -86,7 +86,7 @@ impl OwnerFleets {
 
     pub(super) fn add(self, frame: &mut Frame<'_>, fleet: B256) -> Result<()> {
         let count = U256::from(self.count.saturating_add(1));
-        check_limit(Limit::OwnerFleets, count.saturating_to(), OWNER_FLEETS_MAX)?;
+        check_limit(Limit::OwnerFleets, count.saturating_to(), frame.rules().limits.owner_fleets_max)?;
         frame.store(THINGS_ADDRESS, offset(self.first, self.count), word(fleet))?;
         frame.store(THINGS_ADDRESS, self.slot, count)
     }
@@ -107,7 +107,7 @@ impl OwnerFleets {
 
 /// Returns the names of all registered things, fleets and instances with this ID that `owner` owns.
 pub(super) fn with_id(frame: &mut Frame<'_>, owner: Address, id: &str) -> Result<Vec<B256>> {
-    if id.len() > THING_ID_BYTES_MAX {
+    if id.len() > frame.rules().limits.thing_id_bytes_max {
         return Ok(Vec::new());
     }
     let own = lookup(frame, owner, id)?;

@@ -5,7 +5,6 @@ use crate::{
     semantics::{PayloadDecoder, Provenance},
 };
 use alloy_primitives::B256;
-use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use pervade_semantics::EventTime;
 
 /// The observations of one payload, with the mapping that decoded them.
@@ -44,7 +43,7 @@ pub(super) fn message_time(frame: &Frame<'_>, observed_at_ms: u64) -> EventTime 
 
 /// Returns the latest acceptable time of a message or response in Unix milliseconds.
 pub(super) fn latest_ms(frame: &Frame<'_>) -> u64 {
-    frame.call().block_timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX)
+    frame.call().block_timestamp.saturating_mul(1_000).saturating_add(frame.rules().limits.observed_ahead_ms_max)
 }
 
 /// Loads a mapping, or returns `None` if it does not exist.

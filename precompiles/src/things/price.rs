@@ -16,8 +16,6 @@ use pervade_chainspec::params::{BASE_FEE_MAX_CHANGE_DENOMINATOR, THINGS_ADDRESS}
 const NOW: Field = Field::new(0, 64);
 const NEXT: Field = Field::new(64, 64);
 const NUMBER: Field = Field::new(128, 64);
-/// The number of blocks after which any congestion has decayed, since (7/8)^128 is less than 2^-24.
-const FORGOTTEN_AFTER_BLOCKS: u64 = 128;
 
 /// Returns the price in the current block, in wei per gas.
 pub(super) fn of_block(frame: &mut Frame<'_>) -> Result<u64> {
@@ -33,7 +31,7 @@ pub(super) fn of_block(frame: &mut Frame<'_>) -> Result<u64> {
         return Ok(NOW.get_u64(word).max(base_fee));
     }
     let passed = number.saturating_sub(NUMBER.get_u64(word)).saturating_sub(1);
-    if passed > FORGOTTEN_AFTER_BLOCKS {
+    if passed > frame.rules().limits.scheduled_price_blocks_max {
         return Ok(base_fee);
     }
     let price = (0..passed).fold(NEXT.get_u64(word), |price, _| price.saturating_sub(step(price)));

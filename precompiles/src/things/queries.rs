@@ -1,11 +1,14 @@
 //! Read-only queries about things and requests for the rest of the node.
 use super::{
-    IThings::{challengeOfCall, gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall},
+    IThings::{
+        challengeOfCall, gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall, triggerOfCall,
+        triggerOfReturn,
+    },
     Result,
-    entry::Thing,
+    entry::{EntryKind, Thing},
     names, registry,
     requests::{self as stored, ContentRange, RequestSource},
-    scheduler,
+    scheduler, triggers,
 };
 use crate::Frame;
 use alloy_primitives::{Address, B256, Bytes, U256};
@@ -32,6 +35,8 @@ pub struct ThingRecord {
     pub trust_level: u8,
     /// The fleet, if the thing is an instance.
     pub fleet: Option<B256>,
+    /// Whether this is a fleet rather than a thing.
+    pub is_fleet: bool,
     /// Whether the thing's last message was a death certificate.
     pub is_offline: bool,
 }
@@ -100,6 +105,7 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
         gateways,
         trust_level: entry.trust_level() as u8,
         fleet: entry.fleet(),
+        is_fleet: entry.kind() == EntryKind::Fleet,
         is_offline: entry.is_offline(),
     })
 }
@@ -136,6 +142,22 @@ pub fn described_at(frame: &mut Frame<'_>, slot: U256) -> Result<Option<B256>> {
 /// Returns an error if the state cannot be read.
 pub fn with_id(frame: &mut Frame<'_>, owner: Address, id: &str) -> Result<Vec<B256>> {
     names::with_id(frame, owner, id)
+}
+
+/// Returns a trigger. Triggers are numbered from 1 without gaps.
+///
+/// # Errors
+/// Returns an error if it does not exist or the state cannot be read.
+pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<triggerOfReturn> {
+    triggers::trigger_of(frame, triggerOfCall { triggerId: id })
+}
+
+/// Returns whether the condition that last fired a trigger still holds for a thing and subject.
+///
+/// # Errors
+/// Returns an error if the trigger does not exist or the state cannot be read.
+pub fn is_trigger_raised(frame: &mut Frame<'_>, id: U256, thing: B256, subject: B256) -> Result<bool> {
+    triggers::is_raised(frame, id, thing, subject)
 }
 
 /// Returns a request.

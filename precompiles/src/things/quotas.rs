@@ -18,7 +18,7 @@ use crate::{
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::{
     PermissionRule,
-    params::{PERMISSION_QUOTA, PERMISSION_SEND, QUOTA_PERIOD_SECONDS, SYSTEM_ACCOUNT, THINGS_ADDRESS},
+    params::{PERMISSION_QUOTA, PERMISSION_SEND, SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
 
 const PERIOD: Field = Field::new(0, 64);
@@ -64,12 +64,12 @@ pub(super) fn may_spend(frame: &mut Frame<'_>, caller: Address, payer: Address) 
 }
 
 fn period(frame: &Frame<'_>) -> u64 {
-    frame.call().block_timestamp.checked_div(QUOTA_PERIOD_SECONDS).unwrap_or_default()
+    frame.call().block_timestamp.checked_div(frame.rules().limits.quota_period_seconds).unwrap_or_default()
 }
 
 /// Returns the start of the next period in Unix seconds.
 pub(super) fn next_period(frame: &Frame<'_>) -> u64 {
-    period(frame).saturating_add(1).saturating_mul(QUOTA_PERIOD_SECONDS)
+    period(frame).saturating_add(1).saturating_mul(frame.rules().limits.quota_period_seconds)
 }
 
 /// The gas that a payer's member has used in the current period.

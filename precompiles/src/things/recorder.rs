@@ -12,7 +12,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolError;
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded},
     OFFLINE_MAPPING,
@@ -104,11 +104,13 @@ pub(super) struct Content<'a> {
 impl Content<'_> {
     /// Checks the limits on the payload's size and on the time.
     pub(super) fn check(&self, frame: &Frame<'_>) -> Checked<()> {
-        if self.payload.len() > PAYLOAD_BYTES_MAX {
-            return Err(RejectionCode::TooLong.exceeds(Limit::PayloadBytes, PAYLOAD_BYTES_MAX as u64));
+        if self.payload.len() > frame.rules().limits.payload_bytes_max {
+            return Err(
+                RejectionCode::TooLong.exceeds(Limit::PayloadBytes, frame.rules().limits.payload_bytes_max as u64)
+            );
         }
         if self.time_ms > latest_ms(frame) {
-            return Err(RejectionCode::Future.exceeds(Limit::ClockSkewMs, OBSERVED_AHEAD_MS_MAX));
+            return Err(RejectionCode::Future.exceeds(Limit::ClockSkewMs, frame.rules().limits.observed_ahead_ms_max));
         }
         Ok(())
     }

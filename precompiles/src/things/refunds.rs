@@ -10,16 +10,10 @@ use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use std::collections::BTreeMap;
 
-/// The intrinsic gas of a transaction (Yellow Paper, G_transaction).
-const TRANSACTION_GAS: u64 = 21_000;
-/// The flat gas for paying one refund. It does not depend on the base fee, which is zero in gas estimates.
-pub(super) const PAYMENT_GAS: u64 = 24_000;
-/// The gas that the sender gets back if a payment clears both the allowance and the balance (EIP-3529).
-const CLEARING_GAS: u64 = 2 * 4_800;
-
-/// Returns the gas that a transaction pays for these bytes of its calldata (EIP-2028).
-pub(super) fn calldata_gas(bytes: &[u8]) -> u64 {
-    bytes.iter().map(|byte| if *byte == 0 { 4 } else { 16 }).sum()
+/// Returns the gas that is refunded for these bytes of calldata.
+pub(super) fn calldata_gas(frame: &Frame<'_>, bytes: &[u8]) -> u64 {
+    let gas = &frame.rules().gas;
+    bytes.iter().map(|byte| if *byte == 0 { gas.refund_zero_byte } else { gas.refund_byte }).sum()
 }
 
 /// The gas of one call's messages, by owner.
@@ -72,13 +66,14 @@ impl Refunds {
             return Ok(());
         }
         let executed = frame.gas_spent().saturating_sub(self.started);
-        let mut unbilled = executed.saturating_add(self.calldata_gas).saturating_add(TRANSACTION_GAS);
+        let mut unbilled =
+            executed.saturating_add(self.calldata_gas).saturating_add(frame.rules().gas.refund_transaction);
         let share = unbilled.saturating_sub(self.all.gas).checked_div(self.all.messages).unwrap_or_default();
         for (owner, bill) in self.bills {
             // The bills can exceed the total if one message earns a storage refund by undoing the write of another.
             let gas = share.saturating_mul(bill.messages).saturating_add(bill.gas).min(unbilled);
             unbilled = unbilled.saturating_sub(gas);
-            pay_bill(frame, owner, gas.saturating_add(PAYMENT_GAS))?;
+            pay_bill(frame, owner, gas.saturating_add(frame.rules().gas.refund_payment))?;
         }
         Ok(())
     }
@@ -94,14 +89,14 @@ fn pay_bill(frame: &mut Frame<'_>, owner: Address, gas: u64) -> Result<()> {
     let price = |gas: u64| base_fee.saturating_mul(U256::from(gas));
     let value = match price(gas) < allowance.available {
         true => price(gas),
-        false => price(gas.saturating_sub(CLEARING_GAS)).min(allowance.available),
+        false => price(gas.saturating_sub(frame.rules().gas.refund_clearing)).min(allowance.available),
     };
     if balances::take(frame, owner, value)? {
         frame.store(THINGS_ADDRESS, allowance.slot, allowance.remaining.saturating_sub(value))?;
         frame.transfer(THINGS_ADDRESS, gateway, value)?;
         frame.emit(THINGS_ADDRESS, &IThings::GatewayRefunded { owner, gateway, gas, value })?;
     }
-    frame.charge(PAYMENT_GAS.saturating_sub(gas_before.saturating_sub(frame.gas_left())))
+    frame.charge(frame.rules().gas.refund_payment.saturating_sub(gas_before.saturating_sub(frame.gas_left())))
 }
 
 struct Allowance {

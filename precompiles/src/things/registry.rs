@@ -17,10 +17,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256};
 use pervade_attestation::PublicKey;
-use pervade_chainspec::params::{
-    DESCRIPTION_BYTES_MAX, FLEET_VALUE_BYTES_MAX, FLEET_VARIABLES_MAX, PERMISSION_REGISTER, REQUEST_GATEWAYS_MAX,
-    THING_ID_BYTES_MAX, THING_KEY_BYTES_MAX, THINGS_ADDRESS,
-};
+use pervade_chainspec::params::{PERMISSION_REGISTER, THINGS_ADDRESS};
 use pervade_contracts::{IPrecompile::Limit, Register, fleet};
 
 /// Loads a thing or fleet that the caller owns.
@@ -46,14 +43,14 @@ fn invalid_description(diagnostic: String) -> PrecompileError {
 }
 
 fn check_description(frame: &mut Frame<'_>, id: &str, text: &[u8]) -> Result<()> {
-    check_limit(Limit::DescriptionBytes, text.len(), DESCRIPTION_BYTES_MAX)?;
+    check_limit(Limit::DescriptionBytes, text.len(), frame.rules().limits.description_bytes_max)?;
     description::charge(frame, text)?;
-    description::check(id, text).map_err(invalid_description)
+    description::check_with(id, text, frame.rules()).map_err(invalid_description)
 }
 
 /// Validates that a Thing Model yields valid Thing Descriptions, even with the longest possible values.
 pub(super) fn check_model(frame: &mut Frame<'_>, id: &str, model: &[u8]) -> Result<()> {
-    check_limit(Limit::DescriptionBytes, model.len(), DESCRIPTION_BYTES_MAX)?;
+    check_limit(Limit::DescriptionBytes, model.len(), frame.rules().limits.description_bytes_max)?;
     description::charge(frame, model)?;
     let model = str::from_utf8(model).ok().filter(|model| model.contains(fleet::MODEL_TYPE));
     let model = model.ok_or_else(|| invalid_description(format!("@type must be {}", fleet::MODEL_TYPE)))?;
@@ -61,11 +58,11 @@ pub(super) fn check_model(frame: &mut Frame<'_>, id: &str, model: &[u8]) -> Resu
         return Err(invalid_description("id must be a URI with a placeholder: urn:example:sensor:{{EUI}}".to_owned()));
     }
     let variables = fleet::variables(id, model);
-    check_limit(Limit::FleetVariables, variables.len(), FLEET_VARIABLES_MAX)?;
-    let longest = "x".repeat(FLEET_VALUE_BYTES_MAX);
+    check_limit(Limit::FleetVariables, variables.len(), frame.rules().limits.fleet_variables_max)?;
+    let longest = "x".repeat(frame.rules().limits.fleet_value_bytes_max);
     let all = |value| variables.iter().map(|name| (*name, value)).collect::<Vec<_>>();
-    let mut sample = fleet::instance_id(id, &all("x")).map_err(invalid_description)?;
-    sample.push_str(&"x".repeat(THING_ID_BYTES_MAX.saturating_sub(sample.len())));
+    let mut sample = fleet::instance_id_with(id, &all("x"), &frame.rules().limits).map_err(invalid_description)?;
+    sample.push_str(&"x".repeat(frame.rules().limits.thing_id_bytes_max.saturating_sub(sample.len())));
     let described = fleet::describe(model, id, &sample, &all(&longest)).map_err(invalid_description)?;
     check_description(frame, &sample, described.as_bytes())
 }
@@ -81,8 +78,8 @@ pub(super) fn check_registration(frame: &mut Frame<'_>, id: &str) -> Result<()> 
     if !may_register(frame, caller)? {
         return Err(not_authorized(caller));
     }
-    if id.is_empty() || id.len() > THING_ID_BYTES_MAX {
-        return Err(limit_exceeded(Limit::IdBytes, THING_ID_BYTES_MAX));
+    if id.is_empty() || id.len() > frame.rules().limits.thing_id_bytes_max {
+        return Err(limit_exceeded(Limit::IdBytes, frame.rules().limits.thing_id_bytes_max));
     }
     Ok(())
 }
@@ -107,7 +104,7 @@ fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThin
     let is_valid = match key {
         None => call.possession.is_empty(),
         Some(key) => {
-            frame.charge_words(call.id.len(), crate::prices::KECCAK_WORD_GAS)?;
+            frame.charge_words(call.id.len(), frame.rules().gas.keccak_word)?;
             let signed = Register { id: call.id.clone(), owner: frame.call().caller };
             let digest = digest_in(frame, &signed)?;
             signed_by(frame, key, digest, &call.possession)?
@@ -118,7 +115,7 @@ fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThin
 
 /// Validates and parses a public key. Returns `None` for a thing without a key.
 fn checked_key(frame: &mut Frame<'_>, kind: IThings::KeyType, key: &[u8]) -> Result<Option<PublicKey>> {
-    check_limit(Limit::KeyBytes, key.len(), THING_KEY_BYTES_MAX)?;
+    check_limit(Limit::KeyBytes, key.len(), frame.rules().limits.thing_key_bytes_max)?;
     if kind == IThings::KeyType::None && key.is_empty() {
         return Ok(None);
     }
@@ -185,7 +182,7 @@ pub(super) fn assign_gateways(
     call: IThings::assignGatewaysCall,
 ) -> Result<IThings::assignGatewaysReturn> {
     let thing = owned_non_instance(frame, call.thing)?;
-    check_limit(Limit::Gateways, call.gateways.len(), REQUEST_GATEWAYS_MAX)?;
+    check_limit(Limit::Gateways, call.gateways.len(), frame.rules().limits.request_gateways_max)?;
     let mut sorted = call.gateways.clone();
     sorted.sort_unstable();
     sorted.dedup();

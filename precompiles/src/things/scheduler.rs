@@ -12,17 +12,8 @@ use super::{
 };
 use crate::Frame;
 use alloy_primitives::{Address, Bytes, U256};
-use pervade_chainspec::params::{
-    CALLBACK_OVERHEAD_GAS, POSTPONED_SECONDS, PROMOTIONS_MAX, SKIPPED_CALLS_MAX, STALE_ITEMS_MAX,
-    SYSTEM_TRANSACTIONS_MAX, THINGS_ADDRESS, TIMER_CHECKS_MAX,
-};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The intrinsic gas of a system transaction with 32 bytes of calldata (Yellow Paper, EIP-2028, EIP-7623).
-pub(crate) const INTRINSIC_GAS: u64 = 24_000;
-
-/// The flat gas that is charged for the accounting after a callback.
-const FINISH_GAS: u64 = 60_000;
 
 /// The contract call that a system transaction makes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +37,7 @@ enum Purpose {
 /// Moves payers with due calls from the timer wheel to the queue, oldest first and up to the limit per block.
 pub fn promote(frame: &mut Frame<'_>) -> Result<()> {
     let now = frame.call().block_timestamp;
-    for _ in 0..PROMOTIONS_MAX {
+    for _ in 0..frame.rules().limits.promotions_max {
         let Some(time) = wheel::first(frame)?.filter(|time| *time <= now) else { return Ok(()) };
         let payer = wheel::take(frame, time)?;
         queue::push(frame, payer, QueueEntry::Second(time))?;
@@ -69,7 +60,7 @@ pub(crate) fn next_time(frame: &mut Frame<'_>) -> Result<Option<u64>> {
 /// Only calls that are paid for count as congestion, so that a payer without funds cannot raise the price for others.
 pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>> {
     let mut plan = Plan { gas_left: gas, ..Plan::default() };
-    while plan.is_open() {
+    while plan.is_open(frame) {
         let Some((payer, entry)) = queue::front(frame)? else { break };
         let item = match entry {
             QueueEntry::Second(time) => wheel::item(frame, time, payer)?,
@@ -153,12 +144,12 @@ struct Plan {
 }
 
 impl Plan {
-    fn is_open(&self) -> bool {
+    fn is_open(&self, frame: &Frame<'_>) -> bool {
         !self.is_full
-            && self.calls.len() < SYSTEM_TRANSACTIONS_MAX
-            && self.skipped < SKIPPED_CALLS_MAX
-            && self.stale < STALE_ITEMS_MAX
-            && self.checks < TIMER_CHECKS_MAX
+            && self.calls.len() < frame.rules().limits.system_transactions_max
+            && self.skipped < frame.rules().limits.skipped_calls_max
+            && self.stale < frame.rules().limits.stale_items_max
+            && self.checks < frame.rules().limits.timer_checks_max
     }
 
     fn take_stale(&mut self, frame: &mut Frame<'_>, front: Front) -> Result<()> {
@@ -217,9 +208,9 @@ impl Plan {
     /// A call that cannot pay the base fee or exceeds its payer's quota returns to the timer wheel for a while.
     /// Otherwise many such calls could block all others.
     fn add(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall, limits: CallLimits) -> Result<bool> {
-        let (gas, has_callback) = (worst_gas(limits.callback_gas), limits.callback_gas > 0);
+        let (gas, has_callback) = (worst_gas(frame, limits.callback_gas), limits.callback_gas > 0);
         let postponed_until = if U256::from(frame.call().base_fee) > limits.max_fee {
-            Some(frame.call().block_timestamp.saturating_add(POSTPONED_SECONDS))
+            Some(frame.call().block_timestamp.saturating_add(frame.rules().limits.postponed_seconds))
         } else if has_callback && !quotas::allows(frame, front.payer, gas)? {
             Some(quotas::next_period(frame))
         } else {
@@ -265,15 +256,12 @@ pub fn start_call(frame: &mut Frame<'_>, item: ScheduledCall) -> Result<Option<C
     }
 }
 
-/// The maximum number of bytes of revert data in the log of a failed call. It is enough for a typical error message.
-const REASON_BYTES_MAX: usize = 256;
-
 /// Emits `ActionFailed` or `CallbackFailed` with the call's revert data, which is empty if it ran out of gas.
 ///
 /// # Errors
 /// Returns an error if there is not enough gas for the log.
 pub fn emit_failure(frame: &mut Frame<'_>, item: ScheduledCall, output: &[u8]) -> Result<()> {
-    let output = Bytes::copy_from_slice(output.get(..REASON_BYTES_MAX).unwrap_or(output));
+    let output = Bytes::copy_from_slice(output.get(..frame.rules().limits.reason_bytes_max).unwrap_or(output));
     match item {
         ScheduledCall::Trigger(id) => frame.emit(THINGS_ADDRESS, &IThings::ActionFailed { triggerId: id, output }),
         ScheduledCall::Request(id) => frame.emit(THINGS_ADDRESS, &IThings::CallbackFailed { requestId: id, output }),
@@ -284,11 +272,16 @@ pub fn emit_failure(frame: &mut Frame<'_>, item: ScheduledCall, output: &[u8]) -
 ///
 /// `gas_used` is the gas of [`start_call`] and of the callback.
 pub fn finish_call(frame: &mut Frame<'_>, callback: &Callback, succeeded: bool, gas_used: u64) -> Result<()> {
-    let used = INTRINSIC_GAS.saturating_add(gas_used).saturating_add(FINISH_GAS);
+    let used = frame
+        .rules()
+        .gas
+        .scheduled_intrinsic
+        .saturating_add(gas_used)
+        .saturating_add(frame.rules().gas.scheduled_finish);
     let cost = |gas: u64, price: u64| U256::from(gas).saturating_mul(U256::from(price));
     match &callback.purpose {
         Purpose::Trigger(id, Delivery { owner, price, firing, .. }) => {
-            let worst = worst_gas(callback.gas);
+            let worst = worst_gas(frame, callback.gas);
             let unused = worst.saturating_sub(used);
             balances::credit(frame, *owner, cost(unused, *price))?;
             balances::pay_beneficiary(frame, cost(used.min(worst), *price))?;
@@ -304,6 +297,7 @@ pub fn finish_call(frame: &mut Frame<'_>, callback: &Callback, succeeded: bool, 
 }
 
 /// Returns the maximum gas of a system transaction with this callback gas limit.
-fn worst_gas(callback_gas: u64) -> u64 {
-    INTRINSIC_GAS.saturating_add(CALLBACK_OVERHEAD_GAS).saturating_add(callback_gas)
+fn worst_gas(frame: &Frame<'_>, callback_gas: u64) -> u64 {
+    let rules = frame.rules();
+    rules.gas.scheduled_intrinsic.saturating_add(rules.limits.callback_overhead_gas).saturating_add(callback_gas)
 }

@@ -7,15 +7,11 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolStruct;
 use pervade_attestation::{KeyType, PublicKey};
-use pervade_chainspec::params::SIGNATURE_BYTES_MAX;
 use pervade_contracts::digest;
-
-/// The gas for hashing the domain and a struct of at most eight words.
-pub(super) const DIGEST_GAS: u64 = 600;
 
 /// Charges for and returns the EIP-712 digest of a struct.
 pub(crate) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
-    frame.charge(DIGEST_GAS)?;
+    frame.charge(frame.rules().gas.digest)?;
     Ok(digest(signed, frame.call().domain))
 }
 
@@ -25,13 +21,13 @@ pub(super) fn key_type(stated: IThings::KeyType) -> Result<KeyType> {
 
 /// Parses a registered public key. Returns `None` if it is invalid.
 pub(super) fn parse_key(frame: &mut Frame<'_>, key_type: KeyType, bytes: &[u8]) -> Result<Option<PublicKey>> {
-    frame.charge(crate::prices::SECP256K1_GAS)?;
+    frame.charge(frame.rules().gas.secp256k1)?;
     verified(PublicKey::from_raw(key_type, bytes))
 }
 
 /// Returns whether a key signed a digest, either directly or as the payload of a COSE_Sign1.
 pub(super) fn signed_by(frame: &mut Frame<'_>, key: &PublicKey, digest: B256, signature: &[u8]) -> Result<bool> {
-    if signature.len() > SIGNATURE_BYTES_MAX {
+    if signature.len() > frame.rules().limits.signature_bytes_max {
         return Ok(false);
     }
     Ok(verified(key.verify_device(&digest.0, signature, &mut GasMeter(frame)))?.is_some())
@@ -40,7 +36,7 @@ pub(super) fn signed_by(frame: &mut Frame<'_>, key: &PublicKey, digest: B256, si
 /// Recovers the account that signed a digest. The signature is r, s and v, with a low s (EIP-2) and a v of 0, 1, 27 or
 /// 28.
 pub(crate) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> Result<Option<Address>> {
-    frame.charge(crate::prices::SECP256K1_GAS)?;
+    frame.charge(frame.rules().gas.secp256k1)?;
     // The library accepts other values of v too, and these could change between versions.
     if !matches!(signature.last(), Some(0 | 1 | 27 | 28)) {
         return Ok(None);

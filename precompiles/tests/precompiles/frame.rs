@@ -2,9 +2,9 @@
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, sol};
 use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS as PROBE};
-use pervade_contracts::IPrecompile;
+use pervade_contracts::{IPrecompile, Rules};
 use pervade_evm_ext::test_utils::{Failure, Harness, forwarder};
-use pervade_precompiles::{Access, Frame, Precompile, PrecompileError, prices, slots};
+use pervade_precompiles::{Access, Frame, Precompile, PrecompileError, slots};
 use proptest::prelude::*;
 
 sol! {
@@ -105,7 +105,7 @@ fn reverted_call_still_pays_base_cost() {
     // Calldata costs 16 gas per byte (EIP-2028). The total stays above the floor of EIP-7623.
     for (input, data_gas) in [(vec![], 0), (vec![1, 2, 3, 4], 64)] {
         let mut harness = harness(&[]);
-        let enough = 21_000 + data_gas + prices::CALL_GAS;
+        let enough = 21_000 + data_gas + Rules::LATEST.gas.call;
         harness.gas_limit = enough;
         harness.transact(ALICE, PROBE, U256::ZERO, input.clone().into()).unwrap_err().reason();
         assert_eq!(harness.gas_used, enough, "{input:?}");

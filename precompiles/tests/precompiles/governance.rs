@@ -4,11 +4,11 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
 use pervade_chainspec::{
     PermissionRule, PervadeConfig, ValidatorConfig,
-    params::{self, GOVERNANCE_ADDRESS, POWER_CHANGE_DIVISOR},
+    params::{self, GOVERNANCE_ADDRESS},
 };
 use pervade_contracts::{
     IGovernance::{self, Action, ProposalStatus},
-    IPrecompile,
+    IPrecompile, Rules,
 };
 use pervade_evm_ext::test_utils::{CHAIN_ID, Failure, Harness, START};
 use pervade_precompiles::governance::{enact_waiting, gateways_at, invitation_of, set_at, waiting_that_fits};
@@ -261,8 +261,8 @@ fn invalid_proposals_report_reason() {
         (Action::SetGateway, (account(9), false).abi_encode_params(), "is not a gateway"),
         (Action::SetGateway, (Address::ZERO, true).abi_encode_params(), "reserved for the protocol"),
         (Action::SetParameter, parameter("gasLimits", 1), "unknown parameter"),
-        (Action::SetParameter, parameter("gasLimit", params::GAS_LIMIT_MIN - 1), "gasLimit must be"),
-        (Action::SetParameter, parameter("gasLimit", params::GAS_LIMIT_MAX + 1), "gasLimit must be"),
+        (Action::SetParameter, parameter("gasLimit", Rules::LATEST.limits.gas_limit_min - 1), "gasLimit must be"),
+        (Action::SetParameter, parameter("gasLimit", Rules::LATEST.limits.gas_limit_max + 1), "gasLimit must be"),
         (Action::SetParameter, parameter("blockPeriodMs", 10_001), "not below blockPeriodMs"),
         (
             Action::SetParameter,
@@ -277,12 +277,14 @@ fn invalid_proposals_report_reason() {
         (Action::SetPermission, (account(9), 16u64).abi_encode_params(), "0 to 15"),
         (Action::ScheduleFork, ("osaka".to_owned(), START + DAY).abi_encode_params(), "unknown fork"),
         (Action::ScheduleFork, ("things".to_owned(), START + 3_599).abi_encode_params(), "too soon"),
-        (Action::SetGateway, vec![0; params::PROPOSAL_ARGUMENTS_BYTES_MAX + 1], "more than 1024 bytes"),
+        (Action::SetGateway, vec![0; Rules::LATEST.limits.proposal_arguments_bytes_max + 1], "more than 1024 bytes"),
     ] {
         let reason = invalid(propose(&mut harness, 0, action, arguments), &harness);
         assert!(reason.contains(expected), "{action:?}: {reason}");
     }
-    for (expiry, expected) in [(START, "before"), (START + params::PROPOSAL_SECONDS_MAX + 1, "expires in more")] {
+    for (expiry, expected) in
+        [(START, "before"), (START + Rules::LATEST.limits.proposal_seconds_max + 1, "expires in more")]
+    {
         let arguments = set_validator(9, 1).into();
         let call = IGovernance::proposeCall { action: Action::SetValidator, arguments, expiry };
         let reason = invalid(harness.send(account(0), GOVERNANCE_ADDRESS, U256::ZERO, &call), &harness);
@@ -304,7 +306,7 @@ fn rejects_votes_after_expiry() {
 fn parameter_changes_apply_two_blocks_later() {
     let mut harness = harness(&[1]);
     let name = B256::right_padding_from(b"gasLimit");
-    let value = U256::from(params::GAS_LIMIT_MIN);
+    let value = U256::from(Rules::LATEST.limits.gas_limit_min);
     propose(&mut harness, 0, Action::SetParameter, (name, value).abi_encode_params()).unwrap();
     let read = |harness: &mut Harness| {
         let returned = harness.send(account(5), GOVERNANCE_ADDRESS, U256::ZERO, &IGovernance::parameterCall { name });
@@ -324,7 +326,7 @@ fn block_gas_limit_cannot_drop_below_transaction_gas_limit() {
     let mut harness = harness(&[1]);
     let parameter =
         |name: &str, value: u64| (B256::right_padding_from(name.as_bytes()), U256::from(value)).abi_encode_params();
-    let large = params::GAS_LIMIT_MIN + 1;
+    let large = Rules::LATEST.limits.gas_limit_min + 1;
     propose(&mut harness, 0, Action::SetParameter, parameter("transactionGasLimit", large)).unwrap();
     let reason = invalid(propose(&mut harness, 0, Action::SetParameter, parameter("gasLimit", large - 1)), &harness);
     assert!(reason.ends_with("transactionGasLimit must not be above gasLimit."), "{reason}");
@@ -375,20 +377,24 @@ fn proposals_are_listed_in_pages() {
 fn number_of_gateways_is_limited() {
     let mut harness = harness(&[1]);
     let gateway = |number: usize, serves| (account(number as u64), serves).abi_encode_params();
-    for number in 0..params::GATEWAYS_MAX {
+    for number in 0..Rules::LATEST.limits.gateways_max {
         propose(&mut harness, 0, Action::SetGateway, gateway(number, true)).unwrap();
     }
-    let reason = invalid(propose(&mut harness, 0, Action::SetGateway, gateway(params::GATEWAYS_MAX, true)), &harness);
+    let reason = invalid(
+        propose(&mut harness, 0, Action::SetGateway, gateway(Rules::LATEST.limits.gateways_max, true)),
+        &harness,
+    );
     assert!(reason.contains("has 64 gateways"), "{reason}");
     propose(&mut harness, 0, Action::SetGateway, gateway(3, false)).unwrap();
     harness.next_block(1);
     harness.next_block(1);
-    propose(&mut harness, 0, Action::SetGateway, gateway(params::GATEWAYS_MAX, true)).unwrap();
+    propose(&mut harness, 0, Action::SetGateway, gateway(Rules::LATEST.limits.gateways_max, true)).unwrap();
     harness.next_block(1);
     harness.next_block(1);
     let gateways = harness.send(account(0), GOVERNANCE_ADDRESS, U256::ZERO, &IGovernance::gatewaysCall {}).unwrap();
-    let expected: Vec<_> = (0..=params::GATEWAYS_MAX as u64).filter(|number| *number != 3).map(account).collect();
-    assert_eq!(gateways.len(), params::GATEWAYS_MAX);
+    let expected: Vec<_> =
+        (0..=Rules::LATEST.limits.gateways_max as u64).filter(|number| *number != 3).map(account).collect();
+    assert_eq!(gateways.len(), Rules::LATEST.limits.gateways_max);
     assert!(expected.iter().all(|account| gateways.contains(account)));
 }
 
@@ -444,7 +450,7 @@ proptest! {
                 let kept = after.iter().find(|a| a.account == v.account && a.public_key == v.public_key);
                 v.power - kept.map_or(0, |a| a.power.min(v.power))
             }).sum();
-            prop_assert!(lost * POWER_CHANGE_DIVISOR <= total, "block {number}: {before:?} -> {after:?}");
+            prop_assert!(lost * Rules::LATEST.limits.power_change_divisor <= total, "block {number}: {before:?} -> {after:?}");
         }
     }
 }

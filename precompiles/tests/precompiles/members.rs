@@ -5,15 +5,12 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolError, SolValue};
 use pervade_chainspec::{
     MemberConfig, NodeId, PermissionRule, PervadeConfig, ValidatorConfig,
-    params::{
-        GOVERNANCE_ADDRESS, MEMBER_ACCOUNTS_MAX, MEMBER_NAME_BYTES_MAX, MEMBER_NODES_MAX, MEMBERS_MAX, PERMISSIONS_ALL,
-        SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY,
-    },
+    params::{GOVERNANCE_ADDRESS, MEMBER_NAME_BYTES_MAX, PERMISSIONS_ALL, SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY},
 };
 use pervade_contracts::{
     IGovernance::{self, Action, ProposalFault},
     IPrecompile::{self, Limit},
-    JoinMember, SigningDomain, digest,
+    JoinMember, Rules, SigningDomain, digest,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness};
 use pervade_precompiles::governance::member_nodes;
@@ -291,25 +288,30 @@ fn member_with_a_validator_cannot_be_expelled() {
 fn accounts_and_nodes_are_limited_and_a_vote_can_still_replace_the_admin() {
     let mut harness = harness(PermissionRule::On);
     let exceeded = |limit, maximum: usize| IPrecompile::LimitExceeded { limit, maximum: U256::from(maximum) };
-    for number in 1..MEMBER_NODES_MAX {
+    for number in 1..Rules::LATEST.limits.member_nodes_max {
         send(&mut harness, ACME, &IGovernance::addNodeCall { node: word(number) }).unwrap();
     }
     assert_reverts(
         &mut harness,
         ACME,
         &IGovernance::addNodeCall { node: word(0) },
-        &exceeded(Limit::MemberNodes, MEMBER_NODES_MAX),
+        &exceeded(Limit::MemberNodes, Rules::LATEST.limits.member_nodes_max),
     );
-    for number in 1..MEMBER_ACCOUNTS_MAX {
+    for number in 1..Rules::LATEST.limits.member_accounts_max {
         send(&mut harness, ACME, &add(&key(number), "acme")).unwrap();
     }
-    assert_reverts(&mut harness, ACME, &add(&key(0), "acme"), &exceeded(Limit::MemberAccounts, MEMBER_ACCOUNTS_MAX));
+    assert_reverts(
+        &mut harness,
+        ACME,
+        &add(&key(0), "acme"),
+        &exceeded(Limit::MemberAccounts, Rules::LATEST.limits.member_accounts_max),
+    );
 
     govern(&mut harness, Action::AdmitMember, admission("acme", key(0).address(), 1, &[word(0)]));
     let acme = member(&mut harness, 2);
     assert_eq!(
         (acme.admin, acme.accounts.len(), acme.nodes.len()),
-        (key(0).address(), MEMBER_ACCOUNTS_MAX, MEMBER_NODES_MAX)
+        (key(0).address(), Rules::LATEST.limits.member_accounts_max, Rules::LATEST.limits.member_nodes_max)
     );
     assert_eq!(member_of(&mut harness, ACME), (2, false));
 }
@@ -317,7 +319,8 @@ fn accounts_and_nodes_are_limited_and_a_vote_can_still_replace_the_admin() {
 #[test]
 fn admissions_are_validated_at_each_limit() {
     let (mut harness, admin) = (harness(PermissionRule::On), |number| Address::from_word(word(number)));
-    let (longest, nodes) = ("a".repeat(MEMBER_NAME_BYTES_MAX), (0..=MEMBER_NODES_MAX).map(word).collect::<Vec<_>>());
+    let (longest, nodes) =
+        ("a".repeat(MEMBER_NAME_BYTES_MAX), (0..=Rules::LATEST.limits.member_nodes_max).map(word).collect::<Vec<_>>());
     for (arguments, fault) in [
         (admission("", admin(0), 1, &[]), ProposalFault::InvalidMemberName),
         (admission("Acme", admin(0), 1, &[]), ProposalFault::InvalidMemberName),
@@ -330,7 +333,7 @@ fn admissions_are_validated_at_each_limit() {
         assert_invalid(&mut harness, Action::AdmitMember, arguments, fault);
     }
     enact(&mut harness, Action::AdmitMember, admission(&longest, admin(0), 1, &nodes[1..]));
-    for number in 3..MEMBERS_MAX {
+    for number in 3..Rules::LATEST.limits.members_max {
         enact(&mut harness, Action::AdmitMember, admission(&format!("m{number}"), admin(number), 1, &[]));
     }
     assert_invalid(

@@ -2,6 +2,7 @@
 use crate::{
     RpcConfig, RpcContext, RpcError, RpcLimits,
     block_id::{BlockId, BlockNumber},
+    catalog::CatalogHandle,
     clients::Clients,
     filters::Filters,
     heavy::Heavy,
@@ -41,6 +42,8 @@ pub(crate) struct Api {
     pub(crate) heavy: Heavy,
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
+    /// The catalog of things, if the explorer is enabled.
+    pub(crate) catalog: Option<CatalogHandle>,
     pub(crate) namespaces: Namespaces,
     pub(crate) describe: Describe,
 }
@@ -62,13 +65,18 @@ pub(crate) struct Namespaces {
 impl Api {
     /// Creates the shared state. The current Tokio runtime runs the heavy calls on its blocking threads and removes
     /// idle filters.
-    pub(crate) fn new(context: RpcContext, config: &RpcConfig, describe: Describe) -> Self {
+    pub(crate) fn new(
+        context: RpcContext,
+        config: &RpcConfig,
+        describe: Describe,
+        catalog: Option<CatalogHandle>,
+    ) -> Self {
         let limits = config.limits.clone();
         let clients = Clients::new(&limits);
         let heavy = Heavy::new(clients.heavy_queue().clone());
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
-        Self { context, limits, clients, heavy, filters, tips, namespaces, describe }
+        Self { context, limits, clients, heavy, filters, tips, catalog, namespaces, describe }
     }
 
     pub(crate) fn storage(&self) -> &Storage {
@@ -132,13 +140,13 @@ impl Api {
     /// Returns the fork rules of an existing block.
     pub(crate) fn forks(&self, header: &Header) -> Result<BlockForks<'_>, RpcError> {
         let merged = header.difficulty.is_zero() && self.merged_after(header.number.saturating_sub(1))?;
-        Ok(self.spec().forks_at(header.number, header.timestamp, merged))
+        Ok(self.spec().forks_of(header, merged))
     }
 
-    /// Returns the fork rules of the block after `header`, assuming that it has the same timestamp.
+    /// Returns the fork rules of the block after `header`, assuming that it has the same timestamp and version.
     pub(crate) fn next_forks(&self, header: &Header) -> Result<BlockForks<'_>, RpcError> {
         let merged = self.merged_after(header.number)?;
-        Ok(self.spec().forks_at(header.number.saturating_add(1), header.timestamp, merged))
+        Ok(BlockForks { number: header.number.saturating_add(1), ..self.spec().forks_of(header, merged) })
     }
 
     /// Returns whether the blocks after `number` are post-merge blocks.

@@ -3,4 +3,6 @@ mod chain;
 mod registration;
 
 pub(crate) use chain::{Api, Json, json, json_bytes, not_found};
-pub(crate) use registration::{Cost, Method, Module, asynchronous, heavy, light, state, subscription};
+pub(crate) use registration::{
+    Cost, Inline, Method, Module, asynchronous, heavy, heavy_unless_quick, light, state, subscription,
+};

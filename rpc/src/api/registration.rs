@@ -1,6 +1,6 @@
 //! Registers methods, each with its cost class.
 use super::chain::{Api, Json};
-use crate::{RpcError, block_id::BlockId, clients::Caller, params::Arguments};
+use crate::{RpcError, clients::Caller, limits::QUICK_PARAMS_BYTES_MAX, params::Arguments};
 use jsonrpsee::{
     Extensions, PendingSubscriptionSink, RpcModule,
     server::{IntoSubscriptionCloseResponse, RegisterMethodError},
@@ -10,6 +10,51 @@ use std::sync::Arc;
 
 /// A method handler, which parses its arguments and returns a result.
 pub(crate) type Handler = fn(&Api, &Arguments<'_>) -> Result<Json, RpcError>;
+
+/// A handler that does a small, bounded amount of work, and returns `None` if that is not enough for the call.
+pub(crate) type QuickHandler = fn(&Api, &Arguments<'_>) -> Option<Result<Json, RpcError>>;
+
+/// The calls of a method that run on the thread of their connection.
+#[derive(Clone, Copy)]
+pub(crate) enum Inline {
+    /// No calls.
+    Never,
+    /// All calls.
+    Always(Handler),
+    /// The calls whose argument `block_index` is the head.
+    AtHead { block_index: usize, handler: Handler },
+    /// The calls that the handler completes.
+    IfQuick(QuickHandler),
+}
+
+impl Inline {
+    /// Runs a call, or returns `None` if it must go to the method's registered handler.
+    pub(crate) fn run(
+        self,
+        api: &Api,
+        params: &Params<'_>,
+        arguments_max: usize,
+        caller: Option<&Caller>,
+    ) -> Option<Result<Json, RpcError>> {
+        let arguments = || Arguments::new(params, arguments_max);
+        match self {
+            Self::Never => None,
+            Self::Always(handler) => {
+                Some(arguments().and_then(|arguments| handler(api, &arguments.by(caller.cloned()))))
+            }
+            Self::AtHead { block_index, handler } => {
+                let arguments = arguments().ok()?;
+                arguments.is_head(block_index).ok()?.then(|| handler(api, &arguments))
+            }
+            Self::IfQuick(handler) => {
+                // A client that does not read its responses waits in the queue instead.
+                let is_allowed = params.len_bytes() <= QUICK_PARAMS_BYTES_MAX
+                    && caller.is_none_or(|caller| caller.client().has_capacity());
+                if is_allowed { handler(api, &arguments().ok()?) } else { None }
+            }
+        }
+    }
+}
 
 /// The cost class of a method, which determines the shared resources that a call uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +79,8 @@ pub(crate) struct Method {
     pub(crate) arguments_max: usize,
     /// The method's cost class.
     pub(crate) cost: Cost,
+    /// The calls that do not need the registered handler.
+    pub(crate) inline: Inline,
     install: Install,
 }
 
@@ -68,8 +115,15 @@ impl Module {
         if self.methods.iter().any(|method| method.name == name) {
             return Err(RegisterMethodError::AlreadyRegistered(name.to_owned()));
         }
-        self.methods.push(Method { name, arguments_max, cost, install: Box::new(install) });
+        self.methods.push(Method { name, arguments_max, cost, inline: Inline::Never, install: Box::new(install) });
         Ok(())
+    }
+
+    /// Sets which calls of the method that was added last run inline.
+    fn inline(&mut self, inline: Inline) {
+        if let Some(method) = self.methods.last_mut() {
+            method.inline = inline;
+        }
     }
 }
 
@@ -85,7 +139,9 @@ pub(crate) fn light(
             handler(api, &Arguments::new(&params, arguments_max)?.by(Caller::from_extensions(extensions)))
         });
         method.map(|_| ())
-    })
+    })?;
+    module.inline(Inline::Always(handler));
+    Ok(())
 }
 
 /// Registers a method that runs on the bounded pool of blocking threads.
@@ -101,6 +157,19 @@ pub(crate) fn heavy(
     })
 }
 
+/// Registers a heavy method whose calls are first attempted with `quick`. Both handlers must give the same results.
+pub(crate) fn heavy_unless_quick(
+    module: &mut Module,
+    name: &'static str,
+    arguments_max: usize,
+    quick: QuickHandler,
+    handler: Handler,
+) -> Result<(), RegisterMethodError> {
+    heavy(module, name, arguments_max, handler)?;
+    module.inline(Inline::IfQuick(quick));
+    Ok(())
+}
+
 /// Registers a method that reads the state of the block in argument `block_index`. It runs immediately for the head,
 /// and on the blocking threads for older blocks.
 pub(crate) fn state(
@@ -113,13 +182,15 @@ pub(crate) fn state(
     asynchronous(module, name, arguments_max, Cost::Past, move |params, api, extensions| async move {
         {
             let arguments = Arguments::new(&params, arguments_max)?;
-            if arguments.optional::<BlockId>(block_index)?.is_none_or(|id| id.is_head()) {
+            if arguments.is_head(block_index)? {
                 return handler(&api, &arguments);
             }
         }
         let (pool, caller) = (api.heavy.clone(), Caller::from_extensions(&extensions));
         pool.run(caller.as_ref(), move || handler(&api, &Arguments::new(&params, arguments_max)?)).await
-    })
+    })?;
+    module.inline(Inline::AtHead { block_index, handler });
+    Ok(())
 }
 
 /// Registers a method with an async handler, which can wait for a thread, the disk, a block or the network.

@@ -4,6 +4,8 @@
 mod logs;
 mod things;
 
+pub(crate) use things::title;
+
 use crate::api::Module;
 use alloy_primitives::U256;
 use jsonrpsee::server::RegisterMethodError;

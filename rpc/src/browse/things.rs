@@ -14,8 +14,8 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::IThings;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, Rules};
 use pervade_evm_ext::things::{self, ThingRecord};
 use pervade_rpc_types::{ThingPage, ThingSummary};
 use pervade_storage::{
@@ -61,8 +61,11 @@ struct ThingFilter {
 /// Resolves an ID like `IThings.resolve`. Without an owner, the ID must be unique on the whole chain.
 fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let (id, owner): (String, Option<Address>) = (arguments.required(0)?, arguments.optional(1)?);
-    if id.len() > THING_ID_BYTES_MAX {
-        return Err(RpcError::argument(0, format!("a thing ID has at most {THING_ID_BYTES_MAX} bytes")));
+    if id.len() > Rules::LATEST.limits.thing_id_bytes_max {
+        return Err(RpcError::argument(
+            0,
+            format!("a thing ID has at most {} bytes", Rules::LATEST.limits.thing_id_bytes_max),
+        ));
     }
     let found = match owner {
         Some(owner) => {
@@ -103,8 +106,11 @@ fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
 
 fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
     let ThingFilter { owner, id, text, cursor, limit } = filter;
-    if text.as_ref().is_some_and(|text| text.len() > THING_ID_BYTES_MAX) {
-        return Err(RpcError::argument(0, format!("text: a thing ID has at most {THING_ID_BYTES_MAX} bytes")));
+    if text.as_ref().is_some_and(|text| text.len() > Rules::LATEST.limits.thing_id_bytes_max) {
+        return Err(RpcError::argument(
+            0,
+            format!("text: a thing ID has at most {} bytes", Rules::LATEST.limits.thing_id_bytes_max),
+        ));
     }
     let mut page = PageBuilder {
         api,
@@ -280,7 +286,7 @@ fn summary(api: &Api, entries: &mut EntryBuilder, thing: B256, record: ThingReco
 }
 
 /// Returns the title of a Thing Description, if it has one.
-fn title(description: &[u8]) -> Option<String> {
+pub(crate) fn title(description: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Titled {
         title: String,

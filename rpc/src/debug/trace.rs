@@ -66,6 +66,10 @@ fn whole_block(api: &Api, arguments: &Arguments<'_>, block: &RecoveredBlock) -> 
         text.push(&TransactionTrace { tx_hash, result })
     };
     let options = options(arguments, 1)?;
+    // The RPC specification requires an error for the genesis block. Indexers that name a tracer start there, though.
+    if block.number() == 0 && options.tracer.is_some() {
+        return TraceWriter::new(api).finish_list();
+    }
     replay(api, block, |environment| trace_transactions(environment, block, 0..transactions.len(), options, write))?;
     text.finish_list()
 }

@@ -3,7 +3,7 @@
 use super::state::block;
 use crate::{
     RpcError,
-    api::{Api, Json, Module, heavy, json, json_bytes},
+    api::{Api, Json, Module, heavy, heavy_unless_quick, json, json_bytes},
     block_id::BlockId,
     convert::{
         BlockArguments, CallArguments, Quantity, StateArguments, block_overrides, call_request, state_overrides,
@@ -17,7 +17,7 @@ use pervade_storage::StateView;
 use serde_json::json as value;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "eth_call", 4, call)?;
+    heavy_unless_quick(module, "eth_call", 4, quick_call, call)?;
     heavy(module, "eth_estimateGas", 4, estimate_gas)?;
     heavy(module, "eth_createAccessList", 4, create_access_list)
 }
@@ -67,7 +67,21 @@ impl<'a> PreparedCall<'a> {
 }
 
 fn call(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    match PreparedCall::read(api, arguments)?.run(pervade_evm_ext::call)?.outcome {
+    output(PreparedCall::read(api, arguments)?.run(pervade_evm_ext::call)?.outcome)
+}
+
+/// Runs a call at the head if it needs little gas.
+fn quick_call(api: &Api, arguments: &Arguments<'_>) -> Option<Result<Json, RpcError>> {
+    if !arguments.is_head(1).ok()? {
+        return None;
+    }
+    let call = PreparedCall::read(api, arguments).ok()?;
+    let result = call.run(|environment, request| Ok(pervade_evm_ext::quick_call(environment, request))).ok()??;
+    Some(output(result.outcome))
+}
+
+fn output(outcome: CallOutcome) -> Result<Json, RpcError> {
+    match outcome {
         CallOutcome::Success { output } => json_bytes(&output),
         CallOutcome::Revert { output, diagnostic } => Err(RpcError::reverted(output, diagnostic.as_deref())),
         CallOutcome::Halt { message, .. } => Err(RpcError::Execution { reason: message }),

@@ -2,6 +2,7 @@
 use crate::{
     RpcError,
     api::{Api, Json, Module, json, light},
+    block_id::BlockId,
 };
 use alloy_eips::{
     eip2124::ForkHash,
@@ -9,8 +10,11 @@ use alloy_eips::{
 };
 use alloy_hardforks::EthereumHardfork;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_chainspec::ForkCondition;
-use pervade_evm_ext::precompile_names;
+use pervade_chainspec::{ForkCondition, ProtocolVersion};
+use pervade_evm_ext::{
+    precompile_names,
+    upgrades::{self, ActiveVersion},
+};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -28,13 +32,16 @@ struct ForkConfigs {
 }
 
 fn config(api: &Api) -> Result<Json, RpcError> {
-    let now = api.storage().head().header().timestamp;
+    let (head, view) = api.header_and_view(BlockId::LATEST)?;
+    let (now, voted) = (head.timestamp, upgrades::activations(api.spec(), &view, head.number)?);
     let mut times: Vec<u64> = api.spec().schedule().activations().filter_map(|(_, at)| time(at)).collect();
+    // A scheduled upgrade is not listed, because its time depends on the readiness of the validators.
+    times.extend(voted.iter().map(|active| active.time));
     times.sort_unstable();
     let current = times.iter().rev().find(|time| **time <= now);
     let next = times.iter().find(|time| **time > now);
     let last = next.and_then(|_| times.last());
-    let fork_at = |time: Option<&u64>| time.and_then(|time| fork(api, *time));
+    let fork_at = |time: Option<&u64>| time.and_then(|time| fork(api, &voted, *time));
     json(&ForkConfigs { current: fork_at(current), next: fork_at(next), last: fork_at(last) })
 }
 
@@ -45,10 +52,11 @@ fn time(at: ForkCondition) -> Option<u64> {
     }
 }
 
-/// Returns the fork configuration that applies from `time` on.
-fn fork(api: &Api, time: u64) -> Option<EthForkConfig> {
+/// Returns the fork configuration that applies from `time` on. `voted` lists the activated protocol versions.
+fn fork(api: &Api, voted: &[ActiveVersion], time: u64) -> Option<EthForkConfig> {
     let spec = api.spec();
-    let forks = spec.forks_at(u64::MAX, time, true);
+    let version = voted.iter().rfind(|active| active.time <= time).map_or(ProtocolVersion::V1, |active| active.version);
+    let forks = spec.forks_at(u64::MAX, time, true).with_version(version);
     let mut system_contracts = Vec::from(SystemContract::cancun());
     if forks.is_active(EthereumHardfork::Prague) {
         system_contracts.extend(SystemContract::prague(forks.deposit_contract()));
@@ -57,14 +65,14 @@ fn fork(api: &Api, time: u64) -> Option<EthForkConfig> {
         activation_time: if time <= spec.genesis_header().timestamp { 0 } else { time },
         blob_schedule: forks.blob_params()?,
         chain_id: spec.chain_id(),
-        fork_id: fork_hash(api, time).0.into(),
+        fork_id: fork_hash(api, voted, time).0.into(),
         precompiles: precompile_names(&forks),
         system_contracts: system_contracts.into_iter().collect(),
     })
 }
 
-/// Returns the fork hash (EIP-6122) of the genesis block and all forks up to `until`.
-fn fork_hash(api: &Api, until: u64) -> ForkHash {
+/// Returns the fork hash (EIP-6122) of the genesis block and all forks and upgrades up to `until`.
+fn fork_hash(api: &Api, voted: &[ActiveVersion], until: u64) -> ForkHash {
     let spec = api.spec();
     let (mut blocks, mut times) = (BTreeSet::new(), BTreeSet::new());
     for (_, at) in spec.schedule().activations() {
@@ -74,6 +82,7 @@ fn fork_hash(api: &Api, until: u64) -> ForkHash {
             _ => false,
         };
     }
+    times.extend(voted.iter().map(|active| active.time));
     blocks.extend(spec.genesis().config.merge_netsplit_block);
     let blocks = blocks.into_iter().filter(|number| *number > 0);
     let genesis_time = spec.genesis_header().timestamp;

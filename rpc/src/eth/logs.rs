@@ -1,10 +1,13 @@
 //! `eth_getLogs`, which uses the log index to read only the blocks that can match.
 use crate::{
     RpcError,
-    api::{Api, Json, Module, heavy},
+    api::{Api, Json, Module, heavy_unless_quick},
     block_id::{BlockId, BlockNumber},
     convert::{BlockLocation, LogJson},
-    limits::{LOG_BYTES_MAX, LOG_INDEX_BLOCKS, LOG_INDEX_PAGE},
+    limits::{
+        LOG_BYTES_MAX, LOG_INDEX_BLOCKS, LOG_INDEX_PAGE, QUICK_LOG_DATA_BYTES_MAX, QUICK_LOG_ENTRIES_MAX,
+        QUICK_LOG_RESULTS_MAX,
+    },
     log_query::{Blocks, LogArguments, LogQuery},
     params::Arguments,
 };
@@ -16,9 +19,11 @@ use std::time::Instant;
 
 /// The bytes reserved for the response envelope, which includes the client's request ID.
 const ENVELOPE_BYTES: usize = 1_024;
+/// The size of a typical log in JSON, rounded up.
+const LOG_JSON_BYTES: usize = 1_024;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "eth_getLogs", 1, |api, arguments| logs(api, &query(arguments)?))
+    heavy_unless_quick(module, "eth_getLogs", 1, quick_logs, |api, arguments| logs(api, &query(arguments)?))
 }
 
 /// Parses the first argument as a log filter.
@@ -28,14 +33,40 @@ pub(super) fn query(arguments: &Arguments<'_>) -> Result<LogQuery, RpcError> {
 
 /// Returns all logs that match a query.
 pub(super) fn logs(api: &Api, query: &LogQuery) -> Result<Json, RpcError> {
-    let (first, last) = match query.blocks {
+    let (first, last) = bounds(api, query)?;
+    logs_between(api, query, first, last)
+}
+
+/// Answers a query with a small result from the blocks in memory, without the log index.
+fn quick_logs(api: &Api, arguments: &Arguments<'_>) -> Option<Result<Json, RpcError>> {
+    let (started, query) = (Instant::now(), query(arguments).ok()?);
+    let (first, last) = bounds(api, &query).ok()?;
+    let mut collector = LogCollector::new(api, first, last);
+    let (mut results, mut data_bytes) = (0, 0);
+    for (number, receipts) in api.storage().recent_logs(first, last, QUICK_LOG_ENTRIES_MAX)? {
+        for log in receipts.iter().flat_map(|receipt| &receipt.logs).filter(|log| query.matches(log)) {
+            (results, data_bytes) = (results + 1, data_bytes + log.data.data.len());
+        }
+        if results > QUICK_LOG_RESULTS_MAX || data_bytes > QUICK_LOG_DATA_BYTES_MAX {
+            return None;
+        }
+        if results > collector.logs {
+            api.check_time(started, first, number).ok()?;
+            collector.append(api, &query, number).ok()?;
+        }
+    }
+    collector.stopped.is_none().then(|| collector.finish())
+}
+
+/// Returns the first and the last block of a query.
+fn bounds(api: &Api, query: &LogQuery) -> Result<(u64, u64), RpcError> {
+    match query.blocks {
         Blocks::Hash(hash) => {
             let number = api.number(BlockId::Hash(hash))?.ok_or(RpcError::UnknownBlock)?;
-            (number, number)
+            Ok((number, number))
         }
-        Blocks::Range(from, to) => range(api, from, to)?,
-    };
-    logs_between(api, query, first, last)
+        Blocks::Range(from, to) => range(api, from, to),
+    }
 }
 
 fn range(api: &Api, from: Option<BlockNumber>, to: Option<BlockNumber>) -> Result<(u64, u64), RpcError> {
@@ -100,16 +131,7 @@ fn result_bytes_max(api: &Api) -> usize {
 
 /// Collects logs until the range is complete or a limit is reached.
 fn search(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<LogCollector, RpcError> {
-    let bytes_max = LOG_BYTES_MAX.min(result_bytes_max(api));
-    let mut collector = LogCollector {
-        json: vec![b'['],
-        logs: 0,
-        first,
-        done: last,
-        stopped: None,
-        logs_max: api.limits.log_results_max,
-        bytes_max,
-    };
+    let mut collector = LogCollector::new(api, first, last);
     let (started, mut next) = (Instant::now(), first);
     while next <= last {
         let end = last.min(next.saturating_add(LOG_INDEX_BLOCKS - 1));
@@ -149,6 +171,13 @@ struct LogCollector {
 }
 
 impl LogCollector {
+    fn new(api: &Api, first: u64, last: u64) -> Self {
+        let mut json = Vec::with_capacity(LOG_JSON_BYTES);
+        json.push(b'[');
+        let (logs_max, bytes_max) = (api.limits.log_results_max, LOG_BYTES_MAX.min(result_bytes_max(api)));
+        Self { json, logs: 0, first, done: last, stopped: None, logs_max, bytes_max }
+    }
+
     /// Appends the logs of a block, or stops before the block if they exceed a limit.
     fn append(&mut self, api: &Api, query: &LogQuery, number: u64) -> Result<(), RpcError> {
         let Some(receipts) = api.storage().receipts(number)? else { return Ok(()) };

@@ -148,7 +148,7 @@ impl EntryBuilder {
     }
 
     /// Returns the IRI of a property from the model of a mapping.
-    pub(super) fn iri(&mut self, api: &Api, mapping_id: B256, property: B256) -> Result<Option<String>, RpcError> {
+    pub(crate) fn iri(&mut self, api: &Api, mapping_id: B256, property: B256) -> Result<Option<String>, RpcError> {
         if !self.iris.contains_key(&mapping_id) {
             let stored = mapping(api.spec(), api.storage().latest_view(), mapping_id)?;
             if self.iris.len() >= IRI_CACHE_MAX {

@@ -39,7 +39,7 @@ pub(super) static GENERAL: [DocumentedError; 4] = [
 ];
 
 /// The errors that only specific methods return.
-pub(super) static FAILURES: [DocumentedError; 22] = [
+pub(super) static FAILURES: [DocumentedError; 23] = [
     failure("block", "The block does not exist.", || RpcError::HeaderNotFound),
     failure("head", "The newest requested block does not exist yet.", || RpcError::BeyondHead {
         requested: 2,
@@ -51,7 +51,11 @@ pub(super) static FAILURES: [DocumentedError; 22] = [
         || StorageError::Pruned { number: 1, first: 5, last: 9 }.into(),
     ),
     failure("transaction", "No block contains the transaction.", || RpcError::TransactionNotFound),
-    failure("genesis", "The genesis block has no execution to trace.", || RpcError::GenesisNotTraceable),
+    failure(
+        "genesis",
+        "The genesis block has no execution to trace. With a `tracer`, the result is an empty list instead.",
+        || RpcError::GenesisNotTraceable,
+    ),
     failure(
         "reverted",
         "The call reverted. `data` contains the revert data, and the message includes the reason if it can be \
@@ -102,6 +106,7 @@ pub(super) static FAILURES: [DocumentedError; 22] = [
     failure("filter", "The filter has expired or never existed.", || RpcError::FilterNotFound),
     failure("account", "The node does not sign for this account.", || RpcError::UnknownAccount),
     failure("index", "The observation index has not been built yet, or this chain has none.", || RpcError::NotIndexed),
+    failure("catalog", "The node runs without `--http.explorer`.", || RpcError::NoCatalog),
     failure("indexing", "The observation index is being built and has not reached the requested blocks.", || {
         RpcError::IndexBehind { indexed: 5_000 }
     }),

@@ -69,6 +69,7 @@ async fn unknown_namespace_is_a_configuration_error() {
         responses: None,
         relay: None,
         gateway: None,
+        sinks: None,
         accounts: Vec::new(),
         client_version: String::new(),
         health: Probe::default(),

@@ -8,6 +8,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{IThings, Register, digest, thing_name};
+use pervade_rpc::{RpcConfig, RpcContext};
 use pervade_storage::StorageOptions;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -58,7 +59,7 @@ async fn log_page_ends_at_timeout() {
 }
 
 /// Starts a chain with the precompiles and a funded account that can register things.
-async fn things_node() -> TestNode {
+pub async fn things_node(config: RpcConfig, change: impl FnOnce(&mut RpcContext)) -> TestNode {
     let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
     let validator = ValidatorConfig { account: Address::repeat_byte(7), public_key, power: 1 };
     let network = NetworkParams {
@@ -67,11 +68,11 @@ async fn things_node() -> TestNode {
         ..NetworkParams::new(CHAIN_ID, vec![validator])
     };
     let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();
-    TestNode::start_on(spec, StorageOptions::default(), config(), |_| ()).await
+    TestNode::start_on(spec, StorageOptions::default(), config, change).await
 }
 
 /// Registers a thing whose title contains HTML.
-async fn register(node: &TestNode, nonce: u64, id: &str) {
+pub async fn register(node: &TestNode, nonce: u64, id: &str) {
     let key = PrivateKeySigner::from_bytes(&keccak256(id)).unwrap();
     let possession = Register { id: id.to_owned(), owner: node.signer.address() };
     let description = json!({
@@ -93,7 +94,7 @@ async fn register(node: &TestNode, nonce: u64, id: &str) {
     send_to_things(node, nonce, &call).await;
 }
 
-async fn send_to_things(node: &TestNode, nonce: u64, call: &impl SolCall) {
+pub async fn send_to_things(node: &TestNode, nonce: u64, call: &impl SolCall) {
     let raw = node.sign(TxEip1559 {
         chain_id: CHAIN_ID,
         nonce,
@@ -109,7 +110,7 @@ async fn send_to_things(node: &TestNode, nonce: u64, call: &impl SolCall) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_things_and_filters_by_id_and_owner() {
-    let node = things_node().await;
+    let node = things_node(config(), |_| ()).await;
     for (nonce, id) in (0..).zip(["urn:dev:Press-1", "urn:dev:press-2", "urn:dev:lathe"]) {
         register(&node, nonce, id).await;
     }
@@ -139,7 +140,7 @@ async fn lists_things_and_filters_by_id_and_owner() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn resolves_a_whole_id_in_any_generation_or_fails() {
-    let (node, id) = (things_node().await, "urn:dev:press");
+    let (node, id) = (things_node(config(), |_| ()).await, "urn:dev:press");
     let owner = node.signer.address();
     let thing = thing_name(owner, id);
     register(&node, 0, id).await;
@@ -164,7 +165,7 @@ async fn resolves_a_whole_id_in_any_generation_or_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_explorer_only_if_enabled() {
-    let node = TestNode::start_with(pervade_rpc::RpcConfig { explorer: true, ..config() }, |_| ()).await;
+    let node = TestNode::start_with(RpcConfig { explorer: true, ..config() }, |_| ()).await;
     let get = async |path: &str, headers: &[(&str, &str)]| {
         let mut request = reqwest::Client::new().get(format!("{}{path}", node.url));
         for (name, value) in headers {

@@ -2,7 +2,9 @@
 use crate::harness::{CHAIN_ID, TestNode, config};
 use alloy_primitives::{Address, Bytes, hex};
 use parking_lot::Mutex;
-use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig, encode_validator_set, validator_set_hash};
+use pervade_chainspec::{
+    ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig, encode_validator_set, validator_set_hash,
+};
 use pervade_evm_ext::{ProposalAttributes, propose_block};
 use pervade_rpc::{ClusterStatus, ClusterView, PeerStatus, SyncProgress};
 use pervade_storage::{ExecutedBlock, RecoveredBlock, StorageOptions};
@@ -48,6 +50,7 @@ fn decide(node: &TestNode, certificate: &'static [u8], next: &[ValidatorConfig])
     let attributes = ProposalAttributes {
         timestamp: parent.header().timestamp + 1,
         proposer: Address::ZERO,
+        supported_version: ProtocolVersion::V1,
         time_max: Duration::from_secs(10),
     };
     let view = node.storage.latest_view();

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, Bytes, TxKind, U256, address, hex};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use jsonrpsee::ws_client::{WsClient, WsClientBuilder};
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_evm_ext::{ProposalAttributes, propose_block};
 use pervade_rpc::{ApiKey, ObservedBlock, RpcConfig, RpcContext, RpcHandle, RpcLimits, serve};
 use pervade_storage::{ExecutedBlock, Storage, StorageOptions, Transaction};
@@ -100,6 +100,7 @@ impl TestNode {
             responses: None,
             relay: None,
             gateway: None,
+            sinks: None,
             accounts: Vec::new(),
             client_version: "Pervade/test".into(),
             health: Default::default(),
@@ -117,6 +118,7 @@ impl TestNode {
         let attributes = ProposalAttributes {
             timestamp: parent.header().timestamp + 1,
             proposer: Address::repeat_byte(0xbb),
+            supported_version: ProtocolVersion::V1,
             time_max: Duration::from_secs(10),
         };
         let forks = self.spec.forks_at(parent.number() + 1, attributes.timestamp, true);

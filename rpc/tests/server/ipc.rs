@@ -101,6 +101,7 @@ async fn replaces_stale_socket_but_not_other_files() {
         responses: None,
         relay: None,
         gateway: None,
+        sinks: None,
         accounts: Vec::new(),
         client_version: String::new(),
         health: Default::default(),

@@ -3,6 +3,7 @@
 mod access;
 mod authentication;
 mod browse;
+mod catalog;
 mod cbor;
 mod clients;
 mod cluster;
@@ -13,6 +14,7 @@ mod http2;
 mod ipc;
 mod limits;
 mod observations;
+mod quick;
 mod reads;
 mod reference;
 mod simulate;

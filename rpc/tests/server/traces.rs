@@ -37,6 +37,8 @@ async fn a_transaction_is_traced_by_steps_and_by_calls() {
     let both = node.call("debug_traceBlockByNumber", json!(["0x1", tracer])).await;
     assert_eq!((&both[0]["txHash"], &both[0]["result"], both.as_array().unwrap().len()), (&hash, &call, 2));
     assert_eq!(node.call("debug_traceBlockByHash", json!([mined.block.hash, tracer])).await, both);
+    // Subsquid 1.27.3 traces the genesis block, and stops if that fails.
+    assert_eq!(node.call("debug_traceBlockByNumber", json!(["0x0", tracer])).await, json!([]));
     let encoded = node.call("debug_getRawBlock", json!(["0x1"])).await;
     assert_eq!(node.call("debug_traceBlock", json!([encoded, tracer])).await, both);
     let range = |start: &str| json!(["latest", 0, node.signer.address().create(0), start, 1]);

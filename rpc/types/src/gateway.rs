@@ -17,6 +17,8 @@ pub struct GatewayStatus {
     pub balance: U256,
     /// The number of the last processed block.
     pub head: u64,
+    /// The protocol version of the latest block.
+    pub protocol_version: u16,
     /// The number of open requests in progress.
     pub open_requests: usize,
     /// The number of running attempts.
@@ -31,8 +33,10 @@ pub struct GatewayStatus {
     pub journal: JournalStatus,
     /// The streams in which the gateway publishes unsigned messages.
     pub streams: Vec<StreamStatus>,
-    /// The number of lookups of changed things, and of policy checks for their subscriptions, that are in progress.
+    /// The number of lookups of changed things, and of first connections of their subscriptions, that are in progress.
     pub lookups: usize,
+    /// The base URL at which the gateway receives webhooks, or an empty string.
+    pub webhook_url: String,
     /// The tenants that the gateway serves.
     pub tenants: Vec<TenantStatus>,
     /// Whether the last transaction failed for insufficient funds.

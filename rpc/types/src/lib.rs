@@ -20,16 +20,24 @@ extern crate alloc;
 #[cfg(feature = "serde")]
 mod aggregates;
 #[cfg(feature = "serde")]
+mod bundle;
+#[cfg(feature = "serde")]
 mod capabilities;
 #[cfg(feature = "serde")]
 mod enums;
+#[cfg(feature = "serde")]
+mod events;
 #[cfg(feature = "serde")]
 mod gateway;
 #[cfg(feature = "serde")]
 mod observations;
 mod proofs;
 #[cfg(feature = "serde")]
+mod protocol;
+#[cfg(feature = "serde")]
 mod relay;
+#[cfg(feature = "serde")]
+mod sinks;
 #[cfg(feature = "serde")]
 mod status;
 #[cfg(feature = "serde")]
@@ -39,8 +47,16 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 #[cfg(feature = "serde")]
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
+    bundle::{
+        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, PROOF_BUNDLE_VERSION,
+        ProofBundle, ThingName,
+    },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
     enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
+    events::{
+        BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent, ReadingField,
+        ReadingKind,
+    },
     gateway::{
         AttemptFailure, GatewayStatus, HoldReason, JournalStatus, MessageRejection, StreamStatus, SubscriptionError,
         TenantStatus, WaitingDevice,
@@ -48,7 +64,9 @@ pub use {
     observations::{
         HistoryFilter, HistoryStart, ObservationEntry, ObservationPage, ObservedValue, RetainedHistory, SourceLog,
     },
+    protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, RelayedMessages, SignedStreamMessage},
+    sinks::{SINK_NAME_BYTES_MAX, SinkProblem, SinkReport, SinkStatus, check_sink_name},
     status::{
         ChainTimeAhead, ClusterStatus, JoinStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,
         ValidatorStatus, ValidatorsResponse,

@@ -1,4 +1,5 @@
 //! The responses of `pervade_nodeStatus` and `pervade_getValidators`.
+use crate::ProtocolStatus;
 use alloc::{borrow::Cow, string::String, vec::Vec};
 use alloy_primitives::{Address, B256, U64};
 use pervade_light::ValidatorConfig;
@@ -29,6 +30,8 @@ pub struct NodeStatus {
     pub highest: U64,
     /// The difference between [`Self::highest`] and [`Self::number`].
     pub lag: U64,
+    /// The protocol version of the chain, and the node's support for it.
+    pub protocol: ProtocolStatus,
     /// The number of validators that decide the next block.
     pub validators: usize,
     /// The validators that decide the next block.
@@ -39,6 +42,9 @@ pub struct NodeStatus {
     /// The progress of the snapshot download, while the node has no state yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<JoinStatus>,
+    /// The sinks that read from this node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sinks: Vec<crate::SinkStatus>,
 }
 
 /// The progress of a snapshot download.
@@ -79,7 +85,7 @@ impl ChainTimeAhead {
 
 /// A validator and its recent participation in consensus.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 pub struct ValidatorStatus {
     /// The validator's account.
     pub account: Address,
@@ -95,6 +101,8 @@ pub struct ValidatorStatus {
     pub last_seen_block: u64,
     /// The number of proposer slots that the validator has missed since this node started.
     pub missed_slots: u64,
+    /// The highest protocol version that the validator has last announced on chain.
+    pub supported_version: u16,
 }
 
 /// A node's view of consensus and of its peers.
@@ -169,7 +177,7 @@ pub struct ProposerStatus {
 
 /// A connected peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 pub struct PeerStatus {
     /// The peer's ID.
     pub peer_id: String,
@@ -177,6 +185,8 @@ pub struct PeerStatus {
     pub agent: String,
     /// The latest block number that the peer reports.
     pub head: u64,
+    /// The highest protocol version that the peer supports.
+    pub supported_version: u16,
     /// The peer's reputation score. Zero is the best score.
     pub score: i32,
     /// The round-trip time, in milliseconds.

@@ -3,6 +3,8 @@ import { type Aggregate } from './aggregates.js';
 import { Device, type Message, type SigningDomain } from './device.js';
 import { type Thing } from './names.js';
 import { type Observation } from './observations.js';
+/** The highest protocol version that this SDK knows. */
+export declare const PROTOCOL_VERSION = 1;
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export declare const TRANSACTION_GAS_MAX: bigint;
 declare const operationBits: {
@@ -68,6 +70,8 @@ export declare function withMargin(estimate: bigint): bigint;
 export declare function pervadeActions(client: AnyClient): {
     /** Returns the chain ID and genesis hash that a `Device` needs. */
     getSigningDomain(): Promise<SigningDomain>;
+    /** Returns the protocol version of the latest block. A version above `PROTOCOL_VERSION` has features that this SDK lacks. */
+    getProtocolVersion(): Promise<number>;
     /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */
     resolveThing: (thing: Thing) => Promise<Hex>;
     /**

@@ -8,6 +8,8 @@ import { resolveSubject, resolveThing } from './names.js';
 import { fromHistory } from './observations.js';
 import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf } from './vocabulary.js';
+/** The highest protocol version that this SDK knows. */
+export const PROTOCOL_VERSION = 1;
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
@@ -75,6 +77,11 @@ export function pervadeActions(client) {
         async getSigningDomain() {
             const { chainId, salt } = await rpc('pervade_signingDomain', []);
             return { chainId, genesisHash: salt };
+        },
+        /** Returns the protocol version of the latest block. A version above `PROTOCOL_VERSION` has features that this SDK lacks. */
+        async getProtocolVersion() {
+            const { nonce } = await rpc('eth_getBlockByNumber', ['latest', false]);
+            return Number(BigInt(nonce) >> 48n) + 1;
         },
         /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */
         resolveThing: (thing) => resolveThing(client, thing),

@@ -1,4 +1,4 @@
-// Advances from a trusted header to a later one by verifying commit certificates (docs/reference/protocol.md). This
+// Advances from a trusted header to a later one by verifying commit certificates (docs/specification/blocks.md). This
 // module performs no I/O.
 import { secp256k1 } from '@noble/curves/secp256k1';
 import { concatHex, fromRlp, hexToBytes, keccak256, numberToHex, size, stringToHex } from 'viem';

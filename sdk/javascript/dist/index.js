@@ -8,7 +8,7 @@
  * actions trust the node. Use your own node, or use `LightClient` ('pervade-client/light'), which verifies certificates
  * and proofs.
  */
-export { pervadeActions } from './actions.js';
+export { pervadeActions, PROTOCOL_VERSION } from './actions.js';
 export { Device, messageFromJson, messageToJson, THINGS_ADDRESS, } from './device.js';
 export { explainRevert } from './errors.js';
 export { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';

@@ -4588,6 +4588,21 @@ export declare const governanceAbi: readonly [{
     readonly stateMutability: "nonpayable";
     readonly type: "function";
 }, {
+    readonly inputs: readonly [];
+    readonly name: "protocolVersion";
+    readonly outputs: readonly [{
+        readonly name: "version";
+        readonly type: "uint16";
+    }, {
+        readonly name: "firstBlock";
+        readonly type: "uint64";
+    }, {
+        readonly name: "time";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
     readonly inputs: readonly [{
         readonly name: "node";
         readonly type: "bytes32";
@@ -4606,6 +4621,21 @@ export declare const governanceAbi: readonly [{
     readonly stateMutability: "nonpayable";
     readonly type: "function";
 }, {
+    readonly inputs: readonly [];
+    readonly name: "scheduledUpgrade";
+    readonly outputs: readonly [{
+        readonly name: "version";
+        readonly type: "uint16";
+    }, {
+        readonly name: "time";
+        readonly type: "uint64";
+    }, {
+        readonly name: "readiness";
+        readonly type: "uint8";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
     readonly inputs: readonly [{
         readonly name: "admin";
         readonly type: "address";
@@ -4613,6 +4643,18 @@ export declare const governanceAbi: readonly [{
     readonly name: "setAdmin";
     readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "validator";
+        readonly type: "address";
+    }];
+    readonly name: "supportedVersion";
+    readonly outputs: readonly [{
+        readonly name: "";
+        readonly type: "uint16";
+    }];
+    readonly stateMutability: "view";
     readonly type: "function";
 }, {
     readonly inputs: readonly [];

@@ -12,6 +12,9 @@ import { fromHistory, type HistoryEntry, type Observation } from './observations
 import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf, type Model } from './vocabulary.js';
 
+/** The highest protocol version that this SDK knows. */
+export const PROTOCOL_VERSION = 1;
+
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
@@ -123,6 +126,12 @@ export function pervadeActions(client: AnyClient) {
     async getSigningDomain(): Promise<SigningDomain> {
       const { chainId, salt } = await rpc<{ chainId: number; salt: Hex }>('pervade_signingDomain', []);
       return { chainId, genesisHash: salt };
+    },
+
+    /** Returns the protocol version of the latest block. A version above `PROTOCOL_VERSION` has features that this SDK lacks. */
+    async getProtocolVersion(): Promise<number> {
+      const { nonce } = await rpc<{ nonce: Hex }>('eth_getBlockByNumber', ['latest', false]);
+      return Number(BigInt(nonce) >> 48n) + 1;
     },
 
     /** Returns a thing's on-chain identifier. It throws if no thing or several things have the ID. */

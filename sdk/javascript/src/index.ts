@@ -8,7 +8,7 @@
  * actions trust the node. Use your own node, or use `LightClient` ('pervade-client/light'), which verifies certificates
  * and proofs.
  */
-export { pervadeActions, type HistoryRange, type ObservationFilter, type RequestResult, type Row, type SeriesEntry, type ThingDescription } from './actions.js';
+export { pervadeActions, PROTOCOL_VERSION, type HistoryRange, type ObservationFilter, type RequestResult, type Row, type SeriesEntry, type ThingDescription } from './actions.js';
 export type { Aggregate } from './aggregates.js';
 export {
   Device, messageFromJson, messageToJson, THINGS_ADDRESS, type DeviceOptions, type DeviceRequest, type Message, type SigningDomain,

@@ -324,9 +324,12 @@ export const governanceAbi = [
   {"inputs":[{"name":"proposalId","type":"uint256"}],"name":"proposalOf","outputs":[{"name":"proposer","type":"address"},{"name":"action","type":"uint8"},{"name":"arguments","type":"bytes"},{"name":"expiry","type":"uint64"},{"name":"powerFor","type":"uint64"},{"name":"powerAgainst","type":"uint64"},{"name":"status","type":"uint8"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"cursor","type":"uint256"},{"name":"limit","type":"uint256"}],"name":"proposals","outputs":[{"name":"proposalIds","type":"uint256[]"},{"name":"next","type":"uint256"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"action","type":"uint8"},{"name":"arguments","type":"bytes"},{"name":"expiry","type":"uint64"}],"name":"propose","outputs":[{"name":"proposalId","type":"uint256"}],"stateMutability":"nonpayable","type":"function"},
+  {"inputs":[],"name":"protocolVersion","outputs":[{"name":"version","type":"uint16"},{"name":"firstBlock","type":"uint64"},{"name":"time","type":"uint64"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"node","type":"bytes32"}],"name":"removeNode","outputs":[],"stateMutability":"nonpayable","type":"function"},
   {"inputs":[{"name":"account","type":"address"}],"name":"revokeAccount","outputs":[],"stateMutability":"nonpayable","type":"function"},
+  {"inputs":[],"name":"scheduledUpgrade","outputs":[{"name":"version","type":"uint16"},{"name":"time","type":"uint64"},{"name":"readiness","type":"uint8"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"admin","type":"address"}],"name":"setAdmin","outputs":[],"stateMutability":"nonpayable","type":"function"},
+  {"inputs":[{"name":"validator","type":"address"}],"name":"supportedVersion","outputs":[{"name":"","type":"uint16"}],"stateMutability":"view","type":"function"},
   {"inputs":[],"name":"validators","outputs":[{"components":[{"name":"account","type":"address"},{"name":"publicKey","type":"bytes"},{"name":"power","type":"uint64"}],"name":"","type":"tuple[]"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"blockNumber","type":"uint256"}],"name":"validatorsAt","outputs":[{"components":[{"name":"account","type":"address"},{"name":"publicKey","type":"bytes"},{"name":"power","type":"uint64"}],"name":"","type":"tuple[]"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"proposalId","type":"uint256"},{"name":"support","type":"bool"}],"name":"vote","outputs":[],"stateMutability":"nonpayable","type":"function"}

@@ -43,6 +43,7 @@ pub mod signing;
 #[cfg(test)]
 mod tests;
 mod validators;
+mod version;
 mod walk;
 
 pub use certificate::{CERTIFICATE_BYTES_MAX, CommitCertificate, CommitSignature};
@@ -50,4 +51,5 @@ pub use curve::{Secp256k1Verifier, consensus_address};
 pub use error::LightError;
 pub use members::{ValidatorConfig, decode_validator_set, encode_validator_set, validator_set_hash};
 pub use validators::{Validator, ValidatorSet};
+pub use version::{PROTOCOL_VERSION, protocol_version};
 pub use walk::{LightState, LightStep};

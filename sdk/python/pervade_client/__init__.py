@@ -18,9 +18,12 @@ from .outbox import Delivery, Outbox, OutboxFull
 from .pervade import Pervade, RequestResult
 from .proofs import ProvedAccount, ProvedLog, ProvedReceipt
 
+PROTOCOL_VERSION = 1
+"""The highest protocol version that this SDK knows."""
+
 __all__ = [
     "Aggregate", "Delivery", "Device", "DeviceRequest", "Ed25519Key", "Header", "Key", "KeyType", "LightClient", "Message", "Observation", "Outbox",
     "OutboxFull", "P256Key", "Pervade", "PervadeWeb3", "Position", "ProofError", "ProvedAccount", "ProvedLog",
     "ProvedReceipt", "RequestResult", "RevertError", "Secp256k1Key", "SigningDomain", "connect", "explain_revert",
-    "OBSERVED_TOPIC", "SEMANTICS_ADDRESS", "observations_of_log",
+    "OBSERVED_TOPIC", "PROTOCOL_VERSION", "SEMANTICS_ADDRESS", "observations_of_log",
 ]

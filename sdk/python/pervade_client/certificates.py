@@ -1,6 +1,6 @@
 """Advances from a trusted header to a later one by verifying commit certificates.
 
-See docs/reference/protocol.md. This module performs no I/O.
+See docs/specification/blocks.md. This module performs no I/O.
 """
 
 from __future__ import annotations

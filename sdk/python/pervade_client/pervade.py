@@ -100,6 +100,10 @@ class Pervade(Module):
         domain = self._rpc("pervade_signingDomain")
         return SigningDomain(domain["chainId"], domain["salt"])
 
+    def protocol_version(self) -> int:
+        """Returns the protocol version of the latest block. One above `PROTOCOL_VERSION` has features that this SDK lacks."""
+        return (int(self._rpc("eth_getBlockByNumber", "latest", False)["nonce"], 16) >> 48) + 1
+
     def resolve(self, thing: Thing, owner: str | None = None) -> bytes:
         """Returns a thing's on-chain identifier. Raises `Web3RPCError` if no thing or several things have the ID.
 

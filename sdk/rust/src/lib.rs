@@ -99,5 +99,5 @@ pub use sender::TransactionSender;
 
 // Re-exported so that callers do not need to depend on these crates directly.
 pub use pervade_contracts::{self as contracts, SigningDomain};
-pub use pervade_light::{ValidatorConfig, signing::ChainIdentity};
+pub use pervade_light::{PROTOCOL_VERSION, ValidatorConfig, protocol_version, signing::ChainIdentity};
 pub use pervade_rpc_types::{self as rpc_types, CertifiedHeader, ReceiptProof, ValidatorChange};

@@ -1,12 +1,6 @@
 //! Decodes ABI-encoded calls and events into values.
 use super::signature::{Parameter, Signature, Type};
-use crate::{
-    error::Error,
-    json::DocumentValue,
-    limits::DEPTH_MAX,
-    meter::{Work, prices},
-    number::Decimal,
-};
+use crate::{error::Error, json::DocumentValue, limits::DEPTH_MAX, meter::Work, number::Decimal};
 use alloy_primitives::B256;
 use num_bigint::{BigInt, Sign};
 use num_traits::Zero;
@@ -144,7 +138,7 @@ impl<'a> AbiDecoder<'a> {
             Type::Bytes | Type::Text => {
                 let length = self.length(target, 1)?;
                 let start = target.saturating_add(WORD);
-                work.spend(prices::SCAN_BYTE, length)?;
+                work.spend(work.prices.scan_byte, length)?;
                 let bytes = self.payload.get(start..start.saturating_add(length)).unwrap_or_default();
                 if *kind == Type::Bytes {
                     return Ok(DocumentValue::Bytes(bytes.to_vec()));

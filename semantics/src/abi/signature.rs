@@ -1,5 +1,5 @@
 //! Parses signatures such as `event Transfer(address indexed from, address indexed to, uint256 value)`.
-use crate::limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX, SELECTOR_BYTES_MAX};
+use crate::limits::{DEPTH_MAX, FIELD_BYTES_MAX, SELECTOR_BYTES_MAX};
 use alloy_primitives::{B256, keccak256};
 
 /// The signature of a function or event.
@@ -48,7 +48,7 @@ pub enum Type {
 }
 
 /// The number of words in a payload of maximum size. No static type may be larger.
-const WORDS_MAX: usize = PAYLOAD_BYTES_MAX / 32;
+const WORDS_MAX: usize = FIELD_BYTES_MAX / 32;
 
 impl Signature {
     /// Parses a signature. A leading `event` or `function` keyword and trailing modifiers or return types are allowed.

@@ -4,7 +4,7 @@ use crate::{
     error::Error,
     expression::{Expression, evaluate::signed},
     json::DocumentValue,
-    limits::{ABSENT_VALUES_MAX, DEPTH_MAX, FIELD_BITS_MAX, PAYLOAD_BYTES_MAX},
+    limits::{ABSENT_VALUES_MAX, DEPTH_MAX, FIELD_BITS_MAX, FIELD_BYTES_MAX},
     mapping::Members,
     number::{Rational, Rounding},
     raw_value::RawValue,
@@ -221,10 +221,10 @@ fn field(members: Members<'_>, defaults: FieldDefaults) -> Result<Field, Error> 
     let size = match (members.get("bits"), members.get("bytes")) {
         (None, Some(DocumentValue::Text(text))) if text == "rest" => FieldSize::Rest,
         (None, Some(DocumentValue::Number(_))) => {
-            FieldSize::Bits(members.count("bytes", PAYLOAD_BYTES_MAX)?.unwrap_or(0).saturating_mul(8))
+            FieldSize::Bits(members.count("bytes", FIELD_BYTES_MAX)?.unwrap_or(0).saturating_mul(8))
         }
         (None, Some(_)) => FieldSize::Bytes(expression(members, "bytes")?),
-        (Some(_), None) => FieldSize::Bits(members.count("bits", PAYLOAD_BYTES_MAX.saturating_mul(8))?.unwrap_or(0)),
+        (Some(_), None) => FieldSize::Bits(members.count("bits", FIELD_BYTES_MAX.saturating_mul(8))?.unwrap_or(0)),
         _ => return Err(members.invalid("bits", "exactly one of bits and bytes is required")),
     };
     let named = members.has("name") || members.has("offset");

@@ -7,7 +7,7 @@ use crate::{
     error::Error,
     expression::{Expression, evaluate::signed},
     limits::FIELD_BITS_MAX,
-    meter::{Work, prices},
+    meter::Work,
     number::{Rational, float16, float32, float64},
     raw_value::RawValue,
     text::lossless,
@@ -162,7 +162,7 @@ impl LayoutReader<'_> {
                     for expression in on {
                         numbers.push(self.number(expression, work)?.unwrap_or_else(Rational::zero).floor());
                     }
-                    work.spend(prices::STEP, cases.len())?;
+                    work.spend(work.prices.step, cases.len())?;
                     let fits = |keys: &[(BigInt, BigInt)]| {
                         keys.iter().zip(&numbers).all(|((low, high), number)| low <= number && number <= high)
                     };
@@ -284,7 +284,7 @@ impl LayoutReader<'_> {
         }
         if let Some(name) = &field.name {
             work.number(u64::try_from(size).unwrap_or(u64::MAX).min(4_096))?;
-            work.spend(prices::SCAN_BYTE, size / 8)?;
+            work.spend(work.prices.scan_byte, size / 8)?;
             let result = isolate_value_error(self.raw_value(field, size, work))?;
             self.scopes.set(name, result);
         }
@@ -392,7 +392,7 @@ impl LayoutReader<'_> {
     /// Evaluates an expression over the fields read so far and the cursor variables.
     fn number(&self, expression: &Expression, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
         let count = |bytes: usize| Some(Rational::from(i64::try_from(bytes).unwrap_or(i64::MAX)));
-        work.spend(prices::PARSE_BYTE, expression.names().len())?;
+        work.spend(work.prices.parse_byte, expression.names().len())?;
         let mut values = Vec::with_capacity(expression.names().len());
         for name in expression.names() {
             values.push(match (self.scopes.find(name), name.as_str()) {

@@ -4,7 +4,7 @@ use crate::{
     calendar,
     error::Error,
     limits::{FIELD_BITS_MAX, POWER_MAX},
-    meter::{Work, prices},
+    meter::Work,
     number::{Decimal, Rational, Rounding, float16, float32, float64, transcendental},
     raw_value::RawValue,
 };
@@ -53,7 +53,7 @@ fn pow(base: &Rational, power: &Rational, work: &mut Work<'_>) -> Result<Rationa
     }
     if !is_integer(power) {
         work.number(base.bits().saturating_add(power.bits()))?;
-        work.spend(prices::CURVE, 2)?;
+        work.spend(work.prices.curve, 2)?;
         if base.is_zero() && !power.is_negative() {
             return Ok(Rational::zero());
         }
@@ -162,9 +162,9 @@ fn call(
     }
     match function {
         Function::Ln | Function::Exp | Function::Sqrt | Function::Sin | Function::Cos => {
-            work.spend(prices::CURVE, 1)?
+            work.spend(work.prices.curve, 1)?
         }
-        Function::Log10 | Function::Atan2 => work.spend(prices::CURVE, 2)?,
+        Function::Log10 | Function::Atan2 => work.spend(work.prices.curve, 2)?,
         _ => {}
     }
     apply(function, &numbers).map(Some)

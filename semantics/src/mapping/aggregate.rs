@@ -7,12 +7,7 @@ use super::{
     tree::elements,
 };
 use crate::{
-    error::Error,
-    json::DocumentValue,
-    jsonpath::Path,
-    meter::{Work, prices},
-    number::Rational,
-    raw_value::RawValue,
+    error::Error, json::DocumentValue, jsonpath::Path, meter::Work, number::Rational, raw_value::RawValue,
     senml::Record,
 };
 
@@ -103,7 +98,7 @@ impl Aggregate {
         work: &mut Work<'_>,
     ) -> Result<Vec<(Option<&'v str>, &'v DocumentValue)>, Error> {
         let count = container.as_array().map(<[_]>::len).or(container.as_object().map(|members| members.len()));
-        work.spend(prices::SCAN_ENTRY, count.unwrap_or(1))?;
+        work.spend(work.prices.scan_entry, count.unwrap_or(1))?;
         let found = match container {
             DocumentValue::Array(_) | DocumentValue::Object(_) => elements(Some(container), self.format),
             DocumentValue::Invalid(flaw) => return Err((*flaw).into()),
@@ -126,7 +121,7 @@ fn simultaneous<'r>(
     current: &Record,
     work: &mut Work<'_>,
 ) -> Result<Option<Vec<&'r Record>>, Error> {
-    work.spend(prices::PARSE_BYTE, pack.len())?;
+    work.spend(work.prices.parse_byte, pack.len())?;
     let records: Vec<_> =
         pack.iter().filter(|record| record.time_ms == current.time_ms && selector.matches(record)).collect();
     let Some(first) = records.first().copied() else { return Ok(None) };

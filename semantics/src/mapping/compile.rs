@@ -12,20 +12,26 @@ use crate::{
     binary::{Layout, LayoutItem, compile_layout},
     error::Error,
     json::{self, DocumentValue},
-    limits::{CONSTANT_BITS_MAX, DOCUMENT_DEPTH_MAX, PROGRAM_BYTES_MAX, RULES_MAX},
+    limits::{CONSTANT_BITS_MAX, DOCUMENT_DEPTH_MAX},
     model::SemanticModel,
     protobuf::Schema,
     text::{LinePatterns, Pattern},
 };
+use pervade_rules::{MappingLimits, Rules};
 
 /// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
 /// The additional members of a document for binary payloads.
 const BINARY: [&str; 4] = ["layout", "endian", "bitOrder", "port"];
 
-pub(crate) fn compile(model: &SemanticModel, format: Format, program: &[u8]) -> Result<Mapping, Error> {
-    if program.len() > PROGRAM_BYTES_MAX {
-        return Err(Error::limit("bytes of a mapping", PROGRAM_BYTES_MAX));
+pub(crate) fn compile(
+    model: &SemanticModel,
+    format: Format,
+    program: &[u8],
+    protocol: &'static Rules,
+) -> Result<Mapping, Error> {
+    if program.len() > protocol.mapping.program_bytes_max {
+        return Err(Error::limit("bytes of a mapping", protocol.mapping.program_bytes_max));
     }
     let parsed = json::parse(program, DOCUMENT_DEPTH_MAX).map_err(|error| match error {
         Error::MalformedPayload { offset, reason } => Error::mapping(format!("byte {offset}"), reason),
@@ -34,7 +40,7 @@ pub(crate) fn compile(model: &SemanticModel, format: Format, program: &[u8]) -> 
     if let Some(at) = find_oversized_number(&parsed) {
         return Err(Error::mapping(at, "number has too many digits or too large an exponent"));
     }
-    document(model, format, &parsed, "", 0)
+    document(model, format, &parsed, "", 0, protocol)
 }
 
 /// Returns the JSON pointer of the first oversized number. A short literal such as `1e-4000` expands to thousands of
@@ -60,7 +66,13 @@ pub(super) fn document(
     document: &DocumentValue,
     at: &str,
     depth: usize,
+    protocol: &'static Rules,
 ) -> Result<Mapping, Error> {
+    if !protocol.formats.contains(&format.name()) {
+        let reason = format!("protocol version {} has no format {}", protocol.version, format.name());
+        return Err(Error::mapping(format!("{at}/format"), reason));
+    }
+    let limits = &protocol.mapping;
     let format_members: &[&str] = match format {
         Format::Binary => &BINARY,
         Format::AbiEvent => &["event"],
@@ -83,11 +95,12 @@ pub(super) fn document(
         _ => None,
     };
     let schema = if format == Format::Protobuf { Some(schema(members)?) } else { None };
-    let lines = LinePatterns { patterns: patterns(members)?, inline: Vec::new() };
+    let lines = LinePatterns { patterns: patterns(members, limits)?, inline: Vec::new() };
     let parameters =
         |signature: &Signature| signature.parameters.iter().map(|parameter| parameter.name.clone()).collect();
     let parameters = signature.as_ref().map(parameters).or_else(|| schema.as_ref().map(Schema::names));
     let mut context = CompileContext {
+        protocol,
         format,
         layout: layout.as_ref(),
         parameters,
@@ -101,8 +114,8 @@ pub(super) fn document(
     if list.is_empty() && !members.has("content") {
         return Err(members.invalid("observations", "must contain at least one rule"));
     }
-    if list.len() > RULES_MAX {
-        return Err(Error::limit("rules of a mapping", RULES_MAX));
+    if list.len() > limits.rules_max {
+        return Err(Error::limit("rules of a mapping", limits.rules_max));
     }
     let mut rules = Vec::with_capacity(list.len());
     for (position, value) in list.iter().enumerate() {
@@ -110,14 +123,14 @@ pub(super) fn document(
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
     let CompileContext { inline, lines, .. } = context;
-    Ok(Mapping { format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
+    Ok(Mapping { limits, format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
 }
 
 /// Compiles the line patterns of a text mapping.
-fn patterns(members: Members<'_>) -> Result<Vec<Pattern>, Error> {
+fn patterns(members: Members<'_>, limits: &MappingLimits) -> Result<Vec<Pattern>, Error> {
     let list = members.array("lines")?.unwrap_or_default();
-    if list.len() > RULES_MAX {
-        return Err(Error::limit("patterns of a mapping", RULES_MAX));
+    if list.len() > limits.rules_max {
+        return Err(Error::limit("patterns of a mapping", limits.rules_max));
     }
     let each = list.iter().enumerate().map(|(position, value)| {
         let invalid = |reason: String| members.invalid(&format!("lines/{position}"), reason);

@@ -15,14 +15,7 @@ use super::{
     setting::{SETTING, Setting},
 };
 use crate::{
-    base64,
-    error::Error,
-    json::DocumentValue,
-    jsonpath::Path,
-    limits::{CONTENT_DEPTH_MAX, PAYLOAD_BYTES_MAX},
-    meter::{Work, prices},
-    model::SemanticModel,
-    raw_value::RawValue,
+    base64, error::Error, json::DocumentValue, jsonpath::Path, meter::Work, model::SemanticModel, raw_value::RawValue,
 };
 use alloy_primitives::hex;
 
@@ -64,10 +57,9 @@ impl Content {
         depth: usize,
     ) -> Result<Option<Self>, Error> {
         let Some(value) = document.get("content") else { return Ok(None) };
-        if depth >= CONTENT_DEPTH_MAX {
-            return Err(
-                document.invalid("content", format!("content may be nested at most {CONTENT_DEPTH_MAX} levels deep"))
-            );
+        let depth_max = context.protocol.mapping.content_depth_max;
+        if depth >= depth_max {
+            return Err(document.invalid("content", format!("content may be nested at most {depth_max} levels deep")));
         }
         let at = document.at("content");
         let members = Members::new(value, &at, &[&CONTENT[..], &SETTING[..]].concat())?;
@@ -89,7 +81,8 @@ impl Content {
         let format = inner.get("format").and_then(DocumentValue::as_text).and_then(Format::from_name);
         let format =
             format.ok_or_else(|| members.invalid("mapping/format", "must name the format of the nested payload"))?;
-        let mapping = compile::document(model, format, inner, &members.at("mapping"), depth.saturating_add(1))?;
+        let mapping =
+            compile::document(model, format, inner, &members.at("mapping"), depth.saturating_add(1), context.protocol)?;
         let each = each(members, context)?;
         context.in_each = each.is_some();
         let mut selector_at =
@@ -122,15 +115,18 @@ impl Content {
             NestedPayload::Tree(DocumentValue::Array(list)) => list.len(),
             _ => 0,
         };
-        work.spend(if matches!(value, NestedPayload::Tree(_)) { prices::STEP } else { prices::PARSE_BYTE }, size)?;
+        work.spend(
+            if matches!(value, NestedPayload::Tree(_)) { work.prices.step } else { work.prices.parse_byte },
+            size,
+        )?;
         let mut bytes = self.decoded(value)?;
         if self.mapping.expects_port() {
             let port = port.ok_or(Error::NoValue)?;
             let number = port.number().and_then(|number| u8::try_from(number.floor()).ok());
             bytes.insert(0, number.ok_or_else(|| Error::InvalidValue { needed: "a port", found: port.describe() })?);
         }
-        if bytes.len() > PAYLOAD_BYTES_MAX {
-            return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+        if bytes.len() > work.limits.payload_bytes_max {
+            return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
         }
         Ok(bytes)
     }

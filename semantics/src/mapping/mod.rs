@@ -41,7 +41,7 @@ use crate::{
     abi::Signature,
     binary::{Field, Layout},
     error::Error,
-    meter::{Meter, prices},
+    meter::Meter,
     model::SemanticModel,
     protobuf::Schema,
     text::LinePatterns,
@@ -49,6 +49,7 @@ use crate::{
 use alloy_primitives::B256;
 use content::Content;
 use event_time::{Clock, TimePolicy};
+use pervade_rules::{MappingLimits, Rules, WorkPrices};
 use rule::Rule;
 
 /// The format of a payload.
@@ -86,7 +87,7 @@ pub enum Format {
 
 impl Format {
     /// Returns the cost of parsing one payload byte, in work units.
-    pub(crate) const fn byte_price(self) -> u64 {
+    pub(crate) const fn byte_price(self, prices: &WorkPrices) -> u64 {
         match self {
             Self::Cbor
             | Self::SenmlCbor
@@ -95,9 +96,9 @@ impl Format {
             | Self::MessagePack
             | Self::Xml
             | Self::MBus
-            | Self::Epcis => prices::PARSE_CBOR_BYTE,
-            Self::Json | Self::SenmlJson => prices::PARSE_BYTE,
-            Self::Binary | Self::AbiEvent | Self::AbiCall | Self::Text => prices::SCAN_BYTE,
+            | Self::Epcis => prices.parse_cbor_byte,
+            Self::Json | Self::SenmlJson => prices.parse_byte,
+            Self::Binary | Self::AbiEvent | Self::AbiCall | Self::Text => prices.scan_byte,
         }
     }
 
@@ -153,6 +154,8 @@ impl Format {
 /// A compiled mapping.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mapping {
+    /// The limits of the protocol version that defined the mapping.
+    limits: &'static MappingLimits,
     format: Format,
     model: SemanticModel,
     rules: Vec<Rule>,
@@ -177,7 +180,25 @@ impl Mapping {
     /// Returns [`Error::InvalidMapping`] with the location and a description of the first problem, or an error if a
     /// limit is exceeded.
     pub fn compile(model: &SemanticModel, format: Format, program: &[u8]) -> Result<Self, Error> {
-        compile::compile(model, format, program)
+        Self::compile_with(model, format, program, Rules::LATEST)
+    }
+
+    /// Compiles a mapping as a particular protocol version does. The mapping keeps the limits of that version.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::compile`].
+    pub fn compile_with(
+        model: &SemanticModel,
+        format: Format,
+        program: &[u8],
+        rules: &'static Rules,
+    ) -> Result<Self, Error> {
+        compile::compile(model, format, program, rules)
+    }
+
+    /// Returns the limits of the protocol version that defined the mapping.
+    pub fn limits(&self) -> &'static MappingLimits {
+        self.limits
     }
 
     /// Returns the format of the payloads that the mapping decodes.

@@ -10,7 +10,7 @@ use crate::{
     error::Error,
     expression::Expression,
     json::DocumentValue,
-    meter::{Work, prices},
+    meter::Work,
     number::{Decimal, Rational},
     raw_value::{RawValue, with_point},
     text::{Pattern, charge_match},
@@ -216,7 +216,7 @@ impl Operand {
     /// Applies the operand's transformations to a value from its source.
     pub(super) fn transform(&self, raw: Option<RawValue>, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
         if let Some(raw) = &raw {
-            work.spend(prices::SCAN_BYTE, raw.size())?;
+            work.spend(work.prices.scan_byte, raw.size())?;
         }
         let raw = match (&self.part, raw) {
             (Some(pattern), Some(raw)) => {
@@ -229,7 +229,7 @@ impl Operand {
         };
         let raw = match (self.point, raw) {
             (Some(point), Some(RawValue::Text(text))) => {
-                work.spend(prices::SCAN_BYTE, text.len())?;
+                work.spend(work.prices.scan_byte, text.len())?;
                 Some(RawValue::Text(with_point(&text, point)))
             }
             (_, raw) => raw,
@@ -242,7 +242,7 @@ impl Operand {
         let raw_value = match &self.names {
             None => raw,
             Some(names) => {
-                work.spend(prices::STEP, names.codes.len())?;
+                work.spend(work.prices.step, names.codes.len())?;
                 match names.mapped(&raw)? {
                     Some(raw_value) => raw_value,
                     None => return Ok(None),

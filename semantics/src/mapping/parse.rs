@@ -6,7 +6,7 @@ use crate::{
     json::{self, DocumentValue},
     limits::DEPTH_MAX,
     mbus, message_pack,
-    meter::{Work, prices},
+    meter::Work,
     recovery::Recovery,
     senml::{self, Record},
     xml,
@@ -24,7 +24,7 @@ pub(super) fn tree(
         Format::MessagePack => message_pack::parse(payload, DEPTH_MAX, recovery),
         Format::Xml => Ok(xml::parse(payload, DEPTH_MAX)?.into_document()),
         _ => json::parse(payload, DEPTH_MAX).or_else(|_| {
-            work.spend(prices::PARSE_CBOR_BYTE, payload.len())?;
+            work.spend(work.prices.parse_cbor_byte, payload.len())?;
             json::parse_tolerant(payload, DEPTH_MAX, recovery)
         }),
     }

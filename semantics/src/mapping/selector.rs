@@ -5,13 +5,13 @@ use crate::{
     error::Error,
     json::{DocumentValue, quoted},
     jsonpath::Path,
-    limits::RULES_MAX,
     mapping::Format,
-    meter::{Work, prices},
+    meter::Work,
     raw_value::RawValue,
     senml::{Measurement, Record},
     text::{Line, LinePatterns, Pattern},
 };
+use pervade_rules::Rules;
 use std::fmt;
 
 /// The location of a value in a payload.
@@ -80,6 +80,8 @@ impl RecordSelector {
 
 /// The state that is needed to compile the rules of one document.
 pub(crate) struct CompileContext<'a> {
+    /// The rules of the protocol version that defines the mapping.
+    pub(crate) protocol: &'static Rules,
     pub(crate) format: Format,
     pub(crate) layout: Option<&'a Layout>,
     /// The valid top-level names: ABI parameters or Protocol Buffers fields. It is `None` for formats without a schema.
@@ -176,8 +178,8 @@ impl CompileContext<'_> {
         if let Some((name, _)) = self.lines.inline.iter().find(|(_, known)| *known == pattern) {
             return Ok(Selector::Field(name.clone()));
         }
-        if self.lines.inline.len() >= RULES_MAX {
-            return Err(Error::limit("patterns in rules", RULES_MAX));
+        if self.lines.inline.len() >= self.protocol.mapping.rules_max {
+            return Err(Error::limit("patterns in rules", self.protocol.mapping.rules_max));
         }
         let name = format!("@{text}");
         self.lines.inline.push((name.clone(), pattern));
@@ -187,8 +189,8 @@ impl CompileContext<'_> {
     fn inline_field(&mut self, value: &DocumentValue, at: &str) -> Result<Selector, Error> {
         let layout = self.layout.ok_or_else(|| Error::mapping(at, "an inline field requires a binary layout"))?;
         let mut field = compile_field(value, at, layout)?;
-        if self.inline.len() >= RULES_MAX {
-            return Err(Error::limit("fields in rules", RULES_MAX));
+        if self.inline.len() >= self.protocol.mapping.rules_max {
+            return Err(Error::limit("fields in rules", self.protocol.mapping.rules_max));
         }
         let name = format!("@{}", self.inline.len());
         // The rule's `required` flag decides whether a missing value is an error.
@@ -282,7 +284,7 @@ impl<'a> Scope<'a> {
                     visited = visited.saturating_add(1);
                     line.get(name)
                 });
-                work.spend(prices::PARSE_BYTE, visited)?;
+                work.spend(work.prices.parse_byte, visited)?;
                 Ok(found.map(|text| RawValue::Text(text.clone())))
             }
             (Self::Binary(scopes), Selector::Field(name)) => Ok(scopes.get(name)?.cloned()),
@@ -297,7 +299,7 @@ impl<'a> Scope<'a> {
                 // Prefer a record with the same time, and then the one with the most similar name. This pairs a
                 // latitude with its own longitude, and a value with the unit of its own instance.
                 let mut nearest: Option<((bool, usize), &Record)> = None;
-                work.spend(prices::SCAN_ENTRY, pack.len())?;
+                work.spend(work.prices.scan_entry, pack.len())?;
                 let mut visited = 0usize;
                 for record in pack.iter().filter(|record| selector.matches(record)) {
                     visited = visited.saturating_add(record.name.len());
@@ -306,7 +308,7 @@ impl<'a> Scope<'a> {
                         nearest = Some((rank, record));
                     }
                 }
-                work.spend(prices::SCAN_BYTE, visited)?;
+                work.spend(work.prices.scan_byte, visited)?;
                 Ok(nearest.and_then(|(_, record)| record_value(record)))
             }
             _ => Ok(None),
@@ -318,7 +320,7 @@ impl<'a> Scope<'a> {
         let Self::Tree { root, current, .. } = self else { return Ok(None) };
         let mut visited = 0;
         let found = path.search(root, current, &mut visited);
-        work.spend(prices::STEP, visited)?;
+        work.spend(work.prices.step, visited)?;
         Ok(found)
     }
 }

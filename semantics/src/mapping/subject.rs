@@ -8,8 +8,7 @@ use crate::{
     error::Error,
     identifier::{self, Gs1Key},
     json::DocumentValue,
-    limits::OBSERVATIONS_MAX,
-    meter::{Work, prices},
+    meter::Work,
     model::to_i256,
     number::Rounding,
     raw_value::RawValue,
@@ -96,7 +95,7 @@ impl Subject {
                 Error::InvalidValue { needed: "a subject", found: format!("nothing{location}") }
             })?;
             if let RawValue::Text(text) = &raw_value {
-                work.spend(prices::PARSE_BYTE, text.len())?;
+                work.spend(work.prices.parse_byte, text.len())?;
             }
             Ok::<_, Error>(raw_value)
         };
@@ -107,12 +106,12 @@ impl Subject {
                 if let OperandSource::Select(Selector::Tree(path)) = &operand.source
                     && let Some(DocumentValue::Array(list)) = scope.tree(path, work)?
                 {
-                    let mut found = Vec::with_capacity(list.len().min(OBSERVATIONS_MAX));
+                    let mut found = Vec::with_capacity(list.len().min(work.limits.observations_max));
                     for value in list {
                         work.step()?;
                         let Some(raw_value) = RawValue::from_value(value)? else { continue };
                         work.spend(
-                            prices::PARSE_BYTE,
+                            work.prices.parse_byte,
                             if let RawValue::Text(text) = &raw_value { text.len() } else { 0 },
                         )?;
                         found.push(to_subject(&raw_value)?);
@@ -124,7 +123,7 @@ impl Subject {
             Self::Part(operand) => {
                 let Some(name) = operand.evaluate(scope, work)? else { return Ok(defaults.to_vec()) };
                 let name = name.text()?;
-                work.spend(prices::PARSE_BYTE, name.len().saturating_add(32).saturating_mul(defaults.len()))?;
+                work.spend(work.prices.parse_byte, name.len().saturating_add(32).saturating_mul(defaults.len()))?;
                 Ok(defaults.iter().map(|whole| keccak256([whole.as_slice(), name.as_bytes()].concat())).collect())
             }
             Self::Eui(operand) => {

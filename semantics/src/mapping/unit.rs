@@ -9,7 +9,7 @@ use crate::{
     error::Error,
     json::{DocumentValue, quoted},
     mapping::Format,
-    meter::{Work, prices},
+    meter::Work,
     model::ValueKind,
     number::{Rational, Rounding},
     raw_value::RawValue,
@@ -162,12 +162,12 @@ fn convert_dynamic(number: &Rational, from: &str, to: &str, work: &mut Work<'_>)
     if from == to {
         return Ok(number.clone());
     }
-    work.spend(prices::UNIT_BYTE, from.len().saturating_add(to.len()))?;
+    work.spend(work.prices.unit_byte, from.len().saturating_add(to.len()))?;
     let to = Unit::parse(to)?;
     let between = |from: &str| Unit::parse(from).and_then(|from| Conversion::new(&from, &to));
     let conversion = match (between(from), from_common_spelling(from)) {
         (Err(error), Some(unit)) => {
-            work.spend(prices::UNIT_BYTE, unit.len())?;
+            work.spend(work.prices.unit_byte, unit.len())?;
             between(&unit).map_err(|_| error)
         }
         (conversion, _) => conversion,

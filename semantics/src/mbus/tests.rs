@@ -1,6 +1,7 @@
 use super::*;
-use crate::{WorkCounter, limits::PAYLOAD_BYTES_MAX};
+use crate::WorkCounter;
 use alloy_primitives::hex;
+use pervade_rules::Rules;
 
 fn read(digits: &str) -> Result<Vec<String>, Error> {
     let bytes = hex::decode(digits.replace([' ', '\n'], "")).unwrap();
@@ -92,7 +93,7 @@ fn rejects_truncated_telegrams() {
     // At most ten extension bytes are allowed.
     let extended = |count: usize| format!("04{}{:02x} 01000000", "ff".repeat(count), 0x3b);
     assert!(read(&extended(9)).is_ok() && read(&extended(11)).is_err());
-    let long = vec![0x2f; PAYLOAD_BYTES_MAX];
+    let long = vec![0x2f; Rules::LATEST.mapping.payload_bytes_max];
     assert!(matches!(
         parse(&long, 0, &mut Recovery::default(), &mut Work::new(&mut WorkCounter::default())),
         Err(Error::LimitExceeded { .. })

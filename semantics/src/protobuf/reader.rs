@@ -4,7 +4,7 @@ use crate::{
     error::Error,
     json::DocumentValue,
     limits::DEPTH_MAX,
-    meter::{Work, prices},
+    meter::Work,
     number::{Decimal, float32, float64},
     recovery::Flaw,
     text::lossless,
@@ -45,8 +45,8 @@ impl ProtobufReader<'_> {
         work.step()?;
         let schema = self.schema;
         let message = schema.messages.get(message).ok_or(Error::NoValue)?;
-        work.spend(prices::MESSAGE, 1)?;
-        work.spend(prices::SCAN_ENTRY, message.fields.len())?;
+        work.spend(work.prices.message, 1)?;
+        work.spend(work.prices.scan_entry, message.fields.len())?;
         let mut members = BTreeMap::new();
         while self.at < self.end {
             let (number, wire_type) = self.tag()?;

@@ -3,7 +3,7 @@ use crate::{
     base64,
     error::Error,
     json::DocumentValue,
-    meter::{self, Meter, prices},
+    meter::{self, Meter},
     number::{Decimal, Rational, Rounding},
     recovery::{Recovery, lost_rest},
 };
@@ -180,7 +180,7 @@ fn resolve_record(
     now_ms: u64,
     meter: &mut dyn Meter,
 ) -> Result<Option<Record>, RecordError> {
-    meter.spend(prices::STEP)?;
+    meter.spend(meter.rules().work.step)?;
     let mut known = BTreeMap::new();
     let mut other = BTreeMap::new();
     for (name, value) in fields {
@@ -218,7 +218,7 @@ fn resolve_record(
         };
     }
     // Each record copies the whole base name.
-    meter.spend(prices::SCAN_BYTE.saturating_mul(u64::try_from(base.name.len()).unwrap_or(u64::MAX)))?;
+    meter.spend(meter.rules().work.scan_byte.saturating_mul(u64::try_from(base.name.len()).unwrap_or(u64::MAX)))?;
     let name = format!("{}{}", base.name, text(&known, "n")?.unwrap_or_default());
     if !base.is_tolerant || name.is_empty() {
         check_name(&name)?;

@@ -14,7 +14,7 @@ use crate::{
     error::Error,
     json::DocumentValue,
     mapping::Timestamp,
-    meter::{Work, prices},
+    meter::Work,
     number::Decimal,
     protobuf::{self, Schema},
     senml::{Measurement, Record},
@@ -87,7 +87,7 @@ fn collect(
 ) -> Result<(), Error> {
     for metric in parent.get("metrics").and_then(DocumentValue::as_array).unwrap_or_default() {
         work.number(64)?;
-        work.spend(prices::PARSE_BYTE, prefix.len())?;
+        work.spend(work.prices.parse_byte, prefix.len())?;
         let mut fields = metric.as_object().into_iter().flat_map(BTreeMap::values);
         let is_flawed = fields.any(|field| matches!(field, DocumentValue::Invalid(_)));
         if is_flawed || metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
@@ -142,8 +142,8 @@ fn push_expanded(
     };
     metric_record.value = None;
     for (index, value) in (0u64..).zip(elements).filter(|(_, value)| value.is_some()) {
-        work.spend(prices::MESSAGE, metric_record.other.len().saturating_add(1))?;
-        work.spend(prices::PARSE_BYTE, metric_record.name.len().saturating_add(size))?;
+        work.spend(work.prices.message, metric_record.other.len().saturating_add(1))?;
+        work.spend(work.prices.parse_byte, metric_record.name.len().saturating_add(size))?;
         let mut element = Record { value, ..metric_record.clone() };
         element.other.insert(INDEX.to_owned(), DocumentValue::Number(Decimal::from(index)));
         records.push(element);
@@ -185,7 +185,7 @@ fn rows(
         for ((element, column), kind) in elements.iter().zip(columns).zip(types) {
             work.number(64)?;
             let column = column.as_text().unwrap_or_default();
-            work.spend(prices::PARSE_BYTE, name.len().saturating_add(column.len()))?;
+            work.spend(work.prices.parse_byte, name.len().saturating_add(column.len()))?;
             let kind = kind.as_number().and_then(|kind| u64::try_from(kind.number()).ok()).unwrap_or(0);
             let name = format!("{name}/{column}");
             records.extend(record(value(element, kind), None, name, time));

@@ -6,10 +6,7 @@ mod pattern;
 
 pub(crate) use pattern::{Pattern, number_end};
 
-use crate::{
-    error::Error,
-    meter::{Work, prices},
-};
+use crate::{error::Error, meter::Work};
 use std::{borrow::Cow, collections::BTreeMap};
 
 /// The patterns of a text mapping.
@@ -58,7 +55,7 @@ impl LinePatterns {
 /// Charges for matching `text` against one pattern.
 pub(crate) fn charge_match(text: &str, work: &mut Work<'_>) -> Result<(), Error> {
     work.step()?;
-    work.spend(prices::SCAN_BYTE, text.len())
+    work.spend(work.prices.scan_byte, text.len())
 }
 
 /// Decodes a document as UTF-16 if it has that byte order mark, and otherwise like [`lossless`]. The mark is removed.

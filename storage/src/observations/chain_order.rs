@@ -26,6 +26,15 @@ pub(super) fn scan(
     from: Option<Position>,
     visitor: &mut Visitor<'_>,
 ) -> Result<Option<Position>, StorageError> {
+    scan_blocks(search, from, |search, at| scan_block(search, at, visitor))
+}
+
+/// Calls `read` for each block from `from` on that can match, until it returns a position at which to resume.
+pub(super) fn scan_blocks(
+    search: &mut Search<'_>,
+    from: Option<Position>,
+    mut read: impl FnMut(&mut Search<'_>, Position) -> Result<Option<Position>, StorageError>,
+) -> Result<Option<Position>, StorageError> {
     let Some(times_ms) = search.times_ms() else { return Ok(None) };
     let direction = search.direction;
     let start = block_start(direction.start(&search.blocks), direction);
@@ -44,7 +53,7 @@ pub(super) fn scan(
             None => break,
         };
         if block == at.block {
-            if let Some(stopped) = scan_block(search, at, visitor)? {
+            if let Some(stopped) = read(search, at)? {
                 return Ok(Some(stopped));
             }
             let Some(next) = direction.after(block) else { break };

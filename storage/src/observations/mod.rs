@@ -21,12 +21,14 @@ mod aggregate;
 mod chain_order;
 mod dictionary;
 mod entries;
+mod numbered;
 mod query;
 mod search;
 mod time_order;
 mod write;
 
 pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, ObservationAggregate};
+pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,
     ObservationQuery, RetainedHistory, SearchedBlocks,
@@ -45,7 +47,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use parking_lot::Mutex;
-use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
+use pervade_chainspec::Rules;
 use std::{
     ops::Range,
     sync::atomic::{AtomicU64, Ordering},
@@ -55,7 +57,7 @@ use write::IndexWriter;
 
 /// The lead that is assumed for blocks that this node has never indexed. A message may be ahead of its block, and by
 /// default a timestamp in its payload may be ahead of the message by the same amount.
-const LEAD_MS_MIN: u64 = OBSERVED_AHEAD_MS_MAX.saturating_mul(2);
+const LEAD_MS_MIN: u64 = Rules::LATEST.limits.observed_ahead_ms_max.saturating_mul(2);
 
 /// The mechanism that produced an observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

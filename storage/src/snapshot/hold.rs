@@ -27,6 +27,13 @@ impl Storage {
     pub fn hold_blocks(&self, first: Option<u64>) {
         self.store().held_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
     }
+
+    /// Delays the pruning of the blocks from `first` onward until the next call, but by at most `blocks_max` blocks.
+    /// Sinks have not delivered these blocks yet.
+    pub fn hold_undelivered_blocks(&self, first: Option<u64>, blocks_max: u64) {
+        self.store().undelivered_blocks_max.store(blocks_max, Ordering::SeqCst);
+        self.store().undelivered_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
+    }
 }
 
 impl Drop for HeldState {

@@ -67,21 +67,21 @@ fn root_reads(chain: &Chain, accounts: u64, nonce: u64) -> u64 {
 }
 
 #[test]
-fn warm_cache_reads_only_the_changed_accounts() {
+fn warm_caches_avoid_all_reads() {
     let mut chain = chain_of(5_000, NODE_CACHE_BYTES_DEFAULT);
-    assert_eq!(root_reads(&chain, 5_000, 1), TOUCHED, "branches must be cached by earlier blocks, and leaves rebuilt");
+    assert_eq!(root_reads(&chain, 5_000, 1), 0, "branches must be cached by earlier blocks, and leaves rebuilt");
 
     chain.open();
     let first = root_reads(&chain, 5_000, 1);
     assert!(first > 2 * TOUCHED, "the cache must be cold after opening: {first} reads");
-    assert_eq!(root_reads(&chain, 5_000, 2), TOUCHED, "nodes that were read must be cached");
+    assert_eq!(root_reads(&chain, 5_000, 2), 0, "accounts and nodes that were read must be cached");
 
     chain.storage().commit(block(chain.storage(), &changes(0..5_000, 1), Vec::new())).unwrap();
     chain.storage().sync().unwrap();
-    assert_eq!(root_reads(&chain, 5_000, 3), TOUCHED, "a block must replace the cached nodes");
+    assert_eq!(root_reads(&chain, 5_000, 3), 0, "a block must replace the cached accounts and nodes");
     chain.storage().unwind(1).unwrap();
     assert!(root_reads(&chain, 5_000, 4) > 2 * TOUCHED, "the nodes of an unwound block must miss");
-    assert_eq!(root_reads(&chain, 5_000, 5), TOUCHED);
+    assert_eq!(root_reads(&chain, 5_000, 5), TOUCHED, "accounts are cached again only after the next block");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn disabled_cache_gives_the_same_root_with_more_reads() {
     let touched = changes((0..TOUCHED).map(|index| index * (accounts / TOUCHED)), 1);
     let roots = [&with, &without].map(|chain| chain.storage().latest_view().update(&touched).unwrap().state_root);
     assert_eq!(roots[0], roots[1]);
-    assert!(root_reads(&without, accounts, 1) > 2 * TOUCHED);
+    assert!(root_reads(&without, accounts, 1) > TOUCHED, "only the accounts are cached");
     assert_eq!(root_reads(&without, accounts, 1), root_reads(&without, accounts, 1));
 }
 
@@ -104,7 +104,7 @@ fn historical_view_does_not_evict_current_nodes() {
     for index in 0..TOUCHED {
         past.proof(&Address::left_padding_from(&(index * 100).to_be_bytes()), &[]).unwrap();
     }
-    assert_eq!(root_reads(&chain, 5_000, 2), TOUCHED);
+    assert_eq!(root_reads(&chain, 5_000, 2), 0);
 }
 
 #[test]

@@ -69,6 +69,21 @@ fn all(storage: &Storage) -> Vec<(u64, ObservationRecord)> {
     page.found.into_iter().map(|found| (found.block, found.record)).collect()
 }
 
+#[test]
+fn numbers_within_a_log_do_not_depend_on_the_filter_or_the_page() {
+    let chain = chain(HistoryMode::Archive, 4);
+    let page = |filter, limit| {
+        let page = chain.storage().numbered_observations(&filter, limit).unwrap();
+        (page.found.iter().map(|found| (found.block, found.index)).collect::<Vec<_>>(), page.last_block)
+    };
+    let third_subject = ObservationFilter { subjects: vec![B256::repeat_byte(3)], ..ObservationFilter::default() };
+    assert_eq!(page(third_subject, 9), (vec![(3, 3), (4, 3)], 4));
+    let even = ObservationFilter { properties: vec![B256::ZERO], from_block: Some(3), ..ObservationFilter::default() };
+    assert_eq!(page(even, 9), (vec![(3, 2), (4, 2), (4, 4)], 4));
+    assert_eq!(page(ObservationFilter::default(), 3), (vec![(1, 1), (2, 1), (2, 2)], 2));
+    assert_eq!(page(ObservationFilter::default(), 4).1, 3, "a page ends with a whole block");
+}
+
 /// Dumps some columns.
 fn dump(dir: &Path, columns: &[&str]) -> Vec<(String, Vec<u8>, Vec<u8>)> {
     let path = dir.join("db");

@@ -85,6 +85,25 @@ fn pinned_blocks_are_pruned_only_after_release() {
     assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }
 
+#[test]
+fn undelivered_blocks_are_held_up_to_the_limit() {
+    let chain = Chain::with_options(StorageOptions { blocks_kept: Some(KEPT), ..options() });
+    let storage = chain.storage();
+    storage.hold_undelivered_blocks(Some(7), 1_000);
+    for _ in 0..ANCESTORS + 40 {
+        storage.commit(with_log(storage)).unwrap();
+    }
+    storage.sync().unwrap();
+    assert_eq!(storage.first_block(), 7);
+    let held = storage.first_state() - ANCESTORS - 7;
+    for (blocks_max, first) in [(held, 7), (held - 1, 8)] {
+        storage.hold_undelivered_blocks(Some(7), blocks_max);
+        assert_eq!(storage.prune_blocks(KEPT).unwrap(), first);
+    }
+    storage.hold_undelivered_blocks(None, 1_000);
+    assert_eq!(storage.prune_blocks(KEPT).unwrap(), 7 + held);
+}
+
 /// Commits blocks without syncing, as an import does.
 fn import(storage: &Storage, blocks: u64) {
     for _ in 0..blocks {

@@ -148,7 +148,8 @@ for (const { name, description } of things) {
   await check('registers with its own description', async () => {
     const file = join(directory, 'description.json');
     writeFileSync(file, JSON.stringify(description));
-    const added = await pervade('thing', 'add', description.id, '--description', file);
+    // Some of these things describe subscriptions that they do not support.
+    const added = await pervade('thing', 'add', description.id, '--description', file, '--no-check');
     [, thing] = added.match(/^thing +(0x\w+)/m);
     await pervade('thing', 'grant', thing, remote.target, '--operations', 'read,write,invoke');
   });

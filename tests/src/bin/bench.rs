@@ -1,4 +1,4 @@
-//! The benchmark runner. See the `load`, `components`, `cluster`, `gas`, `explorer` and `fleet_cost` modules of
+//! The benchmark runner. See the `speed`, `load`, `components`, `cluster`, `gas`, `explorer` and `fleet_cost` modules of
 //! `pervade_tests`.
 use clap::{Parser, Subcommand};
 use pervade_tests::{
@@ -8,6 +8,7 @@ use pervade_tests::{
     fleet_cost::{self, FleetCostOptions, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
     load::{CompareOptions, compare},
+    speed::{self, ScalingOptions, SpeedOptions},
 };
 
 /// The same allocator as in the node.
@@ -23,6 +24,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Measure reads, transfers, memory and latency next to anvil and an older version, and check the targets
+    Speed(SpeedOptions),
+    /// Measure the cost and the latency of a block with many validators and with distant ones
+    Scaling(ScalingOptions),
     /// Run the same load against Pervade and anvil in turn, and print medians and ratios
     Compare(CompareOptions),
     /// Measure sender recovery, execution, state root and commit separately
@@ -33,7 +38,7 @@ enum Command {
     Cluster(ThroughputOptions),
     /// Measure the time and disk space per unit of gas of each precompile function, relative to SLOAD and SSTORE loops
     Gas(GasOptions),
-    /// Load a network with 10,000 things and 1,000,000 readings, then run a command against its explorer
+    /// Load a network with 100,000 things and 1,200,000 readings, then run a command against its explorer
     Explorer(ExplorerOptions),
     /// Measure the cost of a fleet's message on four validators, next to an older version and PostgreSQL
     Fleet(FleetCostOptions),
@@ -43,6 +48,8 @@ enum Command {
 
 fn main() -> eyre::Result<()> {
     match Arguments::parse().command {
+        Command::Speed(options) => speed::measure(&options),
+        Command::Scaling(options) => speed::scaling(&options),
         Command::Compare(options) => Ok(compare(&options)?),
         Command::Components(options) => measure(&options),
         Command::Scheduled(options) => measure_scheduled(&options),

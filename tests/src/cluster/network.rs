@@ -245,7 +245,7 @@ impl LocalCluster {
     ) -> eyre::Result<()> {
         let mut starting = JoinSet::new();
         for &index in indices {
-            self.arguments[index] = arguments.iter().map(|argument| (*argument).to_owned()).collect();
+            self.set_arguments(index, arguments);
             let options = self.all_options(index);
             let ports = ports_of_first.filter(|_| index == 0);
             starting.spawn(async move {
@@ -263,6 +263,11 @@ impl LocalCluster {
             self.nodes[index] = Some(node);
         }
         Ok(())
+    }
+
+    /// Replaces the extra arguments for [`Self::restart_in_place`].
+    pub fn set_arguments(&mut self, index: usize, arguments: &[&str]) {
+        self.arguments[index] = arguments.iter().map(|argument| (*argument).to_owned()).collect();
     }
 
     /// Restarts a validator with its previous arguments and ports, so that existing clients can reconnect.
@@ -386,6 +391,7 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 10_000,
         public_accounts: true,
+        member_accounts: false,
         members: Vec::new(),
         // The attackers in these tests need no admission.
         closed: false,

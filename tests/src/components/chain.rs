@@ -3,7 +3,7 @@ use alloy_consensus::{BlockBody, Header, SignableTransaction, TxEip1559, crypto:
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use eyre::Context;
-use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, ValidatorConfig};
+use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig};
 use pervade_evm_ext::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateUpdate, Storage, StorageOptions, Transaction};
 use std::{path::Path, sync::Arc, time::Duration};
@@ -144,7 +144,12 @@ impl BenchChain {
         transactions: Vec<(Transaction, Address)>,
     ) -> eyre::Result<Proposal> {
         let head = self.storage.head();
-        let attributes = ProposalAttributes { timestamp, proposer: Address::ZERO, time_max: Duration::from_secs(600) };
+        let attributes = ProposalAttributes {
+            timestamp,
+            proposer: Address::ZERO,
+            supported_version: ProtocolVersion::V1,
+            time_max: Duration::from_secs(600),
+        };
         let mut source = TransactionList(transactions.into_iter());
         let view = self.storage.latest_view();
         Ok(propose_block(&self.spec, head.header(), head.hash, &view, &attributes, &mut source)?)

@@ -7,7 +7,7 @@ use super::{ComponentOptions, Stage, chain::BenchChain};
 use crate::load::table;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, keccak256};
 use indicatif::{ProgressBar, ProgressStyle};
-use pervade_storage::{AccountChange, AccountState, StateChanges};
+use pervade_storage::{AccountChange, AccountState, StateChanges, StateReader};
 use std::{fs::File, io::Write, path::Path};
 
 /// The number of accounts added per block while the state is filled.
@@ -27,6 +27,8 @@ struct StateMeasurement {
     /// The number of database reads made while computing the roots.
     reads: u64,
     commit: Stage,
+    /// The reads of random accounts, as `eth_getBalance` makes them.
+    balances: Stage,
 }
 
 /// Fills each state, runs the measurements and returns them as a table.
@@ -97,7 +99,14 @@ fn measure_blocks(
         }
         Ok(chain.storage.sync()?)
     })?;
-    Ok(StateMeasurement { accounts: random.accounts, keys, root, reads, commit })
+    let addresses: Vec<_> = (0..blocks).flat_map(|_| random.block(keys).accounts.into_keys()).collect();
+    let (balances, ()) = Stage::run("balance", "read", addresses.len(), || {
+        for address in &addresses {
+            std::hint::black_box(chain.storage.latest_view().account(address)?);
+        }
+        Ok(())
+    })?;
+    Ok(StateMeasurement { accounts: random.accounts, keys, root, reads, commit, balances })
 }
 
 /// A deterministic generator of blocks that change random accounts.
@@ -153,6 +162,7 @@ fn print(rows: &[StateMeasurement]) -> String {
             format!("{:.2}", per_key(&row.commit) * 1e6),
             format!("{:.2}", ratio(|row| &row.commit)),
             format!("{:.0}", row.commit.peak_mib),
+            format!("{:.2}", row.balances.cpu_s_per_unit() * 1e6),
         ]
     };
     let head = [
@@ -168,6 +178,7 @@ fn print(rows: &[StateMeasurement]) -> String {
         "CPU us/key",
         "ratio",
         "peak MiB",
+        "balance CPU us",
     ];
     table(&head, &rows.iter().map(cells).collect::<Vec<_>>())
 }

@@ -146,7 +146,7 @@ impl Devices {
 }
 
 /// Returns whether an AMQP device gives its messages unique IDs. One counter and one door do.
-pub(super) fn has_message_ids(device: usize) -> bool {
+fn has_message_ids(device: usize) -> bool {
     matches!(device % 6, 0 | 2)
 }
 

@@ -83,8 +83,8 @@ pub struct DeliveryReport {
 impl DeliveryReport {
     /// The header of a Markdown table whose rows are reports.
     pub const HEADER: &str = "| scenario | messages | faults | lost | unmarked duplicates | devices out of order | \
-        marked | of them duplicates | marked without a fault | marked late | messages without a fault | peak fee | seconds |\n\
-        |---|---|---|---|---|---|---|---|---|---|---|---|---|";
+        marked | of them duplicates | marked without a fault | messages without a fault | peak fee | seconds |\n\
+        |---|---|---|---|---|---|---|---|---|---|---|---|";
 
     /// Returns whether the scenario passed.
     pub fn is_ok(&self) -> bool {
@@ -96,23 +96,10 @@ impl fmt::Display for DeliveryReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { scenario, faults, verdict, stall, fee_peak, elapsed } = self;
         let Verdict {
-            published,
-            lost,
-            duplicated,
-            disordered,
-            marked,
-            marked_duplicates,
-            marked_wrongly,
-            marked_late,
-            calm,
-            ..
+            published, lost, duplicated, disordered, marked, marked_duplicates, marked_wrongly, calm, ..
         } = verdict;
         write!(f, "| {scenario} | {published} | {faults} | {lost} | {duplicated} | {disordered} | {marked} | ")?;
-        write!(
-            f,
-            "{marked_duplicates} | {marked_wrongly} | {marked_late} | {calm} | {fee_peak}x | {} |",
-            elapsed.as_secs()
-        )?;
+        write!(f, "{marked_duplicates} | {marked_wrongly} | {calm} | {fee_peak}x | {} |", elapsed.as_secs())?;
         stall
             .iter()
             .chain(verdict.violations.iter().take(VIOLATIONS_SHOWN_MAX))
@@ -172,7 +159,7 @@ async fn run(dir: &Path, scenario: Scenario, workload: Workload) -> eyre::Result
     let (published, faults) = tokio::try_join!(devices.publish(workload, &mut random), faults::inject(&testbed, plan))?;
     let stall = drain(&testbed, &reader, &published).await?;
     let (recorded, fee_peak) = reader.finish(&testbed).await?;
-    let verdict = checker::check(&published, &recorded, &faults, &scenario.late_marks());
+    let verdict = checker::check(&published, &recorded, &faults);
     if !verdict.violations.is_empty() || stall.is_some() {
         std::fs::write(dir.join("history.txt"), checker::describe_history(&published, &recorded, &faults))?;
     }
@@ -184,21 +171,11 @@ async fn run(dir: &Path, scenario: Scenario, workload: Workload) -> eyre::Result
 async fn drain(testbed: &Testbed, reader: &LogReader, published: &[Vec<Published>]) -> eyre::Result<Option<String>> {
     let (mut count, mut progressed_at) = (0, Instant::now());
     let messages: usize = published.iter().map(Vec::len).sum();
-    // A gateway cannot recognize every AMQP redelivery. The others do not confirm its copy, which it keeps for an hour.
-    let keeps_copies = testbed.scenario == Scenario::AmqpQuorum;
     let is_empty = |status: &Value| status["journal"]["entries"] == 0 && status["journal"]["bytesMax"] != 0;
-    let has_only_unconfirmed = |status: &Value| {
-        status["journal"]["entries"].is_number() && status["journal"]["entries"] == status["streams"][0]["unconfirmed"]
-    };
     loop {
         testbed.check_processes().await?;
         let statuses = testbed.gateway_statuses().await;
-        let is_done = reader.count() >= messages
-            && (statuses.iter().all(is_empty)
-                || keeps_copies
-                    && statuses.iter().all(|status| is_empty(status) || has_only_unconfirmed(status))
-                    && checker::check(published, &reader.readings(), &[], &[]).lost == 0);
-        if is_done {
+        if reader.count() >= messages && statuses.iter().all(is_empty) {
             return Ok(None);
         }
         if reader.count() > count {

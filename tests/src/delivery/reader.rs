@@ -62,11 +62,6 @@ impl LogReader {
         self.progress.lock().readings.iter().map(Vec::len).sum()
     }
 
-    /// Returns the readings of each device so far.
-    pub(super) fn readings(&self) -> Vec<Vec<Recorded>> {
-        self.progress.lock().readings.clone()
-    }
-
     /// Reads up to the latest block of any node. Returns the readings of each device, and the highest base fee as a
     /// multiple of the minimum.
     pub(super) async fn finish(mut self, testbed: &Testbed) -> eyre::Result<(Vec<Vec<Recorded>>, u64)> {

@@ -1,5 +1,4 @@
 //! The combinations of protocol, gateways and validators under test.
-use super::devices::has_message_ids;
 use crate::gateway::BrokerProtocol;
 use clap::ValueEnum;
 use std::fmt;
@@ -47,12 +46,6 @@ impl Scenario {
 
     pub(super) fn is_embedded(self) -> bool {
         matches!(self, Self::MqttEmbedded | Self::AmqpSingle | Self::MqttCluster)
-    }
-
-    /// Returns the devices for which the gateway documents that a mark can come long after its fault. Without message
-    /// IDs, a fallback gateway cannot tell a redelivered copy from the next repeat until the repeats end.
-    pub(super) fn late_marks(self) -> Vec<usize> {
-        (0..self.devices()).filter(|device| self == Self::AmqpFailover && !has_message_ids(*device)).collect()
     }
 
     /// Returns the number of validators. With two, the chain can halt while the gateways' node still responds.

@@ -166,6 +166,7 @@ fn plan(scenario: Scenario) -> eyre::Result<TestnetPlan> {
         base_fee: BaseFeeRule::Dynamic { minimum: BASE_FEE_MIN },
         balance_ether: 1_000_000_000,
         public_accounts: true,
+        member_accounts: false,
         members: Vec::new(),
         closed: false,
         hosts: Vec::new(),
@@ -184,7 +185,7 @@ fn register(dir: &Path, scenario: Scenario, rpc: &str, port: u16) -> eyre::Resul
     let gateways: String =
         (0..).take(scenario.gateways()).map(|index| format!(" --gateway {}", gateway_key(index).address())).collect();
     let add = |kind: &str, arguments: String| {
-        let line = format!("{kind} add {arguments} --rpc {rpc} --min-trust {trust}{gateways} --mapping");
+        let line = format!("{kind} add {arguments} --rpc {rpc} --no-check --min-trust {trust}{gateways} --mapping");
         let exited = run_command(line.split(' ').chain(mapping.to_str()))?;
         ensure!(exited.status.success(), "pervade {line}: {}", exited.stderr);
         printed_id(&exited.stdout, kind)

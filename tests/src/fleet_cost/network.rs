@@ -2,7 +2,7 @@
 use super::cost::Load;
 use crate::{
     gateway::{Mosquitto, allow, gateway_key, write_gateway},
-    harness::{Rpc, dev_account, free_port_range, parse_quantity},
+    harness::{Rpc, free_port_range, parse_quantity},
 };
 use alloy_primitives::keccak256;
 use eyre::{Context, ContextCompat, bail, ensure};
@@ -66,8 +66,7 @@ impl Release {
                  [[alias]]\nhost = \"{BROKER_HOST}\"\naddress = \"127.0.0.1\"\n"
             );
         }
-        let budget = format!("[[tenant]]\naccount = \"{}\"\ngas = 1_000_000_000_000\n", dev_account(0).address());
-        allow("mqtt", BROKER_HOST, "127.0.0.1", port) + &budget
+        allow("mqtt", BROKER_HOST, "127.0.0.1", port)
     }
 }
 

@@ -7,7 +7,7 @@ use eyre::OptionExt;
 use libp2p::identity::ed25519;
 use p256::ecdsa::{Signature, SigningKey, signature::Signer};
 use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction, KeyType};
-use pervade_chainspec::params::DATABASE_PROVIDER_KEYS_MAX;
+use pervade_contracts::Rules;
 use sha2::{Digest, Sha256};
 
 /// The number of links in a UnixFS node that almost fills a block.
@@ -32,7 +32,7 @@ pub(super) fn cose_key(number: u64) -> eyre::Result<Bytes> {
 
 /// Returns the maximum number of keys that a provider may have.
 pub(super) fn provider_keys() -> eyre::Result<Vec<Bytes>> {
-    (0..DATABASE_PROVIDER_KEYS_MAX as u64).map(cose_key).collect()
+    (0..Rules::LATEST.limits.database_provider_keys_max as u64).map(cose_key).collect()
 }
 
 /// A token issuer: its `COSE_Key` with a key ID, the protected header of its `COSE_Sign1` structures, and its signing

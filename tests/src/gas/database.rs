@@ -6,14 +6,12 @@ use super::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
-use pervade_attestation::{
-    Codec, HashFunction, KeyType,
-    limits::{BLOCK_BYTES_MAX, POLICY_ISSUERS_MAX},
+use pervade_attestation::{Codec, HashFunction, KeyType};
+use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS;
+use pervade_contracts::{
+    IContractDatabase::{self as abi, Index, IndexKind, ProviderKind},
+    Rules,
 };
-use pervade_chainspec::params::{
-    CONTRACT_DATABASE_ADDRESS, DATABASE_KEYS_MAX, DATABASE_VALUE_BYTES_MAX, DATABASE_WRITES_MAX, PAGE_ENTRIES_MAX,
-};
-use pervade_contracts::IContractDatabase::{self as abi, Index, IndexKind, ProviderKind};
 
 const TO: Address = CONTRACT_DATABASE_ADDRESS;
 /// The time between two entries of a series, in milliseconds.
@@ -95,11 +93,11 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let writer = DatabaseCalls::open(bench, 1)?;
     let mut cases = permission_cases(&writer);
     cases.extend(columns(&writer));
-    for (table, length) in (10u8..).zip([1, 31, 32, 1_024, DATABASE_VALUE_BYTES_MAX]) {
+    for (table, length) in (10u8..).zip([1, 31, 32, 1_024, Rules::LATEST.limits.database_value_bytes_max]) {
         cases.extend(values(&writer, table, length));
     }
     cases.extend(batch_cases(&writer));
-    for (series, length) in (30u8..).zip([1, 32, DATABASE_VALUE_BYTES_MAX]) {
+    for (series, length) in (30u8..).zip([1, 32, Rules::LATEST.limits.database_value_bytes_max]) {
         cases.extend(entries(&writer, series, length));
     }
     cases.extend(providers(bench.caller)?);
@@ -196,18 +194,19 @@ fn values(writer: &DatabaseCalls, table: u8, length: usize) -> Vec<GasCase> {
 
 /// Returns the cases for batch and paginated functions.
 fn batch_cases(writer: &DatabaseCalls) -> Vec<GasCase> {
-    let max_keys = DATABASE_KEYS_MAX as u64;
-    let max_writes = DATABASE_WRITES_MAX as u64;
+    let max_keys = Rules::LATEST.limits.database_keys_max as u64;
+    let max_writes = Rules::LATEST.limits.database_writes_max as u64;
     let small = (0..8).map(|round| writer.put_many(20, round * max_writes..(round + 1) * max_writes, 31));
     let get = (0..8).map(|round| writer.get_many(20, (round % 4) * max_keys..(round % 4 + 1) * max_keys));
-    let large = (0..64u64).map(|key| writer.put(21, key, bytes(key, DATABASE_VALUE_BYTES_MAX)));
+    let large = (0..64u64).map(|key| writer.put(21, key, bytes(key, Rules::LATEST.limits.database_value_bytes_max)));
     let get_large = (0..16).map(|round| writer.get_many(21, round % 4 * 16..(round % 4 + 1) * 16));
-    let scan = (0..8).map(|round| writer.scan(20, 1 + round % 4 * max_keys, PAGE_ENTRIES_MAX));
+    let scan = (0..8).map(|round| writer.scan(20, 1 + round % 4 * max_keys, Rules::LATEST.limits.page_entries_max));
     vec![
         GasCase::new("database.putMany", format!("{max_writes} rows of 31 bytes"), StorageLoop::Fill, TO)
             .calls(1, small),
         GasCase::new("database.getMany", format!("{max_keys} rows of 31 bytes"), StorageLoop::Load, TO).calls(1, get),
-        GasCase::new("database.scan", format!("{PAGE_ENTRIES_MAX} keys"), StorageLoop::Load, TO).calls(1, scan),
+        GasCase::new("database.scan", format!("{} keys", Rules::LATEST.limits.page_entries_max), StorageLoop::Load, TO)
+            .calls(1, scan),
         GasCase::new("database.getMany", "16 rows of 24 KiB", StorageLoop::Load, TO).before(large).calls(1, get_large),
     ]
 }
@@ -219,11 +218,12 @@ fn entries(writer: &DatabaseCalls, series: u8, length: usize) -> Vec<GasCase> {
     let input = format!("{length} bytes");
     let case = |function, against| GasCase::new(function, input.clone(), against, TO);
     let append = (1..=entries).map(|entry| writer.append(series, entry, bytes(entry, length)));
-    let page = if length > 32 { 16 } else { PAGE_ENTRIES_MAX };
+    let page = if length > 32 { 16 } else { Rules::LATEST.limits.page_entries_max };
     let pages = entries / page as u64;
     let range = (0..16).map(|round| writer.range(series, round % pages * page as u64, page));
     let latest = abi::latestEntryCall { database: writer.database, series: name(series) }.abi_encode();
-    let trim = (1..=8).map(|round| writer.trim(series, round * per_transaction as u64, PAGE_ENTRIES_MAX));
+    let trim =
+        (1..=8).map(|round| writer.trim(series, round * per_transaction as u64, Rules::LATEST.limits.page_entries_max));
     let (database, named, position) = (writer.database, name(series), U256::ZERO);
     let middle = (1..=entries).rev().take(40).map(|entry| abi::correctCall {
         database,
@@ -269,7 +269,7 @@ fn proofs() -> eyre::Result<Vec<GasCase>> {
     let verify = |cid: &[u8], blocks: Vec<Bytes>, length: u32| -> Bytes {
         abi::verifyContentCall { cid: cid.to_vec().into(), offset: 0, length, blocks }.abi_encode().into()
     };
-    for (length, name) in [(32, "32 bytes"), (BLOCK_BYTES_MAX, "32 KiB")] {
+    for (length, name) in [(32, "32 bytes"), (Rules::LATEST.attestation.block_bytes_max, "32 KiB")] {
         for (hash, hash_name) in [
             (HashFunction::Sha2_256, "sha2-256"),
             (HashFunction::Keccak256, "keccak-256"),
@@ -288,7 +288,7 @@ fn proofs() -> eyre::Result<Vec<GasCase>> {
     cases.push(
         GasCase::new("database.verifyContent", "node of 32 KiB", StorageLoop::Load, TO).calls(10, vec![call; 120]),
     );
-    let max_issuers = POLICY_ISSUERS_MAX as u8;
+    let max_issuers = Rules::LATEST.attestation.policy_issuers_max as u8;
     for (key_type, length, issuers, name) in [
         (KeyType::P256, 0, 1, "small token, P-256"),
         (KeyType::Secp256k1, 0, 1, "small token, secp256k1"),

@@ -6,9 +6,10 @@ use super::{
 };
 use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
-use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IThings::{self, TrustLevel},
+    Rules,
     fleet::instance_name,
 };
 
@@ -34,7 +35,8 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let assign = IThings::assignGatewaysCall { thing: fleet, gateways: vec![caller] };
     let set_trust = IThings::setMinTrustLevelCall { thing: fleet, minimum: TrustLevel::Quorum };
     bench.call(THINGS_ADDRESS, &[encoded(&register), encoded(&assign), encoded(&set_trust)], 1)?;
-    let values: Vec<_> = (0..ENROLLMENTS * ENROLL_INSTANCES_MAX).map(|device| vec![device.to_string()]).collect();
+    let values: Vec<_> =
+        (0..ENROLLMENTS * Rules::LATEST.limits.enroll_instances_max).map(|device| vec![device.to_string()]).collect();
     let name = |values: &Vec<String>| instance_name(fleet, &register.id.replace("{{N}}", &values[0]));
     let things: Vec<_> = values.iter().map(name).collect();
     let enroll = |chunk: &[Vec<String>]| encoded(&IThings::enrollCall { fleet, instances: chunk.to_vec() });
@@ -46,13 +48,15 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         payload: Bytes::new(),
         signature: Bytes::new(),
     };
-    let batch = BATCH_MESSAGES_MAX;
+    let batch = Rules::LATEST.limits.batch_messages_max;
     let publish =
         |chunk: &[B256]| encoded(&IThings::publishBatchCall { messages: chunk.iter().map(message).collect() });
     let instances_of = |chunk: &[B256]| encoded(&IThings::instancesOfCall { things: chunk.to_vec() });
     let describe = |thing: &B256| encoded(&IThings::thingOfCall { thing: *thing });
-    cases
-        .push(case("things.enroll", "96", StorageLoop::Fill).calls(1, values.chunks(ENROLL_INSTANCES_MAX).map(enroll)));
+    cases.push(
+        case("things.enroll", "96", StorageLoop::Fill)
+            .calls(1, values.chunks(Rules::LATEST.limits.enroll_instances_max).map(enroll)),
+    );
     cases.push(
         case("things.publishBatch", "256 fleet messages", StorageLoop::Load)
             .calls(1, things.chunks(batch).map(publish)),

@@ -9,13 +9,11 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
     MemberConfig,
-    params::{
-        GOVERNANCE_ADDRESS, MEMBER_ACCOUNTS_MAX, MEMBER_NODES_MAX, MEMBERS_MAX, PAGE_ENTRIES_MAX, PERMISSION_SEND,
-    },
+    params::{GOVERNANCE_ADDRESS, PERMISSION_SEND},
 };
 use pervade_contracts::{
     IGovernance::{self, Action},
-    JoinMember, digest,
+    JoinMember, Rules, digest,
 };
 
 const TO: Address = GOVERNANCE_ADDRESS;
@@ -28,10 +26,13 @@ fn account(number: usize) -> Address {
 
 /// Returns as many genesis members as a chain can have. The first has the given admin, and the second the most accounts.
 pub(super) fn members(admin: Address) -> Vec<MemberConfig> {
-    let mut members: Vec<_> =
-        (0..MEMBERS_MAX).map(|number| MemberConfig::new(format!("{number:031}"), account(number))).collect();
+    let mut members: Vec<_> = (0..Rules::LATEST.limits.members_max)
+        .map(|number| MemberConfig::new(format!("{number:031}"), account(number)))
+        .collect();
     members[0].admin = admin;
-    members[1].accounts = (1..MEMBER_ACCOUNTS_MAX).map(|number| account(MEMBERS_MAX + number)).collect();
+    members[1].accounts = (1..Rules::LATEST.limits.member_accounts_max)
+        .map(|number| account(Rules::LATEST.limits.members_max + number))
+        .collect();
     members
 }
 
@@ -42,7 +43,7 @@ fn member_cases(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
     }
     let consent = digest(&JoinMember { member: format!("{:031}", 0) }, bench.chain.spec.signing_domain());
     let mut additions = Vec::new();
-    for number in 1..MEMBER_ACCOUNTS_MAX {
+    for number in 1..Rules::LATEST.limits.member_accounts_max {
         let key = PrivateKeySigner::from_bytes(&account(number).into_word())?;
         additions.push(IGovernance::addAccountCall {
             account: key.address(),
@@ -50,7 +51,7 @@ fn member_cases(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
         });
     }
     let revocations = each(additions.iter().map(|call| IGovernance::revokeAccountCall { account: call.account }));
-    let nodes = || (0..MEMBER_NODES_MAX).map(|number| account(number).into_word());
+    let nodes = || (0..Rules::LATEST.limits.member_nodes_max).map(|number| account(number).into_word());
     let case = |function, against, calls: Vec<Bytes>| GasCase::new(function, "", against, TO).calls(1, calls);
     Ok(vec![
         case("governance.member", StorageLoop::Load, each(vec![IGovernance::memberCall { memberId: 2 }; 100])),
@@ -63,7 +64,10 @@ fn member_cases(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
         case(
             "governance.memberOf",
             StorageLoop::Load,
-            each((0..MEMBERS_MAX).map(|number| IGovernance::memberOfCall { account: account(number) })),
+            each(
+                (0..Rules::LATEST.limits.members_max)
+                    .map(|number| IGovernance::memberOfCall { account: account(number) }),
+            ),
         ),
         case("governance.addAccount", StorageLoop::Fill, each(additions)),
         case("governance.addNode", StorageLoop::Fill, each(nodes().map(|node| IGovernance::addNodeCall { node }))),
@@ -96,7 +100,9 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         let account = Address::from_word(keccak256(n.to_be_bytes()));
         IGovernance::permissionsOfCall { account }.abi_encode().into()
     });
-    let page = IGovernance::proposalsCall { cursor: U256::ZERO, limit: U256::from(PAGE_ENTRIES_MAX) }.abi_encode();
+    let page =
+        IGovernance::proposalsCall { cursor: U256::ZERO, limit: U256::from(Rules::LATEST.limits.page_entries_max) }
+            .abi_encode();
     let name = b256!("6761734c696d6974000000000000000000000000000000000000000000000000");
     let parameter = IGovernance::parameterCall { name }.abi_encode();
     let case = |function, against| GasCase::new(function, "", against, TO);

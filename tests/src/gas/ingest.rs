@@ -7,10 +7,11 @@ use super::{
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::params::{BATCH_MESSAGES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     BatchConfirmation,
     IThings::{self, TrustLevel},
+    Rules,
     batch::{self, Batch, Device, Entry, Stream},
     digest, thing_name,
 };
@@ -67,17 +68,21 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     })?;
 
     // The prefix is stated once and expands to a long ID in each entry. The slot of the unknown thing stays warm.
-    let long_id = entry(Device::Instance { fleet, id: "x".repeat(THING_ID_BYTES_MAX), enroll: Vec::new() }, 0);
-    let long_ids = |_| vec![long_id.clone(); BATCH_MESSAGES_MAX];
+    let long_id = entry(
+        Device::Instance { fleet, id: "x".repeat(Rules::LATEST.limits.thing_id_bytes_max), enroll: Vec::new() },
+        0,
+    );
+    let long_ids = |_| vec![long_id.clone(); Rules::LATEST.limits.batch_messages_max];
     let rejected = chain(bench, &stream(Address::with_last_byte(1), vec![sender]), &[], long_ids)?;
     let mut stale = chain(bench, &stream(Address::with_last_byte(2), vec![sender]), &[], long_ids)?;
     stale.remove(0);
     let mut large = chain(bench, &stream(Address::with_last_byte(3), vec![sender]), &[], |_| {
-        vec![entry(Device::Thing(B256::ZERO), 400); BATCH_MESSAGES_MAX]
+        vec![entry(Device::Thing(B256::ZERO), 400); Rules::LATEST.limits.batch_messages_max]
     })?;
     large.remove(0);
 
-    let keys = (1..REQUEST_GATEWAYS_MAX).map(|number| PrivateKeySigner::from_bytes(&U256::from(number).into()));
+    let keys = (1..Rules::LATEST.limits.request_gateways_max)
+        .map(|number| PrivateKeySigner::from_bytes(&U256::from(number).into()));
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let gateways = keys.iter().map(PrivateKeySigner::address).chain([sender]).collect();
     let quorum = Stream { is_quorum: true, ..stream(Address::ZERO, gateways) };

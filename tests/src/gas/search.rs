@@ -281,6 +281,7 @@ impl Mutator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pervade_contracts::Rules;
 
     #[test]
     fn measures_every_function_of_the_abi() {
@@ -290,7 +291,7 @@ mod tests {
         let found = search.finish(&bench).unwrap();
         assert_eq!(found.len(), count);
         for (signature, worst) in found {
-            assert!(worst.gas > pervade_precompiles::prices::CALL_GAS, "{signature}: {worst:?}");
+            assert!(worst.gas > Rules::LATEST.gas.call, "{signature}: {worst:?}");
         }
     }
 

@@ -7,8 +7,11 @@ use crate::journey::samples::samples;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::ISemantics::{self, Format, Property, ValueKind};
-use pervade_semantics::limits::{PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES_MAX};
+use pervade_contracts::{
+    ISemantics::{self, Format, Property, ValueKind},
+    Rules,
+};
+use pervade_semantics::limits::PROPERTIES_MAX;
 
 const TO: Address = SEMANTICS_ADDRESS;
 const SUBJECT: B256 = B256::repeat_byte(0x5b);
@@ -42,7 +45,7 @@ fn documents(model: B256, large: &ISemantics::defineMappingCall) -> Vec<GasCase>
     };
     let padded = |n: u64| {
         let mut text = program(RULES, 100 + n);
-        text.push_str(&" ".repeat(PROGRAM_BYTES_MAX - text.len()));
+        text.push_str(&" ".repeat(Rules::LATEST.mapping.program_bytes_max - text.len()));
         mapping(model, Format::Json, &text).abi_encode().into()
     };
     let model_of = ISemantics::modelOfCall { model }.abi_encode();
@@ -151,8 +154,8 @@ fn numbers() -> Vec<GasCase> {
     };
     let deep = format!("$.{}", ["a"; 14].join("."));
     let nested = format!("{}1{}", r#"{"a":"#.repeat(14), "}".repeat(14));
-    let wide = format!("[{}1]", "1,".repeat(PAYLOAD_BYTES_MAX / 2 - 2));
-    let last = format!("$[{}]", PAYLOAD_BYTES_MAX / 2 - 2);
+    let wide = format!("[{}1]", "1,".repeat(Rules::LATEST.mapping.payload_bytes_max / 2 - 2));
+    let last = format!("$[{}]", Rules::LATEST.mapping.payload_bytes_max / 2 - 2);
     let case = |function, input: &str| GasCase::new(function, input, StorageLoop::Load, TO);
     vec![
         case("semantics.convert", "Cel to [degF]").calls(100, vec![exact.abi_encode().into(); 1_000]),
@@ -256,7 +259,7 @@ fn payload(values: usize, seed: u64) -> String {
 /// Returns the largest payload, padded with a string that no rule reads.
 fn padded_payload() -> String {
     let read = payload(RULES, 7);
-    let text = "x".repeat(PAYLOAD_BYTES_MAX - read.len() - 16);
+    let text = "x".repeat(Rules::LATEST.mapping.payload_bytes_max - read.len() - 16);
     format!(r#"{{"text":"{text}",{}"#, read.trim_start_matches('{'))
 }
 

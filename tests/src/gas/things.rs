@@ -10,14 +10,11 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_attestation::{Codec, HashFunction};
-use pervade_chainspec::params::{
-    BATCH_MESSAGES_MAX, CONTRACT_DATABASE_ADDRESS, DESCRIPTION_BYTES_MAX, PAYLOAD_BYTES_MAX, REQUEST_GATEWAYS_MAX,
-    REQUEST_INPUT_BYTES_MAX, THINGS_ADDRESS,
-};
+use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     Custody, DeviceMessage, IContractDatabase,
     IThings::{self, Aggregation, KeyType, Operation, TriggerKind},
-    Register, SignedResponse, SigningDomain, ThingResponse, digest, thing_name,
+    Register, Rules, SignedResponse, SigningDomain, ThingResponse, digest, thing_name,
 };
 
 const TO: Address = THINGS_ADDRESS;
@@ -77,7 +74,7 @@ impl Device {
     fn crowded_description(&self) -> Bytes {
         let short = self.description(0);
         let open = String::from_utf8_lossy(&short[..short.len() - 1]).into_owned();
-        let count = (DESCRIPTION_BYTES_MAX - short.len() - r#","x":[0]"#.len()) / 3;
+        let count = (Rules::LATEST.limits.description_bytes_max - short.len() - r#","x":[0]"#.len()) / 3;
         format!(r#"{open},"x":[{}0]}}"#, "[],".repeat(count)).into_bytes().into()
     }
 
@@ -86,7 +83,7 @@ impl Device {
         let short = self.description(0);
         let open = String::from_utf8_lossy(&short[..short.len() - 1]).into_owned();
         let with = |schemas: &str| format!(r#"{open},"schemaDefinitions":{{"s":{{"oneOf":[{schemas}{{}}]}}}}}}"#);
-        let count = (DESCRIPTION_BYTES_MAX - with("").len()) / (schema.len() + 1);
+        let count = (Rules::LATEST.limits.description_bytes_max - with("").len()) / (schema.len() + 1);
         with(&format!("{schema},").repeat(count)).into_bytes().into()
     }
 
@@ -169,7 +166,7 @@ fn registry(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
     let devices = (1_000..1_000 + THINGS).map(|n| Device::new(bench, n)).collect::<eyre::Result<Vec<_>>>()?;
     let full = |from: u64| {
         (from..from + THINGS)
-            .map(|n| Device::new(bench, n)?.registration(owner, DESCRIPTION_BYTES_MAX))
+            .map(|n| Device::new(bench, n)?.registration(owner, Rules::LATEST.limits.description_bytes_max))
             .collect::<eyre::Result<Vec<_>>>()
     };
     let crowded = (3_000..3_000 + THINGS).map(|n| {
@@ -181,11 +178,12 @@ fn registry(bench: &GasBench) -> eyre::Result<Vec<GasCase>> {
     let each = |call: &dyn Fn(&Device) -> Vec<u8>| -> Vec<Bytes> {
         devices.iter().map(|device| call(device).into()).collect()
     };
-    let gateways: Vec<_> =
-        (0..REQUEST_GATEWAYS_MAX as u64).map(|n| Address::from_word(keccak256(n.to_be_bytes()))).collect();
+    let gateways: Vec<_> = (0..Rules::LATEST.limits.request_gateways_max as u64)
+        .map(|n| Address::from_word(keccak256(n.to_be_bytes())))
+        .collect();
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     let update = |device: &Device| {
-        let description = device.description(DESCRIPTION_BYTES_MAX);
+        let description = device.description(Rules::LATEST.limits.description_bytes_max);
         IThings::updateCall { thing: device.thing(), description }.abi_encode()
     };
     let assign = |device: &Device| {
@@ -238,7 +236,7 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         let messages = messages.collect::<eyre::Result<_>>()?;
         Ok(IThings::publishBatchCall { messages }.abi_encode().into())
     };
-    let batch_size = BATCH_MESSAGES_MAX as u64;
+    let batch_size = Rules::LATEST.limits.batch_messages_max as u64;
     let batches = (0..6).map(|n| batch((n + 10) * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
     // These batches repeat published messages, which are skipped before their signatures are verified.
     let skipped = (0..6).map(|_| batch(10 * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
@@ -248,7 +246,8 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     Ok(vec![
         case("things.publish", "32 bytes", StorageLoop::Overwrite).calls(50, publish(0, 32, 400)?),
-        case("things.publish", "24 KiB", StorageLoop::Overwrite).calls(5, publish(400, PAYLOAD_BYTES_MAX, 80)?),
+        case("things.publish", "24 KiB", StorageLoop::Overwrite)
+            .calls(5, publish(400, Rules::LATEST.limits.payload_bytes_max, 80)?),
         case("things.publishBatch", "256 messages", StorageLoop::Overwrite).calls(1, batches),
         case("things.publishBatch", "256 skipped", StorageLoop::Load).calls(1, skipped),
         case("things.isPublished", "", StorageLoop::Load).calls(200, is_published),
@@ -256,7 +255,7 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
 }
 
 fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
-    let gateways = (0..REQUEST_GATEWAYS_MAX as u64)
+    let gateways = (0..Rules::LATEST.limits.request_gateways_max as u64)
         .map(|n| Ok(PrivateKeySigner::from_bytes(&keccak256((n, "gateway").abi_encode()))?))
         .collect::<eyre::Result<Vec<_>>>()?;
     let mut before = Vec::new();
@@ -305,7 +304,7 @@ fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let report = report.collect::<eyre::Result<Vec<_>>>()?;
     let cancel =
         (REQUESTS / 2 + 1..=REQUESTS).map(|id| IThings::cancelCall { requestId: U256::from(id) }.abi_encode().into());
-    let quote = IThings::quoteCall { request_: read(large, REQUEST_INPUT_BYTES_MAX) }.abi_encode();
+    let quote = IThings::quoteCall { request_: read(large, Rules::LATEST.limits.request_input_bytes_max) }.abi_encode();
     let pending =
         IThings::pendingCall { thing: small.thing(), cursor: U256::ZERO, limit: U256::from(256) }.abi_encode();
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
@@ -313,7 +312,8 @@ fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     Ok(vec![
         case("things.quote", "8 KiB", StorageLoop::Load).calls(1, vec![quote.into(); 60]),
         case("things.request", "small", StorageLoop::Fill).calls(5, request(small, 0)),
-        case("things.request", "8 KiB", StorageLoop::Fill).calls(5, request(large, REQUEST_INPUT_BYTES_MAX)),
+        case("things.request", "8 KiB", StorageLoop::Fill)
+            .calls(5, request(large, Rules::LATEST.limits.request_input_bytes_max)),
         case("things.requestOf", "8 KiB", StorageLoop::Load).calls(10, each(&request_of)),
         case("things.challengeOf", "8 KiB", StorageLoop::Load)
             .calls(10, each(&|id| IThings::challengeOfCall { requestId: id + U256::from(2 * REQUESTS) }.abi_encode())),

@@ -4,8 +4,8 @@ use super::{AccountClient, GatewayProcess, HttpService, SimulatedDevice, allow, 
 use crate::harness::{NodeOptions, RunningNode, dev_account};
 use alloy_primitives::{Address, U256};
 use eyre::{bail, ensure};
-use pervade_chainspec::params::{THING_REQUESTS_MAX, THINGS_ADDRESS};
-use pervade_contracts::IThings;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, Rules};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
 use std::{
@@ -134,7 +134,7 @@ async fn send_commands(owner: &mut AccountClient, lockers: Address, port: u16, c
         wall.register(owner, &affordances, &accounts).await?;
         wall.grant(owner, lockers).await?;
         // One account may use half of a thing's limit on open requests.
-        let wall_size = (count - sent).min(THING_REQUESTS_MAX / 2);
+        let wall_size = (count - sent).min(Rules::LATEST.limits.thing_requests_max / 2);
         for first in (0..wall_size).step_by(LOCKERS_PER_TRANSACTION as usize) {
             let count = U256::from(LOCKERS_PER_TRANSACTION.min(wall_size - first));
             let open = ILockers::openCall { wall: wall.id(), first: U256::from(first), count };

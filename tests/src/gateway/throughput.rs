@@ -14,8 +14,8 @@ use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, SolValue};
 use eyre::{bail, ensure};
 use pervade_attestation::{CountingMeter, KeyType, PublicKey};
-use pervade_chainspec::params::{ENROLL_INSTANCES_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{IThings, fleet::instance_name};
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{IThings, Rules, fleet::instance_name};
 use serde_json::json;
 use std::{
     fmt,
@@ -184,7 +184,10 @@ async fn attested(dir: &Path, count: u64, devices: u64) -> eyre::Result<MessageT
     let enroll = |chunk: &[Vec<String>]| IThings::enrollCall { fleet, instances: chunk.to_vec() };
     testbed
         .owner
-        .call_all(THINGS_ADDRESS, &values.chunks(ENROLL_INSTANCES_MAX).map(enroll).collect::<Vec<_>>())
+        .call_all(
+            THINGS_ADDRESS,
+            &values.chunks(Rules::LATEST.limits.enroll_instances_max).map(enroll).collect::<Vec<_>>(),
+        )
         .await?;
     testbed
         .owner

@@ -2,9 +2,9 @@
 //! full and by range, and a flipped bit must be detected.
 use super::Verdict;
 use pervade_attestation::{
-    AttestationError, CarReader, Codec, ContentId, CountingMeter, DagPbNode, UnixFsKind, limits::BLOCK_BYTES_MAX,
-    read_file, verify_file,
+    AttestationError, CarReader, Codec, ContentId, CountingMeter, DagPbNode, UnixFsKind, read_file, verify_file,
 };
+use pervade_contracts::Rules;
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -63,7 +63,9 @@ fn check(id: &ContentId, store: &BlockStore) -> Option<(String, Result<(), Verdi
 
 fn check_file(id: &ContentId, store: &BlockStore) -> Result<(), Verdict> {
     let (whole, blocks) = match read_with_blocks(id, 0, 0, store) {
-        Err(AttestationError::Limit { max: BLOCK_BYTES_MAX, .. }) => return Err(Verdict::Skipped(LARGE)),
+        Err(AttestationError::Limit { max, .. }) if max == Rules::LATEST.attestation.block_bytes_max => {
+            return Err(Verdict::Skipped(LARGE));
+        }
         Err(AttestationError::UnsupportedHash { .. }) => return Err(Verdict::Skipped(HASH)),
         Err(AttestationError::BlockMissing) => return Err(Verdict::Skipped(PARTIAL)),
         read => read?,

@@ -1,6 +1,6 @@
 //! Runs the Eclipse Thingweb playground's Thing Descriptions. Valid ones must be accepted and invalid ones rejected.
 use super::Verdict;
-use pervade_chainspec::params::DESCRIPTION_BYTES_MAX;
+use pervade_chainspec::Rules;
 use pervade_precompiles::things::check_description;
 use serde_json::Value;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(),
 }
 
 fn check(valid: bool, content: &[u8]) -> Result<(), Verdict> {
-    if content.len() > DESCRIPTION_BYTES_MAX {
+    if content.len() > Rules::LATEST.limits.description_bytes_max {
         return Err(Verdict::Skipped(TOO_LONG));
     }
     let document: Value = serde_json::from_slice(content)?;

@@ -6,7 +6,7 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::{
-    Activation, ChainSpec, NetworkParams, ValidatorConfig,
+    Activation, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig,
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource, canonical::value_json};
@@ -156,8 +156,12 @@ impl InProcessChain {
     /// Panics if a transaction is rejected or a write fails.
     pub fn produce_unobserved(&mut self, transactions: Vec<(Transaction, Address)>) -> Vec<Receipt> {
         let count = transactions.len();
-        let attributes =
-            ProposalAttributes { timestamp: self.now_s() + 1, proposer: PROPOSER, time_max: Duration::from_secs(60) };
+        let attributes = ProposalAttributes {
+            timestamp: self.now_s() + 1,
+            proposer: PROPOSER,
+            supported_version: ProtocolVersion::V1,
+            time_max: Duration::from_secs(60),
+        };
         let proposal =
             self.ledger.propose(&attributes, &mut TransactionQueue(transactions.into())).expect("a proposal");
         assert!(proposal.rejected.is_empty(), "{:?}", proposal.rejected);

@@ -12,11 +12,11 @@
 use super::samples::samples;
 use crate::components::stage::cpu_ns;
 use alloy_primitives::{B256, Bytes};
+use pervade_contracts::Rules;
 use pervade_semantics::{
     Error, Format, Mapping, Meter, SemanticModel, WorkCounter, extract,
-    limits::PAYLOAD_BYTES_MAX,
     number::{Decimal, Rounding},
-    prices, ucum,
+    ucum,
 };
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use std::{
@@ -172,13 +172,13 @@ fn prepare(input: &SemanticsInput) -> Option<(&'static str, u64, Run)> {
     Some(match input.clone() {
         SemanticsInput::Normalize(format, program, payload) => {
             let mapping = Mapping::compile(&model(), format, program.as_bytes()).ok()?;
-            let loading = prices::COMPILE_BYTE * program.len() as u64;
+            let loading = Rules::LATEST.work.compile_byte * program.len() as u64;
             let run = move |counter: &mut WorkCounter| mapping.normalize(B256::ZERO, &payload, 0, counter).map(drop);
             ("normalize", loading, Box::new(run))
         }
         SemanticsInput::Translate(format, program, payload) => {
             let mapping = Mapping::compile(&model(), format, program.as_bytes()).ok()?;
-            let loading = 2 * prices::COMPILE_BYTE * program.len() as u64;
+            let loading = 2 * Rules::LATEST.work.compile_byte * program.len() as u64;
             let run = move |counter: &mut WorkCounter| {
                 let found = mapping.normalize(B256::ZERO, &payload, 0, counter)?;
                 mapping.write(&found, counter).map(drop)
@@ -186,7 +186,7 @@ fn prepare(input: &SemanticsInput) -> Option<(&'static str, u64, Run)> {
             ("translate", loading, Box::new(run))
         }
         SemanticsInput::Convert(number, from, to, exponent) => {
-            let gas = pervade_precompiles::prices::CONVERT_GAS + prices::UNIT_BYTE * (from.len() + to.len()) as u64;
+            let gas = Rules::LATEST.gas.convert + Rules::LATEST.work.unit_byte * (from.len() + to.len()) as u64;
             let run = move |_: &mut WorkCounter| {
                 ucum::convert(&Decimal::parse(&number)?, &from, &to, exponent, Rounding::HalfEven).map(drop)
             };
@@ -211,7 +211,7 @@ fn rule(value: &str) -> String {
 }
 
 fn filled(unit: &[u8], open: &[u8], close: &[u8]) -> Vec<u8> {
-    let count = (PAYLOAD_BYTES_MAX - open.len() - close.len()) / unit.len();
+    let count = (Rules::LATEST.mapping.payload_bytes_max - open.len() - close.len()) / unit.len();
     let mut all = [open, &unit.repeat(count)].concat();
     if all.last() == Some(&b',') {
         all.pop();
@@ -241,7 +241,7 @@ fn seeds() -> Vec<SemanticsInput> {
         (Format::Json, list("\"\\u00e9\",")),
         (Format::Json, list("{\"a\":{}},")),
         (Format::Json, [b"[".repeat(16), b"]".repeat(16)].concat()),
-        (Format::Json, b"[".repeat(PAYLOAD_BYTES_MAX)),
+        (Format::Json, b"[".repeat(Rules::LATEST.mapping.payload_bytes_max)),
         (Format::Cbor, cbor(&[0x80])),
         (Format::Cbor, cbor(&[0xa0])),
         (Format::Cbor, cbor(&[0xf9, 0, 1])),
@@ -348,7 +348,7 @@ fn mutate_bytes(bytes: &mut Vec<u8>, random: &mut StdRng) {
             bytes.splice(at..at, piece);
         }
     }
-    bytes.truncate(PAYLOAD_BYTES_MAX);
+    bytes.truncate(Rules::LATEST.mapping.payload_bytes_max);
 }
 
 fn mutate_program(text: &str, random: &mut StdRng) -> String {

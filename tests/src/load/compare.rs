@@ -1,20 +1,10 @@
 //! Compares Pervade with anvil by running the same load against each in turn.
 use super::{
-    LoadError, LoadOptions, NodeClient, RunReport, Usage, Workload, print_reports, process::usage_of, report::table,
-    run,
+    LoadError, LoadOptions, Program, RunReport, ServerOptions, ServerUnderTest, Usage, Workload, print_reports,
+    process::usage_of, report::table, run,
 };
-use std::{
-    fs::File,
-    net::TcpListener,
-    path::PathBuf,
-    process::{Child, Command, Stdio},
-    thread,
-    time::{Duration, Instant},
-};
-use tempfile::TempDir;
+use std::{path::PathBuf, thread, time::Duration};
 
-/// The maximum time that a server may take to start.
-const START_MAX: Duration = Duration::from_secs(20);
 /// The time that a new server is left idle before its memory use is read.
 const IDLE: Duration = Duration::from_secs(2);
 
@@ -51,21 +41,6 @@ pub struct CompareOptions {
     /// Block period of Pervade, or 0 to build blocks on demand (anvil uses one second)
     #[arg(long, default_value = "250ms")]
     pub period: String,
-}
-
-/// A node that was started for one run. Dropping it kills the process and deletes its data.
-pub struct ServerUnderTest {
-    child: Child,
-    url: String,
-    idle: Usage,
-    _directory: TempDir,
-}
-
-/// One of the compared programs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Program {
-    Pervade,
-    Anvil,
 }
 
 /// The median results of one program under one workload.
@@ -119,10 +94,6 @@ pub fn compare(options: &CompareOptions) -> Result<(), LoadError> {
     }
     let head = ["workload", "medians", "included/s", "CPU s/10,000", "peak MiB", "idle MiB"];
     println!("\n{}", table(&head, &rows));
-    println!(
-        "\ntargets relative to anvil: rate at least 2.50, CPU at most 0.333, peak memory at most 1.00; idle below \
-         100 MiB"
-    );
     match failed {
         0 => Ok(()),
         failed => Err(LoadError::Runs { failed, runs: options.workloads.len() * options.runs * 2 }),
@@ -141,18 +112,25 @@ fn row(workload: &str, name: &str, medians: &Medians) -> Vec<String> {
 }
 
 fn run_once(options: &CompareOptions, program: Program, workload: Workload) -> Result<(RunReport, Usage), LoadError> {
-    let server = ServerUnderTest::start(options, program)?;
+    let path = match program {
+        Program::Pervade => &options.pervade,
+        Program::Anvil => &options.anvil,
+    };
+    let settings = ServerOptions { gas_limit: options.gas_limit, period: &options.period };
+    let server = ServerUnderTest::start(program, path, &settings)?;
+    thread::sleep(IDLE);
+    let idle = usage_of(server.pid())?;
     let load = LoadOptions {
-        url: server.url.clone(),
+        url: server.url().into(),
         workload,
         senders: options.senders,
         count: options.count,
         batch: options.batch,
         connections: options.connections,
-        pid: Some(server.child.id()),
+        pid: Some(server.pid()),
         ..LoadOptions::default()
     };
-    Ok((run(&load)?, server.idle))
+    Ok((run(&load)?, idle))
 }
 
 fn medians(results: &[(RunReport, Usage)]) -> Medians {
@@ -167,68 +145,6 @@ fn medians(results: &[(RunReport, Usage)]) -> Medians {
         peak_mib: median(&|(report, _)| report.peak_mib.unwrap_or(f64::NAN)),
         idle_mib: median(&|(_, idle)| idle.resident_mib),
     }
-}
-
-impl ServerUnderTest {
-    fn start(options: &CompareOptions, program: Program) -> Result<Self, LoadError> {
-        let path = match program {
-            Program::Pervade => &options.pervade,
-            Program::Anvil => &options.anvil,
-        };
-        let fail = |reason: String| LoadError::Server { program: path.display().to_string(), reason };
-        let directory = TempDir::new().map_err(|error| fail(error.to_string()))?;
-        let log = File::create(directory.path().join("log")).map_err(|error| fail(error.to_string()))?;
-        let port = free_port().map_err(|error| fail(error.to_string()))?.to_string();
-        let gas_limit = options.gas_limit.to_string();
-        let mut command = Command::new(path);
-        match program {
-            Program::Pervade => {
-                command.args(["node", "--dev", "--log.quiet=true", "--ws=false", "--dev.period", &options.period]);
-                command.args(["--dev.gaslimit", &gas_limit, "--http.port", &port]);
-                command.arg("--datadir").arg(directory.path().join("data"));
-            }
-            Program::Anvil => {
-                command.args(["--silent", "--block-time", "1", "--order", "fifo"]);
-                command.args(["--gas-limit", &gas_limit, "--port", &port]);
-            }
-        }
-        let errors = log.try_clone().map_err(|error| fail(error.to_string()))?;
-        let child = command.stdin(Stdio::null()).stdout(log).stderr(errors).spawn();
-        let child = child.map_err(|error| fail(error.to_string()))?;
-        let url = format!("http://127.0.0.1:{port}");
-        let mut server = Self { child, url, idle: Usage::default(), _directory: directory };
-        server.wait_until_ready(&fail)?;
-        thread::sleep(IDLE);
-        server.idle = usage_of(server.child.id())?;
-        Ok(server)
-    }
-
-    fn wait_until_ready(&mut self, fail: &dyn Fn(String) -> LoadError) -> Result<(), LoadError> {
-        let start = Instant::now();
-        while NodeClient::open(&self.url).and_then(|mut chain| chain.block_number()).is_err() {
-            if let Ok(Some(status)) = self.child.try_wait() {
-                let log = std::fs::read_to_string(self._directory.path().join("log")).unwrap_or_default();
-                return Err(fail(format!("exited with {status}: {log}")));
-            }
-            if start.elapsed() > START_MAX {
-                return Err(fail("did not respond in time".into()));
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
-    }
-}
-
-impl Drop for ServerUnderTest {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Returns a port that is currently free.
-fn free_port() -> std::io::Result<u16> {
-    TcpListener::bind(("127.0.0.1", 0))?.local_addr().map(|address| address.port())
 }
 
 #[cfg(test)]

@@ -123,7 +123,8 @@ fn check(options: &LoadOptions) -> Result<(), LoadError> {
     }
 }
 
-fn tx_params(chain: &mut NodeClient) -> Result<TransactionParams, LoadError> {
+/// Returns the chain ID, and fees that suffice for a whole run.
+pub(super) fn tx_params(chain: &mut NodeClient) -> Result<TransactionParams, LoadError> {
     let free = chain.gas_price()? == 0;
     Ok(TransactionParams {
         chain_id: chain.chain_id()?,
@@ -133,7 +134,7 @@ fn tx_params(chain: &mut NodeClient) -> Result<TransactionParams, LoadError> {
 }
 
 /// Funds each sender with the maximum cost of its transactions.
-fn fund(
+pub(super) fn fund(
     chain: &mut NodeClient,
     owner: &mut Wallet,
     senders: &[Wallet],

@@ -23,7 +23,7 @@ const SLOTS_PER_WRITE: u64 = 4;
 /// The number of written slots that verification samples.
 const SLOTS_CHECKED: usize = 200;
 /// The token balance of each sender, which is enough for any run.
-const TOKENS: u64 = 1 << 40;
+pub(super) const TOKENS: u64 = 1 << 40;
 
 /// A kind of load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -70,7 +70,7 @@ impl Workload {
 /// A workload that has been set up on a node.
 pub(crate) struct PreparedWorkload {
     workload: Workload,
-    contract: Address,
+    pub(super) contract: Address,
     recipients: Vec<Address>,
     /// The balance of each recipient before the run.
     before: Vec<U256>,

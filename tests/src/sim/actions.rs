@@ -12,6 +12,7 @@ use crate::trace;
 use alloy_primitives::B256;
 use alloy_rlp::Encodable;
 use bytes::Bytes;
+use pervade_chainspec::ProtocolVersion;
 use pervade_consensus::{
     Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offense, RoundStep,
 };
@@ -156,8 +157,12 @@ impl SimNode {
         let second_block = self.adversary.as_ref().and_then(|adversary| adversary.second_block());
         let Some(process) = &mut self.process else { return };
         let parent_s = process.ledger.ledger().head().header().timestamp;
-        let mut attributes =
-            ProposalAttributes { timestamp: unix_s.max(parent_s), proposer: self.key.account, time_max: Duration::MAX };
+        let mut attributes = ProposalAttributes {
+            timestamp: unix_s.max(parent_s),
+            proposer: self.key.account,
+            supported_version: ProtocolVersion::V1,
+            time_max: Duration::MAX,
+        };
         let proposal = match process.ledger.propose(&attributes, &mut process.pool.best(Some(0))) {
             Ok(proposal) => proposal,
             Err(error) => return self.fail(world, format!("cannot build block {height}: {error}")),
@@ -202,9 +207,9 @@ impl SimNode {
             world.coverage.hit(CoveragePoint::CaughtUp);
         }
         let verdict = match found {
-            Ok(Verdict::Valid { timestamp_s, paid }) => BlockVerdict::Valid { timestamp_s, paid },
+            Ok(Verdict::Valid { timestamp_s, author }) => BlockVerdict::Valid { timestamp_s, author },
             Ok(_) if accepts_any_block => {
-                BlockVerdict::Valid { timestamp_s: world.schedule.now() / 1_000_000, paid: None }
+                BlockVerdict::Valid { timestamp_s: world.schedule.now() / 1_000_000, author: None }
             }
             Ok(Verdict::Mismatch { reason }) => {
                 trace!(world, "n{} rejects a body that does not match {}: {reason}", self.node_id, short(&block_hash));

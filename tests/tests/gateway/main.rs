@@ -8,6 +8,7 @@ mod streams;
 mod tenants;
 mod time;
 mod triggers;
+mod webhooks;
 
 use pervade_tests::gateway::{
     BrokerProtocol, CommandOptions, ThroughputOptions, archive, asset_tracking, cellar, command_once, encounter,

@@ -25,7 +25,7 @@ alloy_sol_types::sol! {
         struct Source { bytes32 mappingId; bytes32 subject; bytes32 model; bytes32 property; }
         struct Terms {
             address shipper; address carrier; uint256 price; bytes32 tracker; uint8 minTrustLevel;
-            Source temperature; Source position; int256 limit; int8 exponent; int256 destination; uint32 radiusMeters;
+            Source temperature; Source position; int256 limit; int8 exponent; int256[] destination; uint32 radiusMeters;
             uint64 startTime; uint64 deadline; uint32 interval; uint32 allowedGap; uint32 allowedExposure;
             uint128 penaltyPerSecond; uint32 gracePeriod; uint32 silenceWarning;
         }
@@ -171,7 +171,7 @@ impl Network {
             position: source(POSITION),
             limit: I256::try_from(LIMIT)?,
             exponent: 0,
-            destination: I256::from_raw((U256::from(600_000_000) << 128) | U256::from(100_000_000)),
+            destination: vec![I256::from_raw((U256::from(600_000_000) << 128) | U256::from(100_000_000))],
             radiusMeters: 100,
             startTime: self.start,
             deadline: self.start + 120 * u64::from(SLOT_SECONDS),

@@ -26,6 +26,8 @@ const LOG_TAIL_BYTES: usize = 2_000;
 pub(super) struct Validator {
     dir: PathBuf,
     http_port: u16,
+    /// The arguments that only this validator gets.
+    arguments: Vec<String>,
     child: Child,
     started: Instant,
     failed_starts: u32,
@@ -34,10 +36,10 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    pub(super) fn start(dir: PathBuf, http_port: u16) -> Result<Self, NodeError> {
-        let child = spawn(&dir, http_port)?;
+    pub(super) fn start(dir: PathBuf, http_port: u16, arguments: Vec<String>) -> Result<Self, NodeError> {
+        let child = spawn(&dir, http_port, &arguments)?;
         let remote = Remote::new(format!("http://127.0.0.1:{http_port}"));
-        Ok(Self { dir, http_port, child, started: Instant::now(), failed_starts: 0, remote })
+        Ok(Self { dir, http_port, arguments, child, started: Instant::now(), failed_starts: 0, remote })
     }
 
     fn name(&self) -> String {
@@ -61,7 +63,7 @@ impl Validator {
             );
             return Err(NodeError::Child { name: self.name(), reason });
         }
-        self.child = spawn(&self.dir, self.http_port)?;
+        self.child = spawn(&self.dir, self.http_port, &self.arguments)?;
         self.started = Instant::now();
         Ok(Some(format!("{} exited ({}) and was restarted", self.name(), describe_exit(status))))
     }
@@ -92,7 +94,7 @@ impl Validator {
     }
 }
 
-fn spawn(dir: &Path, http_port: u16) -> Result<Child, NodeError> {
+fn spawn(dir: &Path, http_port: u16, arguments: &[String]) -> Result<Child, NodeError> {
     let binary = std::env::current_exe().map_err(NodeError::file("find", "this program"))?;
     let log = dir.join(LOG_FILE);
     let output = File::options().create(true).append(true).open(&log).map_err(NodeError::file("write", &log))?;
@@ -101,6 +103,7 @@ fn spawn(dir: &Path, http_port: u16) -> Result<Child, NodeError> {
         .current_dir(dir)
         .args(["node", "--config", CONFIG_FILE, "--lifeline", "--http.port", &port, "--ws.port", &port])
         .args(["--http.explorer", "--http.corsdomain", "localhost"])
+        .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(output)

@@ -7,13 +7,15 @@
 //! ```
 mod child;
 mod display;
+mod gateway;
 
 use super::testnet::{NetworkArgs, unix_time};
-use crate::testnet::{FUNDED_ACCOUNTS, GENESIS_FILE, Testnet};
+use crate::testnet::{FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore};
 use alloy_primitives::hex;
 use child::Validator;
 use clap::Args;
 use display::StatusDisplay;
+use gateway::DevnetGatewayArgs;
 use pervade_node::{
     NodeError,
     dev::{MNEMONIC, mnemonic_accounts},
@@ -42,6 +44,9 @@ pub struct DevnetArgs {
     /// The parameters of a new network.
     #[command(flatten)]
     pub network: NetworkArgs,
+    /// The gateway, if there is one.
+    #[command(flatten)]
+    pub gateway: DevnetGatewayArgs,
 }
 
 /// Runs `pervade devnet` until it receives a signal.
@@ -62,9 +67,9 @@ async fn serve(args: &DevnetArgs) -> Result<(), NodeError> {
         let reason = format!("{} leaves no ports for {} validators", args.http_port, testnet.validators.len());
         return Err(NodeError::Setting { setting: "http.port", reason });
     }
-    let mut validators = Vec::new();
+    let (mut validators, mut gateway) = (Vec::new(), args.gateway.node_arguments(&testnet)?);
     for (port, validator) in (args.http_port..).zip(&testnet.validators) {
-        validators.push(Validator::start(validator.dir.clone(), port)?);
+        validators.push(Validator::start(validator.dir.clone(), port, std::mem::take(&mut gateway))?);
     }
     println!("{}", banner(&testnet, args)?);
     let result = watch(&mut validators, &shutdown).await;
@@ -99,7 +104,10 @@ fn lock(args: &DevnetArgs) -> Result<File, NodeError> {
 /// Opens the network in the directory, or creates it.
 fn open(args: &DevnetArgs) -> Result<Testnet, NodeError> {
     match Testnet::open(&args.dir)? {
-        None => Testnet::create(&args.dir, &args.network.plan(Vec::new(), args.http_port), unix_time()),
+        None => {
+            let plan = TestnetPlan { member_accounts: true, ..args.network.plan(Vec::new(), args.http_port) };
+            Testnet::create(&args.dir, &plan, unix_time())
+        }
         Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),
         Some(testnet) => {
             let (dir, has) = (args.dir.display(), testnet.validators.len());
@@ -141,7 +149,18 @@ fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
     for account in mnemonic_accounts(FUNDED_ACCOUNTS)? {
         let _ = writeln!(text, "  {}  0x{}", account.address(), hex::encode(account.to_bytes()));
     }
-    let _ = writeln!(text, "\nMnemonic:  {MNEMONIC}\n\nValidators (HTTP and WebSocket URL, account, log file):");
+    let _ = writeln!(text, "\nMnemonic:  {MNEMONIC}\n\nMembers (name, account, keystore for --key):");
+    for member in testnet.spec.pervade().into_iter().flat_map(|pervade| pervade.members.iter()) {
+        if let Some(account) = member.accounts.first() {
+            let _ = writeln!(
+                text,
+                "  {:<12}  {account}  {}",
+                member.name,
+                member_keystore(&args.dir, &member.name).display()
+            );
+        }
+    }
+    let _ = writeln!(text, "\nValidators (HTTP and WebSocket URL, account, log file):");
     for (port, validator) in (args.http_port..).zip(&testnet.validators) {
         let (account, log) = (validator.account, validator.dir.join(child::LOG_FILE));
         let _ = writeln!(text, "  http://127.0.0.1:{port}  {account}  {}", log.display());

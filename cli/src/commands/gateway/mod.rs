@@ -5,7 +5,7 @@ mod probe;
 pub use allowance::AllowanceArgs;
 pub use probe::TryArgs;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use pervade_gateway::{
     JOURNAL_MEGABYTES_DEFAULT, Tenant,
     service::{Gateway, StatusBoard, http_node},
@@ -21,6 +21,7 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 /// Arguments of `pervade gateway`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(group = ArgGroup::new("served").args(["allow", "webhooks"]).multiple(true))]
 pub struct GatewayArgs {
     /// An optional subcommand. Without one, the gateway runs.
     #[command(subcommand)]
@@ -35,13 +36,16 @@ pub struct GatewayArgs {
     )]
     pub rpc: String,
     /// TOML file with the gateway's allowed URLs and credentials
-    #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE", required_unless_present = "allow")]
+    #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE", required_unless_present = "served")]
     pub config: Option<PathBuf>,
     /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
     pub allow: Vec<String>,
-    /// Accounts whose things may use the URLs of --allow, or * for anyone
-    #[arg(long, env = "PERVADE_GATEWAY_TENANTS", value_name = "ACCOUNTS", value_delimiter = ',', requires = "allow")]
+    /// Receive webhooks over HTTP on this address. For HTTPS, use the webhook section of the file instead
+    #[arg(long, env = "PERVADE_GATEWAY_WEBHOOKS", value_name = "ADDR:PORT")]
+    pub webhooks: Option<SocketAddr>,
+    /// Accounts whose things may use --allow and --webhooks, or * for anyone
+    #[arg(long, env = "PERVADE_GATEWAY_TENANTS", value_name = "ACCOUNTS", value_delimiter = ',', requires = "served")]
     pub tenants: Vec<Tenant>,
     /// Keystore (version 3) of the gateway's account, by which things and requests refer to it; see `pervade keys new`
     #[arg(long, env = "PERVADE_GATEWAY_KEY", value_name = "FILE", required = true)]
@@ -91,7 +95,7 @@ pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
 async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
-    let bindings = bindings(args.config.as_deref(), &args.allow, &args.tenants)?;
+    let bindings = bindings(args.config.as_deref(), &args.allow, &args.tenants, args.webhooks)?;
     let missing = |setting| NodeError::Setting { setting, reason: "is required".into() };
     let keystore = args.key.as_deref().ok_or_else(|| missing("key"))?;
     let journal_dir = args.journal_dir.as_deref().ok_or_else(|| missing("journal-dir"))?;

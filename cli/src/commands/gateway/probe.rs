@@ -33,6 +33,9 @@ pub struct TryArgs {
     /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
     pub allow: Vec<String>,
+    /// For a URL: log in to the broker with the credentials in --config
+    #[arg(long, requires = "config")]
+    pub login: bool,
     /// Account that owns the thing. Only the rules and credentials that serve it are used [default: those of all tenants]
     #[arg(long, value_name = "ADDRESS")]
     pub owner: Option<Address>,
@@ -84,9 +87,10 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     let broker = url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/"));
     let implied = broker.filter(|_| args.config.is_none() && args.allow.is_empty());
     let allow = [args.allow.as_slice(), implied.as_slice()].concat();
-    let bindings = bindings(args.config.as_deref(), &allow, &[args.owner.map_or(Tenant::Anyone, Tenant::Account)])?;
+    let bindings =
+        bindings(args.config.as_deref(), &allow, &[args.owner.map_or(Tenant::Anyone, Tenant::Account)], None)?;
     let text = match url {
-        Some(url) => from_url(url, &args.affordance).into_bytes(),
+        Some(url) => from_url(url, &args.affordance, args.login).into_bytes(),
         None => std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?,
     };
     let failed = |failure: Failure| NodeError::Mapping {

@@ -1,9 +1,7 @@
 //! A human-readable summary of a chain specification.
-use alloy_primitives::keccak256;
 use pervade_chainspec::{
     BaseFeeRule, BeneficiaryRule, ChainSpec, ForkCondition, PermissionRule, PervadeConfig, validator_set_hash,
 };
-use serde_json::json;
 use std::fmt::Write;
 
 /// Formats the chain's identity, rules and forks.
@@ -61,8 +59,7 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
     let names: Vec<_> = pervade.members.iter().map(|member| member.name.as_str()).collect();
     let members = match names.is_empty() {
         true => "none".to_owned(),
-        // The genesis hash does not cover the members, so operators compare this one.
-        false => format!("{} ({})", names.join(", "), keccak256(json!(pervade.members).to_string())),
+        false => names.join(", "),
     };
     vec![
         ("validators", format!("{}, power {power}", pervade.validators.len())),
@@ -72,7 +69,10 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         ("transactions", format!("up to {} gas", pervade.transaction_gas_limit)),
         ("base fee", base_fee),
         ("fees go to", beneficiary),
-        ("system gas", format!("{} ({} %)", pervade.system_gas(), pervade.system_gas_share_percent)),
+        (
+            "system gas",
+            format!("{} ({} %)", pervade.system_gas(pervade_chainspec::Rules::V1), pervade.system_gas_share_percent),
+        ),
         ("permissions", permissions.to_owned()),
     ]
 }

@@ -1,17 +1,16 @@
 //! Arguments of `pervade governance`.
 use super::{
     change::GovernanceChange,
+    now_s,
     units::{PARAMETERS, Unit},
 };
 use crate::{account::AccountArgs, commands::genesis::validator};
 use alloy_primitives::{Address, U256, utils::parse_ether};
 use clap::{Args, Subcommand, ValueEnum};
-use pervade_chainspec::{ValidatorConfig, params::PROPOSAL_SECONDS_MAX};
+use pervade_chainspec::ValidatorConfig;
+use pervade_contracts::{IGovernance::Readiness, Rules};
 use pervade_node::NodeError;
-use std::{
-    path::PathBuf,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::path::PathBuf;
 
 /// The margin in seconds subtracted from the longest voting period, to allow for skew between the local clock and the
 /// chain's.
@@ -26,7 +25,7 @@ pub enum GovernanceCommand {
     RemoveValidator(RemoveValidatorArgs),
     /// Generate a new consensus key for this validator and propose it
     RotateValidator(RotateArgs),
-    /// Propose a change to a parameter, gateway or permission, or the activation of a precompile
+    /// Propose a change to a parameter, gateway or permission, a protocol upgrade, or the activation of a precompile
     #[command(subcommand)]
     Propose(ProposeCommand),
     /// Vote for or against a proposal
@@ -48,6 +47,10 @@ pub enum ProposeCommand {
     Permission(PermissionArgs),
     /// Schedule the activation of a precompile that the genesis does not enable
     Fork(ForkArgs),
+    /// Schedule the next protocol version, including the Ethereum fork that comes with it
+    Upgrade(UpgradeArgs),
+    /// Cancel the scheduled protocol upgrade
+    CancelUpgrade(ProposalArgs),
 }
 
 /// The arguments shared by all proposals.
@@ -174,6 +177,24 @@ pub struct ForkArgs {
     pub proposal: ProposalArgs,
 }
 
+/// Arguments of `pervade governance propose upgrade`.
+#[derive(Debug, Args)]
+pub struct UpgradeArgs {
+    /// Number of the protocol version that follows the active one; see the release notes
+    #[arg(id = "protocol-version", value_name = "VERSION")]
+    pub version: u16,
+    /// Time from now until the earliest activation. The vote must pass at least one hour before then
+    #[arg(long = "in", value_name = "TIME", value_parser = time_s)]
+    pub in_s: u64,
+    /// Activate once more than two thirds of the voting power is ready, instead of waiting for all validators. The
+    /// others stop until they are upgraded
+    #[arg(long)]
+    pub two_thirds: bool,
+    /// The shared proposal arguments.
+    #[command(flatten)]
+    pub proposal: ProposalArgs,
+}
+
 /// Arguments of `pervade governance vote`.
 #[derive(Debug, Args)]
 pub struct VoteArgs {
@@ -262,9 +283,14 @@ impl ProposeCommand {
                 (GovernanceChange::Permission { account: args.account, permissions }, args.proposal)
             }
             Self::Fork(args) => {
-                let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-                (GovernanceChange::Fork { name: args.name, time_s: now_s.saturating_add(args.in_s) }, args.proposal)
+                (GovernanceChange::Fork { name: args.name, time_s: now_s().saturating_add(args.in_s) }, args.proposal)
             }
+            Self::Upgrade(args) => {
+                let readiness = if args.two_thirds { Readiness::TwoThirds } else { Readiness::AllValidators };
+                let time_s = now_s().saturating_add(args.in_s);
+                (GovernanceChange::Upgrade { version: args.version, time_s, readiness }, args.proposal)
+            }
+            Self::CancelUpgrade(proposal) => (GovernanceChange::UpgradeCancellation, proposal),
         })
     }
 }
@@ -276,8 +302,10 @@ fn time_s(text: &str) -> Result<u64, String> {
 fn open_s(text: &str) -> Result<u64, String> {
     match time_s(text)? {
         0 => Err("the voting period must be greater than 0".into()),
-        time if time > PROPOSAL_SECONDS_MAX => Err("the voting period must be at most 30 days".into()),
-        time => Ok(time.min(PROPOSAL_SECONDS_MAX - CLOCK_MARGIN_S)),
+        time if time > Rules::LATEST.limits.proposal_seconds_max => {
+            Err("the voting period must be at most 30 days".into())
+        }
+        time => Ok(time.min(Rules::LATEST.limits.proposal_seconds_max - CLOCK_MARGIN_S)),
     }
 }
 
@@ -288,6 +316,7 @@ fn ether(text: &str) -> Result<U256, String> {
 #[cfg(test)]
 mod tests {
     use super::{super::change::PERMISSIONS, *};
+    use pervade_contracts::Rules;
 
     #[test]
     fn permission_bits_match_their_names() {
@@ -300,8 +329,8 @@ mod tests {
 
     #[test]
     fn voting_period_is_at_most_30_days() {
-        assert_eq!(PROPOSAL_SECONDS_MAX, 30 * 86_400);
-        assert!(open_s("30d").unwrap() < PROPOSAL_SECONDS_MAX);
+        assert_eq!(Rules::LATEST.limits.proposal_seconds_max, 30 * 86_400);
+        assert!(open_s("30d").unwrap() < Rules::LATEST.limits.proposal_seconds_max);
         for text in ["2592001s", "0s", "7"] {
             assert!(open_s(text).is_err(), "{text}");
         }

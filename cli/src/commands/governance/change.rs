@@ -1,9 +1,13 @@
 //! The change that a proposal makes: its ABI encoding and its description.
-use super::units::{Unit, format_duration};
+use super::{
+    units::{Unit, format_duration},
+    upgrade::describe_activation,
+};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::NodeId;
-use pervade_contracts::IGovernance::Action;
+use pervade_contracts::IGovernance::{Action, Readiness};
+use pervade_rpc_types::UpgradeReadiness;
 
 /// The names and descriptions of the permissions, in bit order.
 pub(super) const PERMISSIONS: [(&str, &str); 4] = [
@@ -47,6 +51,12 @@ pub(super) enum GovernanceChange {
     Expulsion {
         name: String,
     },
+    Upgrade {
+        version: u16,
+        time_s: u64,
+        readiness: Readiness,
+    },
+    UpgradeCancellation,
     /// An action from a later protocol version.
     Unknown,
 }
@@ -71,6 +81,10 @@ impl GovernanceChange {
                 (Action::AdmitMember, (name.clone(), *admin, u64::from(*permissions), nodes).abi_encode_params())
             }
             Self::Expulsion { name } => (Action::ExpelMember, (name.clone(),).abi_encode_params()),
+            Self::Upgrade { version, time_s, readiness } => {
+                (Action::ScheduleUpgrade, (*version, *time_s, *readiness).abi_encode_params())
+            }
+            Self::UpgradeCancellation => (Action::CancelUpgrade, Vec::new()),
             Self::Unknown => (Action::__Invalid, Vec::new()),
         };
         (action, arguments.into())
@@ -101,6 +115,9 @@ impl GovernanceChange {
                 })
             }
             Action::ExpelMember => <(String,)>::abi_decode_params(arguments).map(|(name,)| Self::Expulsion { name }),
+            Action::ScheduleUpgrade => <(u16, u64, Readiness)>::abi_decode_params(arguments)
+                .map(|(version, time_s, readiness)| Self::Upgrade { version, time_s, readiness }),
+            Action::CancelUpgrade => Ok(Self::UpgradeCancellation),
             Action::__Invalid => return Self::Unknown,
         };
         change.unwrap_or(Self::Unknown)
@@ -139,6 +156,13 @@ impl GovernanceChange {
                 format!("{name} activates in {}", format_duration(time_s - now_s))
             }
             Self::Fork { name, time_s } => format!("{name} activated {} ago", format_duration(now_s - time_s)),
+            Self::Upgrade { version, time_s, readiness: Readiness::TwoThirds } => {
+                describe_activation(*version, *time_s, UpgradeReadiness::TwoThirds, now_s)
+            }
+            Self::Upgrade { version, time_s, .. } => {
+                describe_activation(*version, *time_s, UpgradeReadiness::AllValidators, now_s)
+            }
+            Self::UpgradeCancellation => "cancel the scheduled upgrade".to_owned(),
             Self::Unknown => "an action that this version of pervade does not support".to_owned(),
         }
     }
@@ -180,6 +204,11 @@ mod tests {
             (GovernanceChange::Expulsion { name: "acme".into() }, "expel member acme"),
             (GovernanceChange::Fork { name: "things".into(), time_s: 100_000 }, "things activates in 5 hours"),
             (GovernanceChange::Fork { name: "things".into(), time_s: 70_000 }, "things activated 3 hours ago"),
+            (
+                GovernanceChange::Upgrade { version: 2, time_s: 100_000, readiness: Readiness::TwoThirds },
+                "activate protocol version 2 in 5 hours, once more than two thirds",
+            ),
+            (GovernanceChange::UpgradeCancellation, "cancel the scheduled upgrade"),
         ] {
             let (action, arguments) = change.encode();
             assert_eq!(GovernanceChange::decode(action, &arguments), change);

@@ -88,6 +88,7 @@ mod tests {
     fn validator(number: u8, signed_blocks: u64) -> ValidatorStatus {
         let last_seen_block = signed_blocks;
         ValidatorStatus {
+            supported_version: 1,
             account: Address::repeat_byte(number),
             power: 1,
             signed_blocks,

@@ -1,9 +1,10 @@
 //! Loads mappings, models and payloads from files.
+use pervade_contracts::Rules;
 use pervade_node::NodeError;
 use pervade_semantics::{
     Error, Format, Mapping, SemanticModel,
     json::{self, DocumentValue},
-    limits::{DOCUMENT_DEPTH_MAX, PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX},
+    limits::DOCUMENT_DEPTH_MAX,
 };
 use std::{
     fs::File,
@@ -11,14 +12,35 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The bundled models that `pervade mapping init` chooses from. Of equally good ones, it takes the first.
+pub(super) const MODELS: [&str; 5] = [
+    include_str!("../../../../contracts/models/climate/model.json"),
+    include_str!("../../../../contracts/models/energy-meter/model.json"),
+    include_str!("../../../../contracts/models/position/model.json"),
+    include_str!("../../../../contracts/models/machine-state/model.json"),
+    include_str!("../../../../contracts/models/cold-chain/model.json"),
+];
+
+/// Returns the model in `model.json` next to the mapping, or else the bundled one that the mapping names.
+fn default_model(file: &Path, document: &DocumentValue) -> Result<SemanticModel, NodeError> {
+    let (sibling, iri) = (file.with_file_name("model.json"), document.get("model").and_then(DocumentValue::as_text));
+    let mut bundled = MODELS.iter().filter_map(|text| SemanticModel::parse(text.as_bytes()).ok());
+    match bundled.find(|model| Some(model.iri()) == iri) {
+        Some(model) if !sibling.exists() => Ok(model),
+        _ => read_model(&sibling),
+    }
+}
+
+fn read_model(file: &Path) -> Result<SemanticModel, NodeError> {
+    SemanticModel::parse(&read(file, Rules::LATEST.mapping.program_bytes_max)?)
+        .map_err(|error| mapping_error(file, &error))
+}
+
 /// Compiles a mapping file against its model. Returns the mapping and the file's bytes.
 pub(in crate::commands) fn load(file: &Path, model: Option<&Path>) -> Result<(Mapping, Vec<u8>), NodeError> {
-    let default_model = file.with_file_name("model.json");
-    let model_file = model.unwrap_or(&default_model);
-    let model = SemanticModel::parse(&read(model_file, PROGRAM_BYTES_MAX)?)
-        .map_err(|error| mapping_error(model_file, &error))?;
-    let program = read(file, PROGRAM_BYTES_MAX)?;
+    let program = read(file, Rules::LATEST.mapping.program_bytes_max)?;
     let document = json::parse(&program, DOCUMENT_DEPTH_MAX).map_err(|error| mapping_error(file, &error))?;
+    let model = model.map_or_else(|| default_model(file, &document), read_model)?;
     let format = document.get("format").and_then(DocumentValue::as_text).and_then(Format::from_name);
     let format = format.ok_or_else(|| {
         let names: Vec<_> = Format::ALL.iter().map(|format| format.name()).collect();
@@ -62,13 +84,13 @@ pub(super) fn read_payload(payload: &str) -> Result<Vec<u8>, NodeError> {
     if payload == "-" {
         let mut bytes = Vec::new();
         let failed = |source| NodeError::File { action: "read", path: "-".into(), source };
-        stdin().take(limit(PAYLOAD_BYTES_MAX)).read_to_end(&mut bytes).map_err(failed)?;
+        stdin().take(limit(Rules::LATEST.mapping.payload_bytes_max)).read_to_end(&mut bytes).map_err(failed)?;
         return Ok(bytes);
     }
     if payload.starts_with("0x") {
         return digits(payload);
     }
-    let bytes = read(Path::new(payload), PAYLOAD_BYTES_MAX.saturating_mul(3))?;
+    let bytes = read(Path::new(payload), Rules::LATEST.mapping.payload_bytes_max.saturating_mul(3))?;
     if payload.ends_with(".hex") { digits(&String::from_utf8_lossy(&bytes)) } else { Ok(bytes) }
 }
 

@@ -10,27 +10,20 @@
 //! draft on the example and prints the observations, so that the author can correct it.
 use super::{
     InitArgs,
-    files::{self, file_error},
+    files::{self, MODELS, file_error},
 };
+use pervade_contracts::Rules;
 use pervade_node::NodeError;
 use pervade_semantics::{
     Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter,
     json::{self, DocumentValue},
-    limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX},
+    limits::DEPTH_MAX,
     number::Decimal,
     senml::{self, Measurement, Record},
     subject,
 };
 use serde_json::{Map, json};
 use std::{borrow::Cow, path::Path};
-
-/// The bundled models. The one that matches the most values in the example is chosen.
-const MODELS: [&str; 4] = [
-    include_str!("../../../../contracts/models/climate/model.json"),
-    include_str!("../../../../contracts/models/energy-meter/model.json"),
-    include_str!("../../../../contracts/models/position/model.json"),
-    include_str!("../../../../contracts/models/machine-state/model.json"),
-];
 
 /// The bundled envelopes.
 const ENVELOPES: [(&str, &str); 7] = [
@@ -126,7 +119,7 @@ struct Leaf<'a> {
 
 pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
     let file = &args.from;
-    let payload = files::read(file, PAYLOAD_BYTES_MAX)?;
+    let payload = files::read(file, Rules::LATEST.mapping.payload_bytes_max)?;
     let example = json::parse(&payload, DEPTH_MAX)
         .map_err(|error| file_error(file, format!("{error}; the example must be JSON")))?;
     let mut decoded = Vec::new();
@@ -154,7 +147,7 @@ pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
     // envelope.
     let values = if decoded.is_empty() { &leaves } else { &decoded };
     let models = match &args.model {
-        Some(model) => vec![(files::read(model, PROGRAM_BYTES_MAX)?, model.as_path())],
+        Some(model) => vec![(files::read(model, Rules::LATEST.mapping.program_bytes_max)?, model.as_path())],
         None => MODELS.iter().map(|text| (text.as_bytes().to_vec(), Path::new("contracts/models"))).collect(),
     };
     let mut best: Option<(SemanticModel, Vec<serde_json::Value>)> = None;
@@ -182,7 +175,17 @@ pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
     document.insert("observations".into(), rules.into());
     let document = serde_json::Value::Object(document);
     println!("{document:#}");
+    let unmapped = unmapped(values, &document);
+    if !unmapped.is_empty() {
+        eprintln!("not mapped: {}. Add a rule for each field that you need, or pass --model", unmapped.join(", "));
+    }
     show(&model, format, &document, &payload).map_err(|reason| file_error(file, reason))
+}
+
+/// Returns the paths of the values that a mapping does not use.
+fn unmapped<'a>(leaves: &'a [Leaf<'_>], document: &serde_json::Value) -> Vec<&'a str> {
+    let text = document.to_string();
+    leaves.iter().map(|leaf| leaf.path.as_str()).filter(|path| !text.contains(&json!(path).to_string())).collect()
 }
 
 /// Prints the observations that the draft mapping decodes from the example.

@@ -7,8 +7,8 @@ use crate::account::{Account, AccountArgs};
 use alloy_primitives::keccak256;
 use clap::{Args, Subcommand};
 pub(super) use files::load;
+use pervade_contracts::Rules;
 use pervade_node::NodeError;
-use pervade_semantics::limits::PROGRAM_BYTES_MAX;
 use std::path::PathBuf;
 
 /// The subcommands of `pervade mapping`.
@@ -134,7 +134,7 @@ pub fn run(command: MappingCommand) -> Result<(), NodeError> {
 
 fn wrap(args: &WrapArgs) -> Result<(), NodeError> {
     let read = |file: &PathBuf| {
-        let bytes = files::read(file, PROGRAM_BYTES_MAX)?;
+        let bytes = files::read(file, Rules::LATEST.mapping.program_bytes_max)?;
         serde_json::from_slice::<serde_json::Value>(&bytes).map_err(|error| files::file_error(file, error.to_string()))
     };
     let (mut envelope, mapping) = (read(&args.envelope)?, read(&args.mapping)?);

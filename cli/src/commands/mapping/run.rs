@@ -4,11 +4,11 @@ use super::{
     files::{file_error, load, mapping_error, read_payload},
 };
 use alloy_primitives::B256;
+use pervade_contracts::Rules;
 use pervade_gateway::decompress;
 use pervade_node::NodeError;
 use pervade_semantics::{
-    DecodedPayload, Error, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json,
-    limits::PAYLOAD_BYTES_MAX, subject,
+    DecodedPayload, Error, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json, subject,
 };
 use std::{collections::BTreeSet, path::Path, time::SystemTime};
 
@@ -64,7 +64,8 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
 
 /// Unpacks a compressed payload as a gateway does.
 fn unpacked(payload: Vec<u8>, shown: &Path) -> Result<Vec<u8>, NodeError> {
-    let plain = decompress(&payload, PAYLOAD_BYTES_MAX).map_err(|failure| file_error(shown, failure.reason))?;
+    let plain = decompress(&payload, Rules::LATEST.mapping.payload_bytes_max)
+        .map_err(|failure| file_error(shown, failure.reason))?;
     if let Some(plain) = &plain {
         eprintln!("unpacked {} compressed bytes to {}, as a gateway does", payload.len(), plain.len());
     }

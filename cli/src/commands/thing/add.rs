@@ -1,41 +1,58 @@
 //! `pervade thing add`: performs all the steps needed before a contract can watch a thing.
 use super::{
     Operation,
+    check::{self, CheckArgs},
     definitions::define,
     description::{self, BrokerEndpoint},
-    grant, names, print_field, tenancy,
+    grant, names,
+    plant::{self, PlantArgs},
+    print_field,
+    webhook::{self, WebhookArgs},
 };
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
-use pervade_chainspec::params::{DESCRIPTION_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::IThings;
-use pervade_gateway::limits::NAME_LEVELS_MAX;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, Rules, thing_name};
+use pervade_gateway::{WebhookSender, limits::NAME_LEVELS_MAX};
 use pervade_node::NodeError;
-use pervade_rpc_types::GatewayStatus;
+use pervade_rpc_types::{GatewayStatus, RegisteredThing};
 use serde_json::json;
 use std::path::PathBuf;
 
 /// Arguments of `pervade thing add`.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("decoded").args(["mapping", "modbus", "opcua"]).multiple(true))]
 pub struct AddArgs {
     /// ID of the thing, as a URI such as urn:example:cellar
     #[arg(value_name = "ID")]
     pub id: String,
-    /// MQTT topic that the device publishes to, such as mqtt://broker/plant/cellar
+    /// MQTT topic that the device publishes to, such as mqtt://broker/plant/cellar. It may have wildcards. The other
+    /// schemes are mqtts, and mqtt+ws and mqtt+wss for WebSocket
     #[arg(long, value_name = "URL", conflicts_with_all = ["amqp", "description"])]
     pub mqtt: Option<String>,
     /// AMQP queue that the device publishes to, such as amqp://broker/vhost/queue
     #[arg(long, value_name = "URL", conflicts_with = "description")]
     pub amqp: Option<String>,
+    /// The webhook that receives the messages.
+    #[command(flatten)]
+    pub webhook: WebhookArgs,
+    /// The Modbus or OPC UA server that has the values.
+    #[command(flatten)]
+    pub plant: PlantArgs,
+    /// For a fleet: the member of the JSON payload that identifies the device, such as $.device.imei [default: the
+    /// topic or path identifies it]
+    #[arg(long, value_name = "PATH", conflicts_with = "description")]
+    pub device_field: Option<String>,
     /// Thing Description (JSON) of the thing, or the Thing Model of a fleet
-    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp"])]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "webhook", "modbus", "opcua"])]
     pub description: Option<PathBuf>,
     /// Mapping (JSON) that decodes the messages. Without one, payloads stay raw bytes
     #[arg(long, value_name = "FILE")]
     pub mapping: Option<PathBuf>,
-    /// Model (JSON) of the mapping [default: model.json next to the mapping]
-    #[arg(long, value_name = "FILE", requires = "mapping")]
+    /// Model (JSON) of the mapping [default: model.json next to the mapping, or the bundled model that it names]. With --modbus or --opcua and no
+    /// mapping, the model to generate mappings for [default: a bundled one]
+    #[arg(long, value_name = "FILE", requires = "decoded")]
     pub model: Option<PathBuf>,
     /// Name of the property that the topic or queue carries (default: state). With --description, a property or event
     /// that the mapping decodes; can be repeated
@@ -63,9 +80,32 @@ pub struct AddArgs {
     /// Contract that may read and watch the thing; can be repeated
     #[arg(long = "grant", value_name = "CONTRACT")]
     pub grants: Vec<Address>,
+    /// The connection check.
+    #[command(flatten)]
+    pub check: CheckArgs,
     /// The account that will own the thing.
     #[command(flatten)]
     pub account: AccountArgs,
+}
+
+impl AddArgs {
+    /// Returns the path of the member that identifies a fleet's device, if the payload does.
+    pub(super) fn device_field(&self) -> Option<&str> {
+        let default = self.webhook.server().filter(|_| names::is_fleet(&self.id)).map(WebhookSender::device_field);
+        self.device_field.as_deref().or(default)
+    }
+
+    /// Returns the name of the property of a generated description.
+    fn property(&self) -> Result<&str, NodeError> {
+        match self.properties.as_slice() {
+            [] => Ok("state"),
+            [property] => Ok(property),
+            _ => Err(NodeError::Setting {
+                setting: "property",
+                reason: "a topic, queue or webhook carries only one property".into(),
+            }),
+        }
+    }
 }
 
 /// The arguments that describe a device's MQTT last will.
@@ -73,13 +113,13 @@ pub struct AddArgs {
 pub struct WillArgs {
     /// Topic of the device's last will, which marks the thing as offline, such as tele/plug/LWT [default: the topic of
     /// --mqtt]
-    #[arg(long, value_name = "TOPIC", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    #[arg(long, value_name = "TOPIC", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
     pub will_topic: Option<String>,
     /// Payload of the last will, or the value of --will-field [default: offline, false, 0, lost or disconnected]
-    #[arg(long, value_name = "TEXT", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    #[arg(long, value_name = "TEXT", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
     pub will_payload: Option<String>,
     /// Member of a JSON payload that identifies the last will
-    #[arg(long, value_name = "NAME", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    #[arg(long, value_name = "NAME", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
     pub will_field: Option<String>,
 }
 
@@ -94,15 +134,30 @@ pub enum TrustLevel {
 
 /// Registers the thing or updates what has changed, and prints each step.
 pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
-    if names::is_fleet(&args.id) || args.mqtt.as_ref().is_some_and(|url| url.contains(['+', '#']) || url.contains("{{"))
-    {
-        let reason = "a thing has a single ID and topic; use `pervade fleet add` for placeholders and wildcards".into();
+    if names::is_fleet(&args.id) || args.mqtt.as_ref().is_some_and(|url| url.contains("{{")) {
+        let reason = "a thing has a single ID; use `pervade fleet add` for placeholders".into();
         return Err(NodeError::Argument { name: "ID", reason });
     }
     if args.name_levels.is_some() {
         return Err(NodeError::Setting { setting: "name-levels", reason: "is only for `pervade fleet add`".into() });
     }
-    let (account, thing) = describe_and_register(args).await?;
+    if args.device_field.is_some() {
+        return Err(NodeError::Setting { setting: "device-field", reason: "is only for `pervade fleet add`".into() });
+    }
+    let (account, thing) = match plant::propose(args).await? {
+        Some(proposal) if args.plant.dry_run => {
+            proposal.print();
+            return Ok(());
+        }
+        Some(proposal) => {
+            let account = Account::open(&args.account).await?;
+            print_field("account", &account.address().to_string());
+            check::probe(&account, &proposal.draft(), &gateways(&account, args).await?, &args.check).await?;
+            let thing = register(&account, &args.id, proposal.define(&account, args).await?).await?;
+            (account, thing)
+        }
+        None => describe_and_register(args).await?,
+    };
     connect(&account, thing, args).await?;
     println!("\nWatch its data: pervade thing watch {}", args.id);
     Ok(())
@@ -110,25 +165,55 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
 
 /// Defines the mapping and registers the thing or fleet. Returns the owner's account and the on-chain ID.
 pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B256), NodeError> {
+    if args.plant.modbus.is_some() || args.plant.opcua.is_some() {
+        let reason = "a fleet cannot use Modbus or OPC UA; add each controller with `pervade thing add`".into();
+        return Err(NodeError::Argument { name: "ID", reason });
+    }
     // Validate the description before sending any transaction.
-    describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
+    let draft = describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
     let account = Account::open(&args.account).await?;
     print_field("account", &account.address().to_string());
-    let mapping = match &args.mapping {
-        Some(file) => Some(define(&account, file, args.model.as_deref()).await?),
-        None => None,
+    let gateways = gateways(&account, args).await?;
+    check::probe(&account, &draft, &gateways, &args.check).await?;
+    let mapping = match (&args.mapping, args.webhook.server()) {
+        (Some(file), Some(server)) => {
+            Some(webhook::define(&account, &args.id, server, file, args.model.as_deref()).await?)
+        }
+        (Some(file), None) => Some(define(&account, file, args.model.as_deref()).await?),
+        (None, _) => None,
     };
     let description = describe(args, mapping)?;
-    let thing = register(&account, &args.id, description).await?;
+    let thing = match args.webhook.webhook {
+        Some(_) => register_webhook(&account, args, &description, &gateways).await?,
+        None => register(&account, &args.id, description).await?,
+    };
     Ok((account, thing))
 }
 
-/// Sets the thing's minimum trust level, gateways and grants.
+/// Registers a description with a secret for each gateway, and prints the new ones.
+async fn register_webhook(
+    account: &Account,
+    args: &AddArgs,
+    description: &str,
+    gateways: &[Address],
+) -> Result<B256, NodeError> {
+    let (known, property) = (find(account, &args.id).await?.filter(|_| !args.webhook.new_secret), args.property()?);
+    let secrets = webhook::secrets(gateways, known.as_ref().map(|known| known.description.as_str()), property);
+    let thing = register(account, &args.id, webhook::with_secrets(description, property, &secrets)).await?;
+    webhook::print(account, thing, &webhook::url(&args.id, args.device_field().is_some()), &secrets).await;
+    Ok(thing)
+}
+
+async fn gateways(account: &Account, args: &AddArgs) -> Result<Vec<Address>, NodeError> {
+    match args.gateways.as_slice() {
+        [] => embedded_gateway(account).await,
+        named => Ok(named.to_vec()),
+    }
+}
+
+/// Sets the thing's minimum trust level, gateways and grants, and waits for the embedded gateway to subscribe.
 pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
-    let gateways = match args.gateways.as_slice() {
-        [] => embedded_gateway(account).await?,
-        named => named.to_vec(),
-    };
+    let gateways = gateways(account, args).await?;
     let (minimum, description) = match args.min_trust {
         TrustLevel::Gateway => (IThings::TrustLevel::Gateway, "gateway: one gateway's attestation is enough"),
         TrustLevel::Quorum => (IThings::TrustLevel::Quorum, "quorum: more than two thirds of the gateways must attest"),
@@ -140,12 +225,11 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
     let all: Vec<_> = gateways.iter().map(Address::to_string).collect();
     account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways: gateways.clone() }).await?;
     print_field("gateways", &all.join(", "));
-    tenancy::print_rejections(account, thing, &gateways).await?;
     for consumer in &args.grants {
         let operations = Operation::Read.bit() | Operation::Watch.bit();
         grant(account, thing, *consumer, operations, u64::MAX).await?;
     }
-    Ok(())
+    check::confirm(account, thing, &gateways, &args.check).await
 }
 
 fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> {
@@ -153,38 +237,45 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
         let text = std::fs::read(file).map_err(NodeError::file("read", file))?;
         return description::from_file(file, &text, mapping, &args.properties);
     }
-    let (scheme, url) = match &args.mqtt {
-        Some(url) => ("mqtt", url.as_str()),
-        None => ("amqp", args.amqp.as_deref().unwrap_or_default()),
+    let url = match (&args.mqtt, &args.amqp) {
+        (Some(url), _) => description::check_address("mqtt", url).map(|()| url.clone())?,
+        (_, Some(url)) => description::check_address("amqp", url).map(|()| url.clone())?,
+        (None, None) => webhook::url(&args.id, args.device_field().is_some()),
     };
-    description::check_address(scheme, url)?;
-    let property = match args.properties.as_slice() {
-        [] => "state",
-        [property] => property,
-        _ => {
-            return Err(NodeError::Setting {
-                setting: "property",
-                reason: "a topic or queue carries only one property".into(),
-            });
-        }
-    };
+    let (url, property) = (url.as_str(), args.property()?);
     description::check_will(&args.id, &args.will)?;
     let (cipher, will) = (args.cipher.as_deref(), Some(&args.will));
     let source = BrokerEndpoint { url, property, has_login: args.login, cipher, will, name_levels: args.name_levels };
-    Ok(description::from_source(&args.id, &source, mapping))
+    let mut document = description::document(&args.id, &source, mapping);
+    if args.webhook.webhook.is_some() {
+        webhook::describe(&mut document, property, &args.webhook);
+    }
+    if let Some(path) = args.device_field() {
+        description::set_device_field(&mut document, &source, &args.id, path)?;
+    }
+    Ok(document.to_string())
+}
+
+/// Returns the account's thing or fleet with the given ID, if it is registered.
+async fn find(account: &Account, id: &str) -> Result<Option<RegisteredThing>, NodeError> {
+    // An unknown ID is an error too. Looking up the identifier that it would have tells it apart from a failed request.
+    match names::find(&account.node, id, Some(account.address())).await {
+        Ok(thing) => names::get(&account.node, thing).await,
+        Err(_) => names::get(&account.node, thing_name(account.address(), id)).await,
+    }
 }
 
 /// Registers a keyless thing in the account's namespace, or updates its description.
 async fn register(account: &Account, id: &str, description: String) -> Result<B256, NodeError> {
-    if description.len() > DESCRIPTION_BYTES_MAX {
-        let reason = format!("has {} bytes, but the limit is {DESCRIPTION_BYTES_MAX}", description.len());
+    if description.len() > Rules::LATEST.limits.description_bytes_max {
+        let reason = format!(
+            "has {} bytes, but the limit is {description_bytes_max}",
+            description.len(),
+            description_bytes_max = Rules::LATEST.limits.description_bytes_max
+        );
         return Err(NodeError::Setting { setting: "description", reason });
     }
-    // If the ID does not resolve for any reason other than being unknown, the registration fails and reports it.
-    let known = match names::find(&account.node, id, Some(account.address())).await {
-        Ok(thing) => names::get(&account.node, thing).await?,
-        Err(_) => None,
-    };
+    let known = find(account, id).await?;
     let label = if names::is_fleet(id) { "fleet" } else { "thing" };
     if known.is_none() && names::is_fleet(id) {
         let register = IThings::registerFleetCall { id: id.to_owned(), model: description.into_bytes().into() };
@@ -248,7 +339,7 @@ async fn embedded_gateway(account: &Account) -> Result<Vec<Address>, NodeError> 
         setting: "gateway",
         reason:
             "is required because this node has no embedded gateway. Specify the account of a gateway that can reach \
-             the broker"
+             the device"
                 .into(),
     })
 }

@@ -38,7 +38,7 @@ pub(in crate::commands) async fn define_text(
     define_compiled(account, name, &mapping, program.to_vec()).await
 }
 
-async fn define_compiled(
+pub(super) async fn define_compiled(
     account: &Account,
     name: &str,
     mapping: &Mapping,

@@ -3,7 +3,8 @@ use super::{add::WillArgs, names::is_fleet};
 use alloy_primitives::B256;
 use pervade_contracts::fleet;
 use pervade_gateway::{
-    CIPHER_TERM, MAPPING_TERM, NAME_LEVELS_TERM, Operation, Thing, WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM,
+    CIPHER_TERM, DEVICE_FIELD_TERM, DEVICE_TERM, MAPPING_TERM, NAME_LEVELS_TERM, Operation, Scheme, Thing,
+    WEBHOOK_BASE, WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM,
 };
 use pervade_node::NodeError;
 use serde_json::{Value, json};
@@ -27,10 +28,21 @@ pub(super) struct BrokerEndpoint<'a> {
 
 /// Builds the description of a thing with one property that is delivered through a broker.
 pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option<B256>) -> String {
+    document(id, source, mapping).to_string()
+}
+
+/// Builds the document that [`from_source`] returns as text.
+pub(super) fn document(id: &str, source: &BrokerEndpoint<'_>, mapping: Option<B256>) -> Value {
     let scheme = if source.has_login { "basic" } else { "nosec" };
     // Topic names may contain spaces.
     let mut form = json!({ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] });
-    if is_fleet(id)
+    let has_wildcard = source.url.split('/').any(|level| matches!(level, "+" | "#"));
+    if source.url.starts_with(WEBHOOK_BASE) || has_wildcard && (!is_fleet(id) || source.url.ends_with('#')) {
+        // A read needs a single topic.
+        form["op"] = "observeproperty".into();
+    }
+    if source.url.starts_with("mqtt")
+        && (is_fleet(id) || has_wildcard)
         && let Some((split, _)) = source.url.match_indices('/').nth(2)
     {
         // Placeholder values may contain spaces too and are never URL-encoded, so use a raw topic filter.
@@ -67,17 +79,33 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
     if is_fleet(id) {
         description["@type"] = "tm:ThingModel".into();
     }
-    description.to_string()
+    description
+}
+
+/// Has the payload supply the one placeholder of a fleet's ID that the endpoint lacks.
+pub(super) fn set_device_field(
+    document: &mut Value,
+    source: &BrokerEndpoint<'_>,
+    id: &str,
+    path: &str,
+) -> Result<(), NodeError> {
+    let in_url = fleet::variables("", source.url);
+    let missing: Vec<_> = fleet::variables(id, "").into_iter().filter(|name| !in_url.contains(name)).collect();
+    let [name] = missing.as_slice() else {
+        let reason = "needs an ID with exactly one placeholder that is not in the topic".into();
+        return Err(NodeError::Setting { setting: "device-field", reason });
+    };
+    let property = &mut document["properties"][source.property];
+    (property[DEVICE_FIELD_TERM], property[DEVICE_TERM]) = (path.into(), format!("{{{{{name}}}}}").into());
+    // A read would return the message of any device.
+    property["forms"][0]["op"] = "observeproperty".into();
+    Ok(())
 }
 
 /// Builds the description that `pervade thing add` or `pervade fleet add` would generate for a URL.
-pub(in crate::commands) fn from_url(url: &str, property: &str) -> String {
-    let id = if is_fleet(url) || url.contains('+') { "urn:example:{{THING}}" } else { "urn:example:thing" };
-    from_source(
-        id,
-        &BrokerEndpoint { url, property, has_login: false, cipher: None, will: None, name_levels: None },
-        None,
-    )
+pub(in crate::commands) fn from_url(url: &str, property: &str, has_login: bool) -> String {
+    let id = if is_fleet(url) { "urn:example:{{THING}}" } else { "urn:example:thing" };
+    from_source(id, &BrokerEndpoint { url, property, has_login, cipher: None, will: None, name_levels: None }, None)
 }
 
 /// Checks that a URL has the form `SCHEME://broker/name`, with or without TLS, and contains no credentials.
@@ -86,12 +114,13 @@ pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeE
     if has_credentials(url) {
         return invalid(format!("{CREDENTIALS_ERROR}, and pass --login"));
     }
-    let rest = url.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://").or(rest.strip_prefix("s://")));
+    let rest = url.split_once("://").filter(|(name, _)| name.starts_with(scheme) && Scheme::named(name).is_some());
+    let rest = rest.map(|(_, rest)| rest);
     match rest.and_then(|rest| rest.split_once('/')) {
         Some((broker, name)) if !broker.is_empty() && !name.is_empty() => Ok(()),
         _ if scheme == "mqtt" && url.starts_with("ws") => invalid(
-            "MQTT over WebSocket is not supported: use the broker's TCP port, or relay it as described under \
-             \"MQTT over WebSocket\" in docs/reference/gateway.md"
+            "for MQTT over WebSocket, write mqtt+ws://broker/topic or mqtt+wss://broker/topic. The gateway connects to \
+             the path /mqtt, unless its [[broker]] section has a websocket_path"
                 .into(),
         ),
         _ if scheme == "mqtt" => invalid("expected mqtt://broker/topic or mqtts://broker/topic".into()),
@@ -257,7 +286,9 @@ mod tests {
 
     #[test]
     fn rejects_credentials_and_incomplete_urls() {
-        for valid in ["mqtt://b/t", "mqtts://b:8883/a@b", "mqtt://[::1]/a@b", "mqtt://b:{{PORT}}/a@b/{{N}}"] {
+        for valid in
+            ["mqtt://b/t", "mqtt+wss://b/t", "mqtts://b:8883/a@b", "mqtt://[::1]/a@b", "mqtt://b:{{PORT}}/a@b/{{N}}"]
+        {
             check_address("mqtt", valid).unwrap();
         }
         for secret in ["mqtt://plant:S3cret@b:1883/t", "mqtt://plant@b/t", "mqtt://plant:S3/cret@b/t"] {

@@ -10,8 +10,8 @@ use crate::{
 };
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
-use pervade_chainspec::params::{ENROLL_INSTANCES_MAX, THINGS_ADDRESS};
-use pervade_contracts::{IThings, fleet};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, Rules, fleet};
 use pervade_gateway::service::WaitingDevice;
 use pervade_node::NodeError;
 use pervade_rpc_types::{GatewayStatus, RegisteredThing};
@@ -114,7 +114,7 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     }
     show_quota(&account.node, fleet).await?;
     add::connect(&account, fleet, &args.thing).await?;
-    if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() {
+    if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() && args.thing.device_field.is_none() {
         print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
     }
     println!("\nList its devices: pervade fleet show '{}'", args.thing.id);
@@ -149,19 +149,16 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
         let reason = "needs a placeholder that identifies each device, such as 'urn:example:sensor:{{EUI}}'".into();
         return Err(NodeError::Argument { name: "ID", reason });
     }
-    if args.amqp.is_some() {
-        return invalid("amqp", "is only supported for single things: fleets use MQTT".into());
+    if args.device_field().is_some() {
+        return Ok(());
     }
-    let is_ambiguous = |level: &str| level.contains('#') || level.matches("{{").count() > 1;
-    if args.mqtt.as_ref().is_some_and(|url| url.split('/').any(is_ambiguous)) {
-        return invalid("mqtt", "may have + or one placeholder in each level of the topic, and no #".into());
+    let advice = "If the payload names the device, pass --device-field";
+    if args.amqp.is_some() {
+        return invalid("amqp", format!("is one queue for all devices of a fleet. {advice}"));
     }
     match args.mqtt.as_ref().and_then(|url| id_variables.iter().find(|name| !fleet::variables("", url).contains(name)))
     {
-        Some(name) => {
-            let advice = "If the payload names the device, use `pervade thing add` with a mapping that has a `subject`";
-            invalid("mqtt", format!("must have {{{{{name}}}}} in the topic, like the ID. {advice}"))
-        }
+        Some(name) => invalid("mqtt", format!("must have {{{{{name}}}}} in the topic, like the ID. {advice}")),
         None => Ok(()),
     }
 }
@@ -187,7 +184,7 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     if checked.is_empty() {
         println!("no devices are waiting");
     }
-    for chunk in checked.chunks(ENROLL_INSTANCES_MAX) {
+    for chunk in checked.chunks(Rules::LATEST.limits.enroll_instances_max) {
         let instances = chunk.iter().map(|(_, values)| values.clone()).collect();
         let things = account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: name, instances }).await?;
         things.iter().zip(chunk).for_each(|(thing, (id, _))| print_field("thing", &format!("{thing}  {id}")));

@@ -137,7 +137,7 @@ fn parse_duration(text: &str) -> Result<NonZeroU64, String> {
 }
 
 /// Parses a date, a time or a duration before now into Unix milliseconds.
-fn parse_time(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
     if let Ok(ago_ms) = parse_duration(text) {
         let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
         return Ok(now_ms.saturating_sub(ago_ms.get()));
@@ -147,6 +147,14 @@ fn parse_time(text: &str) -> Result<u64, String> {
     time_ms.ok_or_else(|| {
         "use a date such as 2026-03-01, a time such as 2026-03-01T12:00:00Z, or a duration such as 24h".into()
     })
+}
+
+/// Parses a duration after now, a date, a time or a number into Unix seconds.
+pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
+    if let Ok(ahead_ms) = parse_duration(text) {
+        return Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_add(ahead_ms.get() / 1_000));
+    }
+    text.parse().or_else(|_| parse_time(text).map(|time_ms| time_ms / 1_000))
 }
 
 #[cfg(test)]
@@ -159,6 +167,10 @@ mod tests {
         assert_eq!(parse_time("2023-11-14"), Ok(1_699_920_000_000));
         assert_eq!(parse_time("2023-11-14T23:13:20+01:00"), Ok(1_700_000_000_000));
         assert!(parse_time("2d").unwrap() < parse_time("47h").unwrap());
+        assert_eq!([parse_expiry("2023-11-14"), parse_expiry("1699920000")], [Ok(1_699_920_000), Ok(1_699_920_000)]);
+        assert!(
+            (7_200..7_260).contains(&(parse_expiry("1h").unwrap().abs_diff(parse_time("1h").unwrap() / 1_000) + 1))
+        );
         assert_eq!(parse_duration("15m").unwrap().get(), 900_000);
         for invalid in ["", "0h", "1.5h", "15", "1w", "99999999999999999d", "1969-12-31"] {
             assert!(parse_time(invalid).is_err(), "{invalid}");

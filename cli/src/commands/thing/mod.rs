@@ -1,19 +1,22 @@
 //! `pervade thing`: manages things as their owner, and shows their data.
 mod add;
+mod check;
 mod definitions;
 pub(super) mod description;
 pub mod fleet;
 mod history;
 mod names;
+mod plant;
 mod rejections;
 mod show;
-mod tenancy;
 mod transfer;
 mod watch;
+mod webhook;
 
 pub(super) use add::register_station;
 pub use add::{AddArgs, WillArgs};
 pub(super) use definitions::{define, define_text};
+pub(super) use history::parse_time;
 pub use history::{HistoryArgs, LatestArgs};
 pub use show::ListArgs;
 
@@ -31,7 +34,7 @@ use pervade_node::NodeError;
 /// The subcommands of `pervade thing`.
 #[derive(Debug, Subcommand)]
 pub enum ThingCommand {
-    /// Register or update a thing that publishes to a broker, including its description, mapping, gateways and grants
+    /// Register or update a thing, including its description, mapping, gateways and grants, and check its connection
     Add(Box<AddArgs>),
     /// List the registered things
     List(ListArgs),
@@ -85,8 +88,9 @@ pub struct GrantArgs {
     /// Operations to allow; `none` revokes the grant
     #[arg(long, value_name = "OPERATIONS", value_delimiter = ',', default_value = "read,watch")]
     pub operations: Vec<Operation>,
-    /// Expiry of the grant in Unix seconds [default: never]
-    #[arg(long, value_name = "TIME", default_value_t = u64::MAX, hide_default_value = true)]
+    /// Expiry of the grant: a duration from now such as 1h or 30d, a date such as 2027-03-01, a time such as
+    /// 2027-03-01T12:00:00Z, or Unix seconds [default: never]
+    #[arg(long, value_name = "TIME", value_parser = history::parse_expiry, default_value_t = u64::MAX, hide_default_value = true)]
     pub until: u64,
     /// Make the grant binding: until it expires, you cannot revoke it, or change, transfer or retire the thing
     #[arg(long, requires = "until")]

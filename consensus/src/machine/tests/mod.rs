@@ -1,5 +1,6 @@
 //! Tests how a validator votes on fresh proposals, and what it persists before voting.
 mod flood;
+mod halt;
 mod stall;
 
 use super::{
@@ -101,8 +102,8 @@ impl Harness {
         self.receive(&GossipMessage::Proposal(proposal));
     }
 
-    fn validated(&mut self, block_hash: B256, timestamp_s: u64, paid: Option<Address>) {
-        let verdict = BlockVerdict::Valid { timestamp_s, paid };
+    fn validated(&mut self, block_hash: B256, timestamp_s: u64, author: Option<Address>) {
+        let verdict = BlockVerdict::Valid { timestamp_s, author };
         self.step(Event::Validated { height: HEIGHT, block_hash, verdict });
     }
 
@@ -194,7 +195,7 @@ fn disables_signing_when_wal_is_behind_sign_state() {
 
 #[test]
 fn fresh_block_must_pay_its_proposer() {
-    for (paid, expected) in [
+    for (author, expected) in [
         (Some(account(proposer_index(0))), block().0),
         (Some(account(proposer_index(1))), B256::ZERO),
         (Some(Address::ZERO), B256::ZERO),
@@ -204,8 +205,8 @@ fn fresh_block_must_pay_its_proposer() {
         let (mut harness, block) = (Harness::new(), block());
         harness.send_parts(0, &block);
         harness.propose(0, block.0, None);
-        harness.validated(block.0, NOW_S, paid);
-        assert_eq!(harness.prevotes(), [(0, expected)], "{paid:?}");
+        harness.validated(block.0, NOW_S, author);
+        assert_eq!(harness.prevotes(), [(0, expected)], "{author:?}");
     }
 }
 
@@ -232,12 +233,12 @@ fn rejects_fresh_proposal_of_another_validators_block() {
 
 #[test]
 fn unproven_polka_does_not_override_fresh_proposal_rules() {
-    for (timestamp_s, paid) in [(NOW_S + 60, proposer_index(1)), (NOW_S, proposer_index(0))] {
+    for (timestamp_s, author) in [(NOW_S + 60, proposer_index(1)), (NOW_S, proposer_index(0))] {
         let (mut harness, block) = (Harness::new(), block());
         harness.go_to(1);
         harness.send_parts(1, &block);
         harness.propose(1, block.0, Some(0));
-        harness.validated(block.0, timestamp_s, Some(account(paid)));
+        harness.validated(block.0, timestamp_s, Some(account(author)));
         harness.go_to(2);
         harness.send_parts(2, &block);
         harness.propose(2, block.0, None);

@@ -261,6 +261,7 @@ async fn format_version_1_is_stable() {
         offset: Some(5),
         arrived_at_ms: 6,
         complete_until_ms: 7,
+        ..FeedState::default()
     };
     let latest = Some(LatestValue { topic: 10, digest: 11, repetition: Repetition::New });
     let feed = Some(FeedUpdate { id: FeedId([0xff; 16]), state, receipt: Some(Receipt { id: 8, digest: 9 }), latest });

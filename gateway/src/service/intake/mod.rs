@@ -23,8 +23,7 @@ use crate::{
 use alloy_primitives::{B256, Bytes};
 use gaps::Gaps;
 use parking_lot::Mutex;
-use pervade_chainspec::params::PAYLOAD_BYTES_MAX;
-use pervade_contracts::{OFFLINE_MAPPING, fleet};
+use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use redelivery::{Delivered, Redeliveries, Verdict};
 use std::sync::{Arc, atomic::Ordering};
 
@@ -67,7 +66,19 @@ impl Intake {
         self.redeliveries.disconnect();
         self.on_disconnected();
         let state = self.redeliveries.state;
-        state.offset.map(|offset| StreamPosition { endpoint: state.endpoint, offset })
+        let is_waiting = state.next_receipt == 0 && state.arrived_at_ms != 0;
+        let since = is_waiting.then_some(StreamPosition::Since(state.arrived_at_ms));
+        state.offset.map(|offset| StreamPosition::After { endpoint: state.endpoint, offset }).or(since)
+    }
+
+    /// Stores the time of the first connection, at which a stream resumes until it has had a message.
+    pub(super) async fn on_connected(&mut self, started_ms: u64) {
+        let state = &mut self.redeliveries.state;
+        if state.arrived_at_ms == 0 {
+            state.arrived_at_ms = started_ms;
+            let feed = Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None });
+            self.to.journal.append(self.feed.tenant, Append { entry: None, feed, on_synced: Box::new(|| ()) }).await;
+        }
     }
 
     pub(super) fn on_disconnected(&mut self) {
@@ -193,9 +204,10 @@ impl Intake {
                     "the message must be signed unless the owner allows gateway attestations (setMinTrustLevel)";
                 Err(rejected("malformed", format!("{advice}: {reason}")))
             }
-            Err(_) if entry.payload.len() > PAYLOAD_BYTES_MAX => {
-                Err(rejected("rejected", format!("the payload exceeds the chain's limit of {PAYLOAD_BYTES_MAX} bytes")))
-            }
+            Err(_) if entry.payload.len() > Rules::LATEST.limits.payload_bytes_max => Err(rejected(
+                "rejected",
+                format!("the payload exceeds the chain's limit of {} bytes", Rules::LATEST.limits.payload_bytes_max),
+            )),
             Err(_) => Ok(entry),
         }
     }

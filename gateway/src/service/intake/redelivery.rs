@@ -3,7 +3,7 @@
 //! A message is only dropped if its identity proves that. A broker also marks a message as redelivered if the first
 //! attempt never arrived, and devices repeat their payloads, so neither the mark nor equal bytes suffice.
 use crate::{
-    identity::{ConnectionId, Identity, MessageId},
+    identity::{ConnectionId, Identity, MessageId, QueuePosition},
     journal::{FeedState, Receipt, Repetition},
     limits::UNSETTLED_MAX,
 };
@@ -140,9 +140,9 @@ impl Redeliveries {
         }
         let is_known = std::mem::replace(&mut self.state.endpoint, id.endpoint) == id.endpoint;
         if !is_known {
-            self.state.offset = None;
+            (self.state.offset, self.state.queue_epoch) = (None, 0);
         }
-        if !id.is_resumed {
+        if !id.is_resumed && !is_keyed(message) {
             (self.state.first_receipt, self.state.reuses_ids) = (self.state.next_receipt, false);
         }
         let (mark, marked_ms) = (self.state.first_receipt, message.arrived_ms);
@@ -154,13 +154,15 @@ impl Redeliveries {
     pub(super) fn needs_receipts(&self, message: &Delivered) -> bool {
         let is_repeated = match message.identity.id {
             MessageId::Offset(offset) => Some(offset) <= self.state.offset,
-            MessageId::Packet { .. } | MessageId::Queued(_) => message.identity.is_redelivered,
+            MessageId::Packet { .. } | MessageId::Queued { .. } => message.identity.is_redelivered,
+            MessageId::Keyed(_) => true,
             MessageId::None | MessageId::AtMostOnce => false,
         };
-        let is_missing = |connection: &Connection| connection.history.is_none();
+        let is_missing =
+            |connection: &Connection| (connection.id.is_resumed || is_keyed(message)) && connection.history.is_none();
         is_repeated
             && self.state.first_receipt < self.state.next_receipt
-            && self.connection.as_ref().is_some_and(|connection| connection.id.is_resumed && is_missing(connection))
+            && self.connection.as_ref().is_some_and(is_missing)
     }
 
     /// Provides the stored receipts. They are kept in memory only while the connection redelivers.
@@ -193,10 +195,16 @@ impl Redeliveries {
                 let history = connection.history.as_ref().filter(|_| is_redelivered);
                 (receipt, history.map_or(Verdict::New, |history| packet_verdict(history, receipt, are_ids_reliable)))
             }
-            MessageId::Queued(id) => {
+            MessageId::Queued { id, position } => {
                 let receipt = Receipt { id: id.unwrap_or_default(), digest };
                 let history = connection.history.as_mut().filter(|_| is_redelivered);
-                (receipt, history.map_or(Verdict::New, |history| queued_verdict(history, receipt)))
+                let verdict = history.map_or(Verdict::New, |history| queued_verdict(history, receipt));
+                (receipt, settle_by_position(state, position, verdict))
+            }
+            MessageId::Keyed(id) => {
+                let receipt = Receipt { id, digest };
+                let is_new = connection.history.get_or_insert_default().receipts.insert(receipt);
+                (receipt, if is_new { Verdict::New } else { Verdict::Duplicate })
             }
             MessageId::Offset(offset) => {
                 let receipt = Receipt { id: offset, digest };
@@ -221,11 +229,19 @@ impl Redeliveries {
             (connection.mark, connection.marked_ms) = (state.next_receipt, message.arrived_ms);
         }
         state.first_receipt = state.first_receipt.max(state.next_receipt.saturating_sub(UNSETTLED_MAX as u64));
-        if !is_redelivered {
-            connection.history = None;
-        }
+        // Any keyed message may be a retry, so its receipts stay in memory. Loading them again drops the expired ones.
+        let is_needed = |history: &History| match is_keyed(message) {
+            true => history.receipts.len() < 2 * UNSETTLED_MAX,
+            false => is_redelivered,
+        };
+        connection.history.take_if(|history| !is_needed(history));
         Decision { verdict, receipt: Some(receipt), repetition: None }
     }
+}
+
+/// Returns whether the identity of a message is independent of its connection.
+fn is_keyed(message: &Delivered) -> bool {
+    matches!(message.identity.id, MessageId::Keyed(_))
 }
 
 /// Returns whether a packet ID follows another one, as a counter's next values do.
@@ -244,6 +260,23 @@ fn packet_verdict(history: &History, receipt: Receipt, are_ids_reliable: bool) -
     } else {
         Verdict::Uncertain
     }
+}
+
+/// Resolves an uncertain verdict on an AMQP message by its place in the queue, and records the place of a new message.
+fn settle_by_position(state: &mut FeedState, position: Option<QueuePosition>, mut verdict: Verdict) -> Verdict {
+    if let Some(QueuePosition { epoch, number }) = position
+        && verdict == Verdict::Uncertain
+        && state.queue_epoch != 0
+    {
+        let is_journaled = epoch == state.queue_epoch && number <= state.queue_number;
+        verdict = if is_journaled { Verdict::Duplicate } else { Verdict::New };
+    }
+    match (verdict, position) {
+        (Verdict::Duplicate, _) => {}
+        (Verdict::New, Some(position)) => (state.queue_epoch, state.queue_number) = (position.epoch, position.number),
+        (Verdict::New | Verdict::Uncertain, _) => state.queue_epoch = 0,
+    }
+    verdict
 }
 
 /// Decides on an AMQP message with the `redelivered` flag.

@@ -15,8 +15,7 @@ use super::{
     rotation,
 };
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::params::BATCH_MESSAGES_MAX;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, Rules};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -232,7 +231,7 @@ impl Mailbox {
             batch.numbers.push(queued.held.number);
             batch.is_retried |= queued.failed;
             is_due |= later(queued.due, linger) <= now;
-            if batch.messages.len() >= messages_max.min(BATCH_MESSAGES_MAX) {
+            if batch.messages.len() >= messages_max.min(Rules::LATEST.limits.batch_messages_max) {
                 return batch;
             }
         }

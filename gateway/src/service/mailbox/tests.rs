@@ -1,4 +1,5 @@
 use super::*;
+use pervade_contracts::Rules;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -31,7 +32,7 @@ impl MailboxFixture {
     }
 
     fn batch(&mut self) -> Batch {
-        self.mailbox.batch(self.now, BATCH_MESSAGES_MAX, Duration::ZERO)
+        self.mailbox.batch(self.now, Rules::LATEST.limits.batch_messages_max, Duration::ZERO)
     }
 
     /// Sends the next batch and returns its entry numbers.
@@ -98,8 +99,8 @@ fn fallback_gateways_wait_for_their_turn() {
 
 #[test]
 fn enforces_batch_count_and_size_limits() {
-    let mut fixture = MailboxFixture::with(0..=BATCH_MESSAGES_MAX as u64);
-    assert_eq!([fixture.send().len(), fixture.send().len()], [BATCH_MESSAGES_MAX, 1]);
+    let mut fixture = MailboxFixture::with(0..=Rules::LATEST.limits.batch_messages_max as u64);
+    assert_eq!([fixture.send().len(), fixture.send().len()], [Rules::LATEST.limits.batch_messages_max, 1]);
     let mut fixture = MailboxFixture::with([]);
     (0..5).for_each(|sequence| fixture.put(sequence, BATCH_BYTES_MAX / 4 - 9 * 32 - 64, 0));
     assert_eq!([fixture.send(), fixture.send()], [vec![1, 2, 3, 4], vec![5]]);

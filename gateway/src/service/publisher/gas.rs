@@ -1,8 +1,8 @@
 //! Predicts the gas of a stream's batches. An estimate makes the node execute a batch several times, so it is only
 //! requested while the cost is unknown or unusually high. The prediction is generous, since unused gas is not charged.
 use pervade_contracts::{
+    Rules,
     batch::{Device, Entry},
-    limits::BATCH_MESSAGES_MAX,
 };
 
 /// The gas of a batch without its entries.
@@ -28,7 +28,7 @@ pub(super) struct GasModel {
 
 impl Default for GasModel {
     fn default() -> Self {
-        Self { entry_gas: ENTRY_GAS, entries_max: BATCH_MESSAGES_MAX, since_estimate: None }
+        Self { entry_gas: ENTRY_GAS, entries_max: Rules::LATEST.limits.batch_messages_max, since_estimate: None }
     }
 }
 
@@ -56,7 +56,7 @@ impl GasModel {
 
     pub(super) fn on_sent(&mut self) {
         self.since_estimate = self.since_estimate.map(|batches| batches.saturating_add(1));
-        self.entries_max = (self.entries_max * 2).min(BATCH_MESSAGES_MAX);
+        self.entries_max = (self.entries_max * 2).min(Rules::LATEST.limits.batch_messages_max);
     }
 
     /// Halves the batch size, which isolates an entry that is too expensive on its own.

@@ -17,8 +17,7 @@ use crate::{
     },
 };
 use alloy_primitives::B256;
-use pervade_chainspec::params::BATCH_MESSAGES_MAX;
-use pervade_contracts::{IThings, OFFLINE_MAPPING, fleet};
+use pervade_contracts::{IThings, OFFLINE_MAPPING, Rules, fleet};
 use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -186,7 +185,7 @@ impl Session {
                 }
             }
         }
-        for things in Vec::from_iter(unknown).chunks(BATCH_MESSAGES_MAX) {
+        for things in Vec::from_iter(unknown).chunks(Rules::LATEST.limits.batch_messages_max) {
             let found = self.chain.view(&IThings::instancesOfCall { things: things.to_vec() }).await?;
             for (thing, instance) in things.iter().zip(found) {
                 fleets.instances.insert(*thing, instance);

@@ -13,8 +13,8 @@ use crate::{
 };
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::params::{BATCH_MESSAGES_MAX, THINGS_ADDRESS};
-use pervade_contracts::IThings;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, Rules};
 use std::time::{Duration, Instant};
 
 impl Session {
@@ -151,7 +151,7 @@ pub(super) struct MessageGas {
 
 impl Default for MessageGas {
     fn default() -> Self {
-        Self { per_message: 0, fallback_batch_size: BATCH_MESSAGES_MAX, batches_since_estimate: 0 }
+        Self { per_message: 0, fallback_batch_size: Rules::LATEST.limits.batch_messages_max, batches_since_estimate: 0 }
     }
 }
 
@@ -160,7 +160,9 @@ impl MessageGas {
     fn messages_max(&self) -> usize {
         let all = (GAS_MAX.saturating_sub(gas_limit(0)) / 5).saturating_mul(4);
         match all.checked_div(self.per_message) {
-            Some(count) => usize::try_from(count).unwrap_or(usize::MAX).clamp(1, BATCH_MESSAGES_MAX),
+            Some(count) => {
+                usize::try_from(count).unwrap_or(usize::MAX).clamp(1, Rules::LATEST.limits.batch_messages_max)
+            }
             None => self.fallback_batch_size,
         }
     }
@@ -197,19 +199,22 @@ mod tests {
     #[test]
     fn sizes_batches_to_gas_limit_after_first_estimate() {
         let mut gas = MessageGas::default();
-        assert_eq!((gas.messages_max(), gas.limit(BATCH_MESSAGES_MAX)), (BATCH_MESSAGES_MAX, None));
-        gas.rejected(BATCH_MESSAGES_MAX);
-        assert_eq!((gas.messages_max(), gas.limit(1)), (BATCH_MESSAGES_MAX / 2, None));
+        assert_eq!(
+            (gas.messages_max(), gas.limit(Rules::LATEST.limits.batch_messages_max)),
+            (Rules::LATEST.limits.batch_messages_max, None)
+        );
+        gas.rejected(Rules::LATEST.limits.batch_messages_max);
+        assert_eq!((gas.messages_max(), gas.limit(1)), (Rules::LATEST.limits.batch_messages_max / 2, None));
         gas.learn(100, 8_000_000);
         let batch_size = gas.messages_max();
-        assert!(batch_size < BATCH_MESSAGES_MAX);
+        assert!(batch_size < Rules::LATEST.limits.batch_messages_max);
         assert_eq!(gas.limit(batch_size), Some(GAS_MAX), "twice the cost would exceed the transaction gas limit");
         assert_eq!(gas.limit(80), Some(2 * 80 * 80_000));
         assert_eq!(gas.limit(KNOWN_MESSAGES_MIN - 1), None, "small batches are always estimated");
         assert_eq!(gas.limit(batch_size + 1), None, "the batch exceeds the transaction gas limit");
         gas.learn(100, 100_000);
         gas.learn(100, 100_000);
-        assert_eq!(gas.messages_max(), BATCH_MESSAGES_MAX);
+        assert_eq!(gas.messages_max(), Rules::LATEST.limits.batch_messages_max);
     }
 
     #[test]
@@ -221,7 +226,7 @@ mod tests {
             let messages = gas.messages_max();
             gas.learn(messages, messages as u64 * 50_000);
         }
-        assert_eq!((gas.messages_max(), gas.per_message), (BATCH_MESSAGES_MAX, 50_000));
+        assert_eq!((gas.messages_max(), gas.per_message), (Rules::LATEST.limits.batch_messages_max, 50_000));
     }
 
     #[test]

@@ -406,6 +406,10 @@ impl Session {
             status.attempts = state.running.len();
             status.transactions = self.transactions.waiting();
             status.subscriptions = state.subscriptions.len();
+            let (version, supported) = (self.head.protocol_version(), pervade_client::PROTOCOL_VERSION);
+            if std::mem::replace(&mut status.protocol_version, version) != version && version > supported {
+                tracing::warn!(version, supported, "the chain has a newer protocol version; upgrade this gateway");
+            }
         });
     }
 }

@@ -9,7 +9,9 @@ use super::{
     ownership::{OwnedThing, Ownership},
     status::{StatusBoard, SubscriptionError},
 };
-use crate::{Bindings, DescriptionOrigin, GatewayError, Operation, Principal, Tenant, Thing, journal::FeedId};
+use crate::{
+    Assignment, Bindings, DescriptionOrigin, GatewayError, Operation, Principal, Tenant, Thing, journal::FeedId,
+};
 use alloy_primitives::{Address, B256, keccak256};
 use pervade_contracts::fleet;
 use std::{
@@ -90,7 +92,8 @@ pub(crate) struct SubscriptionManager {
     /// The last description version that was assigned.
     last_version: u64,
     ownership: Ownership,
-    /// A token of which each refresh and each subscription holds a clone until its policy check is done.
+    /// A token of which each refresh and each subscription holds a clone until its first connection has
+    /// succeeded or failed.
     in_progress: Arc<()>,
 }
 
@@ -294,7 +297,10 @@ impl SubscriptionManager {
             });
             let subscription_task = SubscriptionTask {
                 feed: feed.clone(),
-                thing: thing.clone().with_origin(DescriptionOrigin::Owner(subscribed.principal)),
+                thing: thing
+                    .clone()
+                    .with_origin(DescriptionOrigin::Owner(subscribed.principal))
+                    .with_assignment(Assignment { thing: id, gateway: self.own }),
                 operation,
                 gateway,
                 in_progress: Some(self.in_progress.clone()),

@@ -2,6 +2,7 @@
 use super::Feed;
 use crate::{
     Bindings, Failure, FailureCode, Operation, Subscription, Thing,
+    limits::ATTEMPT_TIMEOUT,
     service::{
         intake::{Destinations, Intake},
         limits::{INTAKE_TICK, REPEAT_LOG_INTERVAL},
@@ -13,6 +14,9 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
+
+/// The interval at which a new subscription is checked for a connection, for which `pervade thing add` waits.
+const CONNECT_TICK: Duration = Duration::from_millis(25);
 
 /// The task that forwards the messages of one event or property.
 pub(super) struct SubscriptionTask {
@@ -42,16 +46,33 @@ impl SubscriptionTask {
                     return self.warn(&failure, &mut throttle);
                 }
             };
-            drop(in_progress.take());
-            self.forward(messages, &mut throttle, &mut intake).await;
+            self.forward(messages, &mut throttle, &mut intake, in_progress.take()).await;
             tokio::time::sleep(self.delay).await;
         }
     }
 
-    /// Forwards messages until the subscription ends.
-    async fn forward(&self, mut messages: Subscription, throttle: &mut LogThrottle, intake: &mut Intake) {
+    /// Forwards messages until the subscription ends. Holds `in_progress` until the outcome of the first connection is
+    /// in the status.
+    async fn forward(
+        &self,
+        mut messages: Subscription,
+        throttle: &mut LogThrottle,
+        intake: &mut Intake,
+        mut in_progress: Option<Arc<()>>,
+    ) {
+        let (started, started_ms, mut was_connected) = (Instant::now(), self.to.journal.now_ms(), false);
         loop {
-            let next = match tokio::time::timeout(INTAKE_TICK, messages.next()).await {
+            let is_connected = messages.is_connected();
+            if is_connected && !was_connected {
+                if throttle.is_outage {
+                    self.clear_error(throttle);
+                }
+                intake.on_connected(started_ms).await;
+            }
+            was_connected = is_connected;
+            in_progress.take_if(|_| is_connected || started.elapsed() > ATTEMPT_TIMEOUT + INTAKE_TICK);
+            let tick = if in_progress.is_some() { CONNECT_TICK } else { INTAKE_TICK };
+            let next = match tokio::time::timeout(tick, messages.next()).await {
                 Ok(Some(next)) => next,
                 Ok(None) => return,
                 Err(_) if messages.is_connected() => {
@@ -65,9 +86,7 @@ impl SubscriptionTask {
             };
             match next {
                 Ok(message) => {
-                    if std::mem::take(throttle).0.is_some() {
-                        self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.affordance));
-                    }
+                    self.clear_error(throttle);
                     intake.receive(message).await;
                 }
                 Err(Failure { message: Some(message), reason, .. }) => {
@@ -81,12 +100,22 @@ impl SubscriptionTask {
                         intake.on_disconnected();
                     }
                     self.warn(&failure, throttle);
+                    in_progress = None;
+                    was_connected &= messages.is_connected();
                 }
             }
         }
     }
 
+    fn clear_error(&self, throttle: &mut LogThrottle) {
+        if std::mem::take(throttle).logged.is_some() {
+            self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.affordance));
+        }
+    }
+
     fn warn(&self, failure: &Failure, throttle: &mut LogThrottle) {
+        throttle.is_outage =
+            matches!(failure.code, FailureCode::Unreachable | FailureCode::Timeout | FailureCode::RejectedByThing);
         if throttle.is_new(&failure.to_string(), Instant::now()) {
             let (thing, affordance) = (self.feed.source, &*self.feed.affordance);
             tracing::warn!(%thing, affordance, %failure, "subscription failed");
@@ -101,15 +130,19 @@ impl SubscriptionTask {
 
 /// The last logged error of a subscription and when it was logged.
 #[derive(Debug, Default)]
-pub(super) struct LogThrottle(Option<(String, Instant)>);
+pub(super) struct LogThrottle {
+    logged: Option<(String, Instant)>,
+    /// Whether the last error ends with the next connection. Any other lasts until a message arrives.
+    is_outage: bool,
+}
 
 impl LogThrottle {
     /// Returns whether an error should be logged, because it differs from the last one or enough time has passed.
     pub(super) fn is_new(&mut self, error: &str, now: Instant) -> bool {
-        let logged = self.0.as_ref().filter(|(logged, _)| logged == error);
+        let logged = self.logged.as_ref().filter(|(logged, _)| logged == error);
         let is_new = logged.is_none_or(|(_, when)| now.saturating_duration_since(*when) >= REPEAT_LOG_INTERVAL);
         if is_new {
-            self.0 = Some((error.to_owned(), now));
+            self.logged = Some((error.to_owned(), now));
         }
         is_new
     }

@@ -157,6 +157,13 @@ impl Driver {
 
     fn start_height(&mut self, next: NextHeight, stuck: bool) -> Result<(), NodeError> {
         self.span = info_span!(parent: None, "consensus", height = next.start.height);
+        if next.upgrade_required {
+            self.machine.halt(next.start.height.saturating_sub(1));
+            self.state.pace.on_notified();
+            self.view.update(|consensus| consensus.stall = None);
+            // This step only publishes the machine's new status.
+            return self.step(Event::Alarm);
+        }
         self.state.pace.on_height(&next, stuck);
         self.step(Event::StartHeight(next.start))
     }

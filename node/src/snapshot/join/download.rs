@@ -106,6 +106,8 @@ impl SnapshotJoin {
             Err(error @ NodeError::File { .. }) => {
                 tracing::debug!(peer = %lease.peer, %error, "failed to download snapshot head")
             }
+            // The validators have certified the block that names the version, so the peer is not at fault.
+            Err(error @ NodeError::UpgradeRequired(_)) => return Err(error),
             Err(error) if error.is_fatal() => return Err(error),
             Err(error) => self.sources.ban(lease.peer, &error.to_string()),
         }

@@ -8,6 +8,7 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
+use pervade_chainspec::ProtocolVersion;
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
 use pervade_node::{
     config::{DevConfig, NodeOptions},
@@ -74,6 +75,7 @@ pub fn extend(ledger: &Ledger, network: &DevNetwork, last: u64) {
         let attributes = ProposalAttributes {
             timestamp: head.header().timestamp + 1,
             proposer: network.validator.address(),
+            supported_version: ProtocolVersion::V1,
             time_max: Duration::from_secs(10),
         };
         let proposal = ledger.propose(&attributes, &mut FixedSource(vec![candidate].into_iter())).unwrap();

@@ -6,7 +6,7 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
-    Activation, ChainSpec, NetworkParams, ValidatorConfig, decode_validator_set,
+    Activation, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig, decode_validator_set,
     params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_consensus::{
@@ -141,7 +141,12 @@ pub fn identity(spec: &ChainSpec) -> ChainIdentity {
 
 pub fn propose(cluster: &mut ClusterLedger, transactions: Vec<ProposalTransaction>) -> ProposedBlock {
     let timestamp = cluster.ledger().head().header().timestamp + 1;
-    let attributes = ProposalAttributes { timestamp, proposer: account().address(), time_max: Duration::from_secs(10) };
+    let attributes = ProposalAttributes {
+        timestamp,
+        proposer: account().address(),
+        supported_version: ProtocolVersion::V1,
+        time_max: Duration::from_secs(10),
+    };
     let block = cluster.propose(&attributes, &mut FixedSource(transactions.into_iter())).unwrap();
     assert!(block.rejected.is_empty(), "{:?}", block.rejected);
     block

@@ -14,14 +14,10 @@ mod security;
 use crate::{Frame, PrecompileError};
 use alloy_primitives::B256;
 use path::Path;
-use pervade_chainspec::params::DESCRIPTION_DEPTH_MAX;
+use pervade_contracts::Rules;
 use pervade_semantics::json::{self, DocumentValue};
 use std::collections::BTreeMap;
 
-/// The gas per word for scanning a description.
-const WORD_GAS: u64 = 200;
-/// The gas for building and validating one JSON value. A word can hold sixteen values, or be part of a single one.
-const VALUE_GAS: u64 = 30;
 /// The contexts that may be a description's only or first `@context` (TD 1.1, 5.3.1.1), including that of TD 1.0.
 const CONTEXTS: [&str; 3] =
     ["https://www.w3.org/2022/wot/td/v1.1", "https://www.w3.org/2019/wot/td/v1", "http://www.w3.org/ns/td"];
@@ -43,10 +39,10 @@ type Checked = Result<(), String>;
 
 /// Charges for parsing and validating a document, by its length and its number of values.
 pub(super) fn charge(frame: &mut Frame<'_>, document: &[u8]) -> Result<(), PrecompileError> {
-    frame.charge_words(document.len(), WORD_GAS)?;
+    frame.charge_words(document.len(), frame.rules().gas.description_word)?;
     // Every nested value follows one of these bytes, so their number is an upper bound that needs no parsing.
     let values = document.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count();
-    frame.charge(u64::try_from(values).unwrap_or(u64::MAX).saturating_mul(VALUE_GAS))
+    frame.charge(u64::try_from(values).unwrap_or(u64::MAX).saturating_mul(frame.rules().gas.description_value))
 }
 
 /// Validates that a document is a Thing Description of the thing with this ID.
@@ -54,7 +50,13 @@ pub(super) fn charge(frame: &mut Frame<'_>, document: &[u8]) -> Result<(), Preco
 /// # Errors
 /// Returns the path of the first invalid member and the reason.
 pub fn check(id: &str, document: &[u8]) -> Result<(), String> {
-    let parsed = json::parse(document, DESCRIPTION_DEPTH_MAX).map_err(|error| format!("not JSON: {error}"))?;
+    check_with(id, document, Rules::LATEST)
+}
+
+/// Checks a Thing Description under the rules of a particular protocol version.
+pub(super) fn check_with(id: &str, document: &[u8], rules: &Rules) -> Result<(), String> {
+    let parsed =
+        json::parse(document, rules.limits.description_depth_max).map_err(|error| format!("not JSON: {error}"))?;
     let thing = object(&parsed, &Path::Root)?;
     // `id` is optional since TD 1.1 (5.3.1.1) and defaults to the registered ID.
     if text(thing, "id", &Path::Root.member("id"))?.is_some_and(|named| named != id) {
@@ -105,8 +107,8 @@ const MAPPING_TERM: &str = "pervade:mapping";
 /// Looks up an affordance in the `properties`, `actions` or `events` of a validated description.
 ///
 /// Returns `None` if it does not exist, and otherwise whether it lists `mapping`.
-pub(super) fn affordance(document: &[u8], kind: &str, name: &str, mapping: B256) -> Option<bool> {
-    let thing = json::parse(document, DESCRIPTION_DEPTH_MAX).ok()?;
+pub(super) fn affordance(document: &[u8], kind: &str, name: &str, mapping: B256, rules: &Rules) -> Option<bool> {
+    let thing = json::parse(document, rules.limits.description_depth_max).ok()?;
     let affordance = thing.get(kind)?.get(name)?;
     let Some(named) = affordance.get(MAPPING_TERM) else { return Some(false) };
     let is_it = |named: &DocumentValue| named.as_text().and_then(|text| text.parse().ok()) == Some(mapping);

@@ -6,7 +6,6 @@ use super::{CODE_MAX, NO_QUORUM, Request, current_thing, invalid_report};
 use crate::{
     Frame, PrecompileError,
     meter::{GasMeter, verified},
-    prices,
     semantics::PayloadDecoder,
     things::{
         IThings::{self, Aggregation, ReportFault},
@@ -19,7 +18,6 @@ use alloy_primitives::{Address, B256, I256, KECCAK256_EMPTY};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
 use num_bigint::BigInt;
 use pervade_attestation::{Claims, Sign1};
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, REQUEST_GATEWAYS_MAX, SIGNATURE_BYTES_MAX};
 use pervade_contracts::{DeviceResponse, SignedResponse, ThingResponse};
 use pervade_semantics::ValueKind;
 use std::collections::BTreeMap;
@@ -33,12 +31,12 @@ pub(super) struct Proof {
 
 impl Proof {
     pub(super) fn decode(frame: &mut Frame<'_>, proof: &[u8]) -> Result<Self> {
-        frame.charge_words(proof.len(), prices::ABI_WORD_GAS)?;
+        frame.charge_words(proof.len(), frame.rules().gas.abi_word)?;
         let config = AbiDecoderConfig::new().strict(true);
         let decoded =
             <(sol_data::Address, sol_data::Array<SignedResponse>)>::abi_decode_params_with_config(proof, config);
         let Ok((relayer, responses)) = decoded else { return Err(invalid()) };
-        if responses.len() > REQUEST_GATEWAYS_MAX {
+        if responses.len() > frame.rules().limits.request_gateways_max {
             return Err(invalid());
         }
         Ok(Self { relayer, responses })
@@ -244,7 +242,7 @@ fn by_median(
         numbers.push((number.ok_or_else(invalid)?, &response.result));
     }
     // Sort by value, and then by encoding to order different encodings of the same value.
-    frame.charge_words(numbers.len().saturating_mul(256), prices::ABI_WORD_GAS)?;
+    frame.charge_words(numbers.len().saturating_mul(256), frame.rules().gas.abi_word)?;
     let smallest = numbers.iter().map(|((_, exponent), _)| *exponent).min().unwrap_or_default();
     let mut sorted: Vec<_> = numbers
         .into_iter()
@@ -288,7 +286,9 @@ fn device_digest(frame: &mut Frame<'_>, request: &BoundRequest<'_>, response: &S
     if attempt != 0 || observedAtMs > latest_ms(frame) {
         return Err(invalid());
     }
-    if observedAtMs.saturating_add(OBSERVED_AHEAD_MS_MAX) < request.stored.created(frame)?.saturating_mul(1_000) {
+    if observedAtMs.saturating_add(frame.rules().limits.observed_ahead_ms_max)
+        < request.stored.created(frame)?.saturating_mul(1_000)
+    {
         return Err(invalid_report(ReportFault::StaleResponse));
     }
     digest_in(frame, &DeviceResponse { requestHash: request.hash, code, resultHash, observedAtMs })
@@ -319,7 +319,7 @@ fn by_attestation(
 ) -> Result<Vec<Address>> {
     let response = only(frame, call, proof)?;
     let digest = device_digest(frame, request, response)?;
-    if response.signature.len() > SIGNATURE_BYTES_MAX {
+    if response.signature.len() > frame.rules().limits.signature_bytes_max {
         return Err(invalid());
     }
     let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?;

@@ -8,7 +8,7 @@
 //! block that created a request.
 use super::{Request, invalid_report};
 use crate::{
-    Frame, prices,
+    Frame,
     slots::word,
     things::{
         BLOCK_HASHES,
@@ -20,9 +20,6 @@ use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::RequestContent;
-
-/// The gas for hashing a [`RequestContent`], apart from the words of its affordance and input.
-const CONTENT_HASH_GAS: u64 = 400;
 
 /// Stores the hash of the parent block if it created a request. This runs at the start of every block.
 ///
@@ -58,8 +55,11 @@ impl Request {
     /// Returns the request's challenge and hash.
     pub(super) fn binding(&self, frame: &mut Frame<'_>) -> Result<IThings::challengeOfReturn> {
         let content = self.content(frame)?;
-        frame.charge(CONTENT_HASH_GAS)?;
-        frame.charge_words(content.affordance.len().saturating_add(content.input.len()), prices::KECCAK_WORD_GAS)?;
+        frame.charge(frame.rules().gas.request_hash)?;
+        frame.charge_words(
+            content.affordance.len().saturating_add(content.input.len()),
+            frame.rules().gas.keccak_word,
+        )?;
         Ok(IThings::challengeOfReturn { challenge: content.challenge, requestHash: content.hash() })
     }
 }

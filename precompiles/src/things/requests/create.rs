@@ -18,10 +18,7 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{
-    AFFORDANCE_BYTES_MAX, CALLBACK_GAS_MAX, CONTENT_RESULT_BYTES_MAX, REQUEST_ATTEMPTS_MAX, REQUEST_INPUT_BYTES_MAX,
-    REQUEST_RESULT_BYTES_MAX, REQUEST_SECONDS_MAX, THINGS_ADDRESS,
-};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrecompile::Limit;
 
 /// Returns the total wei that a request reserves, and the part of it that is the fetch fee.
@@ -124,17 +121,21 @@ fn invalid<T>(fault: RequestFault) -> Result<T> {
 
 fn check(frame: &Frame<'_>, arguments: &IThings::Request, source: &RequestSource) -> Result<()> {
     let is_content = matches!(source, RequestSource::Content(_));
-    let result_bytes_max = if is_content { CONTENT_RESULT_BYTES_MAX } else { REQUEST_RESULT_BYTES_MAX };
-    check_limit(Limit::AffordanceBytes, arguments.affordance.len(), AFFORDANCE_BYTES_MAX)?;
-    check_limit(Limit::InputBytes, arguments.input.len(), REQUEST_INPUT_BYTES_MAX)?;
+    let result_bytes_max = if is_content {
+        frame.rules().limits.content_result_bytes_max
+    } else {
+        frame.rules().limits.request_result_bytes_max
+    };
+    check_limit(Limit::AffordanceBytes, arguments.affordance.len(), frame.rules().limits.affordance_bytes_max)?;
+    check_limit(Limit::InputBytes, arguments.input.len(), frame.rules().limits.request_input_bytes_max)?;
     check_limit(Limit::ResultBytes, usize::try_from(arguments.maxResultBytes).unwrap_or(usize::MAX), result_bytes_max)?;
-    check_limit(Limit::Attempts, arguments.maxAttempts.into(), REQUEST_ATTEMPTS_MAX.into())?;
-    if arguments.callbackGas > CALLBACK_GAS_MAX {
-        return Err(limit_exceeded(Limit::CallbackGas, CALLBACK_GAS_MAX));
+    check_limit(Limit::Attempts, arguments.maxAttempts.into(), frame.rules().limits.request_attempts_max.into())?;
+    if arguments.callbackGas > frame.rules().limits.callback_gas_max {
+        return Err(limit_exceeded(Limit::CallbackGas, frame.rules().limits.callback_gas_max));
     }
     let now = frame.call().block_timestamp;
-    if arguments.deadline.saturating_sub(now) > REQUEST_SECONDS_MAX {
-        return Err(limit_exceeded(Limit::RequestLifetime, REQUEST_SECONDS_MAX));
+    if arguments.deadline.saturating_sub(now) > frame.rules().limits.request_seconds_max {
+        return Err(limit_exceeded(Limit::RequestLifetime, frame.rules().limits.request_seconds_max));
     }
     if arguments.deadline <= now {
         return invalid(RequestFault::DeadlinePassed);
@@ -170,7 +171,7 @@ fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::R
         Operation::InvokeAction => ("actions", RequestFault::UnknownAction),
         _ => ("properties", RequestFault::UnknownProperty),
     };
-    match description::affordance(&document, kind, &arguments.affordance, arguments.mappingId) {
+    match description::affordance(&document, kind, &arguments.affordance, arguments.mappingId, frame.rules()) {
         Some(is_listed) => Ok(is_listed && !arguments.mappingId.is_zero()),
         None => invalid(missing),
     }

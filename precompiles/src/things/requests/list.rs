@@ -16,9 +16,7 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::params::{
-    PAGE_ENTRIES_MAX, REQUEST_SECONDS_MAX, REQUESTER_REQUESTS_MAX, THING_REQUESTS_MAX, THINGS_ADDRESS,
-};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrecompile::Limit;
 
 /// The maximum number of requests that one query for a gateway scans. It limits the query to a few milliseconds.
@@ -52,8 +50,8 @@ fn share_slot(frame: &mut Frame<'_>, request: &Request) -> Result<U256> {
 pub(super) fn open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     let requester_slot = frame.mapping_of_account(OPEN_REQUESTS_OF, request.requester())?;
     let open = frame.load(THINGS_ADDRESS, requester_slot)?;
-    if open >= U256::from(REQUESTER_REQUESTS_MAX) {
-        return Err(limit_exceeded(Limit::RequesterRequests, REQUESTER_REQUESTS_MAX));
+    if open >= U256::from(frame.rules().limits.requester_requests_max) {
+        return Err(limit_exceeded(Limit::RequesterRequests, frame.rules().limits.requester_requests_max));
     }
     frame.store(THINGS_ADDRESS, requester_slot, open.saturating_add(U256::ONE))?;
     let thing = request.thing(frame)?;
@@ -64,7 +62,7 @@ pub(super) fn open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     if !thing.is_zero() {
         let own_slot = share_slot(frame, request)?;
         let own: u64 = frame.load(THINGS_ADDRESS, own_slot)?.saturating_to();
-        shares::check(own, count, THING_REQUESTS_MAX, Limit::ThingRequests)?;
+        shares::check(own, count, frame.rules().limits.thing_requests_max, Limit::ThingRequests)?;
         frame.store(THINGS_ADDRESS, own_slot, U256::from(own.saturating_add(1)))?;
     }
     let last = LAST.get(list);
@@ -131,7 +129,7 @@ pub(in crate::things) fn of_gateway(
     let (mut ids, mut scanned) = (Vec::new(), 0usize);
     while !id.is_zero() && ids.len() < entries && scanned < SCANNED_REQUESTS_MAX {
         let request = Request::load(frame, id)?;
-        if request.created(frame)?.saturating_add(REQUEST_SECONDS_MAX) < now {
+        if request.created(frame)?.saturating_add(frame.rules().limits.request_seconds_max) < now {
             return Ok((ids, U256::ZERO));
         }
         if request.is_open() && request.gateways(frame)?.contains(&gateway) {
@@ -147,7 +145,7 @@ pub(in crate::things) fn of_gateway(
 /// Returns a page of a thing's open requests. If the cursor's request has been closed, the listing restarts from the
 /// first one.
 pub(in crate::things) fn pending(frame: &mut Frame<'_>, call: IThings::pendingCall) -> Result<IThings::pendingReturn> {
-    let entries = call.limit.saturating_to::<usize>().min(PAGE_ENTRIES_MAX);
+    let entries = call.limit.saturating_to::<usize>().min(frame.rules().limits.page_entries_max);
     let generation = Thing::at(frame, call.thing)?.generation();
     let slot = generation_slot(frame, call.thing, OPEN_REQUESTS, generation)?;
     let list = frame.load(THINGS_ADDRESS, slot)?;

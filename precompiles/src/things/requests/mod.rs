@@ -45,7 +45,7 @@ use crate::{
 };
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::{CALLBACK_GAS_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{Custody, IPrecompile::Limit};
 use record::Callback;
 
@@ -143,8 +143,8 @@ pub(super) fn retry_callback_with_gas(
     call: IThings::retryCallbackWithGasCall,
 ) -> Result<IThings::retryCallbackWithGasReturn> {
     let request = parked(frame, call.requestId)?;
-    if call.callbackGas > CALLBACK_GAS_MAX {
-        return Err(limit_exceeded(Limit::CallbackGas, CALLBACK_GAS_MAX));
+    if call.callbackGas > frame.rules().limits.callback_gas_max {
+        return Err(limit_exceeded(Limit::CallbackGas, frame.rules().limits.callback_gas_max));
     }
     if u64::from(call.callbackGas) < request.callback_gas(frame)? {
         // Otherwise any account could make the next retry fail too.
@@ -234,7 +234,7 @@ pub(super) fn start_call(frame: &mut Frame<'_>, id: U256) -> Result<Option<(Requ
         Callback::Result => {
             let mut input = request.on_result(frame)?.to_vec();
             let result = request.result(frame)?;
-            frame.charge_words(result.len(), crate::prices::ABI_WORD_GAS)?;
+            frame.charge_words(result.len(), frame.rules().gas.abi_word)?;
             input.extend((id, result).abi_encode_params());
             input
         }

@@ -17,7 +17,6 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{CONTENT_PROOF_BYTES_MAX, REQUEST_RESULT_BYTES_MAX};
 use pervade_contracts::IPrecompile::Limit;
 
 pub(in crate::things) fn report(
@@ -81,8 +80,10 @@ fn check_outcome(
         return Err(invalid_report(ReportFault::UnexpectedNoQuorum));
     }
     let max_bytes = match proves_itself {
-        true => CONTENT_PROOF_BYTES_MAX,
-        false => usize::try_from(request.max_result_bytes(frame)?).unwrap_or(usize::MAX).min(REQUEST_RESULT_BYTES_MAX),
+        true => frame.rules().limits.content_proof_bytes_max,
+        false => usize::try_from(request.max_result_bytes(frame)?)
+            .unwrap_or(usize::MAX)
+            .min(frame.rules().limits.request_result_bytes_max),
     };
     check_limit(Limit::ResultBytes, call.result.len(), max_bytes)
 }

@@ -9,7 +9,7 @@
 //! relative to the median of the gateways' observation times, and then applies the mapping's tolerances.
 use super::{MAPPING_FAILED, Request, TOO_LARGE, current_thing, source::RequestSource};
 use crate::{
-    Frame, prices,
+    Frame,
     semantics::{self, PayloadDecoder, Provenance},
     things::{
         IThings::{self, Aggregation},
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 use alloy_primitives::Bytes;
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, READ_AT_SECONDS};
+use pervade_chainspec::params::READ_AT_SECONDS;
 use pervade_semantics::{DecodedPayload, Error, EventTime, TimeSource, ValueRejected};
 
 const READ_AT_MS: u64 = READ_AT_SECONDS * 1_000;
@@ -106,12 +106,12 @@ fn read_by_gateways(
     let Some(observations) = decoder.decode(frame, encoded)? else {
         return Err(custom(&IThings::InvalidProof {}));
     };
-    frame.charge_words(observations.len().saturating_mul(32), prices::ABI_WORD_GAS)?;
+    frame.charge_words(observations.len().saturating_mul(32), frame.rules().gas.abi_word)?;
     let now = message_time(frame, observed_at_ms);
     let mut payload = DecodedPayload::default();
     for mut observation in observations {
         // Later timestamps are absolute. Those of a clock that restarted in 1970 are still years old after the shift.
-        if observation.time_ms <= READ_AT_MS.saturating_add(OBSERVED_AHEAD_MS_MAX) {
+        if observation.time_ms <= READ_AT_MS.saturating_add(frame.rules().limits.observed_ahead_ms_max) {
             observation.time_ms = now.ms.saturating_add(observation.time_ms).saturating_sub(READ_AT_MS);
         }
         let time = match observation.time_source {

@@ -2,10 +2,7 @@
 use super::host;
 use crate::{memory_host::MemoryHost, things::quotas};
 use alloy_primitives::Address;
-use pervade_chainspec::{
-    BaseFeeRule, PervadeConfig,
-    params::{QUOTA_GAS_DEFAULT, THINGS_ADDRESS},
-};
+use pervade_chainspec::{BaseFeeRule, PervadeConfig, Rules, params::THINGS_ADDRESS};
 
 const OTHER: Address = Address::repeat_byte(0xa2);
 const RELAYER: Address = Address::repeat_byte(0xa3);
@@ -19,7 +16,7 @@ fn free() -> MemoryHost {
 #[test]
 fn quota_is_exact_and_applies_only_with_free_gas() {
     let mut free = free();
-    let quota = QUOTA_GAS_DEFAULT;
+    let quota = Rules::LATEST.limits.quota_gas_default;
     let steps = free.run(THINGS_ADDRESS, |frame| {
         let mut steps = vec![quotas::allows(frame, OTHER, quota)?, quotas::allows(frame, OTHER, quota + 1)?];
         quotas::take(frame, OTHER, quota)?;

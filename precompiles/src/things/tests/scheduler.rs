@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{STALE_ITEMS_MAX, THINGS_ADDRESS, TIMER_CHECKS_MAX};
+use pervade_chainspec::{Rules, params::THINGS_ADDRESS};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -40,7 +40,9 @@ fn payers_are_served_round_robin() {
 
 #[test]
 fn a_block_removes_a_bounded_number_of_stale_entries() {
-    for (count, is_left) in [(STALE_ITEMS_MAX, false), (STALE_ITEMS_MAX + 1, true)] {
+    for (count, is_left) in
+        [(Rules::LATEST.limits.stale_items_max, false), (Rules::LATEST.limits.stale_items_max + 1, true)]
+    {
         let mut host = host();
         let left = host.run(THINGS_ADDRESS, |frame| {
             // These triggers do not exist.
@@ -56,7 +58,9 @@ fn a_block_removes_a_bounded_number_of_stale_entries() {
 
 #[test]
 fn a_block_checks_a_bounded_number_of_timers() {
-    for (count, is_left) in [(TIMER_CHECKS_MAX, false), (TIMER_CHECKS_MAX + 1, true)] {
+    for (count, is_left) in
+        [(Rules::LATEST.limits.timer_checks_max, false), (Rules::LATEST.limits.timer_checks_max + 1, true)]
+    {
         let left = host().run(THINGS_ADDRESS, |frame| {
             for id in 0..count {
                 wheel::put(frame, NOW, payer(1), QueueEntry::Timer(U256::from(id + 1)))?;

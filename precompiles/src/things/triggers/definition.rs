@@ -13,30 +13,26 @@ use crate::{
     },
 };
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::params::{
-    CALLBACK_GAS_MAX, EXPOSURE_SLOTS_MAX, PENDING_FIRINGS_DEFAULT, PENDING_FIRINGS_MAX, POLYGON_VERTICES_MAX,
-    RADIUS_METERS_MAX, SUSTAINED_READINGS_MAX, TRIGGER_SECONDS_MAX,
-};
-use pervade_contracts::IPrecompile::Limit;
+use pervade_contracts::{IPrecompile::Limit, Rules};
 use pervade_semantics::ValueKind;
 
 /// The number of calls that the deposit pays for: a `Suspended` and an `Ended` notice.
 pub(super) const DEPOSIT_CALLS: u64 = 2;
 
 /// Checks a configuration, apart from the things that it names.
-pub(super) fn check(config: &Trigger) -> Result<()> {
+pub(super) fn check(config: &Trigger, rules: &Rules) -> Result<()> {
     use TriggerKind::{Colocated, Encountered, Every, Exposure, Geofence, Silence, Sustained, Threshold};
     let is = |kinds: &[TriggerKind]| kinds.contains(&config.kind);
     let hysteresis_meters = if is(&[Colocated, Geofence]) { config.hysteresis.saturating_to() } else { 0 };
     let slots = if is(&[Exposure]) { Period(config).slots_in(0..u64::MAX).end } else { 0 };
     let limits: [(Limit, u64, u64); 7] = [
-        (Limit::CallbackGas, config.actionGas.into(), CALLBACK_GAS_MAX.into()),
-        (Limit::PendingFirings, config.maxPending.into(), PENDING_FIRINGS_MAX.into()),
-        (Limit::MinReadings, config.minReadings.into(), SUSTAINED_READINGS_MAX.into()),
-        (Limit::RadiusMeters, config.radiusMeters.into(), RADIUS_METERS_MAX.into()),
-        (Limit::RadiusMeters, hysteresis_meters, RADIUS_METERS_MAX.into()),
-        (Limit::PolygonVertices, config.area.len() as u64, POLYGON_VERTICES_MAX),
-        (Limit::ExposureSlots, slots, EXPOSURE_SLOTS_MAX),
+        (Limit::CallbackGas, config.actionGas.into(), rules.limits.callback_gas_max.into()),
+        (Limit::PendingFirings, config.maxPending.into(), rules.limits.pending_firings_max.into()),
+        (Limit::MinReadings, config.minReadings.into(), rules.limits.sustained_readings_max.into()),
+        (Limit::RadiusMeters, config.radiusMeters.into(), rules.limits.radius_meters_max.into()),
+        (Limit::RadiusMeters, hysteresis_meters, rules.limits.radius_meters_max.into()),
+        (Limit::PolygonVertices, config.area.len() as u64, rules.limits.polygon_vertices_max),
+        (Limit::ExposureSlots, slots, rules.limits.exposure_slots_max),
     ];
     if let Some((limit, _, maximum)) = limits.into_iter().find(|(_, value, maximum)| value > maximum) {
         return Err(limit_exceeded(limit, maximum));
@@ -45,7 +41,7 @@ pub(super) fn check(config: &Trigger) -> Result<()> {
     let has_whole_slots = config.endTime.saturating_sub(config.startTime).is_multiple_of(config.interval);
     let faults = [
         (TriggerFault::MissingAction, config.actionGas == 0 || config.action.is_zero()),
-        (TriggerFault::TimeOutOfRange, times.iter().any(|seconds| *seconds > TRIGGER_SECONDS_MAX)),
+        (TriggerFault::TimeOutOfRange, times.iter().any(|seconds| *seconds > rules.limits.trigger_seconds_max)),
         (TriggerFault::MissingInterval, is(&[Every, Exposure]) && config.interval == 0),
         (TriggerFault::SameThing, is(&[Colocated, Encountered]) && config.thing == config.otherThing),
         (TriggerFault::MissingProperty, is(&[Threshold, Sustained, Exposure]) && config.property.is_zero()),
@@ -82,11 +78,11 @@ pub(super) fn deposit(config: &Trigger, calls: u64) -> U256 {
 }
 
 /// Returns the number of entries at which the queue is full.
-pub(super) fn capacity(config: &Trigger) -> u64 {
+pub(super) fn capacity(config: &Trigger, rules: &Rules) -> u64 {
     match (config.kind, config.maxPending) {
         // A time trigger has at most one firing in its queue, which must not be lost to notices.
         (TriggerKind::AtTime | TriggerKind::Every, _) => u64::MAX,
-        (_, 0) => PENDING_FIRINGS_DEFAULT.into(),
+        (_, 0) => rules.limits.pending_firings_default.into(),
         (_, entries) => entries.into(),
     }
 }

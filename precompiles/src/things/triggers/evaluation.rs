@@ -24,23 +24,8 @@ use crate::{
 };
 use alloy_primitives::{Address, Bytes, Log, U256};
 use alloy_sol_types::{SolCall, SolEvent};
-use pervade_chainspec::params::{EVALUATION_BALANCE_GAS, EVALUATION_GAS_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use std::collections::{BTreeMap, btree_map::Entry};
-
-/// The gas for selecting a trigger and saving it after a step.
-const STEP_GAS: u64 = 250;
-/// The gas for matching one reading against a trigger's filters.
-const MATCH_GAS: u64 = 10;
-/// An upper bound on the gas of one step. The most expensive one sets a timer, queues four entries and ends a trigger.
-const STEP_GAS_MAX: u64 = 1_000_000;
-/// An upper bound on the gas for loading a trigger, including all that is reserved for it and its owner.
-const LOAD_GAS_MAX: u64 = 42_000;
-/// The flat gas per trigger for its part of loading the list.
-const LIST_GAS: u64 = 2_500;
-/// The gas that is set aside for recording and logging the messages that a trigger had to skip.
-const SKIP_GAS: u64 = 5_000;
-/// The flat gas per owner for debiting its balance, paying the beneficiary and emitting the log.
-const SETTLEMENT_GAS: u64 = 14_000;
 
 /// Executes an ABI function that accepts messages, and then evaluates their triggers.
 pub(in crate::things) fn dispatch<C: SolCall>(
@@ -101,12 +86,19 @@ struct Job<'a> {
 
 impl Evaluation {
     fn start(frame: &mut Frame<'_>, inbox: &Inbox) -> Result<Self> {
+        let free_gas = frame.gas_spent().saturating_mul(2);
         let mut is_detached = frame.detach_gas();
         let mut gas_at_start = frame.gas_left();
-        // The check runs on the separate meter, so that triggers add nothing to a gateway's gas.
-        if is_detached && !inbox.may_share_budget(frame)? {
-            frame.attach_gas()?;
-            (is_detached, gas_at_start) = (false, frame.gas_left());
+        if is_detached {
+            // The check starts on the separate meter, so that triggers add nothing to a gateway's gas. Nobody pays for
+            // that, so once it has cost twice as much as the messages, the caller pays for all of it.
+            let may_share = inbox.may_share_budget(frame, free_gas)?;
+            if may_share != Some(true) {
+                frame.attach_gas()?;
+                is_detached =
+                    may_share.is_none() && inbox.may_share_budget(frame, u64::MAX)? == Some(true) && frame.detach_gas();
+                gas_at_start = frame.gas_left();
+            }
         }
         Ok(Self { is_detached, gas_at_start, reserved: 0, bills: BTreeMap::new() })
     }
@@ -133,7 +125,11 @@ impl Evaluation {
             if list.has_suspended() {
                 list.messages = list.messages.saturating_add(count);
             }
-            if self.fits(frame, list.active_count().saturating_mul(LOAD_GAS_MAX), EVALUATION_GAS_MAX / 2) {
+            if self.fits(
+                frame,
+                list.active_count().saturating_mul(frame.rules().limits.trigger_load_gas_max),
+                frame.rules().limits.evaluation_gas_max / 2,
+            ) {
                 let before = frame.gas_left();
                 let members = list.active_members(frame)?;
                 let member_gas = before.saturating_sub(frame.gas_left()).checked_div(list.active_count());
@@ -143,8 +139,11 @@ impl Evaluation {
                         Entry::Vacant(entry) => entry.insert(self.load_job(frame, member.id)?),
                     };
                     job.messages.extend(&messages);
-                    self.reserved = self.reserved.saturating_add(LIST_GAS);
-                    self.bill(member.owner, LIST_GAS.saturating_add(member_gas.unwrap_or_default()));
+                    self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_list);
+                    self.bill(
+                        member.owner,
+                        frame.rules().gas.trigger_list.saturating_add(member_gas.unwrap_or_default()),
+                    );
                 }
             } else {
                 let event = IThings::MessagesSkipped { thing: watched.name, triggerId: U256::ZERO, messages: count };
@@ -160,10 +159,14 @@ impl Evaluation {
         let before = frame.gas_left();
         let trigger = Trigger::load(frame, id)?;
         if let Entry::Vacant(entry) = self.bills.entry(trigger.owner) {
-            entry.insert(Bill { balance: balances::load(frame, trigger.owner)?.0, quota: None, gas: SETTLEMENT_GAS });
-            self.reserved = self.reserved.saturating_add(SETTLEMENT_GAS);
+            entry.insert(Bill {
+                balance: balances::load(frame, trigger.owner)?.0,
+                quota: None,
+                gas: frame.rules().gas.trigger_settlement,
+            });
+            self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_settlement);
         }
-        self.reserved = self.reserved.saturating_add(SKIP_GAS);
+        self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_skip);
         self.bill(trigger.owner, before.saturating_sub(frame.gas_left()));
         Ok(Job { trigger, messages: BTreeMap::new(), current: None, is_caught_up: false, gas: 0 })
     }
@@ -180,7 +183,7 @@ impl Evaluation {
             Some(quota) => quota,
             None => *bill.quota.insert(quotas::evaluation_left(frame, owner)?),
         };
-        let gas = bill.gas.saturating_add(EVALUATION_BALANCE_GAS);
+        let gas = bill.gas.saturating_add(frame.rules().limits.evaluation_balance_gas);
         Ok(gas <= quota && bill.balance >= cost(gas, frame.call().base_fee))
     }
 
@@ -188,7 +191,8 @@ impl Evaluation {
         let mut waiting: BTreeMap<_, _> = jobs.into_iter().map(|job| (job.priority(), Box::new(job))).collect();
         while let Some((_, mut job)) = waiting.pop_first() {
             let before = frame.gas_left();
-            let has_budget = self.fits(frame, STEP_GAS_MAX, EVALUATION_GAS_MAX);
+            let has_budget =
+                self.fits(frame, frame.rules().limits.trigger_step_gas_max, frame.rules().limits.evaluation_gas_max);
             if has_budget {
                 let can_pay = self.can_pay(frame, job.trigger.owner)?;
                 job.step(frame, can_pay)?;
@@ -242,7 +246,7 @@ impl<'a> Job<'a> {
 
     /// Starts the next message or evaluates its next matching reading, unless the trigger has to be suspended.
     fn step(&mut self, frame: &mut Frame<'_>, can_pay: bool) -> Result<()> {
-        frame.charge(STEP_GAS)?;
+        frame.charge(frame.rules().gas.trigger_step)?;
         if !std::mem::replace(&mut self.is_caught_up, true) {
             self.trigger.catch_up(frame)?;
         }
@@ -274,7 +278,7 @@ impl<'a> Job<'a> {
     /// Moves on to the first of these readings that matches, or finishes the message if none does.
     fn advance(&mut self, frame: &mut Frame<'_>, message: &'a Message, mut readings: &'a [Reading]) -> Result<()> {
         while let [reading, rest @ ..] = readings {
-            frame.charge(MATCH_GAS)?;
+            frame.charge(frame.rules().gas.trigger_match)?;
             if definition::matches(&self.trigger.config, reading) {
                 break;
             }

@@ -39,7 +39,7 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
     }
     balances::fund(frame, owner, frame.call().value)?;
     quotas::check_permission(frame, owner)?;
-    definition::check(&config)?;
+    definition::check(&config, frame.rules())?;
     check_fee_cap(frame, &config)?;
     let id = frame.load(THINGS_ADDRESS, TRIGGER_COUNT)?.saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, TRIGGER_COUNT, id)?;

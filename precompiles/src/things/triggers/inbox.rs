@@ -63,20 +63,25 @@ impl Inbox {
     ///
     /// Anyone can submit a signed message. A stranger could add messages of its own things that use up the budget, so
     /// messages of several things require a caller that is the owner or a gateway of each.
-    pub(super) fn may_share_budget(&self, frame: &mut Frame<'_>) -> Result<bool> {
+    ///
+    /// Returns `None` if the check has used more than `gas` and is not finished.
+    pub(super) fn may_share_budget(&self, frame: &mut Frame<'_>, gas: u64) -> Result<Option<bool>> {
         let headers = || self.0.iter().map(|message| &message.header);
         if headers().zip(headers().skip(1)).all(|(first, second)| first.name == second.name) {
-            return Ok(true);
+            return Ok(Some(true));
         }
-        let (caller, mut checked) = (frame.call().caller, BTreeSet::new());
+        let (caller, mut checked, gas_at_start) = (frame.call().caller, BTreeSet::new(), frame.gas_left());
         // An unsigned message in a batch is only accepted from a gateway.
         for header in headers().filter(|header| header.trust_level == TrustLevel::Device) {
+            if gas_at_start.saturating_sub(frame.gas_left()) > gas {
+                return Ok(None);
+            }
             let thing = header.thing.settings();
             if thing.owner() != caller && checked.insert(thing.slot) && !thing.gateways(frame)?.contains(&caller) {
-                return Ok(false);
+                return Ok(Some(false));
             }
         }
-        Ok(true)
+        Ok(Some(true))
     }
 
     /// Returns the messages for each list of triggers, keyed by their position in the call.

@@ -14,7 +14,7 @@ use crate::{
     things::{Result, TRIGGER_LISTS, entry::Thing, shares},
 };
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::params::{THING_TRIGGERS_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrecompile::Limit;
 
 const OCCUPIED: Field = Field::new(0, 64);
@@ -24,7 +24,8 @@ const SKIPPED: Field = Field::new(168, 40);
 const OWNER: Field = Field::new(0, 160);
 const ID: Field = Field::new(160, 64);
 
-const _: () = assert!(THING_TRIGGERS_MAX <= 64, "each place is one bit of a u64");
+const _: () =
+    assert!(pervade_contracts::Rules::LATEST.limits.thing_triggers_max <= 64, "each place is one bit of a u64");
 
 /// One generation of a thing or fleet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,7 +119,7 @@ impl TriggerList {
     pub(super) fn add(mut self, frame: &mut Frame<'_>, member: Member) -> Result<u32> {
         let members = self.members(frame)?;
         let own = members.iter().filter(|other| other.owner == member.owner).count();
-        shares::check(own as u64, members.len() as u64, THING_TRIGGERS_MAX, Limit::ThingTriggers)?;
+        shares::check(own as u64, members.len() as u64, frame.rules().limits.thing_triggers_max, Limit::ThingTriggers)?;
         let place = self.occupied.trailing_ones();
         let word = ID.set(OWNER.set_address(U256::ZERO, member.owner), member.id);
         frame.store(THINGS_ADDRESS, self.member_slot(place), word)?;

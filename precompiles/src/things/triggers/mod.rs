@@ -41,6 +41,7 @@ pub(super) use functions::{
 };
 pub(super) use inbox::{AcceptedMessage, Inbox};
 pub(super) use record::Trigger;
+pub(super) use step::is_raised;
 pub(super) use timers::check_timer;
 
 use crate::slots::Field;

@@ -6,7 +6,7 @@ use super::{
     pack,
 };
 use crate::{
-    Frame, PrecompileError, prices,
+    Frame, PrecompileError,
     slots::{Field, offset, word},
     things::{
         IThings::{self, SuspensionReason, TriggerStatus},
@@ -138,7 +138,7 @@ impl Trigger {
             return Ok(None);
         }
         let blob = frame.content(hash)?;
-        frame.charge_words(blob.len(), prices::ABI_WORD_GAS)?;
+        frame.charge_words(blob.len(), frame.rules().gas.abi_word)?;
         let definition = Definition::abi_decode_params(&blob).map_err(PrecompileError::internal)?;
         let mut words = [U256::ZERO; 3];
         for (index, word) in WORDS.into_iter().zip(&mut words) {

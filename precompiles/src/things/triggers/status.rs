@@ -32,8 +32,8 @@ impl Trigger {
         self.status == TriggerStatus::Active
     }
 
-    fn is_full(&self) -> bool {
-        self.outbox.len() >= definition::capacity(&self.config)
+    fn is_full(&self, frame: &Frame<'_>) -> bool {
+        self.outbox.len() >= definition::capacity(&self.config, frame.rules())
     }
 
     /// Queues a firing, or counts it as dropped. The trigger ends if it is the last one.
@@ -41,7 +41,7 @@ impl Trigger {
         if self.status == TriggerStatus::Ended {
             return Ok(());
         }
-        if self.is_full() {
+        if self.is_full(frame) {
             self.outbox.dropped = self.outbox.dropped.saturating_add(1);
             return Ok(());
         }
@@ -74,7 +74,7 @@ impl Trigger {
 
     /// Queues a `Reconfigured` notice for a thing, or defers it.
     pub(super) fn reconfigured(&mut self, frame: &mut Frame<'_>, thing: B256) -> Result<()> {
-        if self.defers_notices() {
+        if self.defers_notices(frame) {
             self.marks.is_reconfigured = true;
             return Ok(());
         }
@@ -82,17 +82,17 @@ impl Trigger {
         self.push(frame, &notice)
     }
 
-    fn defers_notices(&self) -> bool {
-        self.status == TriggerStatus::Suspended || (self.is_active() && self.is_full())
+    fn defers_notices(&self, frame: &Frame<'_>) -> bool {
+        self.status == TriggerStatus::Suspended || (self.is_active() && self.is_full(frame))
     }
 
     /// Queues the `Skipped` and `Reconfigured` notices that no longer have to wait.
     pub(super) fn push_deferred_notices(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        if self.marks.skipped > 0 && !self.defers_notices() {
+        if self.marks.skipped > 0 && !self.defers_notices(frame) {
             let messages = std::mem::take(&mut self.marks.skipped);
             self.push_notice(frame, FiringKind::Skipped, messages)?;
         }
-        if self.marks.is_reconfigured && !self.defers_notices() {
+        if self.marks.is_reconfigured && !self.defers_notices(frame) {
             self.marks.is_reconfigured = false;
             self.push_notice(frame, FiringKind::Reconfigured, 0)?;
         }

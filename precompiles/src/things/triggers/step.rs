@@ -7,7 +7,7 @@
 //!   Silence                          see timers.rs
 //! ```
 use super::{
-    kinds::{Area, Bitmap, Colocation, Encounter, Period, Reading, Side, Track},
+    kinds::{Area, Bitmap, Colocation, Encounter, Monitor, Period, Reading, Side, Track},
     record::Trigger,
     timers,
 };
@@ -23,13 +23,6 @@ use crate::{
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use std::ops::Range;
-
-/// The gas for comparing a value with a threshold, whose exponents can differ by 255.
-const COMPARISON_GAS: u64 = 300;
-/// The gas for computing a distance, which takes about forty wide multiplications.
-const DISTANCE_GAS: u64 = 2_000;
-/// The additional gas for each position of an area.
-const VERTEX_GAS: u64 = 60;
 
 /// Returns the firing that a reading of `thing` causes.
 pub(super) fn firing_of(kind: FiringKind, thing: B256, reading: &Reading) -> Firing {
@@ -68,19 +61,38 @@ pub(super) fn evaluate(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256
 }
 
 fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {
-    frame.charge(COMPARISON_GAS)?;
+    frame.charge(frame.rules().gas.comparison)?;
     Ok(Side::of_value(&trigger.config, reading))
 }
 
 fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Option<Side>> {
     let config = &trigger.config;
-    frame.charge(DISTANCE_GAS.saturating_add(VERTEX_GAS.saturating_mul(config.area.len() as u64)))?;
+    frame.charge(
+        frame.rules().gas.distance.saturating_add(frame.rules().gas.vertex.saturating_mul(config.area.len() as u64)),
+    )?;
     Ok(Area::of(config).zip(Position::unpack(reading.value)).map(|(area, position)| area.side_of(config, position)))
 }
 
 fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
     let key = Trigger::subject_key(frame, thing, subject)?;
     trigger.subject_slot(frame, key)
+}
+
+/// Returns whether the condition that last fired a trigger still holds for a thing and subject. It is always false for
+/// the kinds that report events. Only queries use this function.
+pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256, subject: B256) -> Result<bool> {
+    let trigger = Trigger::load(frame, id)?;
+    let slot = state_slot(frame, &trigger, thing, subject)?;
+    let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
+    Ok(match config.kind {
+        _ if trigger.status == IThings::TriggerStatus::Ended => false,
+        TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence => Track::from_word(state).has_fired(),
+        TriggerKind::Exposure => {
+            config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
+        }
+        TriggerKind::Silence => Monitor::from_word(state).is_silent(),
+        _ => false,
+    })
 }
 
 fn track(
@@ -155,7 +167,7 @@ fn partner(config: &IThings::Trigger, thing: B256) -> B256 {
 }
 
 fn colocate(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
-    frame.charge(DISTANCE_GAS)?;
+    frame.charge(frame.rules().gas.distance)?;
     let Some(position) = Position::unpack(reading.value) else { return Ok(None) };
     let config = &trigger.config;
     let mut state = Colocation::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);

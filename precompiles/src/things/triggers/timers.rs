@@ -27,7 +27,7 @@ use crate::{
     },
 };
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::params::{THINGS_ADDRESS, TIMER_CHECK_GAS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 
 const TRIGGER_ID: Field = Field::new(0, 64);
 const KEY: Field = Field::new(64, 184);
@@ -134,7 +134,7 @@ pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Resu
 fn check_silence(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Result<()> {
     trigger.catch_up(frame)?;
     if trigger.is_active() {
-        let wei = cost(TIMER_CHECK_GAS, frame.call().base_fee);
+        let wei = cost(frame.rules().gas.timer_check, frame.call().base_fee);
         match balances::take(frame, trigger.owner, wei)? {
             true => balances::pay_beneficiary(frame, wei)?,
             false => trigger.suspend(frame, SuspensionReason::Underfunded)?,

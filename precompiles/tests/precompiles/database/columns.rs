@@ -1,6 +1,6 @@
 //! Tests of tables with declared columns: field access and index lookups.
 use super::*;
-use pervade_chainspec::params::{DATABASE_COLUMNS_BYTES_MAX, DATABASE_INDEXES_MAX};
+use pervade_chainspec::Rules;
 use proptest::prelude::*;
 
 const COLUMNS: &str = "uint8 indexed status, uint16 sorted due, uint16 unique code, bytes32 note";
@@ -137,11 +137,18 @@ fn enforces_declaration_limits() {
     let equal = || index(abi::IndexKind::Equal, 0, 1);
     let mut revert_of = |call: abi::declareCall| send(&mut harness, ALICE, &call).map(|_| ()).unwrap_err();
     let limit = |limit, maximum| IPrecompile::LimitExceeded { limit, maximum: U256::from(maximum) };
-    let many = (0..=DATABASE_INDEXES_MAX).map(|_| equal()).collect();
-    assert!(revert_of(declare(database, many)).is(&limit(IPrecompile::Limit::Indexes, DATABASE_INDEXES_MAX)));
-    let long =
-        abi::declareCall { columns: "x".repeat(DATABASE_COLUMNS_BYTES_MAX + 1), ..declare(database, Vec::new()) };
-    assert!(revert_of(long).is(&limit(IPrecompile::Limit::ColumnsBytes, DATABASE_COLUMNS_BYTES_MAX)));
+    let many = (0..=Rules::LATEST.limits.database_indexes_max).map(|_| equal()).collect();
+    assert!(
+        revert_of(declare(database, many))
+            .is(&limit(IPrecompile::Limit::Indexes, Rules::LATEST.limits.database_indexes_max))
+    );
+    let long = abi::declareCall {
+        columns: "x".repeat(Rules::LATEST.limits.database_columns_bytes_max + 1),
+        ..declare(database, Vec::new())
+    };
+    assert!(
+        revert_of(long).is(&limit(IPrecompile::Limit::ColumnsBytes, Rules::LATEST.limits.database_columns_bytes_max))
+    );
     let wide = vec![index(abi::IndexKind::Sorted, 0, 9)];
     assert!(revert_of(declare(database, wide)).is(&limit(IPrecompile::Limit::SortedIndexBytes, 8)));
     let too_wide = vec![index(abi::IndexKind::Equal, 0, 33)];
@@ -149,8 +156,8 @@ fn enforces_declaration_limits() {
         revert_of(declare(database, too_wide)).is(&abi::InvalidField { offset: U256::ZERO, length: U256::from(33) })
     );
     let largest = abi::declareCall {
-        columns: "x".repeat(DATABASE_COLUMNS_BYTES_MAX),
-        ..declare(database, (0..DATABASE_INDEXES_MAX).map(|_| equal()).collect())
+        columns: "x".repeat(Rules::LATEST.limits.database_columns_bytes_max),
+        ..declare(database, (0..Rules::LATEST.limits.database_indexes_max).map(|_| equal()).collect())
     };
     send(&mut harness, ALICE, &largest).unwrap();
     send(&mut harness, ALICE, &declare(database, vec![equal()])).unwrap();

@@ -1,6 +1,6 @@
 //! A differential test: `MockDatabase.sol` must return the same results, errors and logs as the precompile.
 use super::*;
-use pervade_chainspec::{PervadeConfig, params::PAGE_ENTRIES_MAX};
+use pervade_chainspec::{PervadeConfig, Rules};
 use proptest::{prelude::*, test_runner::TestRunner};
 
 const MOCK: Address = Address::repeat_byte(0x57);
@@ -126,7 +126,7 @@ fn entries(harness: &mut Harness, series: B256, newest_first: bool) {
         let mut entries = Vec::new();
         loop {
             let page = harness.send(BOB, to, U256::ZERO, &range).unwrap();
-            assert!(page.values.len() <= PAGE_ENTRIES_MAX);
+            assert!(page.values.len() <= Rules::LATEST.limits.page_entries_max);
             entries.extend(page.timesMs.into_iter().zip(page.values));
             range.cursor = page.next;
             if range.cursor.is_zero() {

@@ -2,7 +2,7 @@
 use super::*;
 use alloy_primitives::hex;
 use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction};
-use pervade_chainspec::params::DATABASE_PROVIDER_KEYS_MAX;
+use pervade_chainspec::Rules;
 
 /// Returns a secp256k1 COSE_Key derived from `seed`.
 fn cose_key(seed: u8) -> Bytes {
@@ -186,10 +186,10 @@ fn rejects_providers_with_invalid_keys_or_policy() {
     assert!(set(Quorum, vec![cose_key(1), bytes(70)], none()).unwrap_err().is(&invalid));
     assert!(set(Quorum, vec![cose_key(1), cose_key(1)], none()).unwrap_err().reason().contains("twice"));
     let keys = |count: usize| (1..=count as u8).map(cose_key).collect();
-    assert_eq!(set(Quorum, keys(DATABASE_PROVIDER_KEYS_MAX), none()), Ok(()));
+    assert_eq!(set(Quorum, keys(Rules::LATEST.limits.database_provider_keys_max), none()), Ok(()));
     let limit = IPrecompile::LimitExceeded {
         limit: IPrecompile::Limit::ProviderKeys,
-        maximum: U256::from(DATABASE_PROVIDER_KEYS_MAX),
+        maximum: U256::from(Rules::LATEST.limits.database_provider_keys_max),
     };
-    assert!(set(Quorum, keys(DATABASE_PROVIDER_KEYS_MAX + 1), none()).unwrap_err().is(&limit));
+    assert!(set(Quorum, keys(Rules::LATEST.limits.database_provider_keys_max + 1), none()).unwrap_err().is(&limit));
 }

@@ -1,23 +1,21 @@
 //! Tests of rows, their order and their storage layout.
 use super::*;
-use pervade_chainspec::{
-    PervadeConfig,
-    params::{DATABASE_KEYS_MAX, DATABASE_VALUE_BYTES_MAX, DATABASE_WRITES_MAX, PAGE_ENTRIES_MAX, TRANSACTION_GAS_MAX},
-};
+use pervade_chainspec::{PervadeConfig, Rules, params::TRANSACTION_GAS_MAX};
 use pervade_evm_ext::test_utils::forwarder;
 
 #[test]
 fn values_of_every_length_round_trip() {
     let (mut harness, database) = opened();
-    for (n, length) in (0..).zip([0, 1, 26, 27, 28, 31, 32, 33, 1_000, DATABASE_VALUE_BYTES_MAX]) {
+    for (n, length) in (0..).zip([0, 1, 26, 27, 28, 31, 32, 33, 1_000, Rules::LATEST.limits.database_value_bytes_max]) {
         let value = bytes(length);
         send(&mut harness, ALICE, &put(database, n, &value)).unwrap();
         assert_eq!(get(&mut harness, database, n).unwrap(), value, "{length}");
         let exists = abi::existsCall { database, table: TABLE, key: key(n) };
         assert!(send(&mut harness, BOB, &exists).unwrap(), "{length}");
     }
-    let too_long = send(&mut harness, ALICE, &put(database, 99, &bytes(DATABASE_VALUE_BYTES_MAX + 1)));
-    let limit = U256::from(DATABASE_VALUE_BYTES_MAX);
+    let too_long =
+        send(&mut harness, ALICE, &put(database, 99, &bytes(Rules::LATEST.limits.database_value_bytes_max + 1)));
+    let limit = U256::from(Rules::LATEST.limits.database_value_bytes_max);
     let failure = too_long.map(|_| ()).unwrap_err();
     assert!(failure.is(&IPrecompile::LimitExceeded { limit: IPrecompile::Limit::ValueBytes, maximum: limit }));
     assert!(get(&mut harness, database, 99).unwrap_err().is(&IPrecompile::NoValue {}));
@@ -166,20 +164,26 @@ fn cursor_stays_valid_when_its_row_is_removed() {
 #[test]
 fn page_size_is_limited() {
     let (mut harness, database) = opened();
-    for n in 1..=PAGE_ENTRIES_MAX as u64 + 1 {
+    for n in 1..=Rules::LATEST.limits.page_entries_max as u64 + 1 {
         send(&mut harness, ALICE, &put(database, n, &bytes(1))).unwrap();
     }
     let call = abi::scanCall { database, table: TABLE, cursor: U256::ZERO, limit: U256::MAX };
     let page = send(&mut harness, BOB, &call).unwrap();
-    assert_eq!((page.keys.len(), page.next), (PAGE_ENTRIES_MAX, U256::from(PAGE_ENTRIES_MAX + 1)));
+    assert_eq!(
+        (page.keys.len(), page.next),
+        (Rules::LATEST.limits.page_entries_max, U256::from(Rules::LATEST.limits.page_entries_max + 1))
+    );
 }
 
 #[test]
 fn many_rows_are_written_and_read_at_once() {
     let (mut harness, database) = opened();
-    let keys: Vec<_> = (0..DATABASE_KEYS_MAX as u64).map(key).collect();
-    let values: Vec<_> = (0..DATABASE_KEYS_MAX).map(|n| bytes(n % 70)).collect();
-    for (keys, values) in keys.chunks(DATABASE_WRITES_MAX).zip(values.chunks(DATABASE_WRITES_MAX)) {
+    let keys: Vec<_> = (0..Rules::LATEST.limits.database_keys_max as u64).map(key).collect();
+    let values: Vec<_> = (0..Rules::LATEST.limits.database_keys_max).map(|n| bytes(n % 70)).collect();
+    for (keys, values) in keys
+        .chunks(Rules::LATEST.limits.database_writes_max)
+        .zip(values.chunks(Rules::LATEST.limits.database_writes_max))
+    {
         let write = abi::putManyCall { database, table: TABLE, keys: keys.to_vec(), values: values.to_vec() };
         send(&mut harness, ALICE, &write).unwrap();
     }
@@ -191,22 +195,28 @@ fn many_rows_are_written_and_read_at_once() {
     assert!(send(&mut harness, ALICE, &uneven).map(|_| ()).unwrap_err().reason().starts_with("LengthMismatch: "));
     let limit =
         |limit| IPrecompile::LimitExceeded { limit: IPrecompile::Limit::BatchItems, maximum: U256::from(limit) };
-    let more = DATABASE_WRITES_MAX + 1;
+    let more = Rules::LATEST.limits.database_writes_max + 1;
     let write =
         abi::putManyCall { database, table: TABLE, keys: keys[..more].to_vec(), values: values[..more].to_vec() };
-    assert!(send(&mut harness, ALICE, &write).map(|_| ()).unwrap_err().is(&limit(DATABASE_WRITES_MAX)));
+    assert!(
+        send(&mut harness, ALICE, &write).map(|_| ()).unwrap_err().is(&limit(Rules::LATEST.limits.database_writes_max))
+    );
     let read = abi::getManyCall { database, table: TABLE, keys: [&keys[..], &[key(5_000)]].concat() };
-    assert!(send(&mut harness, BOB, &read).map(|_| ()).unwrap_err().is(&limit(DATABASE_KEYS_MAX)));
+    assert!(send(&mut harness, BOB, &read).map(|_| ()).unwrap_err().is(&limit(Rules::LATEST.limits.database_keys_max)));
 }
 
 #[test]
 fn largest_put_many_fits_into_one_transaction() {
     let (mut harness, database) = opened();
     harness.gas_limit = TRANSACTION_GAS_MAX;
-    let keys = (0..DATABASE_WRITES_MAX as u64).map(|n| keccak256(n.to_be_bytes())).collect();
-    let values = vec![vec![7; 320].into(); DATABASE_WRITES_MAX];
+    let keys = (0..Rules::LATEST.limits.database_writes_max as u64).map(|n| keccak256(n.to_be_bytes())).collect();
+    let values = vec![vec![7; 320].into(); Rules::LATEST.limits.database_writes_max];
     send(&mut harness, ALICE, &abi::putManyCall { database, table: TABLE, keys, values }).unwrap();
-    println!("{DATABASE_WRITES_MAX} rows of 320 bytes take {} gas", harness.gas_used);
+    println!(
+        "{database_writes_max} rows of 320 bytes take {} gas",
+        harness.gas_used,
+        database_writes_max = Rules::LATEST.limits.database_writes_max
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of time series.
 use super::*;
-use pervade_chainspec::params::{DATABASE_VALUE_BYTES_MAX, DATABASE_WRITES_MAX};
+use pervade_chainspec::Rules;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -186,7 +186,7 @@ fn enforces_time_and_size_limits() {
     let limit = IPrecompile::LimitExceeded { limit: IPrecompile::Limit::EntryTimeMs, maximum: U256::from(TIME_MAX) };
     let late = send(&mut harness, ALICE, &append(database, TIME_MAX + 1, &bytes(1))).map(|_| ()).unwrap_err();
     assert!(late.is(&limit));
-    let max_bytes = DATABASE_VALUE_BYTES_MAX;
+    let max_bytes = Rules::LATEST.limits.database_value_bytes_max;
     send(&mut harness, ALICE, &append(database, TIME_MAX, &bytes(max_bytes))).unwrap();
     let long = send(&mut harness, ALICE, &append(database, 1, &bytes(max_bytes + 1))).map(|_| ()).unwrap_err();
     assert!(
@@ -194,11 +194,12 @@ fn enforces_time_and_size_limits() {
     );
     let many =
         |count| abi::appendManyCall { database, series: TABLE, timesMs: vec![5; count], values: vec![bytes(3); count] };
-    send(&mut harness, ALICE, &many(DATABASE_WRITES_MAX)).unwrap();
-    let failure = send(&mut harness, ALICE, &many(DATABASE_WRITES_MAX + 1)).map(|_| ()).unwrap_err();
+    send(&mut harness, ALICE, &many(Rules::LATEST.limits.database_writes_max)).unwrap();
+    let failure =
+        send(&mut harness, ALICE, &many(Rules::LATEST.limits.database_writes_max + 1)).map(|_| ()).unwrap_err();
     assert!(failure.is(&IPrecompile::LimitExceeded {
         limit: IPrecompile::Limit::BatchItems,
-        maximum: U256::from(DATABASE_WRITES_MAX)
+        maximum: U256::from(Rules::LATEST.limits.database_writes_max)
     }));
     // An entry at the maximum time can also be corrected and removed.
     let place = U256::ZERO;

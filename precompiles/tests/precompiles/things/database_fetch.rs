@@ -12,12 +12,12 @@ use ed25519_dalek::Signer as _;
 use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction};
 use pervade_chainspec::{
     PervadeConfig, ValidatorConfig,
-    params::{CONTENT_RESULT_BYTES_MAX, CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, THINGS_ADDRESS},
+    params::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::{
     Fetch, IContractDatabase, IGovernance,
     IThings::{self, Aggregation, Status},
-    digest,
+    Rules, digest,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, START, forwarder};
 
@@ -322,16 +322,18 @@ fn reporting_missing_content_needs_gateway_signature() {
 #[test]
 fn enforces_content_size_limits() {
     let (mut harness, device) = prepared();
-    let max_bytes = CONTENT_RESULT_BYTES_MAX as u32;
+    let max_bytes = Rules::LATEST.limits.content_result_bytes_max as u32;
     let params = IThings::Request { maxResultBytes: max_bytes, ..read(&device, Aggregation::Gateway) };
-    for (bytes, code) in [(CONTENT_RESULT_BYTES_MAX, 0), (CONTENT_RESULT_BYTES_MAX + 1, 5)] {
+    for (bytes, code) in
+        [(Rules::LATEST.limits.content_result_bytes_max, 0), (Rules::LATEST.limits.content_result_bytes_max + 1, 5)]
+    {
         let (cid, blocks) = file(&[vec![3; bytes]]);
         let id = harness.send(OWNER, FETCHER, U256::ZERO, &content(&params, &cid, 0, 0)).unwrap();
         deliver_blocks(&mut harness, id, &blocks).unwrap();
         assert_eq!(status(&mut harness, id), (Status::Settled, code), "{bytes}");
     }
     let result = run_scheduled(&mut harness, true);
-    assert!(result[0].len() > CONTENT_RESULT_BYTES_MAX);
+    assert!(result[0].len() > Rules::LATEST.limits.content_result_bytes_max);
     let (cid, _) = file(&[vec![3; 9]]);
     let too_long = content(&IThings::Request { maxResultBytes: max_bytes + 1, ..params.clone() }, &cid, 0, 0);
     assert!(harness.send(OWNER, FETCHER, U256::ZERO, &too_long).is_err());

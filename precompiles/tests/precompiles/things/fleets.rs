@@ -6,12 +6,10 @@ use super::{
     triggers::run_scheduled,
 };
 use alloy_primitives::{Address, B256, Bytes};
-use pervade_chainspec::params::{
-    DESCRIPTION_BYTES_MAX, ENROLL_INSTANCES_MAX, FLEET_VALUE_BYTES_MAX, FLEET_VARIABLES_MAX,
-};
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, TriggerKind, TrustLevel},
+    Rules,
     fleet::instance_name,
 };
 use pervade_evm_ext::test_utils::Harness;
@@ -123,20 +121,27 @@ fn quorum_trust_level_requires_quorum_to_enroll() {
 fn enforces_model_and_enrollment_limits() {
     let mut harness = harness();
     let variables = |count: usize| (1..count).map(|number| format!("{{{{V{number}}}}}")).collect::<String>();
-    let too_long = "{{EUI}}".repeat(DESCRIPTION_BYTES_MAX / FLEET_VALUE_BYTES_MAX);
+    let too_long =
+        "{{EUI}}".repeat(Rules::LATEST.limits.description_bytes_max / Rules::LATEST.limits.fleet_value_bytes_max);
     for wrong in [
-        registration(&variables(FLEET_VARIABLES_MAX + 1)),
+        registration(&variables(Rules::LATEST.limits.fleet_variables_max + 1)),
         registration(&too_long),
         IThings::registerFleetCall { id: "urn:example:sensor".to_owned(), ..registration("T") },
         IThings::registerFleetCall { model: Device::new(1).description().into_bytes().into(), ..registration("T") },
     ] {
         revert_of(&mut harness, OWNER, &wrong);
     }
-    let fleet = send(&mut harness, OWNER, &registration(&variables(FLEET_VARIABLES_MAX))).unwrap();
+    let fleet = send(&mut harness, OWNER, &registration(&variables(Rules::LATEST.limits.fleet_variables_max))).unwrap();
     revert_of(&mut harness, OWNER, &IThings::updateCall { thing: fleet, description: model("T") });
     revert_of(&mut harness, OWNER, &enrollment(fleet, "too few"));
-    let longest = |number: usize| vec![format!("{number:0FLEET_VALUE_BYTES_MAX$}"); FLEET_VARIABLES_MAX];
+    let longest = |number: usize| {
+        let width = Rules::LATEST.limits.fleet_value_bytes_max;
+        vec![format!("{number:0width$}"); Rules::LATEST.limits.fleet_variables_max]
+    };
     let many = |count: usize| IThings::enrollCall { fleet, instances: (0..count).map(longest).collect() };
-    revert_of(&mut harness, OWNER, &many(ENROLL_INSTANCES_MAX + 1));
-    assert_eq!(send(&mut harness, OWNER, &many(ENROLL_INSTANCES_MAX)).unwrap().len(), ENROLL_INSTANCES_MAX);
+    revert_of(&mut harness, OWNER, &many(Rules::LATEST.limits.enroll_instances_max + 1));
+    assert_eq!(
+        send(&mut harness, OWNER, &many(Rules::LATEST.limits.enroll_instances_max)).unwrap().len(),
+        Rules::LATEST.limits.enroll_instances_max
+    );
 }

@@ -2,11 +2,11 @@
 use super::{Device, OWNER, RELAYER, harness, send};
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, SEMANTICS_ADDRESS};
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     IPrecompile,
     ISemantics::{self, Observed, TrustLevel, ValueKind},
-    IThings,
+    IThings, Rules,
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_semantics::SemanticModel;
@@ -110,7 +110,9 @@ fn value_dated_in_the_future_hides_no_reading() {
     let (property, minimum, maximum) = (keccak256(&iri), I256::MIN, I256::MAX);
     let (kind, unit) = (ValueKind::Number, "1".into());
     let level = ISemantics::Property { property, iri, kind, unit, exponent: 0, minimum, maximum };
-    for (ahead_ms, expected) in [(OBSERVED_AHEAD_MS_MAX, 1), (OBSERVED_AHEAD_MS_MAX + 1, 2)] {
+    for (ahead_ms, expected) in
+        [(Rules::LATEST.limits.observed_ahead_ms_max, 1), (Rules::LATEST.limits.observed_ahead_ms_max + 1, 2)]
+    {
         let mut sensor = Sensor::new(std::slice::from_ref(&level));
         let program = r#"{"time":{"path":"$.at","format":"unix-ms","tolerance":{"future":86400}},
             "observations":[{"property":"urn:level","value":"$.v0"}]}"#;

@@ -11,14 +11,15 @@ use alloy_sol_types::{SolEvent, SolValue};
 use pervade_chainspec::{
     BaseFeeRule, PermissionRule,
     params::{
-        CALLBACK_GAS_MAX, CREATE2_DEPLOYER_ADDRESS, CREATE2_DEPLOYER_CODE, PERMISSION_DEPLOY, PERMISSION_QUOTA,
-        PERMISSIONS_ALL, QUOTA_GAS_MIN, QUOTA_PERIOD_SECONDS, THINGS_ADDRESS,
+        CREATE2_DEPLOYER_ADDRESS, CREATE2_DEPLOYER_CODE, PERMISSION_DEPLOY, PERMISSION_QUOTA, PERMISSIONS_ALL,
+        THINGS_ADDRESS,
     },
 };
 use pervade_contracts::{
     IGovernance::{self, Action},
     IPrecompile,
     IThings::{self, Aggregation, Status, Trigger, TriggerKind, TriggerStatus},
+    Rules,
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, START, forwarder};
 
@@ -119,6 +120,16 @@ fn hostile_contract_cannot_create_contracts_in_the_name_of_its_caller() {
 }
 
 #[test]
+fn contract_without_a_member_cannot_create_contracts_in_the_name_of_its_caller() {
+    let mut harness = network(PermissionRule::Off, BaseFeeRule::Zero);
+    let hostile = deploy(&mut harness, OTHER, 0, &FACTORY_CODE).unwrap();
+    harness.transact(VALIDATOR, hostile, U256::ZERO, Default::default()).unwrap();
+    harness.transact(VALIDATOR, FACTORY, U256::ZERO, Default::default()).unwrap();
+    assert_eq!(member_of(&mut harness, hostile.create(1)), (0, false));
+    assert_eq!(member_of(&mut harness, FACTORY.create(1)), (1, true), "a factory in the genesis file is shared");
+}
+
+#[test]
 fn delegated_account_without_a_member_cannot_create_contracts_in_the_name_of_its_caller() {
     let delegation = [&hex!("ef0100")[..], FACTORY.as_slice()].concat();
     let contracts = [(FACTORY, &FACTORY_CODE[..]), (OTHER, &delegation[..])];
@@ -153,7 +164,7 @@ fn only_its_own_member_can_retry_a_callback_if_gas_is_free() {
     harness.run_scheduled_calls();
     assert_eq!(status(&mut harness, id).0, Status::Parked);
 
-    let retry = IThings::retryCallbackWithGasCall { requestId: id, callbackGas: CALLBACK_GAS_MAX };
+    let retry = IThings::retryCallbackWithGasCall { requestId: id, callbackGas: Rules::LATEST.limits.callback_gas_max };
     for caller in [VALIDATOR, OTHER] {
         assert!(send(&mut harness, caller, &retry).map(drop).unwrap_err().is(&IPrecompile::NotAuthorized { caller }));
     }
@@ -222,17 +233,21 @@ fn new_contracts_get_no_fresh_quota() {
         govern(
             &mut harness,
             Action::SetParameter,
-            (B256::right_padding_from(b"quotaGas"), U256::from(QUOTA_GAS_MIN)).abi_encode_params(),
+            (B256::right_padding_from(b"quotaGas"), U256::from(Rules::LATEST.limits.quota_gas_min)).abi_encode_params(),
         );
         for (salt, from) in (0..).zip([attacker, attacker, attacker, VALIDATOR]) {
             let contract = deploy(&mut harness, from, salt, &SPAWNER).unwrap();
-            let largest = Trigger { startTime: START, actionGas: CALLBACK_GAS_MAX, ..trigger(TriggerKind::AtTime) };
+            let largest = Trigger {
+                startTime: START,
+                actionGas: Rules::LATEST.limits.callback_gas_max,
+                ..trigger(TriggerKind::AtTime)
+            };
             create(&mut harness, from, contract, largest);
         }
         let ran = next_second(&mut harness);
         assert!(ran.len() == 2 && ran.contains(&4), "{ran:?}");
         assert!(next_second(&mut harness).is_empty());
-        harness.start_block(QUOTA_PERIOD_SECONDS);
+        harness.start_block(Rules::LATEST.limits.quota_period_seconds);
         assert_eq!(run_scheduled(&mut harness).len(), 1);
     }
 }

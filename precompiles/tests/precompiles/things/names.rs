@@ -1,11 +1,10 @@
 //! Tests that an owner and an ID resolve to one thing, whatever its kind and history.
 use super::{Device, OTHER, OWNER, RELAYER, harness, revert_of, send, transfer};
 use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_chainspec::params::OWNER_FLEETS_MAX;
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded},
     IThings::{self, KeyType},
-    thing_name,
+    Rules, thing_name,
 };
 use pervade_evm_ext::test_utils::{Failure, Harness};
 
@@ -125,12 +124,18 @@ fn thing_without_a_key_has_no_proof_of_possession() {
 fn fleets_of_one_owner_are_limited() {
     let mut harness = harness();
     let numbered = |number: usize| fleet(&format!("urn:x:{number}:{{{{N}}}}"));
-    let fleets: Vec<_> =
-        (0..OWNER_FLEETS_MAX).map(|number| send(&mut harness, OWNER, &numbered(number)).unwrap()).collect();
-    let exceeded = LimitExceeded { limit: Limit::OwnerFleets, maximum: U256::from(OWNER_FLEETS_MAX) };
-    assert!(revert_of(&mut harness, OWNER, &numbered(OWNER_FLEETS_MAX)).is(&exceeded));
-    let instance = send(&mut harness, OWNER, &enrollment(fleets[OWNER_FLEETS_MAX - 1], "a")).unwrap()[0];
+    let fleets: Vec<_> = (0..Rules::LATEST.limits.owner_fleets_max)
+        .map(|number| send(&mut harness, OWNER, &numbered(number)).unwrap())
+        .collect();
+    let exceeded =
+        LimitExceeded { limit: Limit::OwnerFleets, maximum: U256::from(Rules::LATEST.limits.owner_fleets_max) };
+    assert!(revert_of(&mut harness, OWNER, &numbered(Rules::LATEST.limits.owner_fleets_max)).is(&exceeded));
+    let instance =
+        send(&mut harness, OWNER, &enrollment(fleets[Rules::LATEST.limits.owner_fleets_max - 1], "a")).unwrap()[0];
     send(&mut harness, OWNER, &IThings::retireCall { thing: fleets[0] }).unwrap();
-    send(&mut harness, OWNER, &numbered(OWNER_FLEETS_MAX)).unwrap();
-    assert_eq!(resolve(&mut harness, OWNER, &format!("urn:x:{}:a", OWNER_FLEETS_MAX - 1)), Ok(instance));
+    send(&mut harness, OWNER, &numbered(Rules::LATEST.limits.owner_fleets_max)).unwrap();
+    assert_eq!(
+        resolve(&mut harness, OWNER, &format!("urn:x:{}:a", Rules::LATEST.limits.owner_fleets_max - 1)),
+        Ok(instance)
+    );
 }

@@ -1,10 +1,8 @@
 //! Tests of signed messages: replay protection, ordering and signature verification.
 use super::{CONTRACT, Device, OWNER, RELAYER, harness, revert_of, send, trigger};
 use alloy_primitives::{Address, B256, I256, U256, b256, hex, keccak256};
-use pervade_chainspec::params::{
-    BATCH_MESSAGES_MAX, OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS,
-};
-use pervade_contracts::{DeviceMessage, IPrecompile, ISemantics, IThings, SigningDomain, digest, thing_name};
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{DeviceMessage, IPrecompile, ISemantics, IThings, Rules, SigningDomain, digest, thing_name};
 use pervade_evm_ext::test_utils::{DOMAIN, START};
 use pervade_precompiles::things::is_due;
 use proptest::prelude::*;
@@ -35,8 +33,16 @@ fn rejects_replay_from_any_relayer() {
     };
     assert_eq!(all(&[device.thing(), device.thing(), unknown], &[5, 6, 5]).unwrap(), [true, false, false]);
     assert!(all(&[device.thing()], &[]).unwrap_err().reason().starts_with("LengthMismatch: "));
-    assert_eq!(all(&[unknown; BATCH_MESSAGES_MAX], &[0; BATCH_MESSAGES_MAX]).unwrap().len(), BATCH_MESSAGES_MAX);
-    assert!(all(&[unknown; BATCH_MESSAGES_MAX + 1], &[0; BATCH_MESSAGES_MAX + 1]).is_err());
+    assert_eq!(
+        all(&[unknown; Rules::LATEST.limits.batch_messages_max], &[0; Rules::LATEST.limits.batch_messages_max])
+            .unwrap()
+            .len(),
+        Rules::LATEST.limits.batch_messages_max
+    );
+    assert!(
+        all(&[unknown; Rules::LATEST.limits.batch_messages_max + 1], &[0; Rules::LATEST.limits.batch_messages_max + 1])
+            .is_err()
+    );
 }
 
 #[test]
@@ -66,13 +72,13 @@ fn rejects_modified_message() {
 fn enforces_clock_skew_and_payload_limits() {
     let (mut harness, device) = (harness(), Device::new(7));
     device.register(&mut harness);
-    let latest = NOW_MS + OBSERVED_AHEAD_MS_MAX;
+    let latest = NOW_MS + Rules::LATEST.limits.observed_ahead_ms_max;
     send(&mut harness, RELAYER, &publish(device.message(1, 1, latest, b""))).unwrap();
     let early = revert_of(&mut harness, RELAYER, &publish(device.message(1, 2, latest + 1, b"")));
     assert!(early.reason().contains("after the block"));
-    let payload = vec![1; PAYLOAD_BYTES_MAX + 1];
+    let payload = vec![1; Rules::LATEST.limits.payload_bytes_max + 1];
     send(&mut harness, RELAYER, &publish(device.message(1, 3, NOW_MS, &payload[1..]))).unwrap();
-    let limit = U256::from(PAYLOAD_BYTES_MAX);
+    let limit = U256::from(Rules::LATEST.limits.payload_bytes_max);
     let exceeded = IPrecompile::LimitExceeded { limit: IPrecompile::Limit::PayloadBytes, maximum: limit };
     assert!(revert_of(&mut harness, RELAYER, &publish(device.message(1, 4, NOW_MS, &payload))).is(&exceeded));
 }
@@ -91,17 +97,17 @@ fn batch_continues_after_rejected_messages_and_returns_codes() {
         forged,
         Device::new(8).message(1, 1, NOW_MS, b"a"),
         device.message(1, 9, NOW_MS + 60_000, b"a"),
-        device.message(1, 10, NOW_MS, &vec![0; PAYLOAD_BYTES_MAX + 1]),
+        device.message(1, 10, NOW_MS, &vec![0; Rules::LATEST.limits.payload_bytes_max + 1]),
         device.message(1, 2, NOW_MS, b"a"),
     ];
     let codes = send(&mut harness, RELAYER, &IThings::publishBatchCall { messages }).unwrap();
     assert_eq!(codes, [0, 2, 4, 1, 3, 6, 0]);
     assert_eq!(harness.logs.len(), 7);
-    let too_many = vec![device.message(1, 1, NOW_MS, b""); BATCH_MESSAGES_MAX + 1];
+    let too_many = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max + 1];
     revert_of(&mut harness, RELAYER, &IThings::publishBatchCall { messages: too_many });
-    let largest = vec![device.message(1, 1, NOW_MS, b""); BATCH_MESSAGES_MAX];
+    let largest = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max];
     let codes = send(&mut harness, RELAYER, &IThings::publishBatchCall { messages: largest }).unwrap();
-    assert_eq!(codes, vec![2; BATCH_MESSAGES_MAX]);
+    assert_eq!(codes, vec![2; Rules::LATEST.limits.batch_messages_max]);
 }
 
 proptest! {

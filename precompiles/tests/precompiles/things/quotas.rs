@@ -4,11 +4,9 @@ use alloy_primitives::{Address, B256, U256, hex};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::{
     BaseFeeRule, PermissionRule, PervadeConfig, ValidatorConfig,
-    params::{
-        CALLBACK_GAS_MAX, GOVERNANCE_ADDRESS, PERMISSION_QUOTA, QUOTA_GAS_MIN, QUOTA_PERIOD_SECONDS, THINGS_ADDRESS,
-    },
+    params::{GOVERNANCE_ADDRESS, PERMISSION_QUOTA, THINGS_ADDRESS},
 };
-use pervade_contracts::{IGovernance, IPrecompile, IThings};
+use pervade_contracts::{IGovernance, IPrecompile, IThings, Rules};
 use pervade_evm_ext::test_utils::{Harness, START, forwarder};
 use pervade_precompiles::things::{finish_call, plan, promote, start_call};
 
@@ -33,8 +31,11 @@ fn govern(harness: &mut Harness, action: IGovernance::Action, arguments: Vec<u8>
 }
 
 fn create_trigger() -> IThings::createTriggerCall {
-    let trigger =
-        IThings::Trigger { startTime: START, actionGas: CALLBACK_GAS_MAX, ..trigger(IThings::TriggerKind::AtTime) };
+    let trigger = IThings::Trigger {
+        startTime: START,
+        actionGas: Rules::LATEST.limits.callback_gas_max,
+        ..trigger(IThings::TriggerKind::AtTime)
+    };
     IThings::createTriggerCall { trigger }
 }
 
@@ -60,15 +61,15 @@ fn run_scheduled(harness: &mut Harness, gas_used: u64) -> Vec<Address> {
 fn calls_over_quota_wait_for_next_period_without_blocking_others() {
     let mut harness = free(PermissionRule::Off);
     let name = B256::right_padding_from(b"quotaGas");
-    let one = U256::from(QUOTA_GAS_MIN);
+    let one = U256::from(Rules::LATEST.limits.quota_gas_min);
     govern(&mut harness, IGovernance::Action::SetParameter, (name, one).abi_encode_params());
     for _ in 0..3 {
         send(&mut harness, CONTRACT, &create_trigger()).unwrap();
     }
     harness.send(OWNER, SECOND, U256::ZERO, &create_trigger()).unwrap();
-    assert_eq!(run_scheduled(&mut harness, u64::from(CALLBACK_GAS_MAX)), [CONTRACT, SECOND]);
+    assert_eq!(run_scheduled(&mut harness, u64::from(Rules::LATEST.limits.callback_gas_max)), [CONTRACT, SECOND]);
     assert!(run_scheduled(&mut harness, 0).is_empty(), "the quota is exhausted");
-    let left = QUOTA_PERIOD_SECONDS - START % QUOTA_PERIOD_SECONDS;
+    let left = Rules::LATEST.limits.quota_period_seconds - START % Rules::LATEST.limits.quota_period_seconds;
     harness.next_block(left - 1);
     assert!(run_scheduled(&mut harness, 0).is_empty());
     harness.next_block(1);
@@ -78,7 +79,7 @@ fn calls_over_quota_wait_for_next_period_without_blocking_others() {
         run_scheduled(&mut harness, 0).is_empty(),
         "the overhead is charged too, so the largest action no longer fits"
     );
-    harness.next_block(QUOTA_PERIOD_SECONDS);
+    harness.next_block(Rules::LATEST.limits.quota_period_seconds);
     assert_eq!(run_scheduled(&mut harness, 0), [CONTRACT]);
 }
 

@@ -1,11 +1,10 @@
 //! Tests of the registry: identity, ownership, grants and gateway assignment.
 use super::{CONTRACT, Device, OTHER, OWNER, RELAYER, harness, revert_of, send, transfer};
 use alloy_primitives::{Address, B256, Bytes};
-use pervade_chainspec::params::{DESCRIPTION_BYTES_MAX, REQUEST_GATEWAYS_MAX, THING_ID_BYTES_MAX};
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, KeyType},
-    Register, digest,
+    Register, Rules, digest,
 };
 use pervade_evm_ext::test_utils::DOMAIN;
 
@@ -81,10 +80,10 @@ fn p256_and_ed25519_keys_prove_possession() {
 fn descriptions_are_validated_and_size_limited() {
     let (mut harness, device) = (harness(), Device::new(7));
     let mut call = device.registration(OWNER);
-    let padding = DESCRIPTION_BYTES_MAX - call.description.len();
+    let padding = Rules::LATEST.limits.description_bytes_max - call.description.len();
     let padded = |more: usize| format!("{}{}", device.description(), " ".repeat(padding + more)).into_bytes().into();
     call.description = padded(1);
-    let limit = alloy_primitives::U256::from(DESCRIPTION_BYTES_MAX);
+    let limit = alloy_primitives::U256::from(Rules::LATEST.limits.description_bytes_max);
     let exceeded = IPrecompile::LimitExceeded { limit: IPrecompile::Limit::DescriptionBytes, maximum: limit };
     assert!(revert_of(&mut harness, OWNER, &call).is(&exceeded));
     call.description = padded(0);
@@ -100,7 +99,7 @@ fn descriptions_are_validated_and_size_limited() {
     assert_eq!(harness.diagnostic(&failure), reason);
     send(&mut harness, OWNER, &update(&device.description())).unwrap();
     let mut long = device.registration(OWNER);
-    long.id = "x".repeat(THING_ID_BYTES_MAX + 1);
+    long.id = "x".repeat(Rules::LATEST.limits.thing_id_bytes_max + 1);
     revert_of(&mut harness, OWNER, &long);
 }
 
@@ -163,8 +162,8 @@ fn gateway_assignments_are_unique_and_limited() {
         thing,
         gateways: (0..count).map(|i| Address::left_padding_from(&(i as u64 + 1).to_be_bytes())).collect(),
     };
-    revert_of(&mut harness, OWNER, &assign(REQUEST_GATEWAYS_MAX + 1));
-    for count in [REQUEST_GATEWAYS_MAX, 3, 0] {
+    revert_of(&mut harness, OWNER, &assign(Rules::LATEST.limits.request_gateways_max + 1));
+    for count in [Rules::LATEST.limits.request_gateways_max, 3, 0] {
         let call = assign(count);
         send(&mut harness, OWNER, &call).unwrap();
         let found = send(&mut harness, RELAYER, &IThings::gatewaysOfCall { thing }).unwrap();

@@ -11,8 +11,11 @@ use super::{
     send,
 };
 use alloy_primitives::{FixedBytes, U256};
-use pervade_chainspec::params::{PARKED_SECONDS_DEFAULT, THINGS_ADDRESS};
-use pervade_contracts::IThings::{self, Aggregation, Status};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IThings::{self, Aggregation, Status},
+    Rules,
+};
 use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_precompiles::things::{ScheduledCall, finish_call, plan, promote, start_call};
 use proptest::prelude::*;
@@ -50,7 +53,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
             .prop_map(|(request, code)| Step::Report { request, code }),
         1 => request.clone().prop_map(Step::Cancel),
         2 => request.prop_map(Step::Retry),
-        4 => (prop_oneof![6 => 0u64..15, 1 => Just(PARKED_SECONDS_DEFAULT), 1 => Just(PARKED_SECONDS_DEFAULT + 1)], any::<u8>())
+        4 => (prop_oneof![6 => 0u64..15, 1 => Just(Rules::LATEST.limits.parked_seconds_default), 1 => Just(Rules::LATEST.limits.parked_seconds_default + 1)], any::<u8>())
             .prop_map(|(seconds, outcomes)| Step::Block { seconds, outcomes }),
     ];
     prop::collection::vec(step, 1..40)
@@ -200,7 +203,7 @@ impl Model {
             (true, true) => entry.status = Status::Fulfilled,
             (true, false) => {
                 entry.status = Status::Parked;
-                entry.parked_until = now + PARKED_SECONDS_DEFAULT;
+                entry.parked_until = now + Rules::LATEST.limits.parked_seconds_default;
                 self.timers.entry(entry.parked_until + 1).or_default().push(request);
             }
         }

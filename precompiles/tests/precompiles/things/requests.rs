@@ -4,14 +4,11 @@ use super::{CONTRACT, Device, OTHER, OTHER_CONTRACT, OWNER, RELAYER, harness, pa
 use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::{
-    CALLBACK_GAS_MAX, REQUEST_ATTEMPTS_MAX, REQUEST_INPUT_BYTES_MAX, REQUEST_RESULT_BYTES_MAX, REQUEST_SECONDS_MAX,
-    THING_REQUESTS_MAX, THINGS_ADDRESS,
-};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, Aggregation, Operation, Status},
-    SignedResponse,
+    Rules, SignedResponse,
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_precompiles::things::{finish_call, plan, promote, start_call};
@@ -303,16 +300,21 @@ fn anyone_can_fund_retry_with_more_gas() {
     report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
     run_scheduled(&mut harness, false);
     let more = |gas| IThings::retryCallbackWithGasCall { requestId: id, callbackGas: gas };
-    let price = U256::from((24_000 + 500_000 + CALLBACK_GAS_MAX) * 5);
-    assert!(revert_of(&mut harness, OTHER, &more(CALLBACK_GAS_MAX)).is(&IThings::Underfunded { needed: price }));
-    let limit =
-        IPrecompile::LimitExceeded { limit: IPrecompile::Limit::CallbackGas, maximum: U256::from(CALLBACK_GAS_MAX) };
-    assert!(revert_of(&mut harness, CONTRACT, &more(CALLBACK_GAS_MAX + 1)).is(&limit));
+    let price = U256::from((24_000 + 500_000 + Rules::LATEST.limits.callback_gas_max) * 5);
+    assert!(
+        revert_of(&mut harness, OTHER, &more(Rules::LATEST.limits.callback_gas_max))
+            .is(&IThings::Underfunded { needed: price })
+    );
+    let limit = IPrecompile::LimitExceeded {
+        limit: IPrecompile::Limit::CallbackGas,
+        maximum: U256::from(Rules::LATEST.limits.callback_gas_max),
+    };
+    assert!(revert_of(&mut harness, CONTRACT, &more(Rules::LATEST.limits.callback_gas_max + 1)).is(&limit));
     let less = harness.send(OTHER, THINGS_ADDRESS, price, &more(99_999)).map(|_| ()).unwrap_err();
     assert!(less.is(&IThings::InvalidRequest { fault: IThings::RequestFault::LowerCallbackGas }));
-    harness.send(OTHER, THINGS_ADDRESS, price, &more(CALLBACK_GAS_MAX)).unwrap();
+    harness.send(OTHER, THINGS_ADDRESS, price, &more(Rules::LATEST.limits.callback_gas_max)).unwrap();
     let stored = send(&mut harness, OTHER, &IThings::requestOfCall { requestId: id }).unwrap();
-    assert_eq!(stored.request_.callbackGas, CALLBACK_GAS_MAX);
+    assert_eq!(stored.request_.callbackGas, Rules::LATEST.limits.callback_gas_max);
     run_scheduled(&mut harness, true);
     assert_eq!(status(&mut harness, id), (Status::Fulfilled, 0));
 }
@@ -360,7 +362,7 @@ fn gateway_takes_custody_of_request_for_offline_thing() {
 #[test]
 fn open_requests_are_listed_in_order_and_limited() {
     let (mut harness, device) = prepared(1);
-    let of_one = THING_REQUESTS_MAX / 2;
+    let of_one = Rules::LATEST.limits.thing_requests_max / 2;
     let ids: Vec<U256> =
         (0..of_one).map(|_| submit(&mut harness, read(&device, Aggregation::Gateway)).unwrap()).collect();
     assert!(
@@ -393,11 +395,11 @@ fn rejects_requests_that_exceed_limits_or_are_inconsistent() {
     let (mut harness, device) = prepared(3);
     let good = read(&device, Aggregation::Gateway);
     let edge = IThings::Request {
-        deadline: START + REQUEST_SECONDS_MAX,
-        maxAttempts: REQUEST_ATTEMPTS_MAX,
-        callbackGas: CALLBACK_GAS_MAX,
-        maxResultBytes: REQUEST_RESULT_BYTES_MAX as u32,
-        input: vec![b' '; REQUEST_INPUT_BYTES_MAX].into(),
+        deadline: START + Rules::LATEST.limits.request_seconds_max,
+        maxAttempts: Rules::LATEST.limits.request_attempts_max,
+        callbackGas: Rules::LATEST.limits.callback_gas_max,
+        maxResultBytes: Rules::LATEST.limits.request_result_bytes_max as u32,
+        input: vec![b' '; Rules::LATEST.limits.request_input_bytes_max].into(),
         ..good.clone()
     };
     submit(&mut harness, edge.clone()).unwrap();
@@ -405,11 +407,11 @@ fn rejects_requests_that_exceed_limits_or_are_inconsistent() {
     submit(&mut harness, command.clone()).unwrap();
     let wrong = [
         IThings::Request { deadline: edge.deadline + 1, ..edge.clone() },
-        IThings::Request { maxAttempts: REQUEST_ATTEMPTS_MAX + 1, ..edge.clone() },
+        IThings::Request { maxAttempts: Rules::LATEST.limits.request_attempts_max + 1, ..edge.clone() },
         IThings::Request { maxAttempts: 0, ..edge.clone() },
-        IThings::Request { callbackGas: CALLBACK_GAS_MAX + 1, ..edge.clone() },
-        IThings::Request { maxResultBytes: REQUEST_RESULT_BYTES_MAX as u32 + 1, ..edge.clone() },
-        IThings::Request { input: vec![b' '; REQUEST_INPUT_BYTES_MAX + 1].into(), ..edge },
+        IThings::Request { callbackGas: Rules::LATEST.limits.callback_gas_max + 1, ..edge.clone() },
+        IThings::Request { maxResultBytes: Rules::LATEST.limits.request_result_bytes_max as u32 + 1, ..edge.clone() },
+        IThings::Request { input: vec![b' '; Rules::LATEST.limits.request_input_bytes_max + 1].into(), ..edge },
         IThings::Request { deadline: START, ..good.clone() },
         IThings::Request { onResult: FixedBytes::ZERO, ..good.clone() },
         IThings::Request { affordance: "pressure".into(), ..good.clone() },

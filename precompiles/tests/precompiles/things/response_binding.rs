@@ -9,10 +9,9 @@ use super::{
     revert_of, send,
 };
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use pervade_contracts::{
     IThings::{self, Aggregation, Operation, ReportFault},
-    RequestContent,
+    RequestContent, Rules,
 };
 use pervade_evm_ext::test_utils::START;
 
@@ -60,7 +59,7 @@ fn device_cannot_sign_a_time_before_the_request() {
         answer.fields.observedAtMs = time_ms;
         vec![answer]
     };
-    let earliest_ms = START * 1_000 - OBSERVED_AHEAD_MS_MAX;
+    let earliest_ms = START * 1_000 - Rules::LATEST.limits.observed_ahead_ms_max;
     let failure = report(&mut harness, id, 0, b"on", at(earliest_ms - 1)).unwrap_err();
     assert!(failure.is(&IThings::InvalidReport { fault: ReportFault::StaleResponse }));
     report(&mut harness, id, 0, b"on", at(earliest_ms)).unwrap();

@@ -6,11 +6,10 @@ use super::{
     revert_of, send, transfer, trigger,
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use pervade_chainspec::params::THING_REQUESTS_MAX;
 use pervade_contracts::{
     DeviceMessage, IPrecompile,
     IThings::{self, Aggregation, KeyType, ReportFault, Status, TriggerKind, TriggerStatus, TrustLevel},
-    digest,
+    Rules, digest,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Harness, START};
 
@@ -78,7 +77,8 @@ fn seller_keeps_nothing(mut harness: Harness, entry: B256, thing: B256) {
     send(harness, OWNER, &grant(entry, OTHER_CONTRACT)).unwrap();
     let triggers = [watch(harness, CONTRACT, thing), watch(harness, OTHER_CONTRACT, entry)];
     let params = IThings::Request { thing, ..read(&device, Aggregation::Gateway) };
-    let open: Vec<_> = (0..THING_REQUESTS_MAX / 2).map(|_| submit(harness, params.clone()).unwrap()).collect();
+    let open: Vec<_> =
+        (0..Rules::LATEST.limits.thing_requests_max / 2).map(|_| submit(harness, params.clone()).unwrap()).collect();
     let publish = |generation: Option<u64>| {
         let mut message = IThings::Message { thing, observedAtMs: START * 1_000, ..Default::default() };
         if let Some(generation) = generation {
@@ -115,8 +115,10 @@ fn seller_keeps_nothing(mut harness: Harness, entry: B256, thing: B256) {
     send(harness, OTHER, &grant(thing, CONTRACT)).unwrap();
     send(harness, OTHER, &IThings::assignGatewaysCall { thing: entry, gateways: vec![OTHER] }).unwrap();
     let new_trigger = watch(harness, CONTRACT, thing);
-    let new: Vec<_> = (0..THING_REQUESTS_MAX / 2).map(|_| submit(harness, params.clone()).unwrap()).collect();
-    let pending = IThings::pendingCall { thing, cursor: open[2], limit: U256::from(THING_REQUESTS_MAX) };
+    let new: Vec<_> =
+        (0..Rules::LATEST.limits.thing_requests_max / 2).map(|_| submit(harness, params.clone()).unwrap()).collect();
+    let pending =
+        IThings::pendingCall { thing, cursor: open[2], limit: U256::from(Rules::LATEST.limits.thing_requests_max) };
     assert_eq!(send(harness, OTHER, &pending).unwrap().requestIds, new);
     for _ in 0..4 {
         run_scheduled(harness, true);

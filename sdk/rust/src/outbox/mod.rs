@@ -32,11 +32,7 @@ pub use store::OutboxError;
 
 use crate::{
     Account, Call, ClientError, Key, ProofError, ProvedReceipt,
-    contracts::{
-        IThings,
-        addresses::THINGS_ADDRESS,
-        limits::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX, TRANSACTION_GAS_MAX},
-    },
+    contracts::{IThings, Rules, addresses::THINGS_ADDRESS, limits::TRANSACTION_GAS_MAX},
 };
 use alloc::vec::Vec;
 use alloy_primitives::{B256, Bytes, U256};
@@ -159,7 +155,9 @@ impl Outbox {
     /// # Errors
     /// Returns an error if the outbox is full or cannot be written, or if the payload or signature is too long.
     pub fn put_message(&self, message: &IThings::Message) -> Result<u64, OutboxError> {
-        if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
+        if message.payload.len() > Rules::LATEST.limits.payload_bytes_max
+            || message.signature.len() > Rules::LATEST.limits.signature_bytes_max
+        {
             return Err(OutboxError::TooLong);
         }
         self.store.put(&OutboxEntry::Message { message: message.clone(), rejections: 0 })

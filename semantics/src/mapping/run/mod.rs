@@ -18,8 +18,7 @@ use crate::{
     abi, binary, epcis,
     error::{Error, OBSERVATIONS, STEPS},
     json::DocumentValue,
-    limits::{OBSERVATIONS_MAX, PAYLOAD_BYTES_MAX},
-    meter::{Meter, Work, prices},
+    meter::{Meter, Work},
     model::ValueKind,
     protobuf,
     raw_value::RawValue,
@@ -60,10 +59,11 @@ pub(super) fn run(
     meter: &mut dyn Meter,
     steps: Option<&mut Vec<RuleApplication>>,
 ) -> Result<DecodedPayload, Error> {
-    if payload.len() > PAYLOAD_BYTES_MAX {
-        return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+    let mut work = Work::within(mapping.limits, meter);
+    if payload.len() > work.limits.payload_bytes_max {
+        return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
     }
-    let mut work = Work::new(meter);
+
     let defaults = RuleDefaults { given: subject, subjects: vec![subject], native_time: None, clock };
     let mut decoded = DecodedPayload::default();
     let outcome = MappingRun { mapping, at: "", decoded: &mut decoded, steps }.payload(payload, &defaults, &mut work);
@@ -130,7 +130,7 @@ impl MappingRun<'_> {
 
     fn decode(&mut self, payload: &[u8], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         let (mapping, now_ms) = (self.mapping, defaults.clock.now.ms);
-        work.spend(mapping.format.byte_price(), payload.len())?;
+        work.spend(mapping.format.byte_price(work.prices), payload.len())?;
         match mapping.format {
             Format::Json | Format::Cbor | Format::MessagePack | Format::Xml => self.recovering(|run, recovery| {
                 run.tree(&parse::tree(mapping.format, payload, recovery, work)?, defaults, work)
@@ -140,7 +140,7 @@ impl MappingRun<'_> {
             }),
             Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
                 work.step()?;
-                work.spend(prices::NUMBER, event.what().len())?;
+                work.spend(work.prices.number, event.what().len())?;
                 let native_time = Some(Timestamp { ms: event.time_ms(), is_relative: false });
                 let defaults = RuleDefaults { subjects: event.subjects(), native_time, ..defaults.clone() };
                 self.tree(event.value(), &defaults, work)
@@ -209,14 +209,14 @@ impl MappingRun<'_> {
         };
         for (position, rule) in mapping.rules.iter().enumerate() {
             work.step()?;
-            work.spend(prices::PARSE_BYTE, rule.fields.len())?;
+            work.spend(work.prices.parse_byte, rule.fields.len())?;
             // A required rule whose fields were never read is applied in the outermost scope, so that it fails there.
             if is_triggered(&rule.fields) || (rule.required && scopes.is_outermost() && !self.has_observed(rule)) {
                 self.apply(position, rule, Scope::Binary(scopes), defaults, work)?;
             }
         }
         let Some(content) = &mapping.content else { return Ok(()) };
-        work.spend(prices::PARSE_BYTE, content.fields.len())?;
+        work.spend(work.prices.parse_byte, content.fields.len())?;
         if is_triggered(&content.fields) {
             self.apply_content(content, Scope::Binary(scopes), defaults, work)
         } else {
@@ -234,7 +234,7 @@ impl MappingRun<'_> {
         for (position, rule) in mapping.rules.iter().enumerate() {
             work.step()?;
             let wanted: Vec<_> = rule.value.selectors().filter_map(Selector::record).collect();
-            work.spend(prices::PARSE_BYTE, pack.len().saturating_mul(wanted.len().saturating_sub(1)))?;
+            work.spend(work.prices.parse_byte, pack.len().saturating_mul(wanted.len().saturating_sub(1)))?;
             let has_match = |selector: &&RecordSelector| pack.iter().any(|record| selector.matches(record));
             // An expression may run with some variables missing, so use the first selector that matches any record.
             let first = wanted.first().copied().filter(|_| !rule.value.is_computed());
@@ -287,7 +287,7 @@ impl MappingRun<'_> {
             work.step()?;
             let wanted = rule.value.selectors().filter_map(Selector::field);
             let wanted: Vec<_> = wanted.chain(rule.fields.iter().cloned()).collect();
-            work.spend(prices::PARSE_BYTE, lines.len().saturating_mul(wanted.len()))?;
+            work.spend(work.prices.parse_byte, lines.len().saturating_mul(wanted.len()))?;
             let main = wanted.iter().find(|name| lines.iter().any(|line| line.contains_key(*name)));
             for (current, line) in lines.iter().enumerate() {
                 work.step()?;
@@ -341,7 +341,7 @@ impl MappingRun<'_> {
         }
         match outcome {
             Err(reason) if !rule.required && reason.affects_one_value() => {
-                if self.decoded.rejected.len() < OBSERVATIONS_MAX {
+                if self.decoded.rejected.len() < self.mapping.limits.observations_max {
                     let property = property.map(|property| property.id).unwrap_or_default();
                     self.decoded.rejected.push(ValueRejected { rule: at(), property, reason });
                 }
@@ -392,8 +392,8 @@ impl MappingRun<'_> {
         let time = self.time(setting, scope, defaults, work)?;
         (observation.time_ms, observation.time_source) = (time.ms, time.source);
         let subjects = setting.subject.resolve(scope, &defaults.subjects, defaults.given, work)?;
-        if self.decoded.observations.len().saturating_add(subjects.len()) > OBSERVATIONS_MAX {
-            return Err(Error::limit(OBSERVATIONS, OBSERVATIONS_MAX));
+        if self.decoded.observations.len().saturating_add(subjects.len()) > work.limits.observations_max {
+            return Err(Error::limit(OBSERVATIONS, work.limits.observations_max));
         }
         for subject in &subjects {
             work.step()?;

@@ -12,7 +12,7 @@ use crate::{
         selector::{Scope, Selector},
         tree::count_nodes,
     },
-    meter::{Work, prices},
+    meter::Work,
     senml,
 };
 use alloy_primitives::B256;
@@ -91,7 +91,7 @@ impl MappingRun<'_> {
                 Format::Json | Format::Cbor | Format::MessagePack | Format::Xml,
             ) => run.tree(tree, &defaults, work)?,
             (NestedPayload::Tree(tree), Encoding::None, Format::SenmlJson) => {
-                work.spend(prices::PARSE_BYTE, count_nodes(tree))?;
+                work.spend(work.prices.parse_byte, count_nodes(tree))?;
                 run.recovering(|run, recovery| {
                     run.records(&senml::resolve_with(tree, now.ms, recovery, work.meter())?, &defaults, work)
                 })?;

@@ -16,8 +16,7 @@ use crate::{
     error::Error,
     json::{self, DocumentValue},
     jsonpath::PathStep,
-    limits::PAYLOAD_BYTES_MAX,
-    meter::{Meter, Work, prices},
+    meter::{Meter, Work},
     model::ValueKind,
     number::{Decimal, Rational, Rounding},
     raw_value::RawValue,
@@ -28,7 +27,7 @@ use std::collections::BTreeMap;
 mod packet;
 
 pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut dyn Meter) -> Result<Vec<u8>, Error> {
-    let mut work = Work::new(meter);
+    let mut work = Work::within(mapping.limits, meter);
     let mut writer = match mapping.format {
         Format::Json | Format::Cbor | Format::AbiCall => PayloadBuilder::Tree(DocumentValue::Object(BTreeMap::new())),
         Format::SenmlJson | Format::SenmlCbor => PayloadBuilder::Senml(Vec::new()),
@@ -76,10 +75,10 @@ pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut
         }
         PayloadBuilder::Packet(values) => packet::write(mapping, &values, &mut work)?,
     };
-    if payload.len() > PAYLOAD_BYTES_MAX {
-        return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+    if payload.len() > work.limits.payload_bytes_max {
+        return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
     }
-    work.spend(prices::WRITE_BYTE, payload.len())?;
+    work.spend(work.prices.write_byte, payload.len())?;
     Ok(payload)
 }
 

@@ -4,7 +4,6 @@ use crate::{
     binary::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, put},
     error::Error,
     expression::Expression,
-    limits::PAYLOAD_BYTES_MAX,
     meter::{Work, WorkCounter},
     number::{Rational, Rounding},
     raw_value::RawValue,
@@ -19,7 +18,8 @@ pub(super) fn write(
 ) -> Result<Vec<u8>, Error> {
     let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
     let start = usize::from(layout.port).saturating_mul(8);
-    let mut writer = PacketWriter { layout, start, at: start, payload: vec![0; usize::from(layout.port)] };
+    let bytes_max = work.limits.payload_bytes_max;
+    let mut writer = PacketWriter { layout, bytes_max, start, at: start, payload: vec![0; usize::from(layout.port)] };
     if let (true, Some(RawValue::Number(port))) = (layout.port, values.get("port")) {
         put(&mut writer.payload, 0, 8, layout.order, Endian::Big, &port.to_scaled(0, Rounding::Exact)?);
     }
@@ -42,6 +42,7 @@ pub(super) fn write(
 
 struct PacketWriter<'a> {
     layout: &'a Layout,
+    bytes_max: usize,
     start: usize,
     at: usize,
     payload: Vec<u8>,
@@ -62,8 +63,8 @@ impl PacketWriter<'_> {
             FieldSize::Rest => return Err(Error::mapping(at, "encoding requires a constant field size")),
         };
         // Check before allocating, because a mapping may specify any offset and size.
-        if self.at.saturating_add(size).div_ceil(8) > PAYLOAD_BYTES_MAX {
-            return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
+        if self.at.saturating_add(size).div_ceil(8) > self.bytes_max {
+            return Err(Error::limit("bytes of a payload", self.bytes_max));
         }
         let raw = match field.name.as_ref().and_then(|name| values.get(name)) {
             Some(raw_value) => encode(field, raw_value, size, at)?,

@@ -46,7 +46,8 @@ contract ColdChainTest is PervadeTest {
         (terms.tracker, terms.minTrustLevel) = (TRACKER, IThings.TrustLevel.Device);
         terms.temperature = ColdChain.Source("mapping", TRACKER, "model", "temperature");
         terms.position = ColdChain.Source("mapping", TRACKER, "model", "position");
-        (terms.limit, terms.destination, terms.radiusMeters) = (8, DESTINATION, 100);
+        (terms.limit, terms.radiusMeters) = (8, 100);
+        terms.destination.push(DESTINATION);
         (terms.startTime, terms.deadline, terms.interval) = (START, DEADLINE, SLOT);
         (terms.penaltyPerSecond, terms.gracePeriod, terms.silenceWarning) = (0.15 ether / SLOT, GRACE, 5 * SLOT);
     }
@@ -116,6 +117,24 @@ contract ColdChainTest is PervadeTest {
         things.endBlock();
         require(escrow.settlementTime() == DEADLINE + GRACE, "the grace period was extended");
         _expectSettlement(7 ether);
+    }
+
+    function test_TheDestinationCanBeAPolygon() external {
+        (int256 north, int256 east) = (10_000 << 128, 10_000);
+        terms.radiusMeters = 0;
+        terms.destination = [DESTINATION - north - east, DESTINATION - north + east, DESTINATION + north];
+        _begin();
+        _arrive(0);
+        _expectSettlement(7 ether);
+    }
+
+    function test_AnExcursionIsAnnounced() external {
+        _begin();
+        _blockAt(START + 5 * SLOT);
+        _report(4, 6);
+        vm.expectEmit(address(escrow));
+        emit ColdChain.TooWarm((START + 5 * SLOT) * 1000, 1200, -2);
+        things.endBlock();
     }
 
     function test_SilenceIsAnnounced() external {

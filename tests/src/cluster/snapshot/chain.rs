@@ -2,6 +2,7 @@
 use super::accounts::account_creation_transactions;
 use crate::cluster::{LocalCluster, progress::Progress, steps::WAIT};
 use eyre::ensure;
+use pervade_chainspec::ProtocolVersion;
 use pervade_consensus::{
     ChainIdentity, CommitCertificate, CommitSignature, Secp256k1Signer, Signer, VoteKind, signing::digest,
 };
@@ -69,8 +70,12 @@ fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress
     let needed = transactions.len().div_ceil(TRANSACTIONS_MAX) as u64;
     ensure!(blocks >= needed, "--blocks must be at least {needed} to create {accounts} accounts");
     for height in 1..=blocks {
-        let attributes =
-            ProposalAttributes { timestamp, proposer: signers[height as usize % QUORUM].0, time_max: Duration::MAX };
+        let attributes = ProposalAttributes {
+            timestamp,
+            proposer: signers[height as usize % QUORUM].0,
+            supported_version: ProtocolVersion::V1,
+            time_max: Duration::MAX,
+        };
         let count = transactions.len().min(TRANSACTIONS_MAX);
         let executed = ledger.propose(&attributes, &mut Candidates(transactions.by_ref().take(count)))?.executed;
         let succeeded = executed.receipts.iter().filter(|receipt| receipt.status.coerce_status()).count();

@@ -7,7 +7,7 @@ mod fixture;
 
 use super::Stage;
 use fixture::ScheduleFixture;
-use pervade_chainspec::params::{BLOCK_PERIOD_MS_DEFAULT, SYSTEM_TRANSACTIONS_MAX};
+use pervade_chainspec::{Rules, params::BLOCK_PERIOD_MS_DEFAULT};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
@@ -110,7 +110,7 @@ fn all_at_once(options: &ScheduledOptions) -> eyre::Result<String> {
                 total - order.len()
             );
             eyre::ensure!(
-                executed_triggers.len() <= SYSTEM_TRANSACTIONS_MAX,
+                executed_triggers.len() <= Rules::LATEST.limits.system_transactions_max,
                 "too many system transactions: {}",
                 executed_triggers.len()
             );

@@ -60,8 +60,6 @@ pub struct Verdict {
     pub marked_duplicates: usize,
     /// The number of marked readings that were not in flight during any fault.
     pub marked_wrongly: usize,
-    /// The number of such readings that are a known exception, and so are not counted in [`Self::marked_wrongly`].
-    pub marked_late: usize,
     /// The number of readings that were not in flight during any fault, and so were not allowed to be marked.
     pub calm: usize,
     /// A description of the first violation of each device.
@@ -69,14 +67,7 @@ pub struct Verdict {
 }
 
 /// Checks the histories of all devices. Both lists have one entry per device.
-///
-/// For the devices in `late_marks`, a mark after a fault is counted but accepted if the device has sent the payload before.
-pub(super) fn check(
-    published: &[Vec<Published>],
-    recorded: &[Vec<Recorded>],
-    faults: &[FaultPeriod],
-    late_marks: &[usize],
-) -> Verdict {
+pub(super) fn check(published: &[Vec<Published>], recorded: &[Vec<Recorded>], faults: &[FaultPeriod]) -> Verdict {
     let mut verdict = Verdict::default();
     for (device, (published, recorded)) in published.iter().zip(recorded).enumerate() {
         verdict.published += published.len();
@@ -84,7 +75,7 @@ pub(super) fn check(
         let violation = match align(published, recorded) {
             Ok(origins) => {
                 verdict.marked_duplicates += recorded.len() - published.len();
-                check_marks(published, recorded, &origins, faults, late_marks.contains(&device), &mut verdict)
+                check_marks(published, recorded, &origins, faults, &mut verdict)
             }
             Err(at) => Some((classify(published, recorded, &mut verdict), at)),
         };
@@ -158,7 +149,6 @@ fn check_marks(
     recorded: &[Recorded],
     origins: &[usize],
     faults: &[FaultPeriod],
-    accepts_late_marks: bool,
     verdict: &mut Verdict,
 ) -> Option<(&'static str, Position)> {
     let mut first = None;
@@ -170,13 +160,7 @@ fn check_marks(
         };
         if !faults.iter().any(overlaps) {
             verdict.calm += 1;
-            let is_late_mark = || {
-                faults.iter().any(|fault| fault.start_ms <= since_ms)
-                    && published[..message].iter().any(|earlier| earlier.value == reading.value)
-            };
-            if reading.is_marked && accepts_late_marks && is_late_mark() {
-                verdict.marked_late += 1;
-            } else if reading.is_marked {
+            if reading.is_marked {
                 verdict.marked_wrongly += 1;
                 first.get_or_insert(("a reading is marked without a fault", Position { message, reading: index }));
             }

@@ -22,7 +22,7 @@ fn fault(start_ms: u64, end_ms: u64) -> FaultPeriod {
 /// Checks a history whose messages were all in flight during a fault.
 fn verdict(published: &str, recorded: &str) -> Verdict {
     let (published, recorded) = parse(published, recorded);
-    check(&[published], &[recorded], &[fault(0, 1_000 * STEP_MS)], &[])
+    check(&[published], &[recorded], &[fault(0, 1_000 * STEP_MS)])
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn an_early_duplicate_cannot_stand_in_for_a_later_loss() {
     recorded[0].time_ms = 0;
     for (time_ms, violations) in [(STEP_MS - CLOCK_SLACK_MS, 0), (STEP_MS - CLOCK_SLACK_MS - 1, 1)] {
         recorded[1].time_ms = time_ms;
-        assert_eq!(check(std::slice::from_ref(&published), &[recorded.clone()], &[], &[]).violations.len(), violations);
+        assert_eq!(check(std::slice::from_ref(&published), &[recorded.clone()], &[]).violations.len(), violations);
     }
 }
 
@@ -89,19 +89,8 @@ fn a_mark_needs_a_fault_while_its_message_is_in_flight() {
         (vec![ending_at(STEP_MS)], 0),
         (vec![ending_at(STEP_MS - 1)], 1),
     ] {
-        let verdict = check(std::slice::from_ref(&published), std::slice::from_ref(&recorded), &faults, &[]);
+        let verdict = check(std::slice::from_ref(&published), std::slice::from_ref(&recorded), &faults);
         assert_eq!((verdict.marked_wrongly, verdict.violations.len(), verdict.calm), (wrong, wrong, 2 + wrong));
-    }
-}
-
-#[test]
-fn a_late_mark_is_only_accepted_for_a_repeated_payload_of_a_listed_device() {
-    for (values, readings, devices, expected) in
-        [("1 1", "1 1 1*", &[0][..], (1, 0)), ("1 1", "1 1 1*", &[1], (0, 1)), ("1 2", "1 2 2*", &[0], (0, 1))]
-    {
-        let (published, recorded) = parse(values, readings);
-        let verdict = check(&[published], &[recorded], &[fault(0, 1)], devices);
-        assert_eq!((verdict.marked_late, verdict.marked_wrongly), expected, "{readings}");
     }
 }
 

@@ -7,6 +7,7 @@ use crate::{
     SystemResolver, Tenant, Thing, subscription::AckWindow,
 };
 use alloy_primitives::Address;
+use pervade_contracts::Rules;
 use std::{
     net::TcpListener,
     process::{Child, Command, Stdio},
@@ -41,11 +42,40 @@ async fn dates_messages_by_arrival_and_in_order_across_restarts() {
 }
 
 #[tokio::test]
+async fn drops_the_retries_of_keyed_messages_across_restarts() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    for run in [[(1, "a"), (1, "a"), (2, "a")], [(2, "a"), (3, "a"), (3, "b")], [(1, "a"), (3, "b"), (4, "c")]] {
+        let mut intake = intake(&journal).await;
+        for (key, body) in run {
+            let identity = Identity { id: MessageId::Keyed(key), ..Identity::default() };
+            intake.receive(InboundMessage { identity, ..window.put(body.into(), None) }).await;
+            assert!(window.settled().await.accepted);
+        }
+    }
+    assert_eq!(payloads(&journal).await, "a a a b c");
+}
+
+#[tokio::test]
+async fn stream_without_a_message_resumes_at_its_first_connection() {
+    let journal = Journal::in_memory();
+    let first = journal.now_ms();
+    for (started_ms, position) in [(first, None), (first + 1, Some(first)), (first + 2, Some(first))] {
+        let mut intake = intake(&journal).await;
+        assert_eq!(intake.resubscribe(), position.map(StreamPosition::Since));
+        intake.on_connected(started_ms).await;
+    }
+}
+
+#[tokio::test]
 async fn acknowledges_and_reports_what_the_chain_would_reject() {
     let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
     let mut intake = intake(&journal).await;
     let signed = |ms| format!(r#"{{"sequence": 1, "observedAtMs": {ms}, "payload": "0x", "signature": "0x01"}}"#);
-    for body in ["a".repeat(PAYLOAD_BYTES_MAX), "a".repeat(PAYLOAD_BYTES_MAX + 1), signed(u64::MAX)] {
+    for body in [
+        "a".repeat(Rules::LATEST.limits.payload_bytes_max),
+        "a".repeat(Rules::LATEST.limits.payload_bytes_max + 1),
+        signed(u64::MAX),
+    ] {
         intake.receive(window.put(body.into(), None)).await;
     }
     intake.feed.accepts_unsigned.store(false, Ordering::Relaxed);

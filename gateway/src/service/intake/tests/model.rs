@@ -1,7 +1,7 @@
 //! Tests of the recognition of redeliveries against models of brokers.
 use super::super::redelivery::{Delivered, RECEIPT_MS_MIN, Redeliveries, Verdict};
 use crate::{
-    ConnectionId, Identity, MessageId,
+    ConnectionId, Identity, MessageId, QueuePosition,
     journal::{FeedState, Receipt},
     limits::UNSETTLED_MAX,
 };
@@ -18,6 +18,8 @@ enum Broker {
     /// MQTT packet IDs that start at 1 on each connection, even for redeliveries, as in RabbitMQ.
     Renumbering,
     AmqpWithoutIds,
+    /// No message IDs, but the broker keeps the count of the acknowledgments.
+    AmqpCounted,
     AmqpWithUniqueIds,
     AmqpWithConstantId,
 }
@@ -53,6 +55,14 @@ impl Gateway {
     }
 }
 
+fn queued(id: Option<u64>) -> MessageId {
+    MessageId::Queued { id, position: None }
+}
+
+fn counted(epoch: u64, number: u64) -> MessageId {
+    MessageId::Queued { id: None, position: Some(QueuePosition { epoch, number }) }
+}
+
 fn packet(id: u16) -> MessageId {
     MessageId::Packet { id, is_continued: false }
 }
@@ -77,9 +87,10 @@ fn simulate(broker: Broker, rng: &mut StdRng) -> usize {
                 let (index, id) = in_flight[delivered];
                 delivered += 1;
                 let id = match broker {
-                    Broker::AmqpWithoutIds => MessageId::Queued(None),
-                    Broker::AmqpWithUniqueIds => MessageId::Queued(Some(index as u64 + 1)),
-                    Broker::AmqpWithConstantId => MessageId::Queued(Some(1)),
+                    Broker::AmqpWithoutIds => queued(None),
+                    Broker::AmqpCounted => counted(1, index as u64 + 1),
+                    Broker::AmqpWithUniqueIds => queued(Some(index as u64 + 1)),
+                    Broker::AmqpWithConstantId => queued(Some(1)),
                     _ => packet(id),
                 };
                 let is_redelivered = index < redelivered_until;
@@ -122,6 +133,7 @@ fn loses_nothing_and_flags_every_duplicate_whatever_the_broker() {
             assert!(simulate(broker, rng) > 0, "{broker:?} has no identity");
         }
         assert_eq!(simulate(AmqpWithUniqueIds, rng), 0);
+        assert_eq!(simulate(AmqpCounted, rng), 0);
         assert!(simulate(Counting, rng) <= 80, "only a connection that starts with the ID 1 is uncertain");
     }
 }
@@ -162,11 +174,24 @@ fn interrupted_redelivery_does_not_make_later_duplicates_look_new() {
 fn amqp_redeliveries_are_new_from_where_they_leave_the_journaled_order() {
     let mut gateway = Gateway::new();
     for payload in [1, 2, 2, 1] {
-        gateway.receive(MessageId::Queued(None), false, payload);
+        gateway.receive(queued(None), false, payload);
     }
     gateway.restart();
-    let verdicts = [2, 1, 2, 2].map(|payload| gateway.receive(MessageId::Queued(None), true, payload));
+    let verdicts = [2, 1, 2, 2].map(|payload| gateway.receive(queued(None), true, payload));
     assert_eq!(verdicts, [Verdict::Uncertain, Verdict::Uncertain, Verdict::New, Verdict::New]);
+}
+
+#[test]
+fn queue_position_decides_only_if_the_last_journaled_message_had_one() {
+    let mut gateway = Gateway::new();
+    for number in 1..=4 {
+        gateway.receive(counted(1, number), false, 1);
+    }
+    gateway.restart();
+    assert_eq!(gateway.receive(counted(2, 1), true, 1), Verdict::New);
+    gateway.receive(queued(None), false, 1);
+    gateway.restart();
+    assert_eq!([1, 2].map(|number| gateway.receive(counted(2, number), true, 1)), [Verdict::Uncertain; 2]);
 }
 
 #[test]
@@ -187,7 +212,7 @@ fn receipts_expire_by_count_and_by_time_on_a_working_connection() {
     let mut gateway = Gateway::new();
     let receive = |gateway: &mut Gateway, now_ms| {
         gateway.now_ms = now_ms;
-        gateway.receive(MessageId::Queued(None), false, 1);
+        gateway.receive(queued(None), false, 1);
         gateway.redeliveries.state.first_receipt as usize
     };
     assert!((0..UNSETTLED_MAX).all(|_| receive(&mut gateway, 0) == 0));

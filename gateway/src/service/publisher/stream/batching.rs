@@ -14,13 +14,13 @@ use crate::{
 };
 use alloy_primitives::B256;
 use pervade_contracts::{
+    Rules,
     batch::{self, Batch, Device},
-    limits::{BATCH_BYTES_MAX, REQUEST_GATEWAYS_MAX},
 };
 use std::collections::BTreeMap;
 
 /// Upper bounds on the encoding of a batch's header, and of an entry with its own group but without its strings.
-const HEADER_BYTES: usize = 64 + 20 * REQUEST_GATEWAYS_MAX;
+const HEADER_BYTES: usize = 64 + 20 * Rules::LATEST.limits.request_gateways_max;
 const ENTRY_BYTES: usize = 128;
 
 /// The entries of a source after `after`, up to and including `until`.
@@ -103,7 +103,7 @@ impl StreamState {
             if entry.owner == self.stream.owner {
                 let proposed = self.entry_for_batch(cx, &entry)?;
                 (gas, bytes) = (gas + self.gas.entry_gas(&proposed), bytes + encoded_bytes(&proposed));
-                let is_over = gas > cx.input.capacity.gas_max || bytes > BATCH_BYTES_MAX;
+                let is_over = gas > cx.input.capacity.gas_max || bytes > Rules::LATEST.limits.batch_bytes_max;
                 if entries.len() >= self.gas.entries_max() || (is_over && !entries.is_empty()) {
                     break;
                 }

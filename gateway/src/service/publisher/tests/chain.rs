@@ -2,8 +2,9 @@
 use crate::service::publisher::{BatchId, Exception, Ingested};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use pervade_contracts::{
+    Rules,
     batch::{self, Batch, Stream},
-    limits::{OBSERVED_AHEAD_MS_MAX, TRANSACTION_GAS_MAX},
+    limits::TRANSACTION_GAS_MAX,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +99,7 @@ impl Chain {
             self.heads.insert(stream, hash);
             let mut exceptions = BTreeMap::new();
             for (index, entry) in batch.entries.iter().enumerate() {
-                if entry.time_ms > time_ms + OBSERVED_AHEAD_MS_MAX {
+                if entry.time_ms > time_ms + Rules::LATEST.limits.observed_ahead_ms_max {
                     exceptions.insert(index, Exception::TooEarly);
                 } else if batch.stream != self.stream {
                     exceptions.insert(index, Exception::WrongStream);

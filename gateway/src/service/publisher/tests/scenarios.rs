@@ -15,7 +15,7 @@ use crate::service::publisher::{
     store::Store,
 };
 use alloy_primitives::Address;
-use pervade_contracts::limits::{BATCH_MESSAGES_MAX, PAYLOAD_BYTES_MAX, TRANSACTION_GAS_MAX};
+use pervade_contracts::{Rules, limits::TRANSACTION_GAS_MAX};
 use pervade_rpc_types::HoldReason;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -50,11 +50,11 @@ fn pipelines_batches_up_to_the_limits() {
     let mut world = World::new(0, 1, false);
     world.halted_until_ms = world.now_ms + 30_000;
     world.pause(0, 1);
-    (0..(PIPELINE_MAX + 1) * BATCH_MESSAGES_MAX).for_each(|_| world.send_next(2, |_| true));
+    (0..(PIPELINE_MAX + 1) * Rules::LATEST.limits.batch_messages_max).for_each(|_| world.send_next(2, |_| true));
     world.run(20_000);
     assert_eq!(world.chain.pool.len(), PIPELINE_MAX);
     assert_eq!(world.gateways[0].statuses[0].held_back, Some(HoldReason::Capacity));
-    (0..10).for_each(|_| world.send(0, &"x".repeat(PAYLOAD_BYTES_MAX)));
+    (0..10).for_each(|_| world.send(0, &"x".repeat(Rules::LATEST.limits.payload_bytes_max)));
     world.drain(15_000);
     assert_exact(&world);
 }

@@ -51,6 +51,11 @@ impl Track {
         ])
     }
 
+    /// Returns whether the trigger has fired and is not armed again yet.
+    pub(crate) fn has_fired(self) -> bool {
+        self.has_fired
+    }
+
     /// Returns the live state with its watermark at the reading's time, or `None` if the reading is late.
     pub(crate) fn for_live(self, reading: &Reading) -> Option<Self> {
         (reading.time_ms >= self.mark_ms).then_some(Self { mark_ms: reading.time_ms, ..self })

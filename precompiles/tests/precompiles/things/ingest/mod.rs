@@ -9,12 +9,12 @@ use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::{SolError, SolEvent};
 use pervade_chainspec::{
     PervadeConfig,
-    params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, PAYLOAD_BYTES_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS},
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::{
     BatchConfirmation, IPrecompile, ISemantics,
     IThings::{self, BatchFault, TrustLevel},
-    OFFLINE_MAPPING,
+    OFFLINE_MAPPING, Rules,
     batch::{self, Batch, Device, Entry, Stream},
     digest,
 };
@@ -49,7 +49,7 @@ impl Site {
         let (model, mapping) = define(&mut harness, PROGRAM);
         let fleet = fleets::fleet(&mut harness, &gateways, minimum);
         let instances: Vec<_> = (0..devices).map(|device| vec![eui(device)]).collect();
-        for instances in instances.chunks(ENROLL_INSTANCES_MAX) {
+        for instances in instances.chunks(Rules::LATEST.limits.enroll_instances_max) {
             send(&mut harness, OWNER, &IThings::enrollCall { fleet, instances: instances.to_vec() }).unwrap();
         }
         let stream = Stream { owner: OWNER, gateways, is_quorum: minimum == TrustLevel::Quorum };
@@ -192,8 +192,8 @@ fn bad_entries_are_rejected_with_their_cause_and_the_others_count() {
         site.entry(0, NOW_MS, r#"{"t": 2"#),
         Entry { mapping: missing, ..site.reading(0, 20) },
         Entry { time_ms: NOW_MS + 30_001, ..site.reading(0, 20) },
-        opaque(PAYLOAD_BYTES_MAX + 1),
-        opaque(PAYLOAD_BYTES_MAX),
+        opaque(Rules::LATEST.limits.payload_bytes_max + 1),
+        opaque(Rules::LATEST.limits.payload_bytes_max),
         Entry { time_ms: NOW_MS + 30_000, ..site.reading(0, 20) },
     ];
     let unknown = IThings::UnknownThing { thing: entries[0].device.thing() };
@@ -205,7 +205,7 @@ fn bad_entries_are_rejected_with_their_cause_and_the_others_count() {
         (1, 5, ISemantics::MalformedPayload { offset: U256::from(7) }.abi_encode()),
         (2, 5, ISemantics::UnknownMapping { mappingId: missing }.abi_encode()),
         (3, 3, exceeded(IPrecompile::Limit::ClockSkewMs, 30_000)),
-        (4, 6, exceeded(IPrecompile::Limit::PayloadBytes, PAYLOAD_BYTES_MAX)),
+        (4, 6, exceeded(IPrecompile::Limit::PayloadBytes, Rules::LATEST.limits.payload_bytes_max)),
     ];
     assert_eq!(site.rejections(), expected);
 }
@@ -230,7 +230,7 @@ fn invalid_batch_pays_for_its_prefixes_before_they_are_expanded() {
     for (id_bytes, expected) in [(1, invalid(BatchFault::NotCanonical)), (256, Err(Failure::Halt))] {
         let device = Device::Instance { fleet: site.fleet, id: "x".repeat(id_bytes), enroll: Vec::new() };
         let entry = Entry { device, ..site.entry(0, NOW_MS, "") };
-        let call = site.call(vec![entry; BATCH_MESSAGES_MAX], &[]);
+        let call = site.call(vec![entry; Rules::LATEST.limits.batch_messages_max], &[]);
         let padded = IThings::ingestCall { batch: [&call.batch[..], &[0]].concat().into(), ..call };
         site.harness.gas_limit = 110_000;
         assert_eq!(send(&mut site.harness, gateway(0), &padded), expected, "IDs of {id_bytes} bytes");
@@ -337,7 +337,7 @@ fn dry_run_costs_at_least_as_much_as_the_confirmed_batch() {
 #[test]
 fn fleet_message_meets_its_gas_target_and_leaves_no_slot() {
     for (gateways, minimum, gas_max) in [(1, TrustLevel::Gateway, 20_000), (4, TrustLevel::Quorum, 25_000)] {
-        let mut site = Site::new(gateways, minimum, BATCH_MESSAGES_MAX);
+        let mut site = Site::new(gateways, minimum, Rules::LATEST.limits.batch_messages_max);
         site.mapping = define_climate(&mut site.harness);
         let confirmations: Vec<_> = (1..gateways).collect();
         let slots = [0, 1, 2].map(|minute| {
@@ -345,12 +345,15 @@ fn fleet_message_meets_its_gas_target_and_leaves_no_slot() {
             let payload = format!(r#"{{"temperature":2{minute}.53,"humidity":48.25,"voltage":3.612}} "#);
             assert_eq!(payload.len(), 55);
             let entry = |device| site.entry(device, NOW_MS + minute * 60_000 + device as u64 * 200, &payload);
-            assert_eq!(site.ingest((0..BATCH_MESSAGES_MAX).map(entry).collect(), &confirmations), Ok(U256::MAX));
+            assert_eq!(
+                site.ingest((0..Rules::LATEST.limits.batch_messages_max).map(entry).collect(), &confirmations),
+                Ok(U256::MAX)
+            );
             assert!(site.events::<ISemantics::Observed>().iter().all(|log| log.values.len() == 3));
-            assert_eq!(site.harness.logs.len(), BATCH_MESSAGES_MAX + 1);
+            assert_eq!(site.harness.logs.len(), Rules::LATEST.limits.batch_messages_max + 1);
             site.slots()
         });
-        let gas = site.harness.gas_used / BATCH_MESSAGES_MAX as u64;
+        let gas = site.harness.gas_used / Rules::LATEST.limits.batch_messages_max as u64;
         println!("{gateways} gateways: {gas} gas per message");
         assert!(gas <= gas_max, "{gas} gas per message with {gateways} gateways");
         assert_eq!(slots, [slots[0]; 3]);

@@ -1,6 +1,6 @@
 //! Tests of who pays for evaluation, and of its gas budget.
 use super::{super::Device, *};
-use pervade_chainspec::params::EVALUATION_GAS_MAX;
+use pervade_chainspec::Rules;
 use pervade_precompiles::things::evaluation_gas;
 
 #[test]
@@ -87,7 +87,10 @@ fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
     let message = |second| world.temperatures(world.thing, world.thing, &[(second, if second == 99 { 12 } else { 4 })]);
     world.publish((0..100).map(message).collect());
     let gas = evaluation_gas(&world.harness.logs);
-    assert!((EVALUATION_GAS_MAX - 1_500_000..=EVALUATION_GAS_MAX).contains(&gas), "{gas}");
+    assert!(
+        (Rules::LATEST.limits.evaluation_gas_max - 1_500_000..=Rules::LATEST.limits.evaluation_gas_max).contains(&gas),
+        "{gas}"
+    );
     let logged = events::<IThings::MessagesSkipped>(&world.harness.logs);
     let skipped = world.send(OTHER, &IThings::skippedOfCall { triggerId: U256::ONE });
     assert_eq!(logged.len(), 32);
@@ -114,7 +117,7 @@ fn triggers_that_cannot_be_loaded_within_the_budget_are_notified_with_the_next_m
         world.create(Trigger { thing: *thing, ..world.on_temperature(TriggerKind::Threshold) });
     }
     world.publish(things.iter().map(|thing| world.temperatures(*thing, *thing, &[])).collect());
-    assert!(evaluation_gas(&world.harness.logs) <= EVALUATION_GAS_MAX);
+    assert!(evaluation_gas(&world.harness.logs) <= Rules::LATEST.limits.evaluation_gas_max);
     let last = events::<IThings::MessagesSkipped>(&world.harness.logs).pop().unwrap();
     assert_eq!((last.thing, last.triggerId, last.messages), (things[63], U256::ZERO, 1));
     let skipped = |world: &mut World, id: u64| world.send(OTHER, &IThings::skippedOfCall { triggerId: U256::from(id) });
@@ -158,6 +161,27 @@ fn owner_and_gateway_of_all_things_and_any_sender_for_one_thing_get_the_separate
 }
 
 #[test]
+fn gateway_pays_for_checking_very_long_lists_of_gateways() {
+    let run = |others: u8| {
+        let (mut world, mut messages) = (World::new(), Vec::new());
+        for device in (7..11).map(Device::new) {
+            let thing = device.thing();
+            device.register(&mut world.harness);
+            let gateways = (1..=others).map(Address::with_last_byte).chain([RELAYER]).collect();
+            world.send(OWNER, &IThings::assignGatewaysCall { thing, gateways });
+            world.grant(thing, CONTRACT, WATCH);
+            world.create(Trigger { thing, ..world.on_thing(TriggerKind::Published) });
+            messages.push(device.message(1, 1, ms(1), b"4"));
+        }
+        world.send(RELAYER, &IThings::publishBatchCall { messages });
+        assert!(evaluation_gas(&world.harness.logs) > 0, "the gateway keeps the separate budget");
+        world.harness.gas_used
+    };
+    assert_eq!(run(11), run(0));
+    assert!(run(63) > run(0) + 4 * 64 * 2_100);
+}
+
+#[test]
 fn stranger_that_mixes_things_advances_the_gas_and_cannot_lose_a_message() {
     let (mut world, batch) = signed_batch(false);
     world.send(OTHER, &batch);
@@ -183,7 +207,7 @@ fn caller_that_advances_the_gas_fails_instead_of_skipping() {
     for _ in 0..32 {
         world.create(world.on_temperature(TriggerKind::Published));
     }
-    world.harness.gas_limit = 2 * EVALUATION_GAS_MAX;
+    world.harness.gas_limit = 2 * Rules::LATEST.limits.evaluation_gas_max;
     let mut relay = |count| {
         let messages = vec![world.temperatures(thing, thing, &[(1, 4)]); count];
         world.try_send(OTHER_CONTRACT, &IThings::publishBatchCall { messages }).is_ok()

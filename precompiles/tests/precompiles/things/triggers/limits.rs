@@ -3,13 +3,10 @@ use super::*;
 use TriggerKind::{
     AtTime, Colocated, Encountered, Every, Exposure, Geofence, Published, Silence, Sustained, Threshold,
 };
-use pervade_chainspec::params::{
-    CALLBACK_GAS_MAX, EXPOSURE_SLOTS_MAX, PENDING_FIRINGS_DEFAULT, PENDING_FIRINGS_MAX, POLYGON_VERTICES_MAX,
-    RADIUS_METERS_MAX, SUSTAINED_READINGS_MAX, TRIGGER_SECONDS_MAX,
-};
 use pervade_contracts::{
     IPrecompile::{self, Limit},
     IThings::{TriggerFault, createTriggerCall},
+    Rules,
 };
 
 #[test]
@@ -18,13 +15,21 @@ fn each_limit_is_accepted_and_one_more_is_rejected() {
     let area = vec![position(0.0, 0.0)];
     let base = Trigger { area, radiusMeters: 1, minReadings: 1, interval: 1, ..world.on_temperature(Threshold) };
     let cases: [(Limit, u64, fn(&mut Trigger, u32)); 7] = [
-        (Limit::CallbackGas, CALLBACK_GAS_MAX.into(), |t, n| t.actionGas = n),
-        (Limit::PendingFirings, PENDING_FIRINGS_MAX.into(), |t, n| t.maxPending = n),
-        (Limit::MinReadings, SUSTAINED_READINGS_MAX.into(), |t, n| (t.kind, t.minReadings) = (Sustained, n)),
-        (Limit::RadiusMeters, RADIUS_METERS_MAX.into(), |t, n| (t.kind, t.radiusMeters) = (Geofence, n)),
-        (Limit::RadiusMeters, RADIUS_METERS_MAX.into(), |t, n| (t.kind, t.hysteresis) = (Geofence, U256::from(n))),
-        (Limit::ExposureSlots, EXPOSURE_SLOTS_MAX, |t, n| (t.kind, t.endTime) = (Exposure, n.into())),
-        (Limit::PolygonVertices, POLYGON_VERTICES_MAX, |t, n| {
+        (Limit::CallbackGas, Rules::LATEST.limits.callback_gas_max.into(), |t, n| t.actionGas = n),
+        (Limit::PendingFirings, Rules::LATEST.limits.pending_firings_max.into(), |t, n| t.maxPending = n),
+        (Limit::MinReadings, Rules::LATEST.limits.sustained_readings_max.into(), |t, n| {
+            (t.kind, t.minReadings) = (Sustained, n)
+        }),
+        (Limit::RadiusMeters, Rules::LATEST.limits.radius_meters_max.into(), |t, n| {
+            (t.kind, t.radiusMeters) = (Geofence, n)
+        }),
+        (Limit::RadiusMeters, Rules::LATEST.limits.radius_meters_max.into(), |t, n| {
+            (t.kind, t.hysteresis) = (Geofence, U256::from(n))
+        }),
+        (Limit::ExposureSlots, Rules::LATEST.limits.exposure_slots_max, |t, n| {
+            (t.kind, t.endTime) = (Exposure, n.into())
+        }),
+        (Limit::PolygonVertices, Rules::LATEST.limits.polygon_vertices_max, |t, n| {
             (t.kind, t.area) = (Geofence, (0..n).map(|n| position(f64::from(n % 2), n.into())).collect());
         }),
     ];
@@ -45,14 +50,17 @@ fn invalid_configuration_names_its_fault() {
     let on = |kind| world.on_temperature(kind);
     let polygon = |east| vec![position(0.0, -90.0), position(1.0, 0.0), position(0.0, east)];
     let valid = [
-        Trigger { startTime: TRIGGER_SECONDS_MAX, ..on(AtTime) },
+        Trigger { startTime: Rules::LATEST.limits.trigger_seconds_max, ..on(AtTime) },
         Trigger { hysteresis: U256::MAX >> 1, ..on(Threshold) },
         Trigger { area: polygon(89.999_999_9), ..on(Geofence) },
     ];
     let invalid = [
         (TriggerFault::MissingAction, Trigger { actionGas: 0, ..on(Published) }),
         (TriggerFault::MissingAction, Trigger { action: [0; 4].into(), ..on(Published) }),
-        (TriggerFault::TimeOutOfRange, Trigger { startTime: TRIGGER_SECONDS_MAX + 1, ..on(AtTime) }),
+        (
+            TriggerFault::TimeOutOfRange,
+            Trigger { startTime: Rules::LATEST.limits.trigger_seconds_max + 1, ..on(AtTime) },
+        ),
         (TriggerFault::TimeOutOfRange, Trigger { duration: u64::MAX, ..on(Silence) }),
         (TriggerFault::MissingInterval, on(Every)),
         (TriggerFault::MissingInterval, Trigger { endTime: 10, ..on(Exposure) }),
@@ -136,5 +144,5 @@ fn default_queue_holds_1024_firings() {
         ]);
     }
     let found = world.send(OTHER, &IThings::triggerOfCall { triggerId: id });
-    assert_eq!((found.firings, found.pending_), (1_024, PENDING_FIRINGS_DEFAULT));
+    assert_eq!((found.firings, found.pending_), (1_024, Rules::LATEST.limits.pending_firings_default));
 }

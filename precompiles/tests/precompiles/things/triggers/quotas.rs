@@ -5,11 +5,12 @@ use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::{
     BaseFeeRule, PermissionRule,
-    params::{PERMISSIONS_ALL, QUOTA_GAS_MIN, QUOTA_PERIOD_SECONDS, THINGS_ADDRESS},
+    params::{PERMISSIONS_ALL, THINGS_ADDRESS},
 };
 use pervade_contracts::{
     IGovernance::Action,
     IThings::{self, TriggerKind, TriggerStatus},
+    Rules,
 };
 use pervade_evm_ext::test_utils::{Harness, forwarder};
 use pervade_precompiles::things::evaluation_gas;
@@ -43,17 +44,18 @@ fn trigger_of_an_expelled_member_is_suspended_before_any_call_is_due() {
 #[test]
 fn trigger_is_suspended_when_evaluation_has_used_up_the_quota() {
     let mut world = world_with_free_gas();
-    let quota = (B256::right_padding_from(b"quotaGas"), U256::from(QUOTA_GAS_MIN)).abi_encode_params();
+    let quota =
+        (B256::right_padding_from(b"quotaGas"), U256::from(Rules::LATEST.limits.quota_gas_min)).abi_encode_params();
     govern(&mut world.harness, Action::SetParameter, quota);
     let id = world.create(world.on_thing(TriggerKind::Published));
     let mut used = 0;
     while world.status(id) == TriggerStatus::Active {
         used += publish(&mut world);
-        assert!(used <= QUOTA_GAS_MIN, "{used}");
+        assert!(used <= Rules::LATEST.limits.quota_gas_min, "{used}");
     }
-    assert!(used > QUOTA_GAS_MIN / 2, "{used}");
+    assert!(used > Rules::LATEST.limits.quota_gas_min / 2, "{used}");
 
-    world.harness.next_block(QUOTA_PERIOD_SECONDS);
+    world.harness.next_block(Rules::LATEST.limits.quota_period_seconds);
     world.resume(id);
     publish(&mut world);
     assert_eq!(world.status(id), TriggerStatus::Active);

@@ -1,0 +1,60 @@
+//! `pervade fund`: sends funds to accounts.
+use super::{block_on, device::amount, governance::format_wei, print_field};
+use crate::account::{Account, AccountArgs};
+use alloy_primitives::{Address, Bytes, U256};
+use clap::Args;
+use pervade_node::{NodeError, keys};
+use serde_json::json;
+use std::path::Path;
+
+/// Arguments of `pervade fund`.
+#[derive(Debug, Args)]
+pub struct FundArgs {
+    /// Amount that each recipient gets, such as 10ether
+    #[arg(value_name = "AMOUNT", value_parser = amount)]
+    pub amount: U256,
+    /// Address or keystore file of a recipient
+    #[arg(value_name = "RECIPIENT", required = true, value_parser = recipient)]
+    pub recipients: Vec<Address>,
+    /// The account that pays.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+fn recipient(text: &str) -> Result<Address, String> {
+    if let Some(digits) = text.strip_prefix("0x") {
+        let is_mixed_case = digits != digits.to_lowercase() && digits != digits.to_uppercase();
+        let address = if is_mixed_case { Address::parse_checksummed(text, None).ok() } else { text.parse().ok() };
+        return address.ok_or_else(|| "an address needs 40 hexadecimal digits and a valid checksum".to_owned());
+    }
+    let address = keys::stored_address(Path::new(text)).map_err(|error| error.to_string())?;
+    address.ok_or_else(|| "this keystore does not state its address; get it with `pervade keys show`".to_owned())
+}
+
+/// Runs `pervade fund`.
+///
+/// # Errors
+/// Returns an error if the account cannot pay or a recipient rejects the funds. Earlier recipients have then been paid.
+pub fn run(args: &FundArgs) -> Result<(), NodeError> {
+    block_on(async {
+        let account = Account::open(&args.account).await?;
+        for recipient in &args.recipients {
+            account.transact(*recipient, args.amount, Bytes::new()).await?;
+            let balance: U256 = account.node.call("eth_getBalance", json!([recipient, "latest"])).await?;
+            print_field("funded", &format!("{recipient}  now has {}", format_wei(balance.saturating_to())));
+        }
+        Ok(())
+    })?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_an_address_with_a_wrong_checksum() {
+        let address = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+        assert_eq!(recipient(address).unwrap(), recipient(&address.to_lowercase()).unwrap());
+        assert!(recipient(&address.replace("266", "267")).unwrap_err().contains("checksum"));
+    }
+}

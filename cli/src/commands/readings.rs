@@ -1,0 +1,227 @@
+//! `pervade readings`: writes readings to files, as a table or with their proofs.
+use super::{
+    print_field,
+    sink::{PAGE_TIMEOUT, sink_error},
+    thing::parse_time,
+    write_new,
+};
+use crate::remote::{Remote, RemoteArgs};
+use alloy_primitives::{Address, U64, keccak256};
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+use pervade_node::{NodeError, checkpoint::Checkpoint};
+use pervade_rpc_types::{BundlePage, BundleRequest, CertifiedHeader, EventFilter, ProofBundle, SinkProblem};
+use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError};
+use serde_json::json;
+use std::{
+    fs::File,
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// The subcommands of `pervade readings`.
+#[derive(Debug, Subcommand)]
+pub enum ReadingsCommand {
+    /// Write the readings of a time range as CSV or JSON Lines, in chain order
+    Export(ExportReadingsArgs),
+    /// Write a proof bundle for a thing or an asset, which `pervade verify` checks offline
+    Prove(ProveArgs),
+}
+
+/// The period and the node.
+#[derive(Debug, Args)]
+pub struct PeriodArgs {
+    /// Start of the range of event times: a UTC date, an RFC 3339 time, or a duration before now such as 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<u64>,
+    /// End of the range, which is not included
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<u64>,
+    /// Use whatever history the node retains, instead of failing if it has pruned some
+    #[arg(long)]
+    pub retained: bool,
+    /// The node to read from.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+/// Arguments of `pervade readings export`.
+#[derive(Debug, Args)]
+pub struct ExportReadingsArgs {
+    /// Output file, which must not exist yet; - for standard output
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Format [default: jsonl if the file name ends in .jsonl or .ndjson, otherwise csv]
+    #[arg(long)]
+    pub format: Option<ExportFormat>,
+    /// The things, assets and properties.
+    #[command(flatten)]
+    pub filter: ReadingFilter,
+    /// The period and the node.
+    #[command(flatten)]
+    pub period: PeriodArgs,
+}
+
+/// Arguments of `pervade readings prove`.
+#[derive(Debug, Args)]
+pub struct ProveArgs {
+    /// Output file, which must not exist yet
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// ID or on-chain identifier of the thing that reported the readings
+    #[arg(long, value_name = "ID", required_unless_present = "subject")]
+    pub thing: Option<String>,
+    /// Owner of the thing, in case other accounts use the same ID
+    #[arg(long, value_name = "ADDRESS", requires = "thing")]
+    pub owner: Option<Address>,
+    /// ID or 32-byte subject of the asset that the readings describe
+    #[arg(long, value_name = "ASSET")]
+    pub subject: Option<String>,
+    /// Block that the verifier trusts, as printed by `pervade checkpoint`. A development node needs one after the readings
+    #[arg(long, value_name = "NUMBER:HASH")]
+    pub checkpoint: Option<Checkpoint>,
+    /// The period and the node.
+    #[command(flatten)]
+    pub period: PeriodArgs,
+}
+
+/// Runs a subcommand of `pervade readings`.
+///
+/// # Errors
+/// Returns an error if the node does not have the whole range, or the file cannot be written.
+pub fn run(command: &ReadingsCommand) -> Result<(), NodeError> {
+    match command {
+        ReadingsCommand::Export(args) if args.file == Path::new("-") => {
+            match super::block_on(export(args, io::stdout().lock()))? {
+                // A reader such as `head` closes the output early.
+                Err(NodeError::File { source, .. }) if source.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+                exported => exported.map(drop),
+            }
+        }
+        ReadingsCommand::Export(args) => {
+            let count = write_synced(&args.file, |file| super::block_on(export(args, file))?)?;
+            print_field("exported", &format!("{count} readings to {}", args.file.display()));
+            Ok(())
+        }
+        ReadingsCommand::Prove(args) => {
+            let blocks = write_synced(&args.file, |file| super::block_on(prove(args, file))?)?;
+            print_field("proved", &format!("the readings of {blocks} blocks in {}", args.file.display()));
+            let anchor = args.checkpoint.map(|checkpoint| format!(" --checkpoint {checkpoint}")).unwrap_or_default();
+            print_field(
+                "verify",
+                &format!("pervade verify {} --from-genesis genesis.json{anchor}", args.file.display()),
+            );
+            Ok(())
+        }
+    }
+}
+
+fn write_synced<T>(path: &Path, write: impl FnOnce(&File) -> Result<T, NodeError>) -> Result<T, NodeError> {
+    write_new(path, |unfinished| {
+        let file = File::create(unfinished).map_err(NodeError::file("write", path))?;
+        let written = write(&file)?;
+        file.sync_all().map(|()| written).map_err(NodeError::file("write", path))
+    })
+}
+
+/// Returns a progress bar over the blocks from `first` to `last`. It is hidden unless the error output is a terminal.
+fn progress_bar(first: u64, last: u64) -> ProgressBar {
+    let style = ProgressStyle::with_template("{wide_bar} {percent:>3}%  {msg}  {eta} left");
+    ProgressBar::new(last.saturating_sub(first)).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+}
+
+fn read_error(error: SinkError) -> NodeError {
+    match error.problem {
+        SinkProblem::Pruned => {
+            NodeError::Call { reason: format!("{}. Hint: --retained uses what this node still has", error.detail) }
+        }
+        _ => sink_error(error),
+    }
+}
+
+async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, NodeError> {
+    let node = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
+    let extent = Feed::extent(&*node).await.map_err(sink_error)?;
+    let filter = EventFilter {
+        to_block: Some(extent.head),
+        from_time_ms: args.period.from.map(U64::from),
+        to_time_ms: args.period.to.map(U64::from),
+        ..args.filter.resolve(&*node).await.map_err(sink_error)?
+    };
+    let is_jsonl = args.file.extension().is_some_and(|extension| extension == "jsonl" || extension == "ndjson");
+    let format = args.format.unwrap_or(if is_jsonl { ExportFormat::Jsonl } else { ExportFormat::Csv });
+    let mut writer = ReadingWriter::new(output, format).map_err(NodeError::file("write", &args.file))?;
+    let (earliest, head) = (extent.from_block.to::<u64>(), extent.head.to::<u64>());
+    let mut next = EventId::start_of(if args.period.retained { earliest } else { 1 });
+    let (mut feed, mut count, progress) = (Feed::new(node, filter), 0, progress_bar(earliest, head));
+    loop {
+        let batch = feed.read(next).await.map_err(read_error)?;
+        writer.write(&batch.events).map_err(NodeError::file("write", &args.file))?;
+        (count, next) = (count + batch.events.len(), batch.next);
+        progress.set_message(format!("{count} readings"));
+        progress.set_position(next.block.saturating_sub(earliest));
+        if next.block > head {
+            progress.finish_and_clear();
+            return Ok(count);
+        }
+    }
+}
+
+async fn prove(args: &ProveArgs, mut file: &File) -> Result<usize, NodeError> {
+    let remote = Remote::new(&args.period.remote.rpc);
+    let client = remote.client(PAGE_TIMEOUT)?;
+    let extent = Feed::extent(&client).await.map_err(sink_error)?;
+    let (thing, subject) = (args.thing.iter().cloned().collect(), args.subject.iter().cloned().collect());
+    let filter = ReadingFilter { thing, subject, owner: args.owner, property: Vec::new() };
+    let filter = filter.resolve(&client).await.map_err(sink_error)?;
+    if !filter.fleet.is_empty() {
+        return Err(NodeError::Setting { setting: "thing", reason: "is a fleet; name one of its devices".into() });
+    }
+    let mut request = BundleRequest {
+        source: filter.source.first().copied(),
+        subject: filter.subject.first().copied(),
+        from_time_ms: args.period.from.map(U64::from),
+        to_time_ms: args.period.to.map(U64::from),
+        from_block: args.period.retained.then_some(extent.from_block),
+        to_block: Some(extent.head),
+        checkpoint: args.checkpoint.map(|checkpoint| U64::from(checkpoint.number)),
+    };
+    let asset = args.subject.as_deref().map(|asset| pervade_semantics::canonical(asset).into_owned());
+    let asset = asset.filter(|asset| Some(keccak256(asset)) == request.subject);
+    let (mut blocks, progress) = (0, progress_bar(extent.from_block.to(), extent.head.to()));
+    loop {
+        let page = remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await?;
+        let BundlePage { mut bundle, next } = page;
+        check_anchor(&bundle, args.checkpoint)?;
+        if !bundle.blocks.is_empty() {
+            blocks += bundle.blocks.len();
+            bundle.labels.extend(asset.clone());
+            let line = serde_json::to_string(&bundle).unwrap_or_default() + "\n";
+            file.write_all(line.as_bytes()).map_err(NodeError::file("write", &args.file))?;
+        }
+        let Some(next) = next else { break };
+        request.from_block = Some(next);
+        progress.set_message(format!("{blocks} blocks with readings"));
+        progress.set_position(next.saturating_sub(extent.from_block).to());
+    }
+    progress.finish_and_clear();
+    if blocks == 0 {
+        return Err(remote.error("it has no provable readings of this thing or asset in this period".into()));
+    }
+    Ok(blocks)
+}
+
+/// Checks that a verifier will be able to link the blocks of a bundle to what it trusts.
+fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<(), NodeError> {
+    let headers = bundle.checkpoint.as_ref().map(|link| &link.headers[..]).unwrap_or_default();
+    let is_linked = |block: &CertifiedHeader| block.certificate.is_some() || headers.contains(&block.header);
+    let reason = if headers.first().map(keccak256) != checkpoint.map(|checkpoint| checkpoint.hash) {
+        "the node has another block with this number"
+    } else if !bundle.blocks.iter().all(|block| is_linked(&block.block)) {
+        "a development node has no commit certificates, so name a block after the readings: --checkpoint $(pervade checkpoint)"
+    } else {
+        return Ok(());
+    };
+    Err(NodeError::Setting { setting: "checkpoint", reason: reason.into() })
+}

@@ -1,0 +1,163 @@
+//! Checks that a new thing can be reached, and says what is wrong if it cannot.
+//!
+//! Only a gateway knows its own network and credentials. A failure therefore ends the command only if the form is
+//! invalid, if the node's embedded gateway reports it, or if the user has supplied the gateway's configuration.
+use super::print_field;
+use crate::account::Account;
+use alloy_primitives::{Address, B256, U64};
+use clap::Args;
+use pervade_gateway::{
+    Bindings, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants, Thing,
+    limits::ATTEMPT_TIMEOUT,
+};
+use pervade_node::{NodeError, gateway::bindings};
+use pervade_rpc_types::GatewayStatus;
+use serde_json::json;
+use std::{
+    collections::BTreeSet,
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+/// The maximum time to wait for the gateway to see the thing and to try its first connection.
+const CHECK_TIME_MAX: Duration = ATTEMPT_TIMEOUT.saturating_add(Duration::from_secs(5));
+const POLL: Duration = Duration::from_millis(25);
+
+/// The arguments that control the connection check.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    /// Configuration file of the thing's gateway, whose rules and credentials the connection check should use
+    #[arg(long, value_name = "FILE")]
+    pub gateway_config: Option<PathBuf>,
+    /// Do not try the connection, for example because the device is not installed yet
+    #[arg(long, conflicts_with = "gateway_config")]
+    pub no_check: bool,
+}
+
+/// Checks a description from this machine, before any transaction is sent.
+///
+/// # Errors
+/// Returns an error if a subscription's forms are invalid, or if the check fails with the gateway's configuration.
+pub(super) async fn probe(
+    account: &Account,
+    description: &str,
+    gateways: &[Address],
+    args: &CheckArgs,
+) -> Result<(), NodeError> {
+    // The chain explains best why a description is invalid.
+    let Some(thing) = Thing::parse(description.as_bytes()).ok().filter(|_| !args.no_check) else { return Ok(()) };
+    let failed = |name: &str, failure: Failure| unusable(&format!("{name}: {}", failure.reason));
+    let mut affordances = thing.subscribable();
+    for (operation, name) in &affordances {
+        Bindings::validate(&thing, *operation, name).map_err(|failure| failed(name, failure))?;
+    }
+    let is_verified_later = !affordances.is_empty() && embedded(account, gateways).await?.is_some();
+    if affordances.is_empty() && !thing.is_model() {
+        affordances.extend(thing.first_requestable());
+    }
+    let configured = args.gateway_config.as_deref().map(|file| bindings(Some(file), &[], &[], None)).transpose()?;
+    let mut printed = BTreeSet::new();
+    for (operation, name) in affordances {
+        let probed = match &configured {
+            Some(bindings) => probe_as(bindings, account.address(), &thing, operation, &name).await,
+            None => Box::pin(Bindings::probe_directly(&thing, operation, &name)).await,
+        };
+        match probed {
+            Ok(report) => {
+                for (label, text) in describe(report, operation) {
+                    if printed.insert(text.clone()) {
+                        print_field(label, &text);
+                    }
+                }
+            }
+            Err(failure) if configured.is_some() => return Err(failed(&name, failure)),
+            // The other affordances would most likely fail in the same way, and each can take seconds.
+            Err(_) if is_verified_later => break,
+            Err(failure) => {
+                let problem = match failure.code {
+                    FailureCode::NotAllowed => "not checked, because it needs credentials".to_owned(),
+                    _ => format!("fails from this machine: {}", failure.reason),
+                };
+                print_field("warning", &format!("{name} {problem}. To check as the gateway, pass --gateway-config"));
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn probe_as(
+    bindings: &Bindings,
+    owner: Address,
+    thing: &Thing,
+    operation: Operation,
+    name: &str,
+) -> Result<ProbeReport, Failure> {
+    let origin = DescriptionOrigin::Owner(bindings.tenants().principal(owner)?);
+    bindings.probe(&thing.clone().with_origin(origin), operation, name).await
+}
+
+/// Returns the labeled lines that describe a successful check.
+fn describe(report: ProbeReport, operation: Operation) -> Vec<(&'static str, String)> {
+    let ProbeReport { url, profile, warnings } = report;
+    let mut lines = Vec::new();
+    if profile.messages != MessageDelivery::Pushed {
+        lines.push(("reached", url));
+    }
+    if operation.is_subscription() && warnings.is_empty() {
+        lines.push(("delivery", profile.messages.describe().to_owned()));
+    }
+    lines.extend(warnings.into_iter().map(|warning| ("warning", warning)));
+    lines
+}
+
+/// Returns the status of the node's embedded gateway, if it is one of `gateways`.
+async fn embedded(account: &Account, gateways: &[Address]) -> Result<Option<GatewayStatus>, NodeError> {
+    let status: Option<GatewayStatus> = account.node.call("pervade_gatewayStatus", json!([])).await?;
+    Ok(status.filter(|status| gateways.contains(&status.account)))
+}
+
+/// Waits until the embedded gateway has subscribed to a registered thing, if it is one of `gateways`.
+///
+/// # Errors
+/// Returns an error if the gateway does not serve the owner or cannot subscribe.
+pub(super) async fn confirm(
+    account: &Account,
+    thing: B256,
+    gateways: &[Address],
+    args: &CheckArgs,
+) -> Result<(), NodeError> {
+    if args.no_check {
+        return Ok(());
+    }
+    let (owner, started) = (account.address(), Instant::now());
+    let head: u64 = account.node.call::<U64>("eth_blockNumber", json!([])).await?.to();
+    while let Some(status) = embedded(account, gateways).await? {
+        let Some(tenant) = status.tenant_of(owner) else {
+            return Err(unusable(&format!("the thing is registered, but its {}", Tenants::not_a_tenant(owner).reason)));
+        };
+        let is_settled = status.head >= head && status.lookups == 0;
+        if !is_settled && started.elapsed() < CHECK_TIME_MAX {
+            tokio::time::sleep(POLL).await;
+            continue;
+        }
+        let errors = status.subscription_errors.iter().filter(|error| error.thing == thing);
+        let errors: Vec<_> = errors.map(|error| format!("{}: {}", error.affordance, error.reason)).collect();
+        if !errors.is_empty() {
+            let errors = errors.join("; ");
+            return Err(unusable(&format!("the thing is registered, but the gateway cannot subscribe to {errors}")));
+        }
+        if !is_settled {
+            print_field("warning", "the gateway has not confirmed the thing yet; see `pervade thing show`");
+        }
+        if !tenant.problem.is_empty() {
+            print_field("problem", &tenant.problem);
+        }
+        break;
+    }
+    Ok(())
+}
+
+fn unusable(problem: &str) -> NodeError {
+    NodeError::Argument { name: "connection check", reason: format!("{problem}. To skip the check, pass --no-check") }
+}

@@ -1,0 +1,155 @@
+//! `pervade thing add --modbus` and `--opcua`: propose the description of a controller and a mapping for each value.
+mod modbus;
+mod models;
+mod opcua;
+
+use super::{
+    AddArgs,
+    definitions::{define, define_text},
+};
+use crate::account::Account;
+use clap::Args;
+use models::Decoder;
+use pervade_gateway::{DEADBAND_TERM, HEARTBEAT_TERM, MAPPING_TERM};
+use pervade_node::NodeError;
+use serde_json::{Map, Number, Value, json};
+use std::collections::BTreeMap;
+
+/// The arguments that describe a Modbus or OPC UA server.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("controller").args(["modbus", "opcua"])
+    .conflicts_with_all(["mqtt", "amqp", "webhook", "description", "cipher", "device_field"]))]
+pub struct PlantArgs {
+    /// Modbus TCP device to poll, as HOST[:PORT][/UNIT]. The port defaults to 502 and the unit to 1
+    #[arg(long, value_name = "ADDRESS", requires = "registers", conflicts_with_all = ["login", "properties"])]
+    pub modbus: Option<String>,
+    /// Value of the Modbus device, such as temperature=input:0,int16,scale=0.1,unit=Cel; can be repeated
+    ///
+    /// TABLE is coil, discrete, input or holding. ADDRESS counts from 0, as on the wire. The options are a type (uint16
+    /// by default, int16, uint32, int32, uint64, int64, float32, float64, bool or text=REGISTERS), swap-words,
+    /// swap-bytes, scale=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N, property=IRI and writable.
+    #[arg(long = "register", value_name = "NAME=TABLE:ADDRESS[,OPTION...]", requires = "modbus")]
+    pub registers: Vec<String>,
+    /// OPC UA server to browse and subscribe to, such as opc.tcp://plc.example:4840. --property selects variables
+    #[arg(long, value_name = "URL")]
+    pub opcua: Option<String>,
+    /// Object at which to start browsing, such as 'nsu=urn:plant;s=Oven' [default: the Objects folder]
+    #[arg(long, value_name = "NODE", requires = "opcua")]
+    pub node: Option<String>,
+    /// OPC UA variable that contracts may write, or method that they may call; can be repeated
+    #[arg(long, value_name = "NAME", requires = "opcua")]
+    pub writable: Vec<String>,
+    /// Seconds between two samples of a Modbus or OPC UA value [default: 1]
+    #[arg(long, value_name = "SECONDS", requires = "controller", value_parser = milliseconds)]
+    pub interval: Option<u64>,
+    /// Seconds after which an unchanged Modbus or OPC UA value is reported again [default: 60]
+    #[arg(long, value_name = "SECONDS", requires = "controller", value_parser = milliseconds)]
+    pub heartbeat: Option<u64>,
+    /// Amount by which a Modbus or OPC UA number must change to be reported [default: any change]
+    #[arg(long, value_name = "NUMBER", requires = "controller")]
+    pub deadband: Option<Number>,
+    /// Print the proposed description, and its mappings to standard error, without sending a transaction
+    #[arg(long, requires = "controller")]
+    pub dry_run: bool,
+}
+
+fn milliseconds(seconds: &str) -> Result<u64, String> {
+    let duration = seconds.parse().ok().and_then(|seconds| std::time::Duration::try_from_secs_f64(seconds).ok());
+    let milliseconds = duration.and_then(|duration| u64::try_from((duration.as_micros() + 500) / 1_000).ok());
+    milliseconds.ok_or_else(|| "expected a number of seconds, such as 0.5".to_owned())
+}
+
+/// A generated description, whose properties do not list their mappings yet.
+pub(super) struct Proposal {
+    description: Value,
+    /// The generated model and mapping of each property. It is empty if the user has supplied a mapping.
+    decoders: BTreeMap<String, Decoder>,
+}
+
+/// Proposes a description if the arguments name a Modbus or OPC UA server. An OPC UA server is browsed.
+///
+/// # Errors
+/// Returns an error if an argument is invalid or browsing fails.
+pub(super) async fn propose(args: &AddArgs) -> Result<Option<Proposal>, NodeError> {
+    let mut description = json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1",
+        "id": args.id,
+        "title": args.id.rsplit([':', '/']).next().filter(|name| !name.is_empty()).unwrap_or(&args.id),
+        "security": "server",
+    });
+    let chosen = match (&args.plant.modbus, &args.plant.opcua) {
+        (Some(address), _) => modbus::describe(&mut description, address, &args.plant)?,
+        (None, Some(url)) => Box::pin(opcua::describe(&mut description, url, args)).await.map(|()| BTreeMap::new())?,
+        (None, None) => return Ok(None),
+    };
+    let properties = description["properties"].as_object().cloned().unwrap_or_default();
+    let decoders = match args.mapping {
+        Some(_) => BTreeMap::new(),
+        None => models::decoders(&args.id, &properties, &chosen, args.model.as_deref())?,
+    };
+    Ok(Some(Proposal { description, decoders }))
+}
+
+impl Proposal {
+    /// Returns the description without mappings.
+    pub(super) fn draft(&self) -> String {
+        self.description.to_string()
+    }
+
+    /// Prints the description to standard output, and everything else to standard error.
+    pub(super) fn print(&self) {
+        println!("{:#}", self.description);
+        for (name, decoder) in &self.decoders {
+            eprintln!("{name}\n  model    {}\n  mapping  {}", decoder.model, decoder.mapping);
+        }
+    }
+
+    /// Defines the mappings and their models, and returns the description that lists them.
+    ///
+    /// # Errors
+    /// Returns an error if the chain rejects a definition.
+    pub(super) async fn define(mut self, account: &Account, args: &AddArgs) -> Result<String, NodeError> {
+        let given = match &args.mapping {
+            Some(file) => Some(define(account, file, args.model.as_deref()).await?),
+            None => None,
+        };
+        for (name, property) in self.description["properties"].as_object_mut().into_iter().flatten() {
+            let mapping = match self.decoders.get(name) {
+                Some(Decoder { iri, model, mapping }) => {
+                    let (model, mapping) = (model.to_string(), mapping.to_string());
+                    Some(define_text(account, &format!("{name} as {iri}"), model.as_bytes(), mapping.as_bytes()).await?)
+                }
+                None => given,
+            };
+            if let Some(mapping) = mapping {
+                property[MAPPING_TERM] = mapping.to_string().into();
+            }
+        }
+        Ok(self.description.to_string())
+    }
+}
+
+/// Completes a property and its first form with the operations and the schedule.
+fn observe(property: &mut Value, is_writable: bool, interval_term: &str, args: &PlantArgs) {
+    (property["observable"], property["readOnly"]) = (true.into(), (!is_writable).into());
+    let operations = ["readproperty", "observeproperty"].into_iter().chain(is_writable.then_some("writeproperty"));
+    let Some(form) = property["forms"][0].as_object_mut() else { return };
+    form.insert("op".into(), operations.collect());
+    let schedule = [
+        (interval_term, args.interval.map(Value::from)),
+        (HEARTBEAT_TERM, args.heartbeat.map(Value::from)),
+        (DEADBAND_TERM, args.deadband.clone().map(Value::from)),
+    ];
+    for (term, value) in schedule {
+        if let Some(value) = value {
+            form.entry(term).or_insert(value);
+        }
+    }
+}
+
+/// The properties or actions of a description, by name.
+type Affordances = Map<String, Value>;
+
+fn invalid(setting: &'static str, reason: impl Into<String>) -> NodeError {
+    NodeError::Setting { setting, reason: reason.into() }
+}

@@ -1,0 +1,135 @@
+//! Builds the description of a Modbus device from `--register` arguments.
+use super::{Affordances, PlantArgs, invalid, observe};
+use pervade_gateway::{ABSENT_TERM, DEADBAND_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+use pervade_node::NodeError;
+use serde_json::{Number, Value, json};
+use std::collections::BTreeMap;
+
+/// The numeric types of `--register`, each with its `modv:type` and its number of registers.
+const NUMBERS: [(&str, &str, u16); 8] = [
+    ("uint16", "xsd:unsignedShort", 1),
+    ("int16", "xsd:short", 1),
+    ("uint32", "xsd:unsignedInt", 2),
+    ("int32", "xsd:int", 2),
+    ("uint64", "xsd:unsignedLong", 4),
+    ("int64", "xsd:long", 4),
+    ("float32", "xsd:float", 2),
+    ("float64", "xsd:double", 4),
+];
+
+/// Adds the registers to `description`. Returns the property IRIs that the user has chosen, by name.
+pub(super) fn describe(
+    description: &mut Value,
+    address: &str,
+    args: &PlantArgs,
+) -> Result<BTreeMap<String, String>, NodeError> {
+    let address = address.strip_prefix("modbus+tcp://").unwrap_or(address).trim_end_matches('/');
+    let (host, unit) = address.split_once('/').unwrap_or((address, "1"));
+    if host.is_empty() || host.contains('@') || unit.parse::<u8>().is_err() {
+        return Err(invalid("modbus", "expected HOST[:PORT][/UNIT] with a unit up to 255, such as 10.0.0.7:502/1"));
+    }
+    let (mut properties, mut chosen) = (Affordances::new(), BTreeMap::new());
+    for text in &args.registers {
+        let failed = |reason: String| invalid("register", format!("{text}: {reason}"));
+        let Register { name, mut property, iri, is_writable } = parse(text).map_err(failed)?;
+        observe(&mut property, is_writable, "modv:pollingTime", args);
+        chosen.extend(iri.map(|iri| (name.clone(), iri)));
+        if properties.insert(name, property).is_some() {
+            return Err(failed("another register has this name".into()));
+        }
+    }
+    description["@context"] = json!([description["@context"].take(), {"modv": "https://www.w3.org/2019/wot/modbus#"}]);
+    description["base"] = format!("modbus+tcp://{host}/{unit}/").into();
+    description["securityDefinitions"] = json!({"server": {"scheme": "nosec"}});
+    description["properties"] = properties.into();
+    Ok(chosen)
+}
+
+/// A parsed `--register` argument.
+struct Register {
+    name: String,
+    /// The property of the description.
+    property: Value,
+    /// The IRI of the model's property, if the user has chosen one.
+    iri: Option<String>,
+    is_writable: bool,
+}
+
+fn parse(text: &str) -> Result<Register, String> {
+    let mut options = text.split(',');
+    let place = options.next().and_then(|first| first.split_once('=')).filter(|(name, _)| !name.is_empty());
+    let place = place.and_then(|(name, place)| Some((name, place.split_once(':')?)));
+    let (name, (table, address)) = place.ok_or("expected NAME=TABLE:ADDRESS, such as temperature=input:0")?;
+    let entity = match table {
+        "coil" => "Coil",
+        "discrete" => "DiscreteInput",
+        "input" => "InputRegister",
+        "holding" => "HoldingRegister",
+        _ => return Err("the table must be coil, discrete, input or holding".into()),
+    };
+    let integer = |text: &str| {
+        let parsed = text.strip_prefix("0x").map_or_else(|| text.parse(), |digits| u16::from_str_radix(digits, 16));
+        parsed.map_err(|_| format!("{text} is not an integer between 0 and 65535"))
+    };
+    let number = |text: &str| text.parse::<Number>().map(Value::from).map_err(|_| format!("{text} is not a number"));
+    let is_bit = matches!(table, "coil" | "discrete");
+    let mut form = json!({"modv:entity": entity, "modv:zeroBasedAddressing": true});
+    let mut register = Register {
+        name: name.to_owned(),
+        property: json!({"type": if is_bit { "boolean" } else { "number" }}),
+        iri: None,
+        is_writable: false,
+    };
+    let (mut quantity, mut absent) = (1, Vec::new());
+    for option in options {
+        let known = NUMBERS.iter().find(|(name, ..)| *name == option);
+        match (option.split_once('=').unwrap_or((option, "")), known) {
+            (("writable", ""), _) if matches!(table, "coil" | "holding") => register.is_writable = true,
+            (("writable", ""), _) => return Err("only coils and holding registers can be written".into()),
+            (("property", iri), _) => register.iri = Some(iri.to_owned()),
+            _ if is_bit => return Err(format!("a bit has only the options writable and property, not {option}")),
+            (_, Some((_, name, registers))) => (form["modv:type"], quantity) = ((*name).into(), *registers),
+            (("bool", ""), _) => {
+                (form["modv:type"], register.property["type"]) = ("xsd:boolean".into(), "boolean".into())
+            }
+            (("text", registers), _) => {
+                (form["modv:type"], register.property["type"]) = ("xsd:string".into(), "string".into());
+                quantity = integer(registers)?;
+            }
+            (("swap-words", ""), _) => form["modv:mostSignificantWord"] = false.into(),
+            (("swap-bytes", ""), _) => form["modv:mostSignificantByte"] = false.into(),
+            (("scale", scale), _) => form[SCALE_TERM] = number(scale)?,
+            (("scale-factor", address), _) => form[SCALE_FACTOR_TERM] = integer(address)?.into(),
+            (("absent", raw), _) => absent.push(number(raw)?),
+            (("deadband", deadband), _) => form[DEADBAND_TERM] = number(deadband)?,
+            (("unit", unit), _) => register.property["unit"] = unit.into(),
+            _ => return Err(format!("unknown option {option}; see `pervade thing add --help`")),
+        }
+    }
+    if !absent.is_empty() {
+        form[ABSENT_TERM] = absent.into();
+    }
+    form["href"] = format!("{}?quantity={quantity}", integer(address)?).into();
+    register.property["forms"] = json!([form]);
+    Ok(register)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn register_becomes_a_form_with_explicit_addressing() {
+        let register = parse("power=holding:0x10,float32,swap-words,scale=0.001,unit=kW,absent=-1,writable").unwrap();
+        let form = json!({
+            "href": "16?quantity=2", "modv:entity": "HoldingRegister", "modv:zeroBasedAddressing": true,
+            "modv:type": "xsd:float", "modv:mostSignificantWord": false, "pervade:scale": 0.001, "pervade:absent": [-1],
+        });
+        assert_eq!(register.property, json!({"type": "number", "unit": "kW", "forms": [form]}));
+        assert!(register.is_writable && !parse("power=holding:16").unwrap().is_writable);
+        for text in ["t", "=input:0", "t=40001", "t=input:65536", "t=input:0,writable", "t=coil:0,int16", "t=input:0,f"]
+        {
+            assert!(parse(text).is_err(), "{text}");
+        }
+    }
+}

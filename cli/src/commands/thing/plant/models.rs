@@ -1,0 +1,191 @@
+//! Proposes a mapping for each value of a controller.
+//!
+//! A value goes to the property of a shared model that has its name and a compatible unit, so that contracts can treat
+//! it like that of any other device. All other values form a model of the thing's own.
+use super::{Affordances, invalid};
+use pervade_node::NodeError;
+use pervade_semantics::{Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter, subject, ucum::Unit};
+use serde_json::{Value, json};
+use std::{collections::BTreeMap, path::Path};
+
+/// The bundled models that suit controllers. The first one that takes the most values is used.
+const MODELS: [&str; 3] = [
+    include_str!("../../../../../contracts/models/climate/model.json"),
+    include_str!("../../../../../contracts/models/energy-meter/model.json"),
+    include_str!("../../../../../contracts/models/machine-state/model.json"),
+];
+/// The words that a value's name may omit from the start of a property's name.
+const QUALIFIERS: [&str; 4] = ["", "relative", "active", "electric"];
+/// The scale of the fractional numbers in a thing's own model.
+const EXPONENT: i8 = -6;
+
+/// The documents that decode one value.
+pub(super) struct Decoder {
+    /// The IRI of the model's property.
+    pub(super) iri: String,
+    pub(super) model: Value,
+    pub(super) mapping: Value,
+}
+
+/// Returns a decoder for each property that is not an array. `chosen` has the IRIs that the user has picked.
+pub(super) fn decoders(
+    id: &str,
+    properties: &Affordances,
+    chosen: &BTreeMap<String, String>,
+    model: Option<&Path>,
+) -> Result<BTreeMap<String, Decoder>, NodeError> {
+    let models = match model {
+        Some(file) => vec![std::fs::read_to_string(file).map_err(NodeError::file("read", file))?],
+        None => MODELS.map(str::to_owned).to_vec(),
+    };
+    let mut best = BTreeMap::new();
+    for text in models {
+        let document: Value = serde_json::from_str(&text).map_err(|error| invalid("model", error.to_string()))?;
+        let found = shared(&document, properties, chosen)?;
+        if found.len() > best.len() {
+            best = found;
+        }
+    }
+    if let Some((name, iri)) = chosen.iter().find(|(name, _)| !best.contains_key(*name)) {
+        let reason =
+            format!("{name}: the model has no unused property {iri} with a compatible type and unit; see --model");
+        return Err(invalid("register", reason));
+    }
+    let rest = properties.iter().filter(|(name, _)| !best.contains_key(*name));
+    let own: Vec<_> = rest.filter_map(|(name, schema)| Some((name, own_property(id, name, schema)?))).collect();
+    let model = json!({"iri": id, "properties": own.iter().map(|(_, property)| property).collect::<Vec<_>>()});
+    for (name, property) in own {
+        let iri = property["iri"].as_str().unwrap_or_default().to_owned();
+        let mapping = mapping(id, &iri, property.get("unit").is_some());
+        best.insert(name.clone(), Decoder { iri, model: model.clone(), mapping });
+    }
+    Ok(best)
+}
+
+/// Returns the decoders for the values that fit a model. Each of its properties takes at most one value.
+fn shared(
+    document: &Value,
+    properties: &Affordances,
+    chosen: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, Decoder>, NodeError> {
+    let model = SemanticModel::parse(document.to_string().as_bytes());
+    let model = model.map_err(|error| invalid("model", error.to_string()))?;
+    let mut found = BTreeMap::new();
+    for property in model.properties() {
+        let by_choice = properties.iter().filter(|(name, _)| chosen.get(*name) == Some(&property.iri));
+        let by_name = properties.iter().filter(|(name, _)| !chosen.contains_key(*name) && is_named(property, name));
+        let mut unused = by_choice.chain(by_name).filter(|(name, _)| !found.contains_key(*name));
+        if let Some((name, schema)) = unused.find(|(_, schema)| fits(&model, property, schema)) {
+            let mapping =
+                mapping(model.iri(), &property.iri, schema.get("unit").is_some() && !property.unit.is_empty());
+            found.insert(name.clone(), Decoder { iri: property.iri.clone(), model: document.clone(), mapping });
+        }
+    }
+    Ok(found)
+}
+
+fn is_named(property: &Property, name: &str) -> bool {
+    let plain = |text: &str| text.chars().filter(|it| it.is_alphanumeric()).collect::<String>().to_lowercase();
+    let (own, name) = (plain(property.iri.rsplit(['/', '#', ':']).next().unwrap_or_default()), plain(name));
+    QUALIFIERS.iter().any(|qualifier| own.strip_prefix(qualifier) == Some(name.as_str()))
+}
+
+/// Returns whether a value has the kind of a property and a unit that the chain can convert. A value without a unit is
+/// taken to be in the property's.
+fn fits(model: &SemanticModel, property: &Property, schema: &Value) -> bool {
+    if kind(schema) != Some(property.kind) {
+        return false;
+    }
+    let Some(unit) = schema.get("unit").filter(|_| property.kind == ValueKind::Number) else { return true };
+    // The trial uses a model without limits, because the trial value is arbitrary.
+    let unlimited = json!({"iri": model.iri(), "properties": [{"iri": property.iri, "unit": property.unit}]});
+    let (program, payload) = (mapping(model.iri(), &property.iri, true), json!({"value": 1, "unit": unit}));
+    let read = SemanticModel::parse(unlimited.to_string().as_bytes()).and_then(|model| {
+        let mapping = Mapping::compile(&model, Format::Json, program.to_string().as_bytes())?;
+        mapping.read(subject(""), payload.to_string().as_bytes(), 0, &mut WorkCounter::default())
+    });
+    read.is_ok_and(|reading| !reading.observations.is_empty())
+}
+
+fn kind(schema: &Value) -> Option<ValueKind> {
+    match schema["type"].as_str()? {
+        "number" | "integer" => Some(ValueKind::Number),
+        "boolean" => Some(ValueKind::Bool),
+        "string" => Some(ValueKind::Text),
+        _ => None,
+    }
+}
+
+/// Returns the property of the thing's own model for a value.
+fn own_property(id: &str, name: &str, schema: &Value) -> Option<Value> {
+    let encode = |byte: u8| match byte {
+        _ if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    let mut property = json!({"iri": format!("{id}#{}", name.bytes().map(encode).collect::<String>())});
+    match kind(schema)? {
+        ValueKind::Bool => property["kind"] = "Bool".into(),
+        ValueKind::Text => property["kind"] = "Text".into(),
+        _ => {
+            property["exponent"] = if schema["type"] == "integer" { 0 } else { EXPONENT }.into();
+            if let Some(unit) = schema["unit"].as_str().filter(|unit| Unit::parse(unit).is_ok()) {
+                property["unit"] = unit.into();
+            }
+        }
+    }
+    Some(property)
+}
+
+/// Returns the mapping that reads the gateway's payload into one property.
+fn mapping(model: &str, property: &str, has_unit: bool) -> Value {
+    let mut rule = json!({"property": property, "value": "$.value"});
+    if has_unit {
+        rule["unit"] = json!({"path": "$.unit"});
+    }
+    let time = json!({"path": "$.time", "format": "rfc3339", "optional": true});
+    json!({"model": model, "format": "Json", "time": time, "observations": [rule]})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "urn:example:oven";
+
+    fn proposed(properties: &Value) -> BTreeMap<String, Decoder> {
+        decoders(ID, properties.as_object().unwrap(), &BTreeMap::new(), None).unwrap()
+    }
+
+    /// Returns the value that the chain decodes from a payload.
+    fn decoded(decoder: &Decoder, payload: &Value) -> String {
+        let model = SemanticModel::parse(decoder.model.to_string().as_bytes()).unwrap();
+        let mapping = Mapping::compile(&model, Format::Json, decoder.mapping.to_string().as_bytes()).unwrap();
+        let reading = mapping.read(subject(""), payload.to_string().as_bytes(), 0, &mut WorkCounter::default());
+        pervade_semantics::json::write(reading.unwrap().observations[0].to_value("").get("value").unwrap())
+    }
+
+    #[test]
+    fn a_value_joins_a_shared_model_only_if_its_name_and_unit_fit() {
+        let found = proposed(&json!({
+            "Temperature": {"type": "number", "unit": "°F"},
+            "humidity": {"type": "number", "unit": "g/m3"},
+            "Door open": {"type": "boolean"},
+            "Profile": {"type": "array"},
+        }));
+        let iris: Vec<_> = found.values().map(|decoder| decoder.iri.as_str()).collect();
+        let temperature = "http://qudt.org/vocab/quantitykind/Temperature";
+        assert_eq!(iris, ["urn:example:oven#Door%20open", temperature, "urn:example:oven#humidity"]);
+        assert_eq!(decoded(&found["Temperature"], &json!({"value": 41.9, "unit": "°F"})), "5.5");
+        assert_eq!(decoded(&found["humidity"], &json!({"value": 7.25, "unit": "g/m3"})), "7.25");
+        assert_eq!(decoded(&found["Door open"], &json!({"value": true})), "true");
+    }
+
+    #[test]
+    fn a_chosen_property_must_exist() {
+        let properties = json!({"air": {"type": "number", "unit": "Cel"}});
+        let choose =
+            |iri: &str| decoders(ID, properties.as_object().unwrap(), &[("air".into(), iri.into())].into(), None);
+        assert!(choose("http://qudt.org/vocab/quantitykind/Temperature").unwrap()["air"].iri.ends_with("Temperature"));
+        assert!(choose("http://qudt.org/vocab/quantitykind/Voltage").is_err());
+    }
+}

@@ -1,0 +1,140 @@
+//! `pervade verify FILE`: checks a proof bundle offline, and prints what it proves and what it does not.
+use super::print_field;
+use alloy_primitives::{Address, B256, U64};
+use pervade_chainspec::ChainSpec;
+use pervade_client::ChainIdentity;
+use pervade_node::{NodeError, checkpoint::Checkpoint};
+use pervade_rpc_types::{ProofBundle, ReadingKind, TimeSource, TrustLevel};
+use pervade_sinks::{BundleVerifier, GenesisAnchor, ProvedReading, format_time};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, BufReader, Write},
+    path::Path,
+};
+
+const PROVES: &str = "Each of these readings is in a final block of this chain, with this source, subject, value, event time and trust level.";
+const DOES_NOT_PROVE: &str = "That these are all readings of the period: the author of the bundle can have left some out. \
+                              Nor that the device measured correctly.";
+
+/// Verifies the bundles in a file and prints the readings, as a summary or with `lists` one by one.
+pub(super) fn run(
+    file: &Path,
+    spec: Option<&ChainSpec>,
+    checkpoint: Option<Checkpoint>,
+    lists: bool,
+) -> Result<(), NodeError> {
+    let genesis = spec.map(|spec| GenesisAnchor {
+        chain: ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() },
+        header: alloy_rlp::encode(spec.genesis_header()),
+        validators: spec.pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default(),
+    });
+    let mut verifier = BundleVerifier::new(genesis, checkpoint.map(|checkpoint| checkpoint.hash));
+    // Messages about malformed JSON can quote the file.
+    let invalid = |reason: String| NodeError::Call {
+        reason: format!("{} is NOT VERIFIED: {}", file.display(), printable(&reason)),
+    };
+    let input = BufReader::new(File::open(file).map_err(NodeError::file("read", file))?);
+    let mut readings = Vec::new();
+    for bundle in serde_json::Deserializer::from_reader(input).into_iter::<ProofBundle>() {
+        let bundle = bundle.map_err(|error| invalid(format!("it is not a proof bundle: {error}")))?;
+        readings.extend(verifier.verify(&bundle).map_err(|error| invalid(error.to_string()))?);
+    }
+    let (Some(first), Some(last), Some(selection)) = (readings.first(), readings.last(), verifier.selection()) else {
+        return Err(invalid("it has no readings".into()));
+    };
+
+    print_field("verified", &format!("{} readings in blocks {} to {}", readings.len(), first.block, last.block));
+    print_field("recorded", &format!("{} to {}", format_time(first.block_time_ms), format_time(last.block_time_ms)));
+    if let Some(spec) = spec {
+        print_field("chain", &format!("{}, genesis {}", spec.chain_id(), spec.genesis_hash()));
+    }
+    let anchor =
+        checkpoint.map_or("the genesis file".to_owned(), |checkpoint| format!("the block {}", checkpoint.hash));
+    print_field("trusting", &format!("{anchor}, and more than two thirds of each validator set from there on"));
+    let bound = |time: Option<U64>| time.map_or("open".to_owned(), |time| format_time(time.to()));
+    print_field(
+        "period",
+        &format!("{} to {}, as the bundle claims", bound(selection.from_time_ms), bound(selection.to_time_ms)),
+    );
+    readings.sort_by_key(|reading| reading.time_ms);
+    print_summary(&verifier, &readings);
+    print_field("proves", PROVES);
+    print_field("not proved", DOES_NOT_PROVE);
+    if lists {
+        let mut output = io::stdout().lock();
+        // A reader such as `head` closes the output early.
+        let _ = readings.iter().try_for_each(|reading| writeln!(output, "{}", line(&verifier, reading)));
+    }
+    Ok(())
+}
+
+/// Escapes control characters, with which a string from the chain could forge lines of the report.
+fn printable(text: &str) -> String {
+    let escape = |character: char| {
+        if character.is_control() { character.escape_default().to_string() } else { character.to_string() }
+    };
+    text.chars().map(escape).collect()
+}
+
+fn name(verifier: &BundleVerifier, hash: &B256) -> String {
+    verifier.name(hash).map_or_else(|| hash.to_string(), printable)
+}
+
+/// Prints each series: its count, its range of values and times, and its longest gap.
+fn print_summary(verifier: &BundleVerifier, readings: &[ProvedReading]) {
+    let mut sources: BTreeMap<[B256; 2], BTreeMap<(B256, &str), Vec<&ProvedReading>>> = BTreeMap::new();
+    for reading in readings {
+        let series = sources.entry([reading.source, reading.subject]).or_default();
+        series.entry((reading.property, &reading.unit)).or_default().push(reading);
+    }
+    for ([source, subject], series) in sources {
+        // IDs are unique only per owner, so the identifier is what names a thing.
+        match verifier.name(&source) {
+            Some(id) => print_field("thing", &format!("{source} ({})", printable(id))),
+            None if source.starts_with(&[0; 12]) => print_field("account", &Address::from_word(source).to_string()),
+            None => print_field("thing", &source.to_string()),
+        }
+        if subject != source {
+            print_field("asset", &name(verifier, &subject));
+        }
+        for ((property, unit), readings) in series {
+            println!("  {}: {}", name(verifier, &property), describe_series(&readings, &printable(unit)));
+        }
+    }
+}
+
+/// Describes the readings of one series, which are ordered by time.
+fn describe_series(readings: &[&ProvedReading], unit: &str) -> String {
+    let mut notes = vec![format!("{} readings", readings.len())];
+    let numbers = || readings.iter().filter(|reading| reading.kind == ReadingKind::Number).map(|reading| &reading.text);
+    let value = |text: &str| text.parse::<f64>().unwrap_or_default();
+    let by_value = |one: &&String, other: &&String| value(one).total_cmp(&value(other));
+    if let (Some(min), Some(max)) = (numbers().min_by(by_value), numbers().max_by(by_value)) {
+        notes.push(format!("from {min} to {max} {unit}").trim_end().to_owned());
+    }
+    if let (Some(first), Some(last)) = (readings.first(), readings.last()) {
+        notes.push(format!("taken {} to {}", format_time(first.time_ms), format_time(last.time_ms)));
+    }
+    let longest_ms = readings.windows(2).map(|pair| pair[1].time_ms - pair[0].time_ms).max();
+    notes.extend(longest_ms.map(|gap_ms| format!("longest gap {} s", gap_ms.div_ceil(1_000))));
+    let lowest = readings.iter().map(|reading| reading.trust_level).min_by_key(|level| *level as u8);
+    notes.push(format!("lowest trust level {}", lowest.unwrap_or(TrustLevel::None)));
+    match readings.iter().filter(|reading| reading.possible_duplicate).count() {
+        0 => {}
+        marked => notes.push(format!("{marked} possible duplicates")),
+    }
+    notes.join(", ")
+}
+
+fn line(verifier: &BundleVerifier, reading: &ProvedReading) -> String {
+    let ProvedReading { block, trust_level, .. } = reading;
+    let (time, source) = (format_time(reading.time_ms), name(verifier, &reading.source));
+    let value = printable(format!("{} {}", reading.text, reading.unit).trim_end());
+    let fallback = if reading.time_source == TimeSource::Fallback { "  [substitute time]" } else { "" };
+    let duplicate = if reading.possible_duplicate { "  [possible duplicate]" } else { "" };
+    format!(
+        "{time}  {source}  {}  {value}  ({trust_level}, block {block}){fallback}{duplicate}",
+        name(verifier, &reading.property)
+    )
+}

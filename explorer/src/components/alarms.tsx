@@ -1,0 +1,86 @@
+/** A table of alarms. */
+import { type Alarm, type Selection, pageOf, useCatalog } from "../catalog";
+import { THINGS, readPrecompile } from "../chain";
+import { STATES, type Trigger } from "../describe/triggers";
+import { formatNumber, formatQuantity, propertyName, span } from "../format";
+import { cached, useQuery } from "../live";
+import { link } from "../router";
+import { Badge, Empty, Panel, QueryView, Time } from "./layout";
+import { Account, Thing } from "./names";
+import { useProperty } from "./properties";
+import { Incomplete, Pages, Scroll, useRemembered } from "./table";
+
+interface AlarmTableProps {
+  selection: Selection & { open?: boolean };
+  size: number;
+  empty: string;
+}
+
+export function AlarmTable({ selection, size, empty }: AlarmTableProps) {
+  const filter = JSON.stringify(selection);
+  const [paged, setPaged] = useRemembered(`alarms ${size}`, { filter, page: 0 });
+  const page = paged.filter === filter ? paged.page : 0;
+  const query = useCatalog("pervade_getAlarms", { ...selection, ...pageOf(page, size) });
+  return (
+    <QueryView query={query}>
+      {(result) => (
+        <>
+          <Incomplete state={result} />
+          {result.total === 0 ? <Empty>{empty}</Empty> : (
+            <Scroll label="Table of alarms" isBusy={query.isStale}>
+              <table class="alarms">
+                <thead>
+                  <tr>
+                    {!selection.thing && <th>Thing</th>}
+                    <th>State</th>
+                    <th>Cause</th>
+                    <th>Raised</th>
+                    <th class="wide">Contract</th>
+                  </tr>
+                </thead>
+                <tbody>{result.alarms.map((alarm) => <Row key={[alarm.triggerId, alarm.thing, alarm.subject, alarm.timeMs].join()} alarm={alarm} showsThing={!selection.thing} />)}</tbody>
+              </table>
+            </Scroll>
+          )}
+          <Pages label="Pages of alarms" page={page} size={size} total={result.total} onPage={(next) => setPaged({ filter, page: next })} />
+        </>
+      )}
+    </QueryView>
+  );
+}
+
+/** A panel with the newest alarms of a selection, which is hidden if there are none. */
+export function AlarmPanel({ title, selection }: { title: string; selection: AlarmTableProps["selection"] }) {
+  const { value } = useCatalog("pervade_getAlarms", { ...selection, ...pageOf(0, 0) });
+  if (!value?.total) return null;
+  return (
+    <Panel title={title} more={<a href="#/alarms">All alarms</a>}>
+      <AlarmTable selection={selection} size={5} empty="No alarms." />
+    </Panel>
+  );
+}
+
+function Row({ alarm, showsThing }: { alarm: Alarm; showsThing: boolean }) {
+  const id = BigInt(alarm.triggerId);
+  const { value: terms } = useQuery(`terms ${id}`, () => cached(`terms ${id}`, async () => (await readPrecompile<Trigger>(THINGS, "triggerOf", [id]))[1]));
+  return (
+    <tr>
+      {showsThing && <th scope="row"><a href={link("thing", alarm.thing)} title={alarm.id}>{alarm.title || alarm.id}</a></th>}
+      <td class="badge">{alarm.open ? <Badge tone="bad">Open</Badge> : <Badge tone="plain">{alarm.late ? "Reported late" : "Closed"}</Badge>}</td>
+      <td class="cause">
+        <a href={link("trigger", id)}>{terms ? <Cause alarm={alarm} terms={terms} /> : alarm.kind}</a>
+        {alarm.subject !== alarm.thing && <small> of <Thing id={alarm.subject} linked={false} /></small>}
+      </td>
+      <td class="muted"><Time ms={Number(alarm.timeMs)} /></td>
+      <td class="wide"><Account address={alarm.contract} /></td>
+    </tr>
+  );
+}
+
+function Cause({ alarm: { kind, value }, terms }: { alarm: Alarm; terms: Trigger[1] }) {
+  const known = useProperty(terms.model, terms.property);
+  if (kind === "silence") return <>No reading for {span(Number(terms.duration))}</>;
+  const [name, unit] = [propertyName(known?.iri ?? null, terms.property), known?.unit ?? ""];
+  const limit = `${STATES[terms.comparison]} ${formatQuantity(terms.threshold, terms.exponent, unit)}`;
+  return kind === "exposure" ? <>{name} {limit} for {span(value)} in total</> : <>{name} <strong>{formatNumber(value, unit)}</strong>, {limit}</>;
+}

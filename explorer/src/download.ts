@@ -1,0 +1,90 @@
+/** Builds CSV files and proof bundles, and saves them through the browser. */
+import { type CatalogThing, hex } from "./catalog";
+import { count, decimal, isDate, observedAt, position, propertyName, signed } from "./format";
+import { call } from "./rpc";
+import type { Hex, ObservationEntry, ObservationPage } from "./types";
+
+/** The maximum number of readings in a CSV file, which the browser builds in memory. */
+const READINGS_MAX = 100_000;
+/** The maximum size of a proof bundle in bytes. */
+const PROOF_BYTES_MAX = 256 << 20;
+/** The time for which the browser may read a file that it is saving. */
+const SAVE_MS = 60_000;
+
+/** The readings of one source or subject in a range of event times. */
+export interface ReadingFilter {
+  source?: Hex;
+  subject?: Hex;
+  fromTimeMs?: Hex;
+  toTimeMs?: Hex;
+}
+
+/** Returns the filter for a range. One that ends before it starts is empty. */
+export const timeFilter = (from?: number, to?: number): ReadingFilter => ({
+  ...(from !== undefined && { fromTimeMs: hex(Math.max(0, Math.floor(from))) }),
+  ...(to !== undefined && { toTimeMs: hex(Math.max(0, Math.ceil(Math.max(to, from ?? 0)))) }),
+});
+
+function save(name: string, extension: string, parts: string[], type: string): void {
+  const anchor = document.createElement("a");
+  anchor.href = URL.createObjectURL(new Blob(parts, { type }));
+  anchor.download = `${name.toLowerCase().replace(/[^\p{L}\p{N}]+/gu, "-").replace(/^-|-$/g, "") || "pervade"}.${extension}`;
+  anchor.click();
+  setTimeout(() => URL.revokeObjectURL(anchor.href), SAVE_MS);
+}
+
+type Cell = string | number | boolean | undefined | null;
+
+/** Quotes a field (RFC 4180). Devices choose some strings, so one that a spreadsheet would run as a formula is escaped. */
+function field(cell: Cell): string {
+  const text = String(cell ?? "");
+  const safe = /^[=+\-@\t\r]/.test(text) && Number.isNaN(Number(text)) ? `'${text}` : text;
+  return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
+}
+
+const saveCsv = (name: string, rows: Cell[][]): void => save(name, "csv", rows.map((row) => `${row.map(field).join(",")}\r\n`), "text/csv");
+const iso = (ms: number): string => (isDate(ms) ? new Date(ms).toISOString() : String(ms));
+const plain = (kind: string, value: unknown): Cell => (kind === "position" ? Object.values(position(value)).join(" ") : (value as Cell));
+
+function readingRow(entry: ObservationEntry): Cell[] {
+  const { kind, value, number, exponent, unit, iri, property, subject } = entry.observation;
+  const exact = kind === "number" ? decimal(signed(number), exponent) : plain(kind, value);
+  return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash];
+}
+
+/** Saves readings in time order, with exact values in the units of their models. */
+export async function saveReadings(name: string, filter: ReadingFilter): Promise<void> {
+  const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction"]];
+  let page: ObservationPage | undefined;
+  do {
+    page = await call<ObservationPage>("pervade_getObservations", [{ ...filter, fromBlock: "earliest", toBlock: page?.toBlock, orderBy: "time", cursor: page?.next }]);
+    rows.push(...page.observations.map(readingRow));
+    if (rows.length > READINGS_MAX + 1) throw new Error(`The range has more than ${count(READINGS_MAX)} readings. Choose a shorter one, or use pervade readings export.`);
+  } while (page.next);
+  saveCsv(name, rows);
+}
+
+/** Saves a proof bundle, which `pervade verify` checks offline. */
+export async function saveProof(name: string, filter: ReadingFilter): Promise<void> {
+  const lines: string[] = [];
+  let [next, bytes]: [Hex | null | undefined, number] = [undefined, 0];
+  do {
+    const page: { bundle: unknown; next: Hex | null } = await call("pervade_getProofBundle", [{ ...filter, fromBlock: next }]);
+    const line = `${JSON.stringify(page.bundle)}\n`;
+    lines.push(line);
+    [next, bytes] = [page.next, bytes + line.length];
+    if (bytes > PROOF_BYTES_MAX) throw new Error("The proof is too large for a browser. Choose a shorter range, or use pervade readings prove.");
+  } while (next);
+  save(name, "proof.jsonl", lines, "application/jsonl");
+}
+
+/** Saves things with their latest values. */
+export function saveThings(name: string, things: CatalogThing[]): void {
+  const columns = [...new Map(things.flatMap(({ values }) => values.map((value) => [value.property + value.unit, value] as const))).values()];
+  const header = ["id", "title", "status", "open_alarms", "last_reading", ...columns.map(({ iri, property, unit }) => `${propertyName(iri, property)}${unit && ` (${unit})`}`)];
+  const rows = things.map(({ id, title, status, openAlarms, lastTimeMs, values }) => {
+    const cells = columns.map(({ property, unit }) => values.find((value) => value.property === property && value.unit === unit));
+    return [id, title, status, openAlarms, lastTimeMs && iso(Number(lastTimeMs)), ...cells.map((cell) => cell && plain(cell.kind, cell.value))];
+  });
+  saveCsv(name, [header, ...rows]);
+}

@@ -1,0 +1,215 @@
+//! Consumes a queue or a stream for a subscription.
+use super::{
+    AmqpConnection, AmqpDestination, PRECONDITION_FAILED,
+    acks::{Acks, Blocked, Counter, Disposition},
+    body, content_type, declare, failure,
+    meter::MemoryMeter,
+    next, reply_code, short_string,
+};
+use crate::{
+    error::{Failure, FailureCode},
+    exchange::{BindingContext, Exchange},
+    identity::{Identity, MessageId, QueuePosition, StreamPosition, fingerprint},
+    limits,
+    policy::Admitted,
+    subscription::{
+        AckWindow,
+        Delivery::{First, Redelivered},
+        InboundMessage, SubscriptionSink,
+    },
+};
+use lapin::{
+    Channel, Consumer, Queue,
+    message::Delivery,
+    options::{BasicConsumeOptions, BasicQosOptions, QueueBindOptions, QueueDeclareOptions},
+    types::{AMQPValue, FieldTable, ShortString},
+};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The largest message that a subscription reads. A message up to this size that is too large for the chain is
+/// dead-lettered. A larger one is not read at all and blocks the queue until an operator removes it.
+const READ_BYTES_MAX: usize = limits::UNSETTLED_BYTES_MAX / 2;
+/// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
+const STREAM_OFFSET: &str = "x-stream-offset";
+/// The interval and the number of the checks for whether the broker has closed the gateway's previous connection.
+const VACANCY_POLL: Duration = Duration::from_millis(50);
+const VACANCY_POLLS_MAX: usize = 20;
+
+/// Consumes a queue until the connection fails. If the form names an exchange, a durable queue called `session` is
+/// bound to it.
+///
+/// # Errors
+/// Returns the [`Failure`] that ended the connection.
+pub(super) async fn run_subscription(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    session: &str,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    let meter = MemoryMeter::new(READ_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+    let endpoint = sink.connection.endpoint;
+    sink.position
+        .take_if(|position| matches!(position, StreamPosition::After { endpoint: other, .. } if *other != endpoint));
+    let (position, started_ms) = (sink.position, UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
+    let opening = async {
+        let destination = AmqpDestination::from_target(admitted)?;
+        let connect = || AmqpConnection::open(context, admitted, exchange, &destination, meter.clone());
+        let mut client = connect().await?;
+        let name = destination.queue.as_deref().unwrap_or(session);
+        let (channel, existed) = declare(&client, client.channel().await?, name).await?;
+        let (name, mut counter) = (short_string(name)?, None);
+        if destination.queue.is_none() {
+            let (exchange, key) = destination.exchange_and_key()?;
+            let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
+            channel.queue_bind(name.clone(), exchange, key, options, arguments).await.map_err(failure)?;
+            match Counter::open(&client, &await_vacancy(&channel, &name).await?).await {
+                Ok(opened) => counter = opened,
+                Err(Blocked) => client = connect().await?,
+            }
+        }
+        let (channel, consumer) = consume(&client, &name, position, counter.as_ref()).await?;
+        let acks = Acks::new(&client, channel, counter);
+        Ok::<_, Failure>((client, acks, consumer, existed))
+    };
+    let limit = context.policy.config().attempt_timeout;
+    let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
+    // Dropping the connection would close it.
+    let (_client, mut acks, mut consumer, existed) = opened?;
+    sink.connection.is_resumed = existed;
+    if !std::mem::replace(&mut sink.had_session, true) {
+        sink.position.get_or_insert(StreamPosition::Since(started_ms));
+    }
+    sink.set_established(true);
+    let sender = sink.sender();
+    let mut window = AckWindow::new();
+    let mut delivered = BTreeMap::new();
+    let mut next_number = 0_u64;
+    let mut waiting: Option<(Delivery, MessageId)> = None;
+    loop {
+        tokio::select! {
+            delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
+                let mut delivery = match delivery {
+                    Err(failure) if failure.code == FailureCode::TooLarge => {
+                        // Retries fail until an operator removes the message, so keep increasing the backoff.
+                        sink.set_established(false);
+                        return Err(Failure { transient: true, ..failure });
+                    }
+                    other => other?,
+                };
+                let id = message_id(&delivery, acks.add(delivery.delivery_tag, delivery.redelivered));
+                let received_bytes = delivery.data.len();
+                let unwrapped = match body::unwrap(&mut delivery) {
+                    Ok(()) if delivery.data.len() > limits::UPLINK_BYTES_MAX => {
+                        Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX))
+                    }
+                    unwrapped => unwrapped,
+                };
+                meter.release(received_bytes.saturating_sub(delivery.data.len()));
+                if let Err(problem) = unwrapped {
+                    // The chain cannot accept this message. Dead-letter it to prevent endless redelivery.
+                    acks.settle(delivery.delivery_tag, match id {
+                        // A stream closes the connection of a consumer that rejects a message.
+                        MessageId::Offset(_) => Disposition::Acknowledged,
+                        _ => Disposition::DeadLettered,
+                    });
+                    meter.release(delivery.data.len());
+                    sink.report_error(problem.of_message(delivery.routing_key.as_str(), Vec::new()));
+                } else {
+                    waiting = Some((delivery, id));
+                }
+            }
+            permit = sender.reserve(), if waiting.is_some() => {
+                let permit = permit?;
+                if let Some((delivery, id)) = waiting.take() {
+                    let content_type = content_type(&delivery);
+                    let kind = if delivery.redelivered { Redelivered } else { First };
+                    let identity = Identity { connection: sink.connection, id, is_redelivered: delivery.redelivered };
+                    delivered.insert(next_number, (delivery.delivery_tag, id));
+                    next_number = next_number.saturating_add(1);
+                    let topic = delivery.routing_key.as_str().to_owned();
+                    let message = window.put(delivery.data.into(), content_type);
+                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, ..message }));
+                }
+            }
+            settlement = window.settled() => {
+                meter.release(settlement.bytes);
+                let Some((tag, id)) = delivered.remove(&settlement.number) else { continue };
+                if !settlement.accepted {
+                    acks.flush().await;
+                    // Closing the connection returns the message to its queue.
+                    return Err(Failure::unreachable("message was released without acknowledgment; reconnecting"));
+                }
+                sink.position = match id {
+                    MessageId::Offset(offset) => Some(StreamPosition::After { endpoint, offset }),
+                    _ => None,
+                };
+                acks.settle(tag, Disposition::Acknowledged);
+            }
+            sent = acks.send(), if acks.is_due() => sent?,
+        }
+    }
+}
+
+/// Waits until the gateway's own queue has no consumer. The broker keeps a connection whose loss it has not noticed,
+/// together with its unacknowledged messages, and would deliver newer ones before them.
+async fn await_vacancy(channel: &Channel, name: &ShortString) -> Result<Queue, Failure> {
+    for _ in 0..VACANCY_POLLS_MAX {
+        let passive = QueueDeclareOptions::durable().passive();
+        let queue = channel.queue_declare(name.clone(), passive, FieldTable::default()).await.map_err(failure)?;
+        if queue.consumer_count() == 0 {
+            return Ok(queue);
+        }
+        tokio::time::sleep(VACANCY_POLL).await;
+    }
+    Err(Failure::unreachable(format!("queue {name} still has another consumer; waiting for the broker to drop it")))
+}
+
+/// Starts a consumer on a new channel. A stream continues at `position`.
+async fn consume(
+    client: &AmqpConnection,
+    queue: &ShortString,
+    mut position: Option<StreamPosition>,
+    counter: Option<&Counter>,
+) -> Result<(Channel, Consumer), Failure> {
+    loop {
+        let channel = client.channel().await?;
+        if counter.is_some() {
+            channel.tx_select().await.map_err(failure)?;
+        }
+        let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
+        channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
+        let mut arguments = FieldTable::default();
+        if let Some(position) = position {
+            let start = match position {
+                StreamPosition::After { offset, .. } => {
+                    AMQPValue::LongLongInt(i64::try_from(offset.saturating_add(1)).unwrap_or(i64::MAX))
+                }
+                StreamPosition::Since(unix_ms) => AMQPValue::Timestamp(unix_ms / 1_000),
+            };
+            arguments.insert(short_string(STREAM_OFFSET)?, start);
+        }
+        match channel.basic_consume(queue.clone(), short_string("")?, BasicConsumeOptions::default(), arguments).await {
+            Ok(consumer) => return Ok((channel, consumer)),
+            // The queue is not a stream.
+            Err(error) if reply_code(&error) == Some(PRECONDITION_FAILED) && position.take().is_some() => {}
+            Err(error) => return Err(failure(error)),
+        }
+    }
+}
+
+fn message_id(delivery: &Delivery, position: Option<QueuePosition>) -> MessageId {
+    let header = delivery.properties.headers().as_ref().and_then(|headers| headers.inner().get(STREAM_OFFSET));
+    match header.and_then(AMQPValue::as_long_long_int).and_then(|offset| u64::try_from(offset).ok()) {
+        Some(offset) => MessageId::Offset(offset),
+        None => {
+            let id = delivery.properties.message_id().as_ref().map(ShortString::as_str);
+            let id = id.filter(|id| !id.is_empty()).map(|id| fingerprint([id.as_bytes()]));
+            MessageId::Queued { id, position }
+        }
+    }
+}

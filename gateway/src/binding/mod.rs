@@ -1,0 +1,156 @@
+//! The interface between the gateway and its protocols. A protocol is a module that implements [`Binding`], and one
+//! line in [`BINDINGS`].
+//!
+//! ```text
+//!  form ──► scheme ──► Binding::locate ──► allow list, DNS ──► Binding::check_security ──► Binding::perform
+//!                                                                                      ├─► Binding::subscribe
+//!                                                                                      └─► Binding::probe
+//! ```
+//!
+//! [`Bindings`] does everything that the protocols have in common: it selects the form, applies the operator's policy,
+//! limits the time of an attempt, reconnects subscriptions, and unpacks and decrypts payloads.
+mod dispatch;
+mod profile;
+mod scheme;
+
+pub use dispatch::{Bindings, ProbeReport};
+pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
+pub use scheme::Scheme;
+pub(crate) use scheme::SchemeSpec;
+
+use crate::{
+    error::{Failure, GatewayError},
+    exchange::{BindingContext, BindingResponse, Exchange},
+    policy::{Admitted, Policy},
+    subscription::SubscriptionSink,
+    target::{self, Target},
+    thing::{Form, Operation, Security},
+    transport,
+};
+use async_trait::async_trait;
+use std::{any::Any, convert::Infallible, path::Path, sync::Arc};
+use url::Url;
+
+/// The registered bindings.
+pub(crate) static BINDINGS: &[&dyn Binding] = &[
+    &crate::http::HttpBinding,
+    &crate::webhook::WebhookBinding,
+    &crate::coap::CoapBinding,
+    &crate::mqtt::MqttBinding,
+    &crate::amqp::AmqpBinding,
+    &crate::modbus::ModbusBinding,
+    &crate::opcua::OpcUaBinding,
+];
+
+/// The parsed configuration section of a binding, which [`crate::GatewayConfig::settings`] finds by its type.
+pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
+
+/// An operation whose form has been selected and whose target has passed the operator's policy.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    /// The policy, the TLS settings and the binding's shared state.
+    pub(crate) context: &'a BindingContext,
+    /// The target and the only socket address that the binding may connect to.
+    pub(crate) admitted: &'a Admitted,
+    /// The operation, the form and the encoded input.
+    pub(crate) exchange: &'a Exchange,
+}
+
+/// A protocol over which the gateway reaches devices.
+///
+/// An implementation is a unit struct. State that outlives a call, such as a connection pool, belongs in
+/// [`BindingContext::state`]. Every future may be dropped at any await point.
+#[async_trait]
+pub(crate) trait Binding: Sync {
+    /// Returns the binding's schemes, vocabularies and guarantees.
+    fn profile(&self) -> &'static Profile;
+
+    /// Parses the configuration section that [`Profile::section`] names. Files are relative to `directory`.
+    ///
+    /// # Errors
+    /// Returns an error that names the invalid field.
+    fn configure(&self, _section: toml::Value, _directory: &Path) -> Result<Settings, GatewayError> {
+        Ok(Arc::new(()))
+    }
+
+    /// Rejects a URL that the gateway and the server could read differently.
+    ///
+    /// # Errors
+    /// By default, returns a `NotAllowed` failure if the path has encoded slashes or dots.
+    fn check_url(&self, url: &Url) -> Result<(), Failure> {
+        target::check_encoding(url.path())
+    }
+
+    /// Validates a form, and moves every name that selects a resource into the target's path, which the allow list is
+    /// matched against. This method performs no I/O.
+    ///
+    /// # Errors
+    /// Returns a `Malformed` or `UnsupportedForm` failure that names the term and the fix.
+    fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure>;
+
+    /// Works like [`Self::locate`] for the subscription form of a Thing Model, and sets [`Form::filter`].
+    ///
+    /// # Errors
+    /// By default, returns an `UnsupportedForm` failure.
+    fn locate_fleet(&self, target: &mut Target, _form: &mut Form) -> Result<(), Failure> {
+        let scheme = target.scheme.name();
+        Err(Failure::unsupported(format!("a whole fleet cannot be subscribed to over {scheme}")))
+    }
+
+    /// Returns the request method that a form specifies, which may need a further permission. See
+    /// [`crate::tenant::Scope::with_method`].
+    fn method<'a>(&self, _form: &'a Form) -> Option<&'a str> {
+        None
+    }
+
+    /// Checks that the binding supports a form's security schemes and that their credentials are configured.
+    ///
+    /// # Errors
+    /// By default, returns an `UnsupportedForm` failure for any scheme but `nosec`.
+    fn check_security(&self, _policy: &Policy, target: &Target, security: &[Security]) -> Result<(), Failure> {
+        if security.iter().all(|scheme| *scheme == Security::NoSec) {
+            return Ok(());
+        }
+        Err(Failure::unsupported(format!("{} forms support only the nosec security scheme", target.scheme.name())))
+    }
+
+    /// Executes one read, write or invocation. The caller limits its duration.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] with the code to report on chain. The request is retried if the failure is transient.
+    async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure>;
+
+    /// Runs one connection of a subscription and delivers its messages to `sink`. The caller reconnects after a
+    /// transient failure. `session` is a name that is unique to the gateway and the affordance, and stable across
+    /// restarts.
+    ///
+    /// # Errors
+    /// Returns the [`Failure`] that ended the connection.
+    async fn subscribe(
+        &self,
+        call: Call<'_>,
+        session: &str,
+        sink: &mut SubscriptionSink,
+    ) -> Result<Infallible, Failure>;
+
+    /// Tries as much of an operation as possible without commanding the device, consuming a message or leaving state
+    /// behind. Returns warnings about anything that works but may surprise. The caller limits its duration.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] that says what is wrong and how to fix it. By default, only a connection is opened.
+    async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
+        transport::connect(call.context, call.admitted).await.map(|_| Vec::new())
+    }
+
+    /// Lists what a server offers below the resource of a form, as the `properties` and `actions` of a description.
+    ///
+    /// # Errors
+    /// By default, returns an `UnsupportedForm` failure.
+    async fn discover(&self, call: Call<'_>) -> Result<serde_json::Value, Failure> {
+        Err(Failure::unsupported(format!("{} servers cannot be browsed", call.admitted.target().scheme.name())))
+    }
+
+    /// Accepts incoming connections for as long as the gateway runs, if the binding has a server. The server calls
+    /// `announce` with its URL.
+    async fn serve(&self, _context: &BindingContext, _announce: &(dyn Fn(String) + Sync)) {}
+}

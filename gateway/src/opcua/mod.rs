@@ -1,0 +1,211 @@
+//! The OPC UA binding, which follows OPC 10101. A property is a variable, and an action is a method.
+//!
+//! All operations on one server with the same identity share a session, because controllers accept only a few.
+mod browse;
+mod connection;
+mod method;
+mod monitor;
+mod node;
+mod security;
+mod value;
+
+use crate::{
+    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec, Settings},
+    error::{Failure, GatewayError},
+    exchange::BindingResponse,
+    policy::Policy,
+    sampling::{
+        READ_BACK_TERM, Reporter, Sample, Schedule, after_command, empty_response, flag, read_back_mismatch,
+        read_response, until_next,
+    },
+    subscription::SubscriptionSink,
+    target::Target,
+    thing::{Form, Operation, Security},
+};
+use async_trait::async_trait;
+use connection::{Connection, failure, rejection};
+use node::Place;
+use opcua::types::{AttributeId, DataValue, DateTime, NodeId, Variant, WriteValue};
+use security::{Access, OpcUaSettings};
+use serde_json::Value;
+use std::{convert::Infallible, path::Path, sync::Arc};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use value::ValueType;
+
+/// The form term for the minimum time in milliseconds between two reported changes of an OPC UA variable.
+pub const INTERVAL_TERM: &str = "pervade:interval";
+
+static PROFILE: Profile = Profile {
+    name: "OPC UA",
+    messages: MessageDelivery::Latest,
+    commands: CommandDelivery::Unkeyed,
+    corroboration: Corroboration::OwnSamples,
+    schemes: &[SchemeSpec { name: "opc.tcp", default_port: 4840, has_tls: false }],
+    prefix: "uav",
+    vocabularies: &["http://opcfoundation.org/UA/WoT-Binding/"],
+    section: Some("opcua"),
+};
+
+/// The OPC UA binding.
+pub(crate) struct OpcUaBinding;
+
+#[async_trait]
+impl Binding for OpcUaBinding {
+    fn profile(&self) -> &'static Profile {
+        &PROFILE
+    }
+
+    fn configure(&self, section: toml::Value, directory: &Path) -> Result<Settings, GatewayError> {
+        Ok(Arc::new(OpcUaSettings::parse(section, directory)?))
+    }
+
+    fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
+        if operation == Operation::SubscribeEvent {
+            return Err(Failure::unsupported("OPC UA events are not supported; observe a variable instead"));
+        }
+        node::locate(target, form)?;
+        flag(form, READ_BACK_TERM, true)?;
+        Schedule::of(form, INTERVAL_TERM).map(drop)
+    }
+
+    fn check_security(&self, policy: &Policy, target: &Target, security: &[Security]) -> Result<(), Failure> {
+        Access::of(policy, target, security).map(drop)
+    }
+
+    async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
+        let object = node::named_object(call)?;
+        let (connection, node) = open(call).await?;
+        match call.exchange.operation {
+            Operation::InvokeAction => {
+                let object = object.map(|object| object.resolve(&connection.namespaces)).transpose()?;
+                method::invoke(&connection, node, object, call.exchange.data.as_ref()).await
+            }
+            Operation::WriteProperty => write(call, &Variable::open(call, connection, node).await?).await,
+            _ => read_response(Variable::open(call, connection, node).await?.current().await?),
+        }
+    }
+
+    async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+        // A server that is starting or being reconfigured may fail in any way.
+        observe(call, sink).await.map_err(|failure| Failure { transient: true, ..failure })
+    }
+
+    async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
+        let (connection, node) = open(call).await?;
+        let mut warnings = Vec::new();
+        if !connection.is_secure {
+            warnings.push("the channel is neither signed nor encrypted; add an [[opcua]] section".to_owned());
+        }
+        if Place::of(call.admitted.target())?.node.has_namespace_index() {
+            warnings.push("namespace indexes can change when the server restarts; use nsu= instead of ns=".to_owned());
+        }
+        match call.exchange.operation {
+            Operation::InvokeAction => drop(method::Signature::read(&connection, &node).await?),
+            _ => warnings.extend(Variable::open(call, connection, node).await?.current().await?.err()),
+        }
+        Ok(warnings)
+    }
+
+    async fn discover(&self, call: Call<'_>) -> Result<Value, Failure> {
+        let (connection, root) = open(call).await?;
+        browse::affordances(&connection, root).await
+    }
+}
+
+/// Returns the session of a call and the node that its form names.
+async fn open(call: Call<'_>) -> Result<(Arc<Connection>, NodeId), Failure> {
+    let place = Place::of(call.admitted.target())?;
+    let access = Access::of(&call.context.policy, call.admitted.target(), &call.exchange.form.security)?;
+    let connection = Connection::shared(call, place.endpoint, access).await?;
+    let node = place.node.resolve(&connection.namespaces)?;
+    Ok((connection, node))
+}
+
+/// A variable in a session.
+struct Variable {
+    connection: Arc<Connection>,
+    node: NodeId,
+    /// The server's engineering unit, or else the unit in the description.
+    unit: Option<String>,
+}
+
+impl Variable {
+    async fn open(call: Call<'_>, connection: Arc<Connection>, node: NodeId) -> Result<Self, Failure> {
+        let described = call.exchange.form.schema.get("unit").and_then(Value::as_str).map(str::to_owned);
+        let unit = browse::unit(&connection, &node).await?.or(described);
+        Ok(Self { connection, node, unit })
+    }
+
+    async fn read(&self) -> Result<DataValue, Failure> {
+        let [value] = self.connection.read(&self.node, [AttributeId::Value]).await?;
+        Ok(value)
+    }
+
+    async fn current(&self) -> Result<Sample, Failure> {
+        Ok(value::current(&self.read().await?, self.unit.clone()))
+    }
+}
+
+/// Writes the bare value in exactly the variable's type. Servers reject other types, even wider ones, and some reject
+/// timestamps or ignore index ranges.
+async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, Failure> {
+    let Variable { connection, node, .. } = variable;
+    let data = call.exchange.data.as_ref().ok_or_else(|| Failure::malformed("an OPC UA write needs data"))?;
+    let value = ValueType::of_variable(connection, node).await?.encode(data).map_err(Failure::malformed)?;
+    let write = WriteValue {
+        node_id: node.clone(),
+        attribute_id: AttributeId::Value as u32,
+        value: DataValue::value_only(value.clone()),
+        ..WriteValue::default()
+    };
+    let results = connection.session.write(&[write]).await.map_err(|error| after_command(failure(&error)))?;
+    let status = results.first().ok_or_else(|| Failure::malformed("the server did not respond to the write"))?;
+    if !status.is_good() {
+        return Err(rejection("the write", *status));
+    }
+    if !flag(&call.exchange.form, READ_BACK_TERM, true)? {
+        return Ok(empty_response());
+    }
+    let found = variable.read().await.map_err(after_command)?;
+    let json = |variant: &Variant| value::to_json(variant).ok();
+    match value::current(&found, variable.unit.clone()) {
+        Ok(reading) if Some(&reading.value) == json(&value).as_ref() => read_response(Ok(reading)),
+        sample => Err(read_back_mismatch(&sample)),
+    }
+}
+
+/// Reports the variable's current value, and then its changes and a heartbeat.
+///
+/// The deadband and the rate limit are applied here, because servers implement them inconsistently.
+async fn observe(call: Call<'_>, sink: &SubscriptionSink) -> Result<Infallible, Failure> {
+    let schedule = Schedule::of(&call.exchange.form, INTERVAL_TERM)?;
+    let start = async {
+        let (connection, node) = open(call).await?;
+        let variable = Variable::open(call, connection, node).await?;
+        let item = monitor::watch(&variable.connection, &variable.node, schedule.interval).await?;
+        Ok::<_, Failure>((variable, item))
+    };
+    let started = timeout(call.context.policy.config().attempt_timeout, start).await;
+    let (variable, mut item) = started.unwrap_or_else(|_| Err(Failure::timeout()))?;
+    let mut reporter = Reporter::new(sink, Place::of(call.admitted.target())?.node.to_string(), &schedule);
+    loop {
+        // A source time is no sign of life, so the heartbeat reads the value. It supersedes pending notifications.
+        item.synchronize().await?;
+        let mut reported_at = DateTime::now();
+        reporter.report(variable.current().await?).await?;
+        let heartbeat = Instant::now() + until_next(schedule.heartbeat);
+        while Instant::now() < heartbeat {
+            let notification = tokio::select! {
+                notification = item.changed() => notification,
+                () = sleep_until(heartbeat) => None,
+            };
+            let Some(notification) = notification else { break };
+            // The first notification repeats the current value, so it does not pass as a change.
+            let time = value::time_of_change(&notification, reported_at, DateTime::now());
+            if reporter.report_change(value::change(&notification, variable.unit.clone(), time)).await? {
+                reported_at = time.unwrap_or_else(DateTime::now);
+                sleep(schedule.interval.min(heartbeat.saturating_duration_since(Instant::now()))).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The registry of the sinks that read from this node, and the sinks that run inside it.
+//!
+//! A sink reports its position. The node derives the lag from it, so that it also shows for a sink that has died, and
+//! delays pruning there. Positions are stored, because the node can restart while a sink is down.
+use crate::{NodeError, datadir::write_atomically, shutdown::Shutdown};
+use alloy_primitives::U64;
+use metrics::{describe_gauge, gauge};
+use parking_lot::Mutex;
+use pervade_client::{
+    ClientError,
+    rpc::decode_response,
+    rpc_types::{SinkProblem, SinkReport, SinkStatus, check_sink_name},
+};
+use pervade_rpc::{LocalCalls, SinkRegistry};
+use pervade_sinks::{NodeClient, Sink, read_sinks_file};
+use pervade_storage::Storage;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, value::RawValue};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Instant,
+};
+use tokio::task::{JoinHandle, JoinSet};
+
+/// The maximum number of sinks that a node keeps track of.
+const SINKS_MAX: usize = 64;
+const FILE_VERSION: u32 = 1;
+
+/// The contents of `positions.json`.
+#[derive(Serialize, Deserialize)]
+struct PositionsFile {
+    version: u32,
+    /// The first undelivered block of each sink.
+    sinks: BTreeMap<String, Option<u64>>,
+}
+
+/// The last report of a sink.
+#[derive(Clone, Copy)]
+struct Position {
+    next_block: Option<u64>,
+    problem: Option<SinkProblem>,
+    reported: Instant,
+}
+
+/// The positions of the sinks that read from this node.
+pub struct SinkPositions {
+    storage: Storage,
+    directory: PathBuf,
+    /// The number of blocks by which sinks may delay pruning.
+    held_blocks_max: u64,
+    sinks: Mutex<BTreeMap<String, Position>>,
+    /// The positions in the file. Its lock serializes reports, so that readers of `sinks` never wait for the disk.
+    stored: Mutex<BTreeMap<String, Option<u64>>>,
+}
+
+impl SinkPositions {
+    /// Loads the positions and holds their blocks. Call it before any block is committed.
+    ///
+    /// # Errors
+    /// Returns an error if the file exists but cannot be read.
+    pub fn open(directory: PathBuf, storage: Storage, held_blocks_max: u64) -> Result<Self, NodeError> {
+        let path = directory.join("positions.json");
+        let stored = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+            read => read.and_then(|bytes| match serde_json::from_slice(&bytes)? {
+                PositionsFile { version: FILE_VERSION, sinks } => Ok(sinks),
+                PositionsFile { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),
+            }),
+        };
+        let stored = stored.map_err(NodeError::file("read", path))?;
+        let position = |(name, next_block)| (name, Position { next_block, problem: None, reported: Instant::now() });
+        let sinks = Mutex::new(stored.clone().into_iter().map(position).collect());
+        let positions = Self { storage, directory, held_blocks_max, sinks, stored: Mutex::new(stored) };
+        positions.hold(&positions.stored.lock());
+        Ok(positions)
+    }
+
+    /// Holds the blocks of all sinks that can still catch up on this node. The positions must be the stored ones, because
+    /// after a restart a position below the first block would mean that the sink has lost events.
+    fn hold(&self, stored: &BTreeMap<String, Option<u64>>) {
+        let first = self.storage.first_block();
+        let oldest = stored.values().flatten().copied().filter(|next| *next >= first).min();
+        self.storage.hold_undelivered_blocks(oldest, self.held_blocks_max);
+    }
+
+    fn save(&self, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
+        let bytes = serde_json::to_vec(&PositionsFile { version: FILE_VERSION, sinks }).unwrap_or_default();
+        fs::create_dir_all(&self.directory).map_err(NodeError::file("create", &self.directory))?;
+        write_atomically(&self.directory.join("positions.json"), &bytes)
+    }
+
+    fn apply(&self, report: &SinkReport) -> Result<(), String> {
+        let SinkReport { name, problem, .. } = report;
+        let mut sinks = self.sinks.lock();
+        if report.forget {
+            sinks.remove(name).ok_or_else(|| format!("no sink has the name {name}"))?;
+            // The recorder cannot remove a metric.
+            set_gauges(name, 0, 0, None);
+            return Ok(());
+        }
+        let before = sinks.get(name).map(|sink| sink.next_block);
+        if before.is_none() && sinks.len() >= SINKS_MAX {
+            return Err(format!("the node already has {SINKS_MAX} sinks; remove one with `pervade sink forget`"));
+        }
+        let next_block = report.next_block.map(|next| next.to::<u64>().max(1)).or(before.flatten());
+        sinks.insert(name.clone(), Position { next_block, problem: *problem, reported: Instant::now() });
+        Ok(())
+    }
+
+    /// Updates the gauges of all sinks.
+    pub fn record_metrics(&self) {
+        for sink in self.statuses() {
+            set_gauges(&sink.name, sink.lag_blocks, sink.lag_seconds, sink.problem);
+        }
+    }
+}
+
+impl SinkRegistry for SinkPositions {
+    fn submit(&self, report: &SinkReport) -> Result<(), String> {
+        check_sink_name(&report.name)?;
+        let mut stored = self.stored.lock();
+        self.apply(report)?;
+        let positions: BTreeMap<_, _> =
+            self.sinks.lock().iter().map(|(name, sink)| (name.clone(), sink.next_block)).collect();
+        if *stored != positions {
+            self.save(positions.clone()).map_err(|error| {
+                tracing::warn!(%error, "failed to store the positions of the sinks");
+                "the node cannot store the position; see its log"
+            })?;
+            *stored = positions;
+        }
+        self.hold(&stored);
+        Ok(())
+    }
+
+    fn statuses(&self) -> Vec<SinkStatus> {
+        let (head, first) = (self.storage.head(), self.storage.first_block());
+        let sinks = self.sinks.lock().clone();
+        let status = |(name, sink): (String, Position)| {
+            let next = sink.next_block.unwrap_or(u64::MAX);
+            let oldest = self.storage.header(next.max(first)).ok().flatten();
+            SinkStatus {
+                name,
+                next_block: sink.next_block.map(U64::from),
+                lag_blocks: head.number().saturating_add(1).saturating_sub(next),
+                lag_seconds: oldest.map_or(0, |oldest| head.header().timestamp.saturating_sub(oldest.timestamp)),
+                problem: if next < first { Some(SinkProblem::Pruned) } else { sink.problem },
+                silent_seconds: sink.reported.elapsed().as_secs(),
+            }
+        };
+        sinks.into_iter().map(status).collect()
+    }
+}
+
+pub(crate) fn describe_metrics() {
+    describe_gauge!("pervade_sink_lag_blocks", "Blocks that a sink has not delivered");
+    describe_gauge!("pervade_sink_lag_seconds", "Time from the first block that a sink has not delivered to the head");
+    describe_gauge!("pervade_sink_failing", "Whether a sink cannot deliver");
+    describe_gauge!("pervade_sink_pruned", "Whether the node has pruned blocks that a sink has not delivered");
+}
+
+fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<SinkProblem>) {
+    let labels = [("sink", name.to_owned())];
+    gauge!("pervade_sink_lag_blocks", &labels).set(lag_blocks as f64);
+    gauge!("pervade_sink_lag_seconds", &labels).set(lag_seconds as f64);
+    gauge!("pervade_sink_failing", &labels).set(u8::from(problem.is_some()));
+    gauge!("pervade_sink_pruned", &labels).set(u8::from(problem == Some(SinkProblem::Pruned)));
+}
+
+/// Reads the sinks that run inside the node. Those that need a cursor file keep it in `directory`.
+///
+/// # Errors
+/// Returns an error if the file or one of its sinks is invalid.
+pub fn read_embedded(file: &Path, directory: &Path) -> Result<Vec<Sink>, NodeError> {
+    let invalid = |reason: String| NodeError::Setting { setting: "sinks", reason };
+    fs::create_dir_all(directory).map_err(NodeError::file("create", directory))?;
+    let mut sinks: Vec<Sink> = Vec::new();
+    for (config, number) in read_sinks_file(file).map_err(|error| invalid(error.detail))?.into_iter().zip(1..) {
+        let sink =
+            Sink::new(config, Some(directory)).map_err(|error| invalid(format!("sink {number}: {}", error.detail)))?;
+        if sinks.iter().any(|other| other.name() == sink.name()) {
+            return Err(invalid(format!("two sinks have the name {}; give each its own `name`", sink.name())));
+        }
+        sinks.push(sink);
+    }
+    Ok(sinks)
+}
+
+/// An in-process connection to the node.
+struct LocalNode(LocalCalls);
+
+#[async_trait::async_trait]
+impl NodeClient for LocalNode {
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        let response = self.0.call(method, params).await;
+        decode_response(
+            method,
+            &response.map_err(|error| ClientError::Transport { method, reason: error.to_string() })?,
+        )
+    }
+}
+
+/// Runs sinks until shutdown.
+pub fn start(sinks: Vec<Sink>, calls: LocalCalls, shutdown: Shutdown) -> JoinHandle<()> {
+    let node: Arc<dyn NodeClient> = Arc::new(LocalNode(calls));
+    tokio::spawn(async move {
+        let mut tasks = JoinSet::new();
+        for sink in sinks {
+            tasks.spawn(sink.run(node.clone()));
+        }
+        shutdown.triggered().await;
+        tasks.shutdown().await;
+    })
+}

@@ -1,0 +1,115 @@
+//! Alarms, which are the firings of the triggers that watch for a fault. An alarm is open while its trigger's state in
+//! the Things precompile shows that the condition still holds.
+use alloy_primitives::{Address, B256};
+use pervade_contracts::IThings::TriggerKind;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The kinds of trigger whose firings are alarms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum AlarmKind {
+    Threshold,
+    Sustained,
+    Exposure,
+    Silence,
+}
+
+impl AlarmKind {
+    pub(super) const fn of(kind: TriggerKind) -> Option<Self> {
+        match kind {
+            TriggerKind::Threshold => Some(Self::Threshold),
+            TriggerKind::Sustained => Some(Self::Sustained),
+            TriggerKind::Exposure => Some(Self::Exposure),
+            TriggerKind::Silence => Some(Self::Silence),
+            _ => None,
+        }
+    }
+}
+
+/// The identity of a trigger's state. At most one alarm is open for each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AlarmKey {
+    pub(super) thing: B256,
+    pub(super) trigger: u64,
+    pub(super) subject: B256,
+}
+
+/// One firing.
+#[derive(Debug, Clone)]
+pub(super) struct Alarm {
+    pub(super) key: AlarmKey,
+    pub(super) kind: AlarmKind,
+    /// The contract that owns the trigger.
+    pub(super) contract: Address,
+    pub(super) value: f64,
+    pub(super) time_ms: u64,
+    /// The block that delivered the firing.
+    pub(super) block: u64,
+    pub(super) is_late: bool,
+    pub(super) is_open: bool,
+}
+
+/// The alarms, numbered in chain order.
+#[derive(Debug, Default)]
+pub(super) struct Alarms {
+    all: BTreeMap<u64, Alarm>,
+    open: BTreeMap<AlarmKey, u64>,
+    cleared: BTreeSet<u64>,
+    next: u64,
+    capacity: usize,
+}
+
+impl Alarms {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { capacity, ..Self::default() }
+    }
+
+    pub(super) fn newest_first(&self) -> impl Iterator<Item = &Alarm> {
+        self.all.values().rev()
+    }
+
+    pub(super) fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
+    pub(super) fn open_keys(&self) -> impl Iterator<Item = AlarmKey> + '_ {
+        self.open.keys().copied()
+    }
+
+    pub(super) fn open_of_thing(&self, thing: B256) -> Vec<AlarmKey> {
+        let from = self.open.range(AlarmKey { thing, trigger: 0, subject: B256::ZERO }..);
+        from.map(|(key, _)| *key).take_while(|key| key.thing == thing).collect()
+    }
+
+    /// Adds an alarm. If it is open, no other alarm with its key may be.
+    pub(super) fn push(&mut self, alarm: Alarm) {
+        if alarm.is_open {
+            self.open.insert(alarm.key, self.next);
+        } else {
+            self.cleared.insert(self.next);
+        }
+        self.all.insert(self.next, alarm);
+        self.next += 1;
+    }
+
+    /// Clears the open alarm with this key, and returns its kind.
+    pub(super) fn clear(&mut self, key: AlarmKey) -> Option<AlarmKind> {
+        let number = self.open.remove(&key)?;
+        self.cleared.insert(number);
+        let alarm = self.all.get_mut(&number)?;
+        alarm.is_open = false;
+        Some(alarm.kind)
+    }
+
+    /// Forgets the oldest cleared alarms that exceed the capacity. If that is not enough, returns the oldest open one.
+    pub(super) fn forget_cleared(&mut self) -> Option<AlarmKey> {
+        while self.all.len() > self.capacity {
+            match self.cleared.pop_first() {
+                Some(number) => self.all.remove(&number),
+                None => return self.all.values().next().map(|alarm| alarm.key),
+            };
+        }
+        None
+    }
+}

@@ -1,0 +1,412 @@
+//! The thread that loads the catalog from the state and keeps it up to date.
+//!
+//! It always reads the latest state, which can be ahead of the blocks that it has followed. Any change since then has
+//! a log in a later block, so the catalog converges. Reads happen outside the catalog's lock.
+use super::{
+    alarms::{Alarm, AlarmKey, AlarmKind},
+    table::{Catalog, Registration},
+    values::{Column, LatestValue, to_float},
+};
+use crate::{browse::title, threads::lower_priority_for_heavy_work};
+use alloy_primitives::{Address, B256, Log, U256};
+use alloy_sol_types::SolEvent;
+use parking_lot::{RwLock, RwLockReadGuard};
+use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
+use pervade_contracts::IThings::{self, FiringKind, TriggerStatus};
+use pervade_evm_ext::{mapping, things};
+use pervade_storage::{
+    ContentCursor, Direction, IndexedObservation, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery,
+    Storage, StorageError,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    io, mem,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+/// The time between two checks for new blocks.
+const POLL: Duration = Duration::from_millis(100);
+/// The time after a failure until the catalog is loaded again.
+const RETRY: Duration = Duration::from_secs(5);
+/// The maximum number of blocks in one step. It also exceeds the number of blocks by which the state on disk can lag.
+const STEP_BLOCKS_MAX: u64 = 64;
+/// The maximum number of instances that are read again between two steps.
+const STEP_INSTANCES_MAX: usize = 256;
+/// The maximum number of blob slots or observations in one read.
+const READ_MAX: usize = 4_096;
+/// The maximum number of pairs of subject and property that are read for a thing when it is first listed.
+const SERIES_MAX: usize = 64;
+/// The maximum number of earlier blocks that are read for their alarms at startup.
+const ALARM_BLOCKS_MAX: usize = 1 << 16;
+/// The number of triggers in one search of the log index.
+const SEARCH_TRIGGERS_MAX: usize = 64;
+/// The maximum number of cached columns. When the cache is full, it is cleared.
+const COLUMNS_MAX: usize = 4_096;
+
+/// The events after which a thing's registration is read again.
+const THING_EVENTS: [B256; 6] = [
+    IThings::ThingRegistered::SIGNATURE_HASH,
+    IThings::Enrolled::SIGNATURE_HASH,
+    IThings::ThingUpdated::SIGNATURE_HASH,
+    IThings::ThingTransferred::SIGNATURE_HASH,
+    IThings::ThingRetired::SIGNATURE_HASH,
+    IThings::PresenceChanged::SIGNATURE_HASH,
+];
+/// The events after which a trigger is read again.
+const TRIGGER_EVENTS: [B256; 2] = [IThings::Triggered::SIGNATURE_HASH, IThings::TriggerDeleted::SIGNATURE_HASH];
+
+#[derive(Default)]
+struct Shared {
+    catalog: RwLock<Catalog>,
+    is_stopped: AtomicBool,
+}
+
+/// The catalog and its thread. Dropping the handle stops the thread, and waits until it has released the storage.
+pub(crate) struct CatalogHandle {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl CatalogHandle {
+    /// Starts to load the catalog.
+    ///
+    /// # Errors
+    /// Returns an error if the thread cannot be created.
+    pub(crate) fn start(spec: Arc<ChainSpec>, storage: Storage) -> io::Result<Self> {
+        let shared = Arc::<Shared>::default();
+        let (columns, changed_fleets, outdated) = Default::default();
+        let follower = Follower { spec, storage, shared: shared.clone(), columns, changed_fleets, outdated };
+        let thread = thread::Builder::new().name("catalog".into()).spawn(|| follower.run())?;
+        Ok(Self { shared, thread: Some(thread) })
+    }
+
+    pub(super) fn read(&self) -> RwLockReadGuard<'_, Catalog> {
+        self.shared.catalog.read()
+    }
+}
+
+impl Drop for CatalogHandle {
+    fn drop(&mut self) {
+        self.shared.is_stopped.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
+            // A panic has already been reported.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// The reason why the follower leaves its loop.
+#[derive(Debug, thiserror::Error)]
+enum Interruption {
+    #[error("the server is stopping")]
+    Stopped,
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
+
+type Result<T = ()> = std::result::Result<T, Interruption>;
+
+/// A trigger whose firings are alarms.
+#[derive(Clone, Copy)]
+struct AlarmTrigger {
+    kind: AlarmKind,
+    contract: Address,
+    has_ended: bool,
+}
+
+impl AlarmTrigger {
+    fn of(record: &IThings::triggerOfReturn) -> Option<Self> {
+        let (contract, has_ended) = (record.owner, record.status == TriggerStatus::Ended);
+        AlarmKind::of(record.trigger.kind).map(|kind| Self { kind, contract, has_ended })
+    }
+}
+
+struct Follower {
+    spec: Arc<ChainSpec>,
+    storage: Storage,
+    shared: Arc<Shared>,
+    /// The columns by mapping and property, so that things share them.
+    columns: HashMap<(B256, B256), Arc<Column>>,
+    /// The fleets whose instances are still to be added to `outdated`.
+    changed_fleets: BTreeSet<B256>,
+    /// The instances that must be read again.
+    outdated: Vec<B256>,
+}
+
+impl Follower {
+    fn run(mut self) {
+        lower_priority_for_heavy_work();
+        while let Err(Interruption::Storage(error)) = self.follow() {
+            tracing::warn!(%error, "failed to update the catalog of things; loading it again");
+            *self.shared.catalog.write() = Catalog::default();
+            thread::park_timeout(RETRY);
+        }
+    }
+
+    fn check_running(&self) -> Result {
+        if self.shared.is_stopped.load(Ordering::Relaxed) { Err(Interruption::Stopped) } else { Ok(()) }
+    }
+
+    /// Waits until the observation index has a block above `number`, or exists at all. Returns its last block.
+    fn wait_for_index(&self, number: Option<u64>) -> Result<u64> {
+        loop {
+            self.check_running()?;
+            match self.storage.next_unindexed_block().map(|next| next - 1) {
+                Some(indexed) if Some(indexed) > number => return Ok(indexed),
+                _ => thread::park_timeout(POLL),
+            }
+        }
+    }
+
+    fn follow(&mut self) -> Result {
+        // The scan of the state sees only what is on disk, so the last blocks are followed in any case.
+        let oldest = self.storage.first_block().saturating_sub(1);
+        let mut done = self.wait_for_index(None)?.saturating_sub(STEP_BLOCKS_MAX).max(oldest);
+        self.load_things()?;
+        self.load_alarms(done)?;
+        let mut is_starting = true;
+        loop {
+            let lag = self.wait_for_index(None)?.saturating_sub(done);
+            is_starting &= lag > 0;
+            self.shared.catalog.write().is_loading = is_starting || lag > STEP_BLOCKS_MAX;
+            if self.refresh_instances()? && lag == 0 {
+                continue;
+            }
+            let last = self.wait_for_index(Some(done))?.min(done + STEP_BLOCKS_MAX);
+            self.step(done + 1, last)?;
+            done = last;
+        }
+    }
+
+    fn load_things(&mut self) -> Result {
+        let mut cursor = Some(ContentCursor::default());
+        while let Some(from) = cursor {
+            let page = self.storage.content_slots(&THINGS_ADDRESS, &from, READ_MAX)?;
+            for (slot, _) in page.slots {
+                self.check_running()?;
+                let view = self.storage.latest_view();
+                if let Some(thing) = things::thing_described_at(&self.spec, &view, view.number(), slot)? {
+                    self.refresh(thing)?;
+                }
+            }
+            cursor = page.next;
+        }
+        Ok(())
+    }
+
+    /// Reads the alarms up to block `last`. The log index skips the firings of other kinds, which can be frequent.
+    fn load_alarms(&self, last: u64) -> Result {
+        let mut triggers = Vec::new();
+        while let Some(record) = self.trigger(triggers.len() as u64 + 1)? {
+            triggers.push(AlarmKind::of(record.trigger.kind).is_some());
+        }
+        let ids = (1_u64..).zip(triggers).filter(|(_, is_alarm)| *is_alarm);
+        let ids: Vec<B256> = ids.map(|(id, _)| U256::from(id).into()).collect();
+        let mut blocks = BTreeSet::new();
+        for ids in ids.chunks(SEARCH_TRIGGERS_MAX) {
+            let filter = logs_of(vec![vec![IThings::Triggered::SIGNATURE_HASH], ids.to_vec()]);
+            let (mut from, mut left) = (Some(last), ALARM_BLOCKS_MAX);
+            while let Some(newest) = from.filter(|_| left > 0) {
+                self.check_running()?;
+                let (found, rest) = self.storage.newest_blocks_with_logs(&filter, 0, newest, left)?;
+                (from, left) = (rest, left.saturating_sub(found.len()));
+                blocks.extend(found);
+            }
+            while blocks.len() > ALARM_BLOCKS_MAX {
+                blocks.pop_first();
+                self.shared.catalog.write().is_truncated = true;
+            }
+        }
+        blocks.into_iter().try_for_each(|block| self.apply_firings(block, &self.logs(block)?))
+    }
+
+    /// Applies the blocks from `first` to `last`.
+    fn step(&mut self, first: u64, last: u64) -> Result {
+        let filter = logs_of(vec![[&THING_EVENTS[..], &TRIGGER_EVENTS].concat()]);
+        for block in self.storage.blocks_with_logs(&filter, first, last, usize::MAX)? {
+            let logs = self.logs(block)?;
+            self.apply_registrations(&logs)?;
+            self.apply_firings(block, &logs)?;
+        }
+        let filter = ObservationFilter { from_block: Some(first), to_block: Some(last), ..Default::default() };
+        let mut query = ObservationQuery::new(filter, READ_MAX);
+        let mut suspects = BTreeSet::new();
+        loop {
+            self.check_running()?;
+            let page = self.storage.observations(&query)?;
+            self.observe(&page.found)?;
+            let catalog = self.shared.catalog.read();
+            let sources = page.found.iter().map(|found| found.record.source);
+            suspects.extend(sources.filter(|source| catalog.get(source).is_some_and(|entry| entry.open_alarms > 0)));
+            query.cursor = page.next;
+            if query.cursor.is_none() {
+                break;
+            }
+        }
+        // A reading arms a trigger again without a log.
+        suspects.into_iter().try_for_each(|thing| self.check_alarms(thing))
+    }
+
+    /// Returns the logs of the Things precompile in a block.
+    fn logs(&self, block: u64) -> Result<Vec<Log>> {
+        self.check_running()?;
+        let receipts = self.storage.receipts(block)?.unwrap_or_default();
+        let logs = receipts.iter().flat_map(|receipt| &receipt.logs);
+        Ok(logs.filter(|log| log.address == THINGS_ADDRESS).cloned().collect())
+    }
+
+    fn apply_registrations(&mut self, logs: &[Log]) -> Result {
+        let changed: BTreeSet<B256> = logs.iter().filter_map(|log| subject_of(log, &THING_EVENTS)).collect();
+        for thing in changed {
+            if self.shared.catalog.read().get(&thing).is_some_and(|entry| entry.registration.is_fleet) {
+                self.changed_fleets.insert(thing);
+            }
+            self.refresh(thing)?;
+        }
+        Ok(())
+    }
+
+    /// Reads some instances of the fleets that have changed, and returns whether there were any. Instances inherit their
+    /// description, owner and retirement. The work is spread out, so that changes to a large fleet cannot delay alarms.
+    fn refresh_instances(&mut self) -> Result<bool> {
+        if self.outdated.is_empty() && !self.changed_fleets.is_empty() {
+            let (fleets, catalog) = (mem::take(&mut self.changed_fleets), self.shared.catalog.read());
+            let entries = catalog.entries().iter();
+            let instances = entries.filter(|entry| entry.registration.fleet.is_some_and(|of| fleets.contains(&of)));
+            self.outdated = instances.map(|entry| entry.thing).collect();
+        }
+        let batch = self.outdated.split_off(self.outdated.len().saturating_sub(STEP_INSTANCES_MAX));
+        batch.iter().try_for_each(|thing| self.refresh(*thing))?;
+        Ok(!batch.is_empty())
+    }
+
+    /// Reads the registration of a thing or fleet, and its latest values if it is new.
+    fn refresh(&mut self, thing: B256) -> Result {
+        self.check_running()?;
+        let view = self.storage.latest_view();
+        let Some(record) = things::thing(&self.spec, &view, view.number(), thing)? else {
+            self.shared.catalog.write().remove(&thing);
+            return Ok(());
+        };
+        let registration = Registration {
+            title: title(&record.description),
+            id: record.id,
+            owner: record.owner,
+            fleet: record.fleet,
+            is_fleet: record.is_fleet,
+            is_offline: record.is_offline,
+        };
+        let is_new = self.shared.catalog.read().get(&thing).is_none();
+        self.shared.catalog.write().put(thing, registration);
+        if is_new {
+            let filter = ObservationFilter { sources: vec![thing], ..Default::default() };
+            let query = ObservationQuery::new(filter, SERIES_MAX);
+            let page = self.storage.latest_observations(&query)?;
+            self.observe(&page.found)?;
+            // A thing that reports on many subjects has more series, and any of them can have the newest value.
+            if page.next.is_some() {
+                let query = ObservationQuery { order: ObservationOrder::Time, direction: Direction::Backward, ..query };
+                self.observe(&self.storage.observations(&query)?.found)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, found: &[IndexedObservation]) -> Result {
+        let values = found.iter().map(|found| Ok(LatestValue::new(self.column(found)?, found)));
+        let values = values.collect::<Result<Vec<_>>>()?;
+        let mut catalog = self.shared.catalog.write();
+        found.iter().zip(values).for_each(|(found, value)| catalog.observe(&found.record.source, value));
+        Ok(())
+    }
+
+    fn column(&mut self, IndexedObservation { record, .. }: &IndexedObservation) -> Result<Arc<Column>> {
+        let (key, property) = ((record.mapping_id, record.property), record.property);
+        if let Some(column) = self.columns.get(&key).filter(|column| column.unit == record.unit) {
+            return Ok(column.clone());
+        }
+        let stored = mapping(&self.spec, self.storage.latest_view(), record.mapping_id)?;
+        let iri =
+            stored.and_then(|stored| stored.iris().find(|(id, _)| *id == property).map(|(_, iri)| iri.to_owned()));
+        if self.columns.len() >= COLUMNS_MAX {
+            self.columns.clear();
+        }
+        let column = Arc::new(Column { property, iri, unit: record.unit.clone() });
+        self.columns.insert(key, column.clone());
+        Ok(column)
+    }
+
+    fn trigger(&self, id: u64) -> Result<Option<IThings::triggerOfReturn>> {
+        self.check_running()?;
+        let view = self.storage.latest_view();
+        Ok(things::trigger(&self.spec, &view, view.number(), U256::from(id))?)
+    }
+
+    fn is_raised(&self, AlarmKey { thing, trigger, subject }: AlarmKey) -> Result<bool> {
+        self.check_running()?;
+        let view = self.storage.latest_view();
+        Ok(things::is_trigger_raised(&self.spec, &view, view.number(), U256::from(trigger), thing, subject)?)
+    }
+
+    fn apply_firings(&self, block: u64, logs: &[Log]) -> Result {
+        let mut triggers = BTreeMap::new();
+        for id in logs.iter().filter_map(|log| subject_of(log, &TRIGGER_EVENTS)).collect::<BTreeSet<_>>() {
+            let id: u64 = U256::from_be_bytes(id.0).saturating_to();
+            triggers.extend(self.trigger(id)?.as_ref().and_then(AlarmTrigger::of).map(|trigger| (id, trigger)));
+        }
+        let firings = logs.iter().filter(|log| log.topics().first() == Some(&IThings::Triggered::SIGNATURE_HASH));
+        for fired in firings.filter_map(|log| IThings::Triggered::decode_log_data(&log.data).ok()) {
+            let (firing, id) = (fired.firing, fired.triggerId.saturating_to::<u64>());
+            let Some(&AlarmTrigger { kind, contract, .. }) = triggers.get(&id) else { continue };
+            let key = AlarmKey { thing: firing.thing, trigger: id, subject: firing.subject };
+            if firing.kind == FiringKind::Cleared {
+                self.shared.catalog.write().clear(key);
+            } else if firing.kind == FiringKind::Triggered {
+                // A late firing reports an excursion in a backlog, which says nothing about the present.
+                let (is_late, is_open) = (firing.late, !firing.late && self.is_raised(key)?);
+                let (value, time_ms) = (to_float(firing.value, firing.exponent), firing.timeMs);
+                let mut catalog = self.shared.catalog.write();
+                if !is_late {
+                    catalog.clear(key);
+                }
+                catalog.raise(Alarm { key, kind, contract, value, time_ms, block, is_late, is_open });
+            }
+        }
+        triggers.retain(|_, trigger| trigger.has_ended);
+        if !triggers.is_empty() {
+            let mut catalog = self.shared.catalog.write();
+            let ended: Vec<_> = catalog.alarms.open_keys().filter(|key| triggers.contains_key(&key.trigger)).collect();
+            ended.into_iter().for_each(|key| catalog.clear(key));
+        }
+        Ok(())
+    }
+
+    /// Clears those of a thing's alarms whose condition no longer holds.
+    fn check_alarms(&self, thing: B256) -> Result {
+        let open = self.shared.catalog.read().alarms.open_of_thing(thing);
+        for key in open {
+            if !self.is_raised(key)? {
+                self.shared.catalog.write().clear(key);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn logs_of(topics: Vec<Vec<B256>>) -> LogFilter {
+    LogFilter { addresses: vec![THINGS_ADDRESS], topics }
+}
+
+/// Returns the thing or trigger that a log names, if it is one of these events.
+fn subject_of(log: &Log, events: &[B256]) -> Option<B256> {
+    match log.topics() {
+        [event, subject, ..] if events.contains(event) => Some(*subject),
+        _ => None,
+    }
+}

@@ -1,0 +1,290 @@
+//! The methods that query the catalog. Each scans it once, and returns a bounded result.
+use super::{
+    alarms::{Alarm, AlarmKind},
+    map::{self, Bounds, Cluster, Grid},
+    rows::{self, Counts, Order, Selection, SortKey},
+    table::{Catalog, Entry, Status},
+    values::{LatestValue, Position, ValueJson},
+};
+use crate::{
+    RpcError,
+    api::{Api, Json, Module, heavy, json},
+    params::{Arguments, Number64},
+};
+use alloy_primitives::{Address, B256, U64, map::B256Map};
+use jsonrpsee::server::RegisterMethodError;
+use parking_lot::RwLockReadGuard;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use std::{collections::BTreeMap, ops::Range, time::SystemTime};
+
+/// The maximum number of things, fleets or alarms per page.
+pub(super) const PAGE_MAX: u64 = 1_000;
+/// The number of them per page if the call has no limit.
+const PAGE_DEFAULT: u64 = 50;
+/// The maximum length of a search string, in bytes.
+const TEXT_BYTES_MAX: usize = 256;
+/// The default age up to which a reading shows that its thing is online.
+const RECENT_MS_DEFAULT: u64 = 3_600_000;
+/// The default number of cells along each side of a map.
+const CELLS_DEFAULT: u32 = 16;
+
+/// The fields that all methods accept.
+const SELECTION: [&str; 8] = ["thing", "fleet", "owner", "text", "bounds", "status", "alarmed", "recentMs"];
+
+pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    heavy(module, "pervade_getCatalog", 1, things)?;
+    heavy(module, "pervade_getFleets", 1, fleets)?;
+    heavy(module, "pervade_getAlarms", 1, alarms)?;
+    heavy(module, "pervade_getMap", 1, markers)
+}
+
+/// The fields of all methods, each of which accepts some of them.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Query {
+    thing: Option<B256>,
+    fleet: Option<B256>,
+    owner: Option<Address>,
+    text: String,
+    bounds: Option<Bounds>,
+    status: Option<Status>,
+    alarmed: bool,
+    recent_ms: Option<Number64>,
+    offset: Option<Number64>,
+    limit: Option<Number64>,
+    sort: SortKey,
+    descending: bool,
+    open: Option<bool>,
+    view: Option<Bounds>,
+    columns: Option<u32>,
+    rows: Option<u32>,
+}
+
+impl Query {
+    /// Parses the argument, which may have the fields of a selection and those in `own`.
+    fn parse(arguments: &Arguments<'_>, own: &[&str]) -> Result<Self, RpcError> {
+        let fields: BTreeMap<String, IgnoredAny> = arguments.optional(0)?.unwrap_or_default();
+        let known = [&SELECTION[..], own].concat();
+        if let Some(name) = fields.keys().find(|name| !known.contains(&name.as_str())) {
+            return Err(RpcError::argument(0, format!("unknown field {name}; the fields are {}", known.join(", "))));
+        }
+        let query: Self = arguments.optional(0)?.unwrap_or_default();
+        if query.text.len() > TEXT_BYTES_MAX {
+            return Err(RpcError::argument(0, format!("text: at most {TEXT_BYTES_MAX} bytes are allowed")));
+        }
+        Ok(query)
+    }
+
+    fn selection(&self) -> Selection {
+        let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        let age_ms = self.recent_ms.map_or(RECENT_MS_DEFAULT, |Number64(age_ms)| age_ms);
+        Selection {
+            thing: self.thing,
+            fleet: self.fleet,
+            owner: self.owner,
+            text: self.text.to_lowercase(),
+            bounds: self.bounds,
+            status: self.status,
+            only_alarmed: self.alarmed,
+            recent_ms: u64::try_from(now_ms).unwrap_or(u64::MAX).saturating_sub(age_ms),
+        }
+    }
+
+    pub(super) fn range(&self) -> Range<usize> {
+        let start = self.offset.map_or(0, |Number64(offset)| usize::try_from(offset).unwrap_or(usize::MAX));
+        let limit = self.limit.map_or(PAGE_DEFAULT, |Number64(limit)| limit.min(PAGE_MAX));
+        start..start.saturating_add(limit as usize)
+    }
+}
+
+fn read(api: &Api) -> Result<RwLockReadGuard<'_, Catalog>, RpcError> {
+    Ok(api.catalog.as_ref().ok_or(RpcError::NoCatalog)?.read())
+}
+
+/// A result together with the state of the catalog.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Response<T> {
+    is_loading: bool,
+    is_truncated: bool,
+    open_alarms: usize,
+    #[serde(flatten)]
+    result: T,
+}
+
+fn respond(catalog: &Catalog, result: impl Serialize) -> Result<Json, RpcError> {
+    let Catalog { is_loading, is_truncated, .. } = *catalog;
+    json(&Response { is_loading, is_truncated, open_alarms: catalog.alarms.open_count(), result })
+}
+
+#[derive(Serialize)]
+struct NameJson<'a> {
+    thing: B256,
+    id: &'a str,
+    title: Option<&'a str>,
+    owner: Address,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fleet: Option<B256>,
+}
+
+impl<'a> NameJson<'a> {
+    fn of(Entry { thing, registration: known, .. }: &'a Entry) -> Self {
+        Self { thing: *thing, id: &known.id, title: known.title.as_deref(), owner: known.owner, fleet: known.fleet }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ThingJson<'a> {
+    #[serde(flatten)]
+    name: NameJson<'a>,
+    status: Status,
+    open_alarms: u32,
+    last_time_ms: Option<U64>,
+    values: Vec<ValueJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct ThingsJson<'a> {
+    counts: Counts,
+    total: usize,
+    things: Vec<ThingJson<'a>>,
+}
+
+fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let query = Query::parse(arguments, &["sort", "descending", "offset", "limit"])?;
+    let (catalog, selection) = (read(api)?, query.selection());
+    let order = Order { key: query.sort.clone(), is_descending: query.descending };
+    let found = rows::rows(&catalog, &selection, &order, query.range());
+    let things = found.entries.into_iter().map(|entry| ThingJson {
+        name: NameJson::of(entry),
+        status: entry.status(selection.recent_ms),
+        open_alarms: entry.open_alarms,
+        last_time_ms: entry.values.last_time_ms.map(U64::from),
+        values: entry.values.all().iter().map(LatestValue::json).collect(),
+    });
+    respond(&catalog, ThingsJson { counts: found.counts, total: found.total, things: things.collect() })
+}
+
+#[derive(Serialize)]
+struct FleetJson<'a> {
+    #[serde(flatten)]
+    name: NameJson<'a>,
+    counts: Counts,
+}
+
+#[derive(Serialize)]
+struct FleetsJson<'a> {
+    total: usize,
+    fleets: Vec<FleetJson<'a>>,
+}
+
+fn fleets(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let query = Query::parse(arguments, &["offset", "limit"])?;
+    let (catalog, selection) = (read(api)?, query.selection());
+    let is_listed = |entry: &&Entry| {
+        entry.registration.is_fleet
+            && selection.fleet.is_none_or(|fleet| fleet == entry.thing)
+            && selection.owner.is_none_or(|owner| owner == entry.registration.owner)
+            && entry.search.contains(&selection.text)
+    };
+    let found: Vec<_> = catalog.entries().iter().filter(is_listed).collect();
+    let total = found.len();
+    let page = rows::sorted_range(found, query.range(), |one, other| rows::by_name(one, other));
+    let mut counts: B256Map<Counts> = page.iter().map(|fleet| (fleet.thing, Counts::default())).collect();
+    let instances = Selection { text: String::new(), ..selection };
+    for entry in catalog.entries().iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry)) {
+        if let Some(counts) = entry.registration.fleet.and_then(|fleet| counts.get_mut(&fleet)) {
+            counts.add(entry, instances.recent_ms);
+        }
+    }
+    let fleets = page.into_iter().map(|fleet| FleetJson {
+        name: NameJson::of(fleet),
+        counts: counts.get(&fleet.thing).copied().unwrap_or_default(),
+    });
+    respond(&catalog, FleetsJson { total, fleets: fleets.collect() })
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct AlarmJson<'a> {
+    #[serde(flatten)]
+    name: NameJson<'a>,
+    trigger_id: U64,
+    kind: AlarmKind,
+    contract: Address,
+    subject: B256,
+    value: f64,
+    time_ms: U64,
+    block_number: U64,
+    late: bool,
+    open: bool,
+}
+
+#[derive(Serialize)]
+struct AlarmsJson<'a> {
+    total: usize,
+    alarms: Vec<AlarmJson<'a>>,
+}
+
+fn alarms(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let query = Query::parse(arguments, &["open", "offset", "limit"])?;
+    let (catalog, selection, range) = (read(api)?, query.selection(), query.range());
+    let mut page = AlarmsJson { total: 0, alarms: Vec::new() };
+    let is_wanted = |alarm: &&Alarm| query.open.is_none_or(|is_open| is_open == alarm.is_open);
+    for alarm in catalog.alarms.newest_first().filter(is_wanted) {
+        let entry = catalog.get(&alarm.key.thing);
+        let Some(entry) = entry.filter(|entry| selection.covers(entry) && selection.accepts_state(entry)) else {
+            continue;
+        };
+        if range.contains(&page.total) {
+            page.alarms.push(AlarmJson {
+                name: NameJson::of(entry),
+                trigger_id: U64::from(alarm.key.trigger),
+                kind: alarm.kind,
+                contract: alarm.contract,
+                subject: alarm.key.subject,
+                value: alarm.value,
+                time_ms: U64::from(alarm.time_ms),
+                block_number: U64::from(alarm.block),
+                late: alarm.is_late,
+                open: alarm.is_open,
+            });
+        }
+        page.total += 1;
+    }
+    respond(&catalog, page)
+}
+
+#[derive(Serialize)]
+struct ClusterJson<'a> {
+    center: Position,
+    bounds: Bounds,
+    counts: Counts,
+    /// The thing, if it is alone in its cell.
+    only: Option<NameJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct MapJson<'a> {
+    extent: Option<Bounds>,
+    clusters: Vec<ClusterJson<'a>>,
+}
+
+fn markers(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let query = Query::parse(arguments, &["view", "columns", "rows"])?;
+    let grid = Grid {
+        view: query.view.unwrap_or(Bounds::WORLD),
+        columns: query.columns.unwrap_or(CELLS_DEFAULT),
+        rows: query.rows.unwrap_or(CELLS_DEFAULT),
+    };
+    let catalog = read(api)?;
+    let found = map::markers(&catalog, &query.selection(), grid);
+    let clusters = found.clusters.into_iter().map(|Cluster { center, bounds, counts, first }| ClusterJson {
+        center,
+        bounds,
+        counts,
+        only: (counts.things == 1).then(|| NameJson::of(first)),
+    });
+    respond(&catalog, MapJson { extent: found.extent, clusters: clusters.collect() })
+}

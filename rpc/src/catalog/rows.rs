@@ -1,0 +1,165 @@
+//! Filters, counts and sorts the things of the catalog.
+use super::{
+    map::Bounds,
+    table::{Catalog, Entry, Status},
+    values::Reading,
+};
+use alloy_primitives::{Address, B256};
+use serde::{Deserialize, Serialize};
+use std::{cmp::Ordering, ops::Range};
+
+/// The criteria that select things. Fleets never match.
+#[derive(Debug, Default)]
+pub(super) struct Selection {
+    pub(super) thing: Option<B256>,
+    pub(super) fleet: Option<B256>,
+    pub(super) owner: Option<Address>,
+    /// A part of the title or the ID, in lowercase.
+    pub(super) text: String,
+    pub(super) bounds: Option<Bounds>,
+    pub(super) status: Option<Status>,
+    pub(super) only_alarmed: bool,
+    /// The time from which a reading is recent, in Unix milliseconds.
+    pub(super) recent_ms: u64,
+}
+
+impl Selection {
+    /// Returns whether a thing meets all criteria other than those on its status and alarms.
+    pub(super) fn covers(&self, entry: &Entry) -> bool {
+        let registration = &entry.registration;
+        !registration.is_fleet
+            && self.thing.is_none_or(|thing| thing == entry.thing)
+            && (self.fleet.is_none() || self.fleet == registration.fleet)
+            && self.owner.is_none_or(|owner| owner == registration.owner)
+            && self.bounds.is_none_or(|bounds| entry.values.position.is_some_and(|at| bounds.contains(at)))
+            && (self.text.is_empty() || entry.search.contains(&self.text))
+    }
+
+    pub(super) fn accepts_state(&self, entry: &Entry) -> bool {
+        self.status.is_none_or(|status| status == entry.status(self.recent_ms))
+            && (!self.only_alarmed || entry.open_alarms > 0)
+    }
+}
+
+/// The number of things in total, with each status, with open alarms, and with a position.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub(super) struct Counts {
+    pub(super) things: u32,
+    pub(super) online: u32,
+    pub(super) unseen: u32,
+    pub(super) stale: u32,
+    pub(super) offline: u32,
+    pub(super) alarmed: u32,
+    pub(super) located: u32,
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, entry: &Entry, recent_ms: u64) {
+        self.things += 1;
+        self.alarmed += u32::from(entry.open_alarms > 0);
+        self.located += u32::from(entry.values.position.is_some());
+        match entry.status(recent_ms) {
+            Status::Online => self.online += 1,
+            Status::Unseen => self.unseen += 1,
+            Status::Stale => self.stale += 1,
+            Status::Offline => self.offline += 1,
+        }
+    }
+}
+
+/// The column by which things are sorted.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) enum SortKey {
+    #[default]
+    Name,
+    Status,
+    Alarms,
+    LastReading,
+    Value {
+        property: B256,
+        unit: String,
+    },
+}
+
+/// The order of a list. Things without a value come last in both directions, and ties are sorted by name.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Order {
+    pub(super) key: SortKey,
+    pub(super) is_descending: bool,
+}
+
+/// A thing with the value by which it is sorted.
+struct Keyed<'a> {
+    entry: &'a Entry,
+    rank: Option<u64>,
+    reading: Option<&'a Reading>,
+}
+
+impl Order {
+    fn keyed<'a>(&self, entry: &'a Entry, recent_ms: u64) -> Keyed<'a> {
+        let (rank, reading) = match &self.key {
+            SortKey::Name => (None, None),
+            SortKey::Status => (Some(entry.status(recent_ms) as u64), None),
+            SortKey::Alarms => (Some(entry.open_alarms.into()), None),
+            SortKey::LastReading => (entry.values.last_time_ms, None),
+            SortKey::Value { property, unit } => (None, entry.values.get(*property, unit)),
+        };
+        Keyed { entry, rank, reading }
+    }
+
+    fn compare(&self, one: &Keyed<'_>, other: &Keyed<'_>) -> Ordering {
+        let directed = |order: Ordering| if self.is_descending { order.reverse() } else { order };
+        let is_missing = |keyed: &Keyed<'_>| keyed.rank.is_none() && keyed.reading.is_none();
+        let by_key = match (one.rank, other.rank, one.reading, other.reading) {
+            (Some(one), Some(other), ..) => directed(one.cmp(&other)),
+            (.., Some(one), Some(other)) => directed(one.compare(other)),
+            _ => is_missing(one).cmp(&is_missing(other)),
+        };
+        by_key.then_with(|| {
+            let order = by_name(one.entry, other.entry);
+            if matches!(self.key, SortKey::Name) { directed(order) } else { order }
+        })
+    }
+}
+
+pub(super) fn by_name(one: &Entry, other: &Entry) -> Ordering {
+    one.order.cmp(&other.order).then_with(|| one.thing.cmp(&other.thing))
+}
+
+/// Returns the items that would be in `range` after sorting, in time proportional to the number of all items.
+pub(super) fn sorted_range<T>(mut items: Vec<T>, range: Range<usize>, compare: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
+    if range.end < items.len() {
+        items.select_nth_unstable_by(range.end, &compare);
+        items.truncate(range.end);
+    }
+    if range.start >= items.len() {
+        return Vec::new();
+    }
+    items.select_nth_unstable_by(range.start, &compare);
+    let mut page = items.split_off(range.start);
+    page.sort_unstable_by(compare);
+    page
+}
+
+/// A page of things.
+pub(super) struct Rows<'a> {
+    /// The counts of the things that the selection covers, whatever their status and alarms.
+    pub(super) counts: Counts,
+    /// The number of matching things on all pages.
+    pub(super) total: usize,
+    pub(super) entries: Vec<&'a Entry>,
+}
+
+pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {
+    let (mut counts, mut found) = (Counts::default(), Vec::new());
+    for entry in catalog.entries().iter().filter(|entry| selection.covers(entry)) {
+        counts.add(entry, selection.recent_ms);
+        if selection.accepts_state(entry) {
+            found.push(order.keyed(entry, selection.recent_ms));
+        }
+    }
+    let total = found.len();
+    let page = sorted_range(found, range, |one, other| order.compare(one, other));
+    Rows { counts, total, entries: page.into_iter().map(|keyed| keyed.entry).collect() }
+}

@@ -1,0 +1,172 @@
+//! [`Catalog`]: the things, fleets and alarms, and the changes that the follower makes to them.
+use super::{
+    ALARMS_MAX, THINGS_MAX,
+    alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
+    values::{LatestValue, LatestValues},
+};
+use alloy_primitives::{Address, B256, map::B256Map};
+use serde::{Deserialize, Serialize};
+
+/// The facts about a thing or fleet that come from the registry.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Registration {
+    pub(super) id: String,
+    pub(super) title: Option<String>,
+    pub(super) owner: Address,
+    pub(super) fleet: Option<B256>,
+    pub(super) is_fleet: bool,
+    pub(super) is_offline: bool,
+}
+
+/// The connection status of a thing, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Status {
+    /// The thing has a recent reading.
+    Online,
+    /// It has no reading that this node retains.
+    Unseen,
+    /// Its readings are old.
+    Stale,
+    /// It has sent a death certificate, or has an open `Silence` alarm.
+    Offline,
+}
+
+/// A thing or fleet.
+#[derive(Debug, Default)]
+pub(super) struct Entry {
+    pub(super) thing: B256,
+    pub(super) registration: Registration,
+    /// The title and the ID in lowercase.
+    pub(super) search: Box<str>,
+    /// The key that sorts by title and ID.
+    pub(super) order: Box<[u8]>,
+    pub(super) values: LatestValues,
+    pub(super) open_alarms: u32,
+    /// The number of the open alarms that report silence.
+    silences: u32,
+}
+
+impl Entry {
+    /// Returns the status, given the time from which a reading is recent.
+    pub(super) const fn status(&self, recent_ms: u64) -> Status {
+        match self.values.last_time_ms {
+            _ if self.registration.is_offline || self.silences > 0 => Status::Offline,
+            None => Status::Unseen,
+            Some(time_ms) if time_ms >= recent_ms => Status::Online,
+            Some(_) => Status::Stale,
+        }
+    }
+}
+
+/// Returns a key under which numbers sort by value, so that `truck-9` precedes `truck-10`.
+fn natural_order(text: &str) -> Box<[u8]> {
+    let mut key = Vec::with_capacity(text.len() + 4);
+    for run in text.as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit()) {
+        let digits = run.first().is_some_and(u8::is_ascii_digit);
+        let run = if digits { &run[run.iter().take_while(|digit| **digit == b'0').count()..] } else { run };
+        if digits {
+            key.extend([b'0', u8::try_from(run.len()).unwrap_or(u8::MAX)]);
+        }
+        key.extend_from_slice(run);
+    }
+    key.into()
+}
+
+/// All things, fleets and alarms.
+#[derive(Debug)]
+pub(super) struct Catalog {
+    /// The entries in no particular order. A scan of a vector is several times faster than one of a map.
+    entries: Vec<Entry>,
+    places: B256Map<usize>,
+    things_max: usize,
+    pub(super) alarms: Alarms,
+    /// Whether the follower is still reading the state or catching up with the chain.
+    pub(super) is_loading: bool,
+    /// Whether a thing or an open alarm did not fit.
+    pub(super) is_truncated: bool,
+}
+
+impl Default for Catalog {
+    fn default() -> Self {
+        Self::new(THINGS_MAX, Alarms::new(ALARMS_MAX))
+    }
+}
+
+impl Catalog {
+    pub(super) fn new(things_max: usize, alarms: Alarms) -> Self {
+        let (entries, places) = Default::default();
+        Self { entries, places, things_max, alarms, is_loading: true, is_truncated: false }
+    }
+
+    pub(super) fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    pub(super) fn get(&self, thing: &B256) -> Option<&Entry> {
+        self.entries.get(*self.places.get(thing)?)
+    }
+
+    fn get_mut(&mut self, thing: &B256) -> Option<&mut Entry> {
+        self.entries.get_mut(*self.places.get(thing)?)
+    }
+
+    /// Adds a thing or fleet, or updates its registration.
+    pub(super) fn put(&mut self, thing: B256, registration: Registration) {
+        if !self.places.contains_key(&thing) {
+            if self.entries.len() >= self.things_max {
+                self.is_truncated = true;
+                return;
+            }
+            self.places.insert(thing, self.entries.len());
+            self.entries.push(Entry { thing, ..Entry::default() });
+        }
+        let Some(entry) = self.get_mut(&thing) else { return };
+        let Registration { id, title, .. } = &registration;
+        entry.search = format!("{}\n{id}", title.as_ref().unwrap_or(id)).to_lowercase().into();
+        entry.order = natural_order(&entry.search);
+        entry.registration = registration;
+    }
+
+    /// Removes a thing or fleet, and clears its alarms.
+    pub(super) fn remove(&mut self, thing: &B256) {
+        self.alarms.open_of_thing(*thing).into_iter().for_each(|key| self.clear(key));
+        let Some(place) = self.places.remove(thing) else { return };
+        self.entries.swap_remove(place);
+        if let Some(moved) = self.entries.get(place) {
+            self.places.insert(moved.thing, place);
+        }
+    }
+
+    /// Offers a value to a thing. Other sources are ignored.
+    pub(super) fn observe(&mut self, source: &B256, value: LatestValue) {
+        if let Some(entry) = self.get_mut(source) {
+            entry.values.offer(value);
+        }
+    }
+
+    /// Records an alarm of a listed thing. An open one replaces the previous alarm with its key.
+    pub(super) fn raise(&mut self, alarm: Alarm) {
+        if alarm.is_open {
+            self.clear(alarm.key);
+        }
+        let Some(entry) = self.get_mut(&alarm.key.thing) else { return };
+        entry.open_alarms += u32::from(alarm.is_open);
+        entry.silences += u32::from(alarm.is_open && alarm.kind == AlarmKind::Silence);
+        self.alarms.push(alarm);
+        if let Some(oldest) = self.alarms.forget_cleared() {
+            self.is_truncated = true;
+            self.clear(oldest);
+            self.alarms.forget_cleared();
+        }
+    }
+
+    /// Clears the open alarm with this key, if there is one.
+    pub(super) fn clear(&mut self, key: AlarmKey) {
+        let Some(kind) = self.alarms.clear(key) else { return };
+        if let Some(entry) = self.get_mut(&key.thing) {
+            entry.open_alarms = entry.open_alarms.saturating_sub(1);
+            entry.silences = entry.silences.saturating_sub(u32::from(kind == AlarmKind::Silence));
+        }
+    }
+}

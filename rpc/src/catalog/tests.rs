@@ -1,0 +1,175 @@
+//! Tests the catalog without a chain. `rpc/tests/server/catalog.rs` and the browser tests cover the follower.
+use super::{
+    VALUES_MAX,
+    alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
+    map::{Bounds, CELLS_MAX, Grid, markers},
+    methods::{PAGE_MAX, Query},
+    rows::{Order, Selection, SortKey, rows},
+    table::{Catalog, Registration, Status},
+    values::{Column, LatestValue, LatestValues, Reading, to_float},
+};
+use alloy_primitives::{Address, B256, Bytes, I256, U256};
+use pervade_storage::{IndexedObservation, ObservationOrigin, ObservationRecord};
+use proptest::prelude::*;
+use serde_json::json;
+use std::sync::Arc;
+
+const PROPERTY: B256 = B256::repeat_byte(1);
+
+fn name(number: usize) -> B256 {
+    U256::from(number).into()
+}
+
+fn value(property: B256, kind: u8, number: U256, time_ms: u64, block: u64) -> LatestValue {
+    let record = ObservationRecord {
+        origin: ObservationOrigin::Observed,
+        transaction: 0,
+        log: Some(0),
+        source: B256::ZERO,
+        fleet: None,
+        trust_level: 0,
+        possible_duplicate: false,
+        mapping_id: B256::ZERO,
+        subject: B256::ZERO,
+        property,
+        kind,
+        number,
+        exponent: 0,
+        time_ms,
+        time_source: 0,
+        unit: String::new(),
+        data: Bytes::new(),
+    };
+    LatestValue::new(
+        Arc::new(Column { property, iri: None, unit: String::new() }),
+        &IndexedObservation { block, record },
+    )
+}
+
+fn number(number: i64, time_ms: u64, block: u64) -> LatestValue {
+    value(PROPERTY, 0, I256::try_from(number).unwrap().into_raw(), time_ms, block)
+}
+
+fn position(latitude: i32, longitude: i32) -> LatestValue {
+    let half = |degrees: i32| U256::from((i128::from(degrees) * 10_000_000).cast_unsigned());
+    value(PROPERTY, 4, (half(latitude) << 128) | half(longitude), 1, 1)
+}
+
+/// Lists things whose IDs are `truck-0`, `truck-1` and so on.
+fn trucks(mut catalog: Catalog, count: usize) -> Catalog {
+    (0..count).for_each(|at| catalog.put(name(at), Registration { id: format!("truck-{at}"), ..Default::default() }));
+    catalog
+}
+
+fn alarm(thing: usize, kind: AlarmKind, block: u64) -> Alarm {
+    let key = AlarmKey { thing: name(thing), trigger: kind as u64, subject: name(thing) };
+    Alarm { key, kind, contract: Address::ZERO, value: 0.0, time_ms: 0, block, is_late: false, is_open: true }
+}
+
+proptest! {
+    #[test]
+    fn page_matches_a_full_sort(
+        values in prop::collection::vec(prop::option::of(-3_i64..3), 0..40),
+        retired in 0_usize..40,
+        start in 0_usize..45,
+        length in 0_usize..45,
+        is_descending in any::<bool>(),
+    ) {
+        let mut catalog = trucks(Catalog::default(), values.len());
+        catalog.remove(&name(retired));
+        for (at, known) in values.iter().enumerate() {
+            known.iter().for_each(|known| catalog.observe(&name(at), number(*known, 1, 1)));
+        }
+        let mut expected: Vec<_> = (0..values.len()).filter(|at| *at != retired).collect();
+        expected.sort_by_key(|at| (values[*at].is_none(), values[*at].map(|known| if is_descending { -known } else { known })));
+        let order = Order { key: SortKey::Value { property: PROPERTY, unit: String::new() }, is_descending };
+        let page = rows(&catalog, &Selection::default(), &order, start..start + length);
+        prop_assert_eq!(page.total, expected.len());
+        let expected: Vec<_> = expected.into_iter().skip(start).take(length).map(name).collect();
+        prop_assert_eq!(page.entries.iter().map(|entry| entry.thing).collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn clusters_hold_each_visible_thing_once(
+        places in prop::collection::vec((-90..=90, -180..=180), 0..60),
+        (west, width, columns) in (-180..180, 0..200, 0_u32..100),
+    ) {
+        let mut catalog = trucks(Catalog::default(), places.len());
+        places.iter().enumerate().for_each(|(at, place)| catalog.observe(&name(at), position(place.0, place.1)));
+        let view = Bounds { west: f64::from(west), east: f64::from(west + width), ..Bounds::WORLD };
+        let found = markers(&catalog, &Selection::default(), Grid { view, columns, rows: 3 });
+        let visible = places.iter().filter(|place| (west..=west + width).contains(&place.1)).count();
+        prop_assert_eq!(found.clusters.iter().map(|cluster| cluster.counts.things as usize).sum::<usize>(), visible);
+        prop_assert_eq!(found.extent.map(|extent| extent.south), places.iter().map(|place| place.0).min().map(f64::from));
+        for cluster in &found.clusters {
+            let inside = Selection { bounds: Some(cluster.bounds), ..Default::default() };
+            prop_assert_eq!(rows(&catalog, &inside, &Order::default(), 0..0).counts, cluster.counts);
+        }
+    }
+
+    #[test]
+    fn conversion_rounds_like_the_parser(small in any::<i64>(), shift in 0_u32..64, exponent in -12_i8..3) {
+        let number = small >> shift;
+        let parsed: f64 = format!("{number}e{exponent}").parse().unwrap();
+        prop_assert_eq!(to_float(I256::try_from(number).unwrap(), exponent), parsed);
+    }
+}
+
+#[test]
+fn map_and_page_sizes_are_limited() {
+    let mut catalog = trucks(Catalog::default(), 360);
+    (0..360).for_each(|at| catalog.observe(&name(at), position(0, at as i32 - 180)));
+    let count = |columns| {
+        markers(&catalog, &Selection::default(), Grid { view: Bounds::WORLD, columns, rows: 1 }).clusters.len()
+    };
+    assert_eq!([count(CELLS_MAX), count(CELLS_MAX + 1)], [CELLS_MAX as usize; 2]);
+    for limit in [PAGE_MAX, PAGE_MAX + 1] {
+        let query: Query = serde_json::from_str(&json!({ "limit": format!("{limit:#x}") }).to_string()).unwrap();
+        assert_eq!(query.range(), 0..PAGE_MAX as usize);
+    }
+}
+
+#[test]
+fn newest_value_wins_in_any_order() {
+    let mut values = LatestValues::default();
+    for (known, time_ms, block) in [(1, 10, 1), (2, 20, 3), (3, 20, 3), (4, 20, 2), (5, 15, 4)] {
+        values.offer(number(known, time_ms, block));
+    }
+    assert_eq!((values.get(PROPERTY, ""), values.last_time_ms), (Some(&Reading::Number(2.0)), Some(20)));
+    (0..VALUES_MAX).for_each(|at| values.offer(value(name(at), 0, U256::ZERO, 30 + at as u64, 5)));
+    assert_eq!((values.all().len(), values.last_time_ms), (VALUES_MAX, Some(29 + VALUES_MAX as u64)));
+}
+
+#[test]
+fn status_follows_readings_silence_and_death_certificates() {
+    let mut catalog = trucks(Catalog::default(), 1);
+    let status = |catalog: &Catalog, recent_ms| catalog.get(&name(0)).unwrap().status(recent_ms);
+    assert_eq!(status(&catalog, 0), Status::Unseen);
+    catalog.observe(&name(0), number(1, 100, 1));
+    catalog.raise(alarm(0, AlarmKind::Threshold, 1));
+    assert_eq!([status(&catalog, 100), status(&catalog, 101)], [Status::Online, Status::Stale]);
+    for block in [2, 3] {
+        catalog.raise(alarm(0, AlarmKind::Silence, block));
+    }
+    assert_eq!((status(&catalog, 0), catalog.get(&name(0)).unwrap().open_alarms), (Status::Offline, 2));
+    catalog.clear(alarm(0, AlarmKind::Silence, 0).key);
+    assert_eq!(status(&catalog, 0), Status::Online);
+    catalog.put(name(0), Registration { is_offline: true, ..Default::default() });
+    assert_eq!(status(&catalog, 0), Status::Offline);
+    catalog.remove(&name(0));
+    assert_eq!(catalog.alarms.open_count(), 0);
+}
+
+#[test]
+fn full_catalog_forgets_cleared_alarms_first_and_reports_other_losses() {
+    assert!(trucks(Catalog::new(3, Alarms::new(2)), 4).is_truncated);
+    let mut catalog = trucks(Catalog::new(3, Alarms::new(2)), 3);
+    let blocks = |catalog: &Catalog| catalog.alarms.newest_first().map(|alarm| alarm.block).collect::<Vec<_>>();
+    for (thing, block) in [(0, 1), (1, 2), (1, 3)] {
+        catalog.raise(alarm(thing, AlarmKind::Threshold, block));
+    }
+    assert_eq!((blocks(&catalog), catalog.is_truncated), (vec![3, 1], false));
+    catalog.raise(alarm(2, AlarmKind::Threshold, 4));
+    assert_eq!((blocks(&catalog), catalog.is_truncated), (vec![4, 3], true));
+    assert_eq!(catalog.get(&name(0)).unwrap().open_alarms, 0);
+}

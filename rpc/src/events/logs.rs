@@ -1,0 +1,203 @@
+//! Finds the events that are logs: trigger firings, request results and the logs of contracts.
+use super::missing_block;
+use crate::{RpcError, api::Api, things::decode_enum};
+use alloy_consensus::Transaction as _;
+use alloy_primitives::{B256, Log, U64};
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings::{StatusChanged, Triggered, reportCall};
+use pervade_evm_ext::things;
+use pervade_rpc_types::{
+    EventDetail, EventFilter, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus,
+};
+use pervade_storage::{LogFilter, StateView, Storage, StorageError, Transaction};
+use std::time::{Duration, Instant};
+
+/// The maximum number of blocks whose logs one page covers.
+const RANGE_BLOCKS_MAX: u64 = 65_536;
+/// The maximum number of blocks whose receipts one page reads, for the precompile and for contracts each.
+const CANDIDATES_MAX: usize = 1_024;
+/// The time after which a page ends with the current block.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+/// The maximum size of a log's data or a response, in bytes. Larger ones are left out, so that every event fits in a
+/// Kafka record.
+const DATA_BYTES_MAX: usize = 64 * 1024;
+/// The number of bytes of data that count as one more event against a page's limit.
+const BYTES_PER_EVENT: usize = 128;
+/// The JSON names of `IThings.FiringKind`, in declaration order.
+const FIRING_KINDS: [&str; 8] =
+    ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended"];
+
+/// Returns the blocks from `first` to `last` that can have matching logs, and lowers `last` if there are too many.
+pub(super) fn candidates(
+    storage: &Storage,
+    filter: &EventFilter,
+    first: u64,
+    last: &mut u64,
+) -> Result<Vec<u64>, StorageError> {
+    let signatures =
+        [(EventKind::Firing, Triggered::SIGNATURE_HASH), (EventKind::Request, StatusChanged::SIGNATURE_HASH)];
+    let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
+    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).collect();
+    let searches = [
+        (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
+        (!filter.contract.is_empty()).then(|| LogFilter { addresses: filter.contract.clone(), topics: Vec::new() }),
+    ];
+    let mut blocks = Vec::new();
+    for search in searches.iter().flatten() {
+        *last = (*last).min(first.saturating_add(RANGE_BLOCKS_MAX - 1));
+        let found = storage.blocks_with_logs(search, first, *last, CANDIDATES_MAX)?;
+        *last = found.get(CANDIDATES_MAX - 1).copied().unwrap_or(*last);
+        blocks.extend(found);
+    }
+    blocks.sort_unstable();
+    blocks.dedup();
+    Ok(blocks)
+}
+
+/// Returns the events of the candidates up to `last` by block, and lowers `last` if the page is full earlier.
+pub(super) fn read(
+    api: &Api,
+    filter: &EventFilter,
+    candidates: &[u64],
+    limit: usize,
+    last: &mut u64,
+) -> Result<Vec<(u64, Vec<LoggedEvent>)>, RpcError> {
+    let (storage, started) = (api.storage(), Instant::now());
+    let reader = LogReader { api, filter, view: storage.latest_view() };
+    let (mut blocks, mut weight) = (Vec::new(), 0);
+    for &number in candidates {
+        if number > *last {
+            break;
+        }
+        let block = storage.block(number)?.ok_or_else(|| missing_block(storage, number))?;
+        let receipts = storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?;
+        let transactions = block.block.body.transactions.iter().zip(receipts.iter()).zip(0..);
+        let logs =
+            transactions.flat_map(|((sent, receipt), index)| receipt.logs.iter().map(move |log| (sent, index, log)));
+        let mut events = Vec::new();
+        for ((sent, transaction, log), index) in logs.zip(0..) {
+            if let Some(Decoded { thing, detail, bytes }) = reader.decode(log, sent)? {
+                weight += 1 + bytes / BYTES_PER_EVENT;
+                events.push(LoggedEvent { transaction, log: index, transaction_hash: *sent.tx_hash(), thing, detail });
+            }
+        }
+        if !events.is_empty() {
+            blocks.push((number, events));
+        }
+        if weight >= limit || started.elapsed() > READ_TIME_MAX {
+            *last = number;
+        }
+    }
+    Ok(blocks)
+}
+
+/// The contents of a matching log.
+struct Decoded {
+    thing: Option<B256>,
+    detail: EventDetail,
+    /// The approximate size of the contents.
+    bytes: usize,
+}
+
+/// Decodes and filters logs. It reads only values from the state that never change, so all nodes agree.
+struct LogReader<'a> {
+    api: &'a Api,
+    filter: &'a EventFilter,
+    view: StateView,
+}
+
+impl LogReader<'_> {
+    fn decode(&self, log: &Log, transaction: &Transaction) -> Result<Option<Decoded>, RpcError> {
+        let is = |kind, signature| {
+            log.address == THINGS_ADDRESS
+                && log.topics().first() == Some(&signature)
+                && self.filter.kinds.contains(&kind)
+        };
+        if is(EventKind::Firing, Triggered::SIGNATURE_HASH) {
+            return self.firing(&decode_event(log)?);
+        }
+        if is(EventKind::Request, StatusChanged::SIGNATURE_HASH) {
+            return self.request(&decode_event(log)?, transaction);
+        }
+        Ok(self.filter.contract.contains(&log.address).then(|| {
+            let data = Some(log.data.data.clone()).filter(|data| data.len() <= DATA_BYTES_MAX);
+            let bytes = data.as_ref().map_or(0, |data| data.len()) + 32 * log.topics().len();
+            let detail = EventDetail::Contract { address: log.address, topics: log.topics().to_vec(), data };
+            Decoded { thing: None, detail, bytes }
+        }))
+    }
+
+    fn firing(&self, event: &Triggered) -> Result<Option<Decoded>, RpcError> {
+        let firing = &event.firing;
+        let has_subject = self.filter.subject.is_empty() || self.filter.subject.contains(&firing.subject);
+        if !has_subject || !self.accepts_thing(firing.thing)? {
+            return Ok(None);
+        }
+        let detail = EventDetail::Firing {
+            trigger_id: event.triggerId,
+            kind: FIRING_KINDS.get(firing.kind as usize).copied().unwrap_or("unknown").to_owned(),
+            number: U64::from(firing.number),
+            dropped: U64::from(firing.dropped),
+            subject: nonzero(firing.subject),
+            value: ReadingKind::Number.format(firing.value, firing.exponent, &[]),
+            time_ms: U64::from(firing.timeMs),
+            late: firing.late,
+            succeeded: event.succeeded,
+        };
+        Ok(Some(Decoded { thing: nonzero(firing.thing), detail, bytes: 0 }))
+    }
+
+    fn request(&self, event: &StatusChanged, transaction: &Transaction) -> Result<Option<Decoded>, RpcError> {
+        let status = decode_enum(event.status as u8, RequestStatus::from_abi)?;
+        if matches!(status, RequestStatus::Pending | RequestStatus::Queued) {
+            return Ok(None);
+        }
+        let record = things::request(self.api.spec(), &self.view, self.view.number(), event.requestId)?;
+        let missing = || RpcError::Internal { reason: format!("request {} is not in the state", event.requestId) };
+        let record = record.ok_or_else(missing)?;
+        if !self.accepts_thing(record.thing)? {
+            return Ok(None);
+        }
+        let is_report = status == RequestStatus::Settled && transaction.to() == Some(THINGS_ADDRESS);
+        let report = is_report.then(|| reportCall::abi_decode(transaction.input()).ok()).flatten();
+        let report = report.filter(|report| report.requestId == event.requestId && report.code == 0);
+        let response = report.map(|report| report.result).filter(|result| result.len() <= DATA_BYTES_MAX);
+        let bytes = response.as_ref().map_or(0, |response| response.len());
+        let detail = EventDetail::Request {
+            request_id: event.requestId,
+            requester: record.requester,
+            operation: decode_enum(record.operation, RequestOperation::from_abi)?,
+            affordance: record.affordance,
+            status,
+            code: event.code,
+            result_hash: event.resultHash,
+            response,
+        };
+        Ok(Some(Decoded { thing: nonzero(record.thing), detail, bytes }))
+    }
+
+    fn accepts_thing(&self, thing: B256) -> Result<bool, StorageError> {
+        let EventFilter { source, fleet: fleets, .. } = self.filter;
+        if !source.is_empty() && !source.contains(&thing) {
+            return Ok(false);
+        }
+        // The notices of a trigger on a fleet name the fleet itself.
+        if fleets.is_empty() || fleets.contains(&thing) {
+            return Ok(true);
+        }
+        let fleet = match self.api.storage().fleet_of(&thing)? {
+            None => things::fleet_of(self.api.spec(), &self.view, self.view.number(), thing)?,
+            found => found,
+        };
+        Ok(fleet.is_some_and(|fleet| fleets.contains(&fleet)))
+    }
+}
+
+fn decode_event<E: SolEvent>(log: &Log) -> Result<E, RpcError> {
+    E::decode_log_data(&log.data).map_err(|error| RpcError::Internal { reason: format!("{}: {error}", E::SIGNATURE) })
+}
+
+fn nonzero(name: B256) -> Option<B256> {
+    (!name.is_zero()).then_some(name)
+}

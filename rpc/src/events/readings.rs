@@ -1,0 +1,77 @@
+//! Packs observations into the compact form of a page of events.
+use crate::{RpcError, api::Api, observations::EntryBuilder, things::decode_enum};
+use alloy_primitives::{B256, I256, map::B256Map};
+use pervade_rpc_types::{CompactReading, EventPage, ReadingField, ReadingKind, TimeSource, TrustLevel};
+use pervade_storage::{NumberedObservation, ObservationRecord};
+
+/// The positions of the names and fields that a page already lists.
+pub(super) struct ReadingPacker<'a> {
+    api: &'a Api,
+    iris: EntryBuilder,
+    names: B256Map<usize>,
+    /// The fields, grouped by a digest of their mapping, property and fleet.
+    fields: B256Map<Vec<usize>>,
+}
+
+impl<'a> ReadingPacker<'a> {
+    pub(super) fn new(api: &'a Api) -> Self {
+        Self { api, iris: EntryBuilder::default(), names: B256Map::default(), fields: B256Map::default() }
+    }
+
+    /// Packs an observation, and adds its names and its field to `page` if they are new.
+    pub(super) fn pack(
+        &mut self,
+        found: &NumberedObservation,
+        page: &mut EventPage,
+    ) -> Result<CompactReading, RpcError> {
+        let record = &found.record;
+        let field = self.field(record, &mut page.fields)?;
+        Ok(CompactReading {
+            transaction: record.transaction,
+            log: record.log,
+            index: found.index,
+            source: self.name(record.source, &mut page.names),
+            subject: self.name(record.subject, &mut page.names),
+            field,
+            time_ms: record.time_ms,
+            value: page.fields[field].kind.format(I256::from_raw(record.number), record.exponent, &record.data),
+        })
+    }
+
+    fn name(&mut self, name: B256, names: &mut Vec<B256>) -> usize {
+        *self.names.entry(name).or_insert_with(|| {
+            names.push(name);
+            names.len() - 1
+        })
+    }
+
+    fn field(&mut self, record: &ObservationRecord, fields: &mut Vec<ReadingField>) -> Result<usize, RpcError> {
+        let kind = decode_enum(record.kind, ReadingKind::from_abi)?;
+        let time_source = decode_enum(record.time_source, TimeSource::from_abi)?;
+        let trust_level = decode_enum(record.trust_level, TrustLevel::from_abi)?;
+        let matches = |field: &ReadingField| {
+            (field.property, field.fleet, field.kind) == (record.property, record.fleet, kind)
+                && (field.time_source, field.trust_level) == (time_source, trust_level)
+                && (field.possible_duplicate, &field.unit) == (record.possible_duplicate, &record.unit)
+        };
+        let key = record.mapping_id ^ record.property ^ record.fleet.unwrap_or_default();
+        let known = self.fields.entry(key).or_default();
+        let is_match = |index: &&usize| fields[**index].mapping_id == record.mapping_id && matches(&fields[**index]);
+        if let Some(index) = known.iter().find(is_match) {
+            return Ok(*index);
+        }
+        known.push(fields.len());
+        fields.push(ReadingField {
+            mapping_id: record.mapping_id,
+            fleet: record.fleet,
+            property: record.property,
+            iri: self.iris.iri(self.api, record.mapping_id, record.property)?,
+            kind,
+            unit: record.unit.clone(),
+            time_source,
+            trust_level,
+            possible_duplicate: record.possible_duplicate,
+        });
+        Ok(fields.len() - 1)
+    }
+}

@@ -1,0 +1,127 @@
+//! The argument and the response of `pervade_getProofBundle`. The format is specified in
+//! `docs/reference/proof-bundles.md`.
+use crate::{CertifiedHeader, ValidatorChange};
+use alloc::{string::String, vec::Vec};
+use alloy_primitives::{B256, Bytes, U64, keccak256};
+use pervade_light::ValidatorConfig;
+use serde::{Deserialize, Serialize};
+
+/// The version of the bundle format.
+pub const PROOF_BUNDLE_VERSION: u32 = 1;
+
+/// The argument of `pervade_getProofBundle`. It needs a source, a subject or both.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct BundleRequest {
+    /// The thing or account that reported the readings.
+    pub source: Option<B256>,
+    /// The asset that the readings describe.
+    pub subject: Option<B256>,
+    /// The earliest event time, in Unix milliseconds.
+    pub from_time_ms: Option<U64>,
+    /// The event time at which the period ends, in Unix milliseconds. It is not included.
+    pub to_time_ms: Option<U64>,
+    /// The first block to search.
+    pub from_block: Option<U64>,
+    /// The last block to search, or `None` for the head.
+    pub to_block: Option<U64>,
+    /// The number of a block that the verifier will use as its checkpoint.
+    pub checkpoint: Option<U64>,
+}
+
+/// The response of `pervade_getProofBundle`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BundlePage {
+    /// The proofs of the readings on this page.
+    pub bundle: ProofBundle,
+    /// The `fromBlock` of the next page, or `None` on the last page.
+    pub next: Option<U64>,
+}
+
+/// The proofs that a chain contains some readings. A file has one or more bundles, each on a line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ProofBundle {
+    /// The version of the format: [`PROOF_BUNDLE_VERSION`].
+    pub version: u32,
+    /// The hash of the chain's genesis block.
+    pub genesis_hash: B256,
+    /// The readings that the bundle is about.
+    pub selection: BundleSelection,
+    /// The strings whose keccak-256 hashes occur in the readings: the IRIs of properties and the IDs of assets.
+    pub labels: Vec<String>,
+    /// The names of the things that reported the readings.
+    pub things: Vec<ThingName>,
+    /// The link to a checkpoint, if one was requested.
+    pub checkpoint: Option<BundleCheckpoint>,
+    /// All changes of the validator set from genesis to the last block.
+    pub validator_changes: Vec<ValidatorChange>,
+    /// The blocks with readings, in ascending order.
+    pub blocks: Vec<BundleBlock>,
+}
+
+/// The readings that a bundle is about. The receipts in the bundle can contain others too.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct BundleSelection {
+    /// The thing or account that reported the readings, or `None` for any.
+    pub source: Option<B256>,
+    /// The asset that the readings describe, or `None` for any.
+    pub subject: Option<B256>,
+    /// The earliest event time, in Unix milliseconds.
+    pub from_time_ms: Option<U64>,
+    /// The event time at which the period ends, in Unix milliseconds. It is not included.
+    pub to_time_ms: Option<U64>,
+}
+
+/// The values from which the on-chain identifier of a thing is derived.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ThingName {
+    /// The account that registered the thing, padded to 32 bytes, or the fleet of an instance.
+    pub namespace: B256,
+    /// The thing's ID.
+    pub id: String,
+}
+
+impl ThingName {
+    /// Returns the on-chain identifier: `keccak256(abi.encode(namespace, id))`.
+    pub fn identifier(&self) -> B256 {
+        let word = |number: usize| B256::left_padding_from(&number.to_be_bytes());
+        let mut encoded = [self.namespace, word(64), word(self.id.len())].map(|word| word.0).concat();
+        encoded.extend_from_slice(self.id.as_bytes());
+        encoded.resize(encoded.len().next_multiple_of(32), 0);
+        keccak256(encoded)
+    }
+}
+
+/// The data that links the blocks of a bundle to a checkpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BundleCheckpoint {
+    /// The RLP-encoded headers from the checkpoint back to the first block of the bundle. If that block is later, this
+    /// is only the checkpoint's header.
+    pub headers: Vec<Bytes>,
+    /// The validators that decide the block after the checkpoint.
+    pub validators: Vec<ValidatorConfig>,
+}
+
+/// A block with the receipts that contain selected readings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BundleBlock {
+    /// The header and its commit certificate.
+    pub block: CertifiedHeader,
+    /// The receipts, in ascending order.
+    pub receipts: Vec<BundleReceipt>,
+}
+
+/// The Merkle proof of a receipt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct BundleReceipt {
+    /// The index of the transaction in the block.
+    pub transaction_index: U64,
+    /// The RLP-encoded trie nodes from `receiptsRoot` to the leaf, which holds the receipt.
+    pub proof: Vec<Bytes>,
+}

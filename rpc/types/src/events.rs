@@ -1,0 +1,313 @@
+//! The filter and the response of `pervade_getEvents`, the feed from which sinks and exports read.
+//!
+//! A page holds whole blocks, so a block number is a cursor that is valid on every node. What repeats among readings is
+//! listed once per page, and each reading is a short array that refers to those lists.
+use crate::{RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use alloc::{
+    format,
+    string::{String, ToString},
+    vec::Vec,
+};
+use alloy_primitives::{Address, B256, Bytes, I256, U64, U256, hex};
+use serde::{Deserialize, Serialize, Serializer};
+
+/// The exponent of the coordinates in a position.
+const DEGREES_EXPONENT: i8 = -7;
+
+/// A kind of event that the precompiles produce. A node returns only the kinds that a client names, so new kinds do not
+/// affect existing clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum EventKind {
+    /// An observation.
+    Reading,
+    /// A call of a trigger's action.
+    Firing,
+    /// A status of a request that has an outcome.
+    Request,
+}
+
+/// The argument of `pervade_getEvents`. An event must match one value from each list that applies to its kind and is not
+/// empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct EventFilter {
+    /// The kinds of events to return.
+    pub kinds: Vec<EventKind>,
+    /// The contracts whose logs to return. No other list applies to them.
+    pub contract: Vec<Address>,
+    /// The things of readings, firings and requests.
+    pub source: Vec<B256>,
+    /// The fleets of those things.
+    pub fleet: Vec<B256>,
+    /// The subjects of readings and firings.
+    pub subject: Vec<B256>,
+    /// The properties of readings.
+    pub property: Vec<B256>,
+    /// The first block, or `None` for the first one that the node retains.
+    pub from_block: Option<U64>,
+    /// The last block, or `None` for the head.
+    pub to_block: Option<U64>,
+    /// The earliest event time of readings, in Unix milliseconds.
+    pub from_time_ms: Option<U64>,
+    /// The event time at which the range of readings ends, in Unix milliseconds. It is not included.
+    pub to_time_ms: Option<U64>,
+    /// The number of events after which the page ends with the current block.
+    pub limit: Option<U64>,
+}
+
+/// The events of a range of blocks.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EventPage {
+    /// The hash of the chain's genesis block.
+    pub genesis_hash: B256,
+    /// The first block of the range.
+    pub from_block: U64,
+    /// The block after the range, at which the next page starts.
+    pub next_block: U64,
+    /// The latest block whose events the node can return.
+    pub head: U64,
+    /// The sources and subjects to which readings refer.
+    pub names: Vec<B256>,
+    /// The fields to which readings refer.
+    pub fields: Vec<ReadingField>,
+    /// The blocks in the range that have events, in ascending order.
+    pub blocks: Vec<BlockEvents>,
+}
+
+/// The events of one block.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BlockEvents {
+    /// The block number.
+    pub number: U64,
+    /// The block's timestamp, in Unix seconds.
+    pub timestamp: U64,
+    /// The readings, in chain order.
+    pub readings: Vec<CompactReading>,
+    /// The other events, in chain order.
+    pub logs: Vec<LoggedEvent>,
+}
+
+/// The type of a reading's value (`ISemantics.ValueKind`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ReadingKind {
+    /// A decimal number.
+    Number,
+    /// A string.
+    Text,
+    /// A boolean.
+    Bool,
+    /// A byte string.
+    Bytes,
+    /// A latitude and a longitude.
+    Position,
+}
+
+impl ReadingKind {
+    /// Converts the ABI value.
+    pub fn from_abi(value: u8) -> Option<Self> {
+        [Self::Number, Self::Text, Self::Bool, Self::Bytes, Self::Position].get(usize::from(value)).copied()
+    }
+
+    /// Returns the name in JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Number => "number",
+            Self::Text => "text",
+            Self::Bool => "bool",
+            Self::Bytes => "bytes",
+            Self::Position => "position",
+        }
+    }
+
+    /// Formats a value exactly: a decimal number, the string itself, `true` or `false`, `0x` and hex digits, or
+    /// `LATITUDE,LONGITUDE` in degrees.
+    pub fn format(self, number: I256, exponent: i8, data: &[u8]) -> String {
+        match self {
+            Self::Number => format_decimal(number, exponent),
+            Self::Text => String::from_utf8_lossy(data).into_owned(),
+            Self::Bool => (!number.is_zero()).to_string(),
+            Self::Bytes => hex::encode_prefixed(data),
+            Self::Position => {
+                let (latitude, longitude) = (number.asr(128), number.wrapping_shl(128).asr(128));
+                [latitude, longitude].map(|degrees| format_decimal(degrees, DEGREES_EXPONENT)).join(",")
+            }
+        }
+    }
+}
+
+/// Formats `number * 10^exponent` without an exponent, keeping trailing zeros.
+fn format_decimal(number: I256, exponent: i8) -> String {
+    let magnitude = number.unsigned_abs();
+    // Formatting 64 bits is several times faster.
+    let mut text = u64::try_from(magnitude).map_or_else(|_| magnitude.to_string(), |small| small.to_string());
+    let places = usize::from(exponent.unsigned_abs());
+    if exponent < 0 {
+        if text.len() <= places {
+            text = format!("{text:0>width$}", width = places + 1);
+        }
+        text.insert(text.len() - places, '.');
+    } else if !number.is_zero() {
+        text.extend(core::iter::repeat_n('0', places));
+    }
+    if number.is_negative() {
+        text.insert(0, '-');
+    }
+    text
+}
+
+/// The attributes that many readings have in common.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReadingField {
+    /// The mapping that decoded the reading.
+    pub mapping_id: B256,
+    /// The fleet of the source, if it is an instance.
+    pub fleet: Option<B256>,
+    /// The keccak-256 hash of the property's IRI.
+    pub property: B256,
+    /// The property's IRI, or `None` if the mapping's model is not available.
+    pub iri: Option<String>,
+    /// The type of the value.
+    pub kind: ReadingKind,
+    /// The unit, as a UCUM code.
+    pub unit: String,
+    /// The origin of the reading's time.
+    pub time_source: TimeSource,
+    /// The strength of the proof behind the reading.
+    pub trust_level: TrustLevel,
+    /// Whether the gateway could not rule out that the message had already been published.
+    pub possible_duplicate: bool,
+}
+
+/// A reading, which is an array of its members in JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct CompactReading {
+    /// The index of the transaction in the block.
+    pub transaction: u32,
+    /// The index of the log in the block, or `None` if the reading was decoded from calldata.
+    pub log: Option<u32>,
+    /// The position among all values of that log or calldata, starting at 1. It does not depend on the filter.
+    pub index: u32,
+    /// The index of the source in [`EventPage::names`].
+    pub source: usize,
+    /// The index of the subject in [`EventPage::names`].
+    pub subject: usize,
+    /// The index in [`EventPage::fields`].
+    pub field: usize,
+    /// The event time, in Unix milliseconds.
+    pub time_ms: u64,
+    /// The value, as [`ReadingKind::format`] returns it.
+    pub value: String,
+}
+
+impl Serialize for CompactReading {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { transaction, log, index, source, subject, field, time_ms, value } = self;
+        (transaction, log, index, source, subject, field, time_ms, value).serialize(serializer)
+    }
+}
+
+/// An event that corresponds to one log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoggedEvent {
+    /// The index of the transaction in the block.
+    pub transaction: u32,
+    /// The index of the log in the block.
+    pub log: u32,
+    /// The hash of the transaction.
+    pub transaction_hash: B256,
+    /// The thing that the event concerns, if any.
+    pub thing: Option<B256>,
+    /// The contents of the event.
+    pub detail: EventDetail,
+}
+
+/// The contents of a [`LoggedEvent`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum EventDetail {
+    /// A call of a trigger's action, with a firing or a notice.
+    Firing {
+        /// The trigger.
+        trigger_id: U256,
+        /// The `IThings.FiringKind` in lower case, such as `triggered`.
+        kind: String,
+        /// The number of the firing, or zero for a notice.
+        number: U64,
+        /// The number of firings that were dropped since the previous call.
+        dropped: U64,
+        /// The subject, if the firing has one.
+        subject: Option<B256>,
+        /// The value, as a decimal number.
+        value: String,
+        /// The time of the firing, in Unix milliseconds.
+        time_ms: U64,
+        /// Whether the reading was older than one that the trigger had already seen.
+        late: bool,
+        /// Whether the action succeeded.
+        succeeded: bool,
+    },
+    /// A new status of a request that is no longer open.
+    Request {
+        /// The request.
+        request_id: U256,
+        /// The contract that created the request.
+        requester: Address,
+        /// The operation.
+        operation: RequestOperation,
+        /// The name of the affordance.
+        affordance: String,
+        /// The new status.
+        status: RequestStatus,
+        /// The failure code, or zero.
+        code: u16,
+        /// The keccak-256 hash of the result that the callback receives.
+        result_hash: B256,
+        /// The response before any mapping, if the transaction is the `report` call that settled the request.
+        response: Option<Bytes>,
+    },
+    /// A log of a contract.
+    Contract {
+        /// The contract.
+        address: Address,
+        /// The log's topics.
+        topics: Vec<B256>,
+        /// The log's data, or `None` if it is too large.
+        data: Option<Bytes>,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_values_exactly() {
+        let number = |number: i64, exponent| ReadingKind::Number.format(I256::try_from(number).unwrap(), exponent, &[]);
+        let cases =
+            [(2_150, -2, "21.50"), (-5, -3, "-0.005"), (15, -2, "0.15"), (0, -1, "0.0"), (0, 2, "0"), (-7, 2, "-700")];
+        for (mantissa, exponent, text) in cases {
+            assert_eq!(number(mantissa, exponent), text);
+        }
+        assert_eq!(ReadingKind::Number.format(I256::MIN, 0, &[]), I256::MIN.to_string());
+        assert_eq!(number(1, i8::MIN).len(), 130);
+        let packed = B256::from_slice(&[(-339_249_000_i128).to_be_bytes(), (-5_i128).to_be_bytes()].concat());
+        let position = ReadingKind::Position.format(I256::from_be_bytes(packed.0), 0, &[]);
+        assert_eq!(position, "-33.9249000,-0.0000005");
+        assert_eq!(ReadingKind::Bytes.format(I256::ZERO, 0, &[0, 255]), "0x00ff");
+        assert_eq!(ReadingKind::Bool.format(I256::ONE, 0, &[]), "true");
+    }
+
+    #[test]
+    fn reading_matches_golden_json() {
+        let golden = r#"[1,null,2,3,4,5,6,"7.0"]"#;
+        let reading: CompactReading = serde_json::from_str(golden).unwrap();
+        assert_eq!((reading.index, reading.field, reading.time_ms), (2, 5, 6));
+        assert_eq!(serde_json::to_string(&reading).unwrap(), golden);
+    }
+}

@@ -1,0 +1,224 @@
+//! The prices, limits, precompile functions and payload formats of each protocol version.
+//!
+//! Consensus code reads them from the [`Rules`] of the block that it executes, so a later version can change any of
+//! them while the blocks of earlier versions still replay. Code that runs off chain uses [`Rules::LATEST`].
+//!
+//! # Invariants
+//! - The rules of a released version never change. `snapshots/` holds their text, and a test compares it.
+//! - A version is defined as its differences from the previous one.
+//!
+//! The Governance precompile decides which version is active. This crate only holds data.
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+#![no_std]
+#![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::arithmetic_side_effects)]
+
+extern crate alloc;
+
+/// Defines a struct of numeric parameters that can list them, so that a snapshot cannot omit one.
+///
+/// A parameter that a later version introduces is an `Option`, which is `None` in earlier versions and is not listed.
+macro_rules! parameters {
+    ($(#[$meta:meta])* $name:ident { $($(#[doc = $doc:literal])+ $field:ident: $kind:ty,)+ }) => {
+        $(#[$meta])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub struct $name {
+            $($(#[doc = $doc])+ pub $field: $kind,)+
+        }
+
+        impl $name {
+            pub(crate) fn parameters(&self) -> alloc::vec::Vec<crate::Parameter> {
+                [$((stringify!($field), concat!($($doc),+), crate::Value::get(self.$field))),+]
+                    .into_iter()
+                    .filter_map(|(name, text, value)| {
+                        Some(crate::Parameter { name, description: text.trim(), value: value? })
+                    })
+                    .collect()
+            }
+        }
+    };
+}
+
+mod limits;
+mod prices;
+mod test_version;
+mod v1;
+
+pub use limits::{AttestationLimits, Limits, MappingLimits};
+pub use prices::{GasPrices, WorkPrices};
+
+use alloc::{string::ToString, vec::Vec};
+use alloy_primitives::{Address, B256, keccak256};
+use core::fmt;
+
+/// The number of a protocol version. It can also name a version that this build does not know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ProtocolVersion(u16);
+
+impl ProtocolVersion {
+    /// The version with which every chain starts.
+    pub const V1: Self = Self(1);
+    /// The newest released version.
+    pub const LATEST: Self = Rules::LATEST.version;
+    /// The version after the newest released one. It only exists to test upgrades, and changes with each release.
+    pub const TEST: Self = Self::LATEST.next();
+
+    /// Creates a version from its number.
+    pub const fn new(number: u16) -> Self {
+        Self(number)
+    }
+
+    /// Returns the number.
+    pub const fn get(self) -> u16 {
+        self.0
+    }
+
+    /// Returns the following version.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
+
+impl fmt::Display for ProtocolVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Everything that one protocol version fixes and another may change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rules {
+    /// The version that these rules belong to.
+    pub version: ProtocolVersion,
+    /// The changes to the precompiles' functions, oldest first.
+    pub functions: &'static [Functions],
+    /// The payload formats for which a mapping can be defined, by their names in `ISemantics.Format`.
+    pub formats: &'static [&'static str],
+    /// The limits of the precompiles and of block execution.
+    pub limits: Limits,
+    /// The gas prices of the precompiles.
+    pub gas: GasPrices,
+    /// The prices of decoding. They also apply to mappings that earlier versions defined.
+    pub work: WorkPrices,
+    /// The limits of the mappings that this version defines.
+    pub mapping: MappingLimits,
+    /// The limits on attestation tokens, policies and content proofs.
+    pub attestation: AttestationLimits,
+}
+
+/// The functions that a version adds to a precompile and removes from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Functions {
+    /// The address of the precompile.
+    pub precompile: Address,
+    /// The selectors and signatures of the added functions, in ascending order of the selectors.
+    pub added: &'static [(u32, &'static str)],
+    /// The selectors of the removed functions.
+    pub removed: &'static [u32],
+}
+
+/// One price or limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Parameter {
+    /// The name of the field.
+    pub name: &'static str,
+    /// The doc comment of the field.
+    pub description: &'static str,
+    /// The value.
+    pub value: u64,
+}
+
+impl Rules {
+    /// The rules of version 1.
+    pub const V1: &'static Self = &v1::RULES;
+    /// The rules of the newest released version. Consensus code must use the rules of its block instead.
+    pub const LATEST: &'static Self = Self::V1;
+    /// The rules of all released versions, oldest first.
+    pub const RELEASED: &'static [&'static Self] = &[Self::V1];
+    /// The rules of [`ProtocolVersion::TEST`].
+    pub const TEST: &'static Self = &test_version::RULES;
+
+    /// Returns the rules of a version, or `None` if this build does not know it.
+    pub fn for_version(version: ProtocolVersion) -> Option<&'static Self> {
+        Self::RELEASED.iter().copied().chain([Self::TEST]).find(|rules| rules.version == version)
+    }
+
+    /// Returns whether a precompile has the function with this selector.
+    pub fn has_function(&self, precompile: Address, selector: [u8; 4]) -> bool {
+        let selector = u32::from_be_bytes(selector);
+        let mut changes = self.functions.iter().rev().filter(|changes| changes.precompile == precompile);
+        let is_added = |changes: &Functions| changes.added.binary_search_by_key(&selector, |added| added.0).is_ok();
+        changes.find(|changes| is_added(changes) || changes.removed.contains(&selector)).is_some_and(is_added)
+    }
+
+    /// Returns all prices and limits, grouped by the name of the field that holds them.
+    pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 5] {
+        let Self { version: _, functions: _, formats: _, limits, gas, work, mapping, attestation } = self;
+        [
+            ("limits", limits.parameters()),
+            ("gas", gas.parameters()),
+            ("work", work.parameters()),
+            ("mapping", mapping.parameters()),
+            ("attestation", attestation.parameters()),
+        ]
+    }
+
+    /// Returns the Keccak-256 hash of the snapshot text, which is the same in every build that knows the version.
+    pub fn digest(&self) -> B256 {
+        keccak256(self.to_string())
+    }
+}
+
+/// Returns the rules with which every chain starts.
+impl Default for &'static Rules {
+    fn default() -> Self {
+        Rules::V1
+    }
+}
+
+/// Writes the snapshot text, with one line for each price, limit, format and function.
+impl fmt::Display for Rules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "version {}", self.version)?;
+        for (group, mut parameters) in self.parameters() {
+            parameters.sort_unstable_by_key(|parameter| parameter.name);
+            for Parameter { name, value, .. } in parameters {
+                writeln!(f, "{group}.{name} {value}")?;
+            }
+        }
+        for format in self.formats {
+            writeln!(f, "format {format}")?;
+        }
+        for Functions { precompile, added, .. } in self.functions {
+            for (selector, signature) in *added {
+                if self.has_function(*precompile, selector.to_be_bytes()) {
+                    writeln!(f, "function {precompile:#x} {selector:#010x} {signature}")?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The type of a parameter.
+trait Value {
+    /// Returns the value, or `None` if the version does not have the parameter.
+    fn get(self) -> Option<u64>;
+}
+
+macro_rules! integer_values {
+    ($($kind:ty),+) => {
+        $(impl Value for $kind {
+            fn get(self) -> Option<u64> {
+                self.try_into().ok()
+            }
+        })+
+    };
+}
+integer_values!(u8, u32, u64, usize);
+
+impl<T: Value> Value for Option<T> {
+    fn get(self) -> Option<u64> {
+        self?.get()
+    }
+}

@@ -1,0 +1,201 @@
+//! The settings of a sink, which are the flags of `pervade sink run` and the keys of a node's sinks file.
+use crate::{
+    SinkError,
+    feed::{NodeClient, call},
+};
+use alloy_primitives::{Address, B256, keccak256};
+use clap::Args;
+use pervade_contracts::fleet::split_placeholder;
+use pervade_rpc_types::{EventFilter, EventKind};
+use serde::Deserialize;
+use serde_json::json;
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    str::FromStr,
+};
+
+/// The settings of a sink. Its `Debug` output omits the URL, which can contain a password.
+#[derive(Clone, Default, Args, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct SinkConfig {
+    /// Target: postgres://USER@HOST/DATABASE, kafka://HOST:PORT/TOPIC, kafkas:// for TLS, or the URL of a webhook
+    #[arg(value_name = "URL", env = "PERVADE_SINK_URL", hide_env_values = true)]
+    pub url: String,
+    /// Name in the node's status and metrics [default: derived from the target]
+    #[arg(long)]
+    pub name: Option<String>,
+    /// File with the password for PostgreSQL or Kafka, or with a webhook's signing secret, which is created if missing
+    #[arg(long, value_name = "FILE")]
+    pub secret: Option<PathBuf>,
+    /// PEM file with additional certificate authorities for the target
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<PathBuf>,
+    /// PostgreSQL schema for the tables and the cursor [default: pervade]
+    #[arg(long, value_name = "NAME")]
+    pub schema: Option<String>,
+    /// File in which a Kafka or webhook sink keeps its position
+    #[arg(long, value_name = "FILE")]
+    pub cursor: Option<PathBuf>,
+    /// Concurrent requests to a webhook, up to 64. With more than one, only the events of each thing are in order
+    /// [default: 1]
+    #[arg(long, value_name = "N")]
+    pub connections: Option<usize>,
+    /// Where a new sink starts: earliest, latest or a block number. A number also makes an existing sink skip the blocks
+    /// before it [default: earliest]
+    #[arg(long, value_name = "BLOCK")]
+    pub from_block: Option<StartBlock>,
+    /// Kinds of events to deliver: reading, firing and request, or none [default: all three]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', help_heading = "Filter")]
+    pub events: Option<Vec<String>>,
+    /// Also deliver the events of this contract, decoded with an ABI or a compiler artifact; repeat it for several
+    #[arg(long, value_name = "ADDRESS=FILE", help_heading = "Filter")]
+    pub contract: Vec<String>,
+    /// The things, assets and properties.
+    #[command(flatten, next_help_heading = "Filter")]
+    pub filter: ReadingFilter,
+}
+
+impl fmt::Debug for SinkConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SinkConfig").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl SinkConfig {
+    /// Returns the kinds of events to deliver.
+    pub(crate) fn kinds(&self) -> Result<Vec<EventKind>, SinkError> {
+        let Some(names) = &self.events else {
+            return Ok(vec![EventKind::Reading, EventKind::Firing, EventKind::Request]);
+        };
+        let invalid = |name| SinkError::config(format!("--events: {name} is not reading, firing, request or none"));
+        let names = names.iter().filter(|name| *name != "none");
+        names.map(|name| serde_json::from_value(json!(name)).map_err(|_| invalid(name))).collect()
+    }
+}
+
+/// The block at which a sink starts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase", expecting = "\"earliest\", \"latest\" or a block number")]
+pub enum StartBlock {
+    /// The first block that the node retains, if the sink has no cursor yet.
+    #[default]
+    Earliest,
+    /// The next block, if the sink has no cursor yet.
+    Latest,
+    /// This block, unless the cursor is past it.
+    #[serde(untagged)]
+    Number(u64),
+}
+
+impl FromStr for StartBlock {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "earliest" => Ok(Self::Earliest),
+            "latest" => Ok(Self::Latest),
+            number => number.parse().map(Self::Number).map_err(|_| "use earliest, latest or a block number"),
+        }
+    }
+}
+
+/// A selection of things, assets and properties, by the names that people use.
+#[derive(Debug, Clone, Default, Args, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReadingFilter {
+    /// ID or on-chain identifier of a thing or a fleet; repeat it for several [default: all]
+    #[arg(long, value_name = "ID")]
+    pub thing: Vec<String>,
+    /// Owner of those things, in case other accounts use the same IDs
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
+    /// ID or 32-byte subject of an asset; repeat it for several [default: all]
+    #[arg(long, value_name = "ASSET")]
+    pub subject: Vec<String>,
+    /// IRI of a property; repeat it for several [default: all]
+    #[arg(long, value_name = "IRI")]
+    pub property: Vec<String>,
+}
+
+impl ReadingFilter {
+    /// Resolves the names to a filter for readings.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not know a thing, or if there are both things and fleets.
+    pub async fn resolve(&self, node: &dyn NodeClient) -> Result<EventFilter, SinkError> {
+        let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));
+        let property = |iri: &String| parse_hash(iri).unwrap_or_else(|| keccak256(iri));
+        let mut filter = EventFilter {
+            kinds: vec![EventKind::Reading],
+            subject: self.subject.iter().map(subject).collect(),
+            property: self.property.iter().map(property).collect(),
+            ..EventFilter::default()
+        };
+        for name in &self.thing {
+            let thing = match parse_hash(name) {
+                Some(thing) => thing,
+                None => call(node, "pervade_resolveThing", json!([name, self.owner])).await?,
+            };
+            // This method also knows retired fleets, whose backlog the sink may not have delivered yet.
+            let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[thing]])).await?;
+            let is_fleet = ids.iter().flatten().any(|id| split_placeholder(id).is_some());
+            if is_fleet { &mut filter.fleet } else { &mut filter.source }.push(thing);
+        }
+        if !filter.fleet.is_empty() && !filter.source.is_empty() {
+            return Err(SinkError::config("--thing: name either fleets or single things, but not both"));
+        }
+        Ok(filter)
+    }
+}
+
+fn parse_hash(name: &str) -> Option<B256> {
+    name.starts_with("0x").then(|| name.parse().ok()).flatten()
+}
+
+/// Reads a TOML file with a `[[sink]]` table for each sink.
+///
+/// # Errors
+/// Returns an error if the file cannot be read or has an unknown key.
+pub fn read_sinks_file(path: &Path) -> Result<Vec<SinkConfig>, SinkError> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct SinksFile {
+        #[serde(default)]
+        sink: Vec<SinkConfig>,
+    }
+    let text = std::fs::read_to_string(path).map_err(SinkError::file(path))?;
+    // The default message quotes the line, which can contain a password.
+    let invalid = |error: toml::de::Error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        SinkError::config(format!("{}, line {}: {}", path.display(), before.split('\n').count(), error.message()))
+    };
+    Ok(toml::from_str::<SinksFile>(&text).map_err(invalid)?.sink)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<Vec<SinkConfig>, SinkError> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        read_sinks_file(file.path())
+    }
+
+    #[test]
+    fn file_has_the_same_settings_as_the_flags() {
+        let text = "[[sink]]\nurl = 'a'\nfrom-block = 7\nevents = ['none']\nfilter.thing = ['urn:x']\n\
+                    [[sink]]\nurl = 'b'\nfrom-block = 'latest'\nevents = ['reading', 'erasure']";
+        let sinks = read(text).unwrap();
+        assert_eq!([sinks[0].from_block, sinks[1].from_block], [Some(StartBlock::Number(7)), Some(StartBlock::Latest)]);
+        assert_eq!((sinks[0].kinds(), &sinks[0].filter.thing[..]), (Ok(Vec::new()), &["urn:x".to_owned()][..]));
+        assert!(sinks[1].kinds().unwrap_err().detail.contains("erasure"));
+    }
+
+    #[test]
+    fn error_names_the_line_without_quoting_it() {
+        let error = read("[[sink]]\nuri = 'postgres://erp:hunter2@db/erp'").unwrap_err().detail;
+        assert!(error.contains("line 2: unknown field `uri`") && !error.contains("hunter2"), "{error}");
+    }
+}

@@ -1,0 +1,113 @@
+//! Writes readings as CSV or JSON Lines.
+use crate::{Event, event::Body, format_time};
+use pervade_rpc_types::ReadingKind;
+use std::io::{self, BufWriter, Write};
+
+const COLUMNS: [&str; 11] = [
+    "time",
+    "thing_id",
+    "property",
+    "value",
+    "unit",
+    "trust_level",
+    "possible_duplicate",
+    "thing",
+    "subject",
+    "block_number",
+    "id",
+];
+
+/// The format of an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum ExportFormat {
+    /// Comma-separated values with a header row
+    Csv,
+    /// One JSON object per line
+    Jsonl,
+}
+
+/// A buffered writer of readings.
+pub struct ReadingWriter<W: Write>(Output<W>);
+
+enum Output<W: Write> {
+    Csv(csv::Writer<W>),
+    Jsonl(BufWriter<W>),
+}
+
+impl<W: Write> ReadingWriter<W> {
+    /// Starts a file.
+    ///
+    /// # Errors
+    /// Returns an error if the header cannot be written.
+    pub fn new(output: W, format: ExportFormat) -> io::Result<Self> {
+        if format == ExportFormat::Jsonl {
+            return Ok(Self(Output::Jsonl(BufWriter::new(output))));
+        }
+        let mut writer = csv::Writer::from_writer(output);
+        writer.write_record(COLUMNS)?;
+        Ok(Self(Output::Csv(writer)))
+    }
+
+    /// Writes the readings among `events`, and flushes the output.
+    ///
+    /// # Errors
+    /// Returns an error if the output cannot be written.
+    pub fn write(&mut self, events: &[Event]) -> io::Result<()> {
+        for event in events {
+            let (Body::Reading(reading), Some(source)) = (&event.body, &event.source) else { continue };
+            let field = &reading.field;
+            match &mut self.0 {
+                Output::Jsonl(output) => writeln!(output, "{}", event.data())?,
+                Output::Csv(output) => {
+                    let row = [
+                        format_time(event.time_ms),
+                        inert(source.id.as_deref().unwrap_or_default()),
+                        field.iri.as_deref().map_or_else(|| field.property.to_string(), inert),
+                        if field.kind == ReadingKind::Text { inert(&reading.text) } else { reading.text.clone() },
+                        inert(&field.unit),
+                        field.trust_level.to_string(),
+                        field.possible_duplicate.to_string(),
+                        source.thing.to_string(),
+                        reading.subject.to_string(),
+                        event.id.block.to_string(),
+                        event.id.to_string(),
+                    ];
+                    output.write_record(row).map_err(|error| match error.into_kind() {
+                        csv::ErrorKind::Io(error) => error,
+                        other => io::Error::other(format!("{other:?}")),
+                    })?;
+                }
+            }
+        }
+        match &mut self.0 {
+            Output::Csv(output) => output.flush(),
+            Output::Jsonl(output) => output.flush(),
+        }
+    }
+}
+
+/// Prefixes a string with an apostrophe if a spreadsheet would run it as a formula. Other members choose these strings.
+fn inert(text: &str) -> String {
+    if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { format!("'{text}") } else { text.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::tests::reading;
+
+    #[test]
+    fn csv_quotes_text_and_defuses_formulas_but_not_negative_numbers() {
+        let events = [reading(ReadingKind::Number, "-18.50"), reading(ReadingKind::Text, "=1+\"a\",b")];
+        let mut file = Vec::new();
+        ReadingWriter::new(&mut file, ExportFormat::Csv).unwrap().write(&events).unwrap();
+        let file = String::from_utf8(file).unwrap();
+        let lines: Vec<_> = file.lines().collect();
+        assert!(
+            lines[1].starts_with("2023-11-14T22:13:20.001Z,urn:example:cellar,urn:t,-18.50,Cel,none,false,0x01"),
+            "{file}"
+        );
+        assert!(lines[1].ends_with("02,12,000000000012-000001-0000001-00002"), "{file}");
+        assert!(lines[2].contains(r#",urn:t,"'=1+""a"",b",Cel,"#), "{file}");
+    }
+}

@@ -1,0 +1,192 @@
+//! Reads pages of events from a node and expands them into [`Event`]s.
+use crate::{
+    Event, EventId, SinkError,
+    contract::ContractAbis,
+    event::{Body, Reading, RecordKind, Source},
+};
+use alloy_primitives::{B256, U64, map::B256Map};
+use async_trait::async_trait;
+use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
+use pervade_rpc_types::{EventDetail, EventFilter, EventPage, LoggedEvent, SinkProblem};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json, value::RawValue};
+use std::sync::Arc;
+
+/// The maximum number of things in one `pervade_getThingIds` call.
+const THING_IDS_MAX: usize = 1_024;
+/// The number of things whose IDs are cached, at about 200 bytes each. A full cache is cleared.
+const SOURCES_CACHED_MAX: usize = 1 << 18;
+
+/// A connection to a node's JSON-RPC API, over a socket or within the process.
+#[async_trait]
+pub trait NodeClient: Send + Sync {
+    /// Calls a method with a JSON array of parameters, and returns the result without parsing it.
+    ///
+    /// # Errors
+    /// Returns an error if there is no response, or if the response is an error.
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError>;
+}
+
+#[async_trait]
+impl NodeClient for HttpRpcClient {
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        self.call_raw(method, params).await
+    }
+}
+
+/// Calls a method and deserializes its result.
+pub(crate) async fn call<T: DeserializeOwned>(
+    node: &dyn NodeClient,
+    method: &'static str,
+    params: Value,
+) -> Result<T, ClientError> {
+    decode_result(method, &node.request(method, &params).await?)
+}
+
+/// All matching events between two positions.
+#[derive(Debug, Clone)]
+pub struct Batch {
+    /// The hash of the chain's genesis block.
+    pub genesis_hash: B256,
+    /// The events, in chain order.
+    pub events: Vec<Event>,
+    /// The position at which the next batch starts.
+    pub next: EventId,
+    /// The latest block whose events the node had.
+    pub head: u64,
+}
+
+/// A reader of the events that match a filter.
+pub struct Feed {
+    node: Arc<dyn NodeClient>,
+    filter: EventFilter,
+    contracts: Arc<ContractAbis>,
+    sources: B256Map<Arc<Source>>,
+}
+
+impl Feed {
+    /// Creates a reader. The filter's first block is ignored.
+    pub fn new(node: Arc<dyn NodeClient>, filter: EventFilter) -> Self {
+        Self { node, filter, contracts: Arc::default(), sources: B256Map::default() }
+    }
+
+    /// Adds the decoded logs of these contracts to the feed.
+    pub(crate) fn with_contracts(mut self, contracts: Arc<ContractAbis>) -> Self {
+        self.filter.contract = contracts.addresses();
+        Self { contracts, ..self }
+    }
+
+    /// Returns a page without events, which spans all blocks that the node can serve.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not respond or has no observation index.
+    pub async fn extent(node: &dyn NodeClient) -> Result<EventPage, SinkError> {
+        Ok(call(node, "pervade_getEvents", json!([{}])).await?)
+    }
+
+    /// Returns the next events from `from` on. The batch is empty if there are none yet.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not respond or has pruned the block.
+    pub async fn read(&mut self, from: EventId) -> Result<Batch, SinkError> {
+        self.filter.from_block = Some(U64::from(from.block));
+        let page: EventPage = call(&*self.node, "pervade_getEvents", json!([self.filter])).await?;
+        self.load_sources(&page).await?;
+        let invalid = || SinkError::new(SinkProblem::Node, "pervade_getEvents: a reading refers to a missing entry");
+        let sources: Vec<_> = page.names.iter().map(|name| self.sources.get(name).cloned()).collect();
+        let fields: Vec<_> = page.fields.into_iter().map(Arc::new).collect();
+        let mut events = Vec::with_capacity(page.blocks.iter().map(|block| block.readings.len()).sum());
+        for block in page.blocks {
+            let (number, block_time_ms) = (block.number.to(), block.timestamp.to::<u64>().saturating_mul(1_000));
+            for reading in block.readings {
+                let subject = *page.names.get(reading.subject).ok_or_else(invalid)?;
+                let field = fields.get(reading.field).ok_or_else(invalid)?.clone();
+                events.push(Event {
+                    id: EventId {
+                        block: number,
+                        transaction: reading.transaction,
+                        log: reading.log,
+                        index: reading.index,
+                    },
+                    time_ms: reading.time_ms,
+                    source: sources.get(reading.source).ok_or_else(invalid)?.clone(),
+                    body: Body::Reading(Reading { subject, field, text: reading.value }),
+                });
+            }
+            events.extend(block.logs.into_iter().map(|log| self.expand(number, block_time_ms, log)));
+        }
+        events.retain(|event| event.id >= from);
+        events.sort_by_key(|event| event.id);
+        let next = EventId::start_of(page.next_block.to()).max(from);
+        Ok(Batch { genesis_hash: page.genesis_hash, events, next, head: page.head.to() })
+    }
+
+    /// Caches the IDs of the things on a page.
+    async fn load_sources(&mut self, page: &EventPage) -> Result<(), SinkError> {
+        if self.sources.len() > SOURCES_CACHED_MAX {
+            self.sources.clear();
+        }
+        let mut is_source = vec![false; page.names.len()];
+        for reading in page.blocks.iter().flat_map(|block| &block.readings) {
+            if let Some(is_source) = is_source.get_mut(reading.source) {
+                *is_source = true;
+            }
+        }
+        let mut missing: Vec<B256> =
+            page.blocks.iter().flat_map(|block| &block.logs).filter_map(|log| log.thing).collect();
+        missing.extend(page.names.iter().zip(is_source).filter_map(|(name, is_source)| is_source.then_some(name)));
+        missing.retain(|thing| !self.sources.contains_key(thing));
+        missing.sort_unstable();
+        missing.dedup();
+        for things in missing.chunks(THING_IDS_MAX) {
+            let ids: Vec<Option<String>> = call(&*self.node, "pervade_getThingIds", json!([things])).await?;
+            self.sources.extend(things.iter().zip(ids).map(|(&thing, id)| (thing, Arc::new(Source { thing, id }))));
+        }
+        Ok(())
+    }
+
+    fn expand(&self, block: u64, mut time_ms: u64, log: LoggedEvent) -> Event {
+        let (kind, mut members) = match log.detail {
+            EventDetail::Firing { trigger_id, kind, number, dropped, subject, value, time_ms: at, late, succeeded } => {
+                time_ms = at.to();
+                let members = json!({
+                    "triggerId": trigger_id.to_string(), "kind": kind, "number": number.to::<u64>(),
+                    "dropped": dropped.to::<u64>(), "subject": subject, "value": value, "late": late, "succeeded": succeeded,
+                });
+                (RecordKind::Firing, members)
+            }
+            EventDetail::Request {
+                request_id,
+                requester,
+                operation,
+                affordance,
+                status,
+                code,
+                result_hash,
+                response,
+            } => {
+                let text = response.as_ref().and_then(|response| std::str::from_utf8(response).ok());
+                let members = json!({
+                    "requestId": request_id.to_string(), "requester": requester, "operation": operation,
+                    "affordance": affordance, "status": status, "code": code, "resultHash": result_hash,
+                    "response": response, "responseText": text,
+                });
+                (RecordKind::Request, members)
+            }
+            EventDetail::Contract { address, topics, data } => {
+                let decoded = data.as_ref().and_then(|data| self.contracts.decode(address, &topics, data));
+                let (event, args) = decoded.map(|log| (log.name, log.arguments)).unzip();
+                let members =
+                    json!({ "address": address, "event": event, "args": args, "topics": topics, "data": data });
+                (RecordKind::Contract, members)
+            }
+        };
+        members["transactionHash"] = json!(log.transaction_hash);
+        Event {
+            id: EventId { block, transaction: log.transaction, log: Some(log.log), index: 0 },
+            time_ms,
+            source: log.thing.and_then(|thing| self.sources.get(&thing).cloned()),
+            body: Body::Record(kind, members.as_object_mut().map(std::mem::take).unwrap_or_default()),
+        }
+    }
+}

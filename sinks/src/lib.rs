@@ -1,0 +1,38 @@
+//! Delivers a chain's events to other systems, exports readings to files, and verifies proof bundles.
+//!
+//! ```text
+//!  node ── pervade_getEvents ──► Feed ── batches ──► Sink ──► PostgreSQL, Kafka or a webhook
+//!   ▲                              └──► ReadingWriter ──► CSV or JSON Lines
+//!   └──────── position, problem ──────────────────────┘
+//!
+//!  proof bundle, genesis or checkpoint ──► BundleVerifier ──► proved readings
+//! ```
+//!
+//! # Invariants
+//!
+//! - An [`EventId`] is a position in the chain. It does not depend on the node or on the filter.
+//! - A target moves its cursor only after the events before it are stored, so a failure can repeat events but cannot lose
+//!   any. PostgreSQL stores both in one transaction, and so repeats none.
+//! - No data on the chain can block a sink. Values that a target cannot store are made to fit.
+//!
+//! # Non-goals
+//!
+//! A sink trusts its node and verifies nothing. It does not transform events.
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+mod bundle;
+mod config;
+mod contract;
+mod error;
+mod event;
+mod export;
+mod feed;
+mod sink;
+mod target;
+
+pub use bundle::{BundleError, BundleVerifier, GenesisAnchor, ProvedReading};
+pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
+pub use error::SinkError;
+pub use event::{Event, EventId, format_time};
+pub use export::{ExportFormat, ReadingWriter};
+pub use feed::{Batch, Feed, NodeClient};
+pub use sink::Sink;

@@ -1,0 +1,274 @@
+//! The loop that moves events from a feed to a target.
+//!
+//! A session connects to the target, reads its cursor, and delivers from there on. Any error ends the session, and the
+//! next one starts from the target's cursor again. Recovery from an error is therefore the same as a restart.
+use crate::{
+    Batch, EventId, Feed, NodeClient, SinkConfig, SinkError, StartBlock,
+    contract::ContractAbis,
+    feed::call,
+    target::{Destination, Target, other_chain},
+};
+use alloy_primitives::{B256, U64};
+use pervade_client::ClientError;
+use pervade_rpc_types::{EventFilter, EventKind, SinkProblem, SinkReport, check_sink_name};
+use serde_json::json;
+use std::{
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
+
+/// The time between two reads of a sink that has caught up.
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+/// The minimum time between two moves of the cursor over blocks without events, which spares the target's disk.
+const EMPTY_SAVE_PERIOD: Duration = Duration::from_secs(2);
+/// The minimum time between two reports to the node while nothing fails.
+const REPORT_PERIOD: Duration = Duration::from_secs(1);
+/// The delay before the first retry. It doubles with each failure.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
+/// The maximum delay between two retries.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The time after which an unchanged error is logged again.
+const LOG_PERIOD: Duration = Duration::from_secs(300);
+/// The maximum number of attempts to hold the earliest block of a node that is pruning.
+const HOLD_ATTEMPTS_MAX: usize = 8;
+/// The JSON-RPC error code of a method that the API key does not allow.
+const UNAUTHORIZED: i32 = 4_100;
+
+/// A filter and a target.
+pub struct Sink {
+    config: SinkConfig,
+    name: String,
+    destination: Destination,
+    kinds: Vec<EventKind>,
+    contracts: Arc<ContractAbis>,
+    /// The filter, once the node has resolved its names. Later registrations do not change it.
+    filter: Option<EventFilter>,
+    /// Whether the node should know about this sink.
+    is_registered: bool,
+    last_report: Option<Instant>,
+    /// The last known position. Every report repeats it, in case the node has lost it or a client has replaced it.
+    next_block: Option<u64>,
+    /// The error since which nothing has been delivered, and the time at which it was last logged.
+    failure: Option<(SinkError, Instant)>,
+    retry_delay: Duration,
+}
+
+impl Sink {
+    /// Checks the settings. If they name no cursor file and the target needs one, it is kept in `directory`.
+    ///
+    /// # Errors
+    /// Returns an error if a setting or an ABI is invalid.
+    pub fn new(mut config: SinkConfig, directory: Option<&Path>) -> Result<Self, SinkError> {
+        let destination = Destination::parse(&config)?;
+        let name = config.name.clone().unwrap_or_else(|| destination.default_name());
+        check_sink_name(&name).map_err(|rule| SinkError::config(format!("--name: {rule}")))?;
+        if destination.needs_cursor_file() && config.cursor.is_none() {
+            let missing = || SinkError::config("--cursor: name a file in which the sink can keep its position");
+            config.cursor = Some(directory.ok_or_else(missing)?.join(format!("{name}.cursor")));
+        }
+        Ok(Self {
+            name,
+            destination,
+            kinds: config.kinds()?,
+            contracts: Arc::new(ContractAbis::read(&config.contract)?),
+            config,
+            filter: None,
+            is_registered: true,
+            last_report: None,
+            next_block: None,
+            failure: None,
+            retry_delay: RETRY_DELAY_MIN,
+        })
+    }
+
+    /// Returns the name under which the node shows the sink.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Delivers events forever, and retries after every error. The future can be dropped at any time.
+    pub async fn run(mut self, node: Arc<dyn NodeClient>) {
+        tracing::info!(sink = self.name, target = self.destination.describe(), "sink started");
+        loop {
+            let Err(error) = self.session(&node, None).await else { continue };
+            let is_logged = |(known, logged): &(SinkError, Instant)| *known == error && logged.elapsed() < LOG_PERIOD;
+            if !self.failure.as_ref().is_some_and(is_logged) {
+                tracing::error!(sink = self.name, %error, "sink cannot deliver; retrying");
+                self.failure = Some((error, Instant::now()));
+            }
+            self.report(&*node, None).await;
+            sleep(self.retry_delay).await;
+            self.retry_delay = (self.retry_delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+
+    /// Delivers the events up to the node's current head. The node holds blocks for later runs only if the sink has an
+    /// explicit name.
+    ///
+    /// # Errors
+    /// Returns the first error. The next run continues where this one ended.
+    pub async fn catch_up(mut self, node: Arc<dyn NodeClient>) -> Result<(), SinkError> {
+        self.is_registered = self.config.name.is_some();
+        let head = Feed::extent(&*node).await?.head.to();
+        self.session(&node, Some(head)).await
+    }
+
+    /// Connects and delivers until an error occurs or block `last` has been delivered.
+    async fn session(&mut self, node: &Arc<dyn NodeClient>, last: Option<u64>) -> Result<(), SinkError> {
+        let genesis_hash = Feed::extent(&**node).await?.genesis_hash;
+        let filter = match self.filter.clone() {
+            Some(filter) => filter,
+            None => self.filter.insert(self.config.filter.resolve(&**node).await?).clone(),
+        };
+        let mut target = self.destination.connect(&self.config, genesis_hash).await?;
+        let limit = target.batch_events_max().map(U64::from);
+        let filter = EventFilter { kinds: self.kinds.clone(), to_block: last.map(U64::from), limit, ..filter };
+        loop {
+            let from = self.start(&**node, &mut *target, genesis_hash).await?;
+            self.report(&**node, Some(from.block)).await;
+            if last.is_some_and(|last| from.block > last) {
+                return Ok(());
+            }
+            let feed = Feed::new(node.clone(), filter.clone()).with_contracts(self.contracts.clone());
+            // The next batch is read while the previous one is delivered. Dropping the set stops the reader.
+            let (mut reader, (sender, mut batches)) = (JoinSet::new(), mpsc::channel(1));
+            reader.spawn(read_ahead(feed, from, sender));
+            let mut saved = Instant::now();
+            while let Some(batch) = batches.recv().await {
+                let batch = batch.map_err(explain_pruned)?;
+                if batch.genesis_hash != genesis_hash {
+                    return Err(other_chain(&genesis_hash.to_string(), batch.genesis_hash));
+                }
+                let is_last = last.is_some_and(|last| batch.next.block > last);
+                // After a failure, only a successful write shows that the target has recovered.
+                let is_due = is_last || self.failure.is_some() || saved.elapsed() >= EMPTY_SAVE_PERIOD;
+                if !batch.events.is_empty() || (is_due && target.cursor() < Some(batch.next)) {
+                    target.deliver(&batch).await?;
+                    saved = Instant::now();
+                    // Another instance has overtaken this one, or the target was restored from a backup.
+                    if is_last || target.cursor() != Some(batch.next) {
+                        break;
+                    }
+                }
+                self.note_progress(&**node, target.cursor()).await;
+            }
+        }
+    }
+
+    /// Returns the position from which to deliver, and moves the target's cursor there if necessary.
+    async fn start(
+        &mut self,
+        node: &dyn NodeClient,
+        target: &mut dyn Target,
+        genesis_hash: B256,
+    ) -> Result<EventId, SinkError> {
+        let block = match (self.config.from_block.unwrap_or_default(), target.cursor()) {
+            (StartBlock::Number(block), cursor) if cursor < Some(EventId::start_of(block)) => block,
+            (_, Some(cursor)) => return Ok(cursor),
+            (StartBlock::Latest, None) => Feed::extent(node).await?.next_block.to(),
+            (_, None) => self.hold_earliest(node).await?,
+        };
+        tracing::info!(sink = self.name, block, "sink starts at block");
+        let next = EventId::start_of(block);
+        target.deliver(&Batch { genesis_hash, events: Vec::new(), next, head: block }).await?;
+        Ok(target.cursor().unwrap_or(next))
+    }
+
+    /// Returns the node's earliest block, once the node has stopped pruning there.
+    async fn hold_earliest(&mut self, node: &dyn NodeClient) -> Result<u64, SinkError> {
+        let mut held = None;
+        for _ in 0..HOLD_ATTEMPTS_MAX {
+            let earliest = Feed::extent(node).await?.from_block.to();
+            if held.replace(earliest) == Some(earliest) {
+                break;
+            }
+            self.report(node, held).await;
+        }
+        Ok(held.unwrap_or_default())
+    }
+
+    async fn note_progress(&mut self, node: &dyn NodeClient, cursor: Option<EventId>) {
+        self.retry_delay = RETRY_DELAY_MIN;
+        if self.failure.take().is_some() {
+            tracing::info!(sink = self.name, "sink has recovered");
+            self.last_report = None;
+        }
+        if self.last_report.is_none_or(|last| last.elapsed() >= REPORT_PERIOD) {
+            self.report(node, cursor.map(|cursor| cursor.block)).await;
+        }
+    }
+
+    /// Sends the position and the current problem to the node. Delivery does not depend on it.
+    async fn report(&mut self, node: &dyn NodeClient, next_block: Option<u64>) {
+        if !self.is_registered {
+            return;
+        }
+        let problem = self.failure.as_ref().map(|(error, _)| error.problem);
+        self.next_block = next_block.or(self.next_block);
+        let report =
+            SinkReport { name: self.name.clone(), next_block: self.next_block.map(U64::from), problem, forget: false };
+        self.last_report = Some(Instant::now());
+        match call::<bool>(node, "pervade_submitSinkStatus", json!([report])).await {
+            // Reading from the node fails too, and logs the error.
+            Ok(_) | Err(ClientError::Transport { .. }) => {}
+            Err(error) => {
+                tracing::warn!(sink = self.name, %error, "the node neither shows this sink nor holds blocks for it");
+                self.is_registered = !matches!(error, ClientError::Rpc { code: UNAUTHORIZED, .. });
+                self.last_report = Instant::now().checked_add(LOG_PERIOD);
+            }
+        }
+    }
+}
+
+/// Sends consecutive batches until an error occurs or the receiver is dropped.
+async fn read_ahead(mut feed: Feed, mut from: EventId, batches: mpsc::Sender<Result<Batch, SinkError>>) {
+    loop {
+        let batch = feed.read(from).await;
+        let progress =
+            batch.as_ref().ok().map(|batch| (batch.next, batch.next == from || batch.next.block > batch.head));
+        let (Ok(()), Some((next, is_at_end))) = (batches.send(batch).await, progress) else { return };
+        from = next;
+        if is_at_end {
+            sleep(POLL_PERIOD).await;
+        }
+    }
+}
+
+fn explain_pruned(error: SinkError) -> SinkError {
+    let fix = "run the sink against a node that has these blocks, or skip them with --from-block";
+    match error.problem {
+        SinkProblem::Pruned => SinkError::new(error.problem, format!("{}; {fix}", error.detail)),
+        _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, value::RawValue};
+
+    /// A node that forwards the parameters of each call.
+    struct MockNode(mpsc::Sender<Value>);
+
+    #[async_trait::async_trait]
+    impl NodeClient for MockNode {
+        async fn request(&self, _method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+            self.0.try_send(params.clone()).unwrap();
+            Ok(RawValue::from_string("true".into()).unwrap())
+        }
+    }
+
+    #[tokio::test]
+    async fn failing_sink_repeats_its_last_position() {
+        let config = SinkConfig { url: "postgres://db/erp".into(), ..SinkConfig::default() };
+        let mut sink = Sink::new(config, None).unwrap();
+        let (sender, mut calls) = mpsc::channel(1);
+        let node = MockNode(sender);
+        for next_block in [Some(7), None] {
+            sink.report(&node, next_block).await;
+            assert_eq!(calls.try_recv().unwrap()[0]["nextBlock"], "0x7");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The file in which a sink keeps its position if the target cannot.
+//!
+//! ```text
+//! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000"}
+//! ```
+use super::other_chain;
+use crate::{EventId, SinkError};
+use alloy_primitives::B256;
+use serde::{Deserialize, Serialize};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
+
+const VERSION: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Contents {
+    version: u32,
+    genesis_hash: B256,
+    next: String,
+}
+
+/// An open cursor file, which no other sink can use meanwhile.
+#[derive(Debug)]
+pub(super) struct CursorFile {
+    path: PathBuf,
+    genesis_hash: B256,
+    next: Option<EventId>,
+    _lock: File,
+}
+
+impl CursorFile {
+    pub(super) fn open(path: &Path, genesis_hash: B256) -> Result<Self, SinkError> {
+        let lock_path = path.with_added_extension("lock");
+        let lock = File::create(&lock_path).map_err(SinkError::file(&lock_path))?;
+        lock.try_lock().map_err(|_| SinkError::file(path)("another sink is using this cursor"))?;
+        let next = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            bytes => {
+                let bytes = bytes.map_err(SinkError::file(path))?;
+                let contents: Contents = serde_json::from_slice(&bytes).map_err(SinkError::file(path))?;
+                if contents.version != VERSION {
+                    return Err(SinkError::file(path)(format!("version {} needs a newer release", contents.version)));
+                }
+                if contents.genesis_hash != genesis_hash {
+                    return Err(other_chain(&contents.genesis_hash.to_string(), genesis_hash));
+                }
+                Some(contents.next.parse::<EventId>().map_err(SinkError::file(path))?)
+            }
+        };
+        Ok(Self { path: path.to_owned(), genesis_hash, next, _lock: lock })
+    }
+
+    pub(super) const fn next(&self) -> Option<EventId> {
+        self.next
+    }
+
+    /// Replaces the position durably and atomically.
+    pub(super) async fn save(&mut self, next: EventId) -> Result<(), SinkError> {
+        let contents = Contents { version: VERSION, genesis_hash: self.genesis_hash, next: next.to_string() };
+        let path = self.path.clone();
+        let written = tokio::task::spawn_blocking(move || write(&path, &contents)).await;
+        written.unwrap_or_else(|error| Err(error.into())).map_err(SinkError::file(&self.path))?;
+        self.next = Some(next);
+        Ok(())
+    }
+}
+
+fn write(path: &Path, contents: &Contents) -> io::Result<()> {
+    let unfinished = path.with_added_extension("part");
+    let mut file = File::create(&unfinished)?;
+    file.write_all(&serde_json::to_vec(contents)?)?;
+    file.sync_all()?;
+    fs::rename(&unfinished, path)?;
+    File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn keeps_the_position_for_one_sink_and_one_chain() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("erp.cursor");
+        let mut file = CursorFile::open(&path, B256::ZERO).unwrap();
+        assert_eq!(file.next(), None);
+        file.save(EventId::start_of(12)).await.unwrap();
+        let golden =
+            format!(r#"{{"version":1,"genesisHash":"{}","next":"000000000012-000000-0000000-00000"}}"#, B256::ZERO);
+        assert_eq!(fs::read_to_string(&path).unwrap(), golden);
+        let error = |chain| CursorFile::open(&path, chain).unwrap_err().detail;
+        assert!(error(B256::ZERO).contains("another sink"));
+        drop(file);
+        assert_eq!(CursorFile::open(&path, B256::ZERO).unwrap().next(), Some(EventId::start_of(12)));
+        assert!(error(B256::repeat_byte(1)).contains("belongs to the chain"));
+        fs::write(&path, "").unwrap();
+        assert!(error(B256::ZERO).contains("erp.cursor"), "a damaged file must not restart the sink");
+    }
+}

@@ -1,0 +1,222 @@
+//! The tables of a PostgreSQL sink, which `docs/reference/sinks.md` documents.
+use super::explain;
+use crate::{SinkError, event::RecordKind};
+use pervade_rpc_types::SinkProblem;
+use std::collections::BTreeMap;
+use tokio_postgres::Transaction;
+
+/// The version of the schema, which the table `sink` records.
+pub(super) const VERSION: i32 = 1;
+const TIME: &str = "timestamp with time zone";
+
+/// A column, with its type as `format_type` prints it.
+struct Column {
+    name: &'static str,
+    kind: &'static str,
+    constraint: &'static str,
+}
+
+const fn required(name: &'static str, kind: &'static str) -> Column {
+    Column { name, kind, constraint: "NOT NULL" }
+}
+
+const fn optional(name: &'static str, kind: &'static str) -> Column {
+    Column { name, kind, constraint: "" }
+}
+
+/// A table. Its columns are listed in groups, so that tables can have some in common.
+pub(super) struct Table {
+    name: &'static str,
+    columns: &'static [&'static [Column]],
+}
+
+const SINK: Table = Table {
+    name: "sink",
+    columns: &[&[
+        required("version", "integer"),
+        required("genesis_hash", "text"),
+        optional("next_event", "text"),
+        required("updated_at", TIME),
+    ]],
+};
+const SERIES: Table = Table {
+    name: "series",
+    columns: &[&[
+        Column { name: "id", kind: "bigint", constraint: "GENERATED ALWAYS AS IDENTITY PRIMARY KEY" },
+        required("thing", "text"),
+        optional("thing_id", "text"),
+        optional("fleet", "text"),
+        required("subject", "text"),
+        required("mapping_id", "text"),
+        required("property_id", "text"),
+        optional("property", "text"),
+        required("kind", "text"),
+        required("unit", "text"),
+    ]],
+};
+/// The order of these columns is that of `copy::push_row`.
+pub(super) const READING_VALUES: Table = Table {
+    name: "reading_values",
+    columns: &[&[
+        required("time", TIME),
+        required("series_id", "bigint"),
+        required("block_number", "bigint"),
+        required("transaction_index", "integer"),
+        required("log_index", "integer"),
+        required("value_index", "integer"),
+        required("trust_level", "smallint"),
+        required("time_source", "smallint"),
+        required("possible_duplicate", "boolean"),
+        optional("value", "numeric"),
+        optional("text_value", "text"),
+    ]],
+};
+const RECORD: &[Column] = &[
+    Column { name: "id", kind: "text", constraint: "COLLATE \"C\" PRIMARY KEY" },
+    required("time", TIME),
+    required("block_number", "bigint"),
+    required("transaction_hash", "text"),
+];
+const THING: &[Column] = &[optional("thing", "text"), optional("thing_id", "text")];
+const FIRINGS: Table = Table {
+    name: "firings",
+    columns: &[
+        RECORD,
+        THING,
+        &[
+            required("trigger_id", "numeric"),
+            required("kind", "text"),
+            required("number", "numeric"),
+            required("dropped", "numeric"),
+            optional("subject", "text"),
+            required("value", "numeric"),
+            required("late", "boolean"),
+            required("succeeded", "boolean"),
+        ],
+    ],
+};
+const REQUESTS: Table = Table {
+    name: "requests",
+    columns: &[
+        RECORD,
+        THING,
+        &[
+            required("request_id", "numeric"),
+            required("requester", "text"),
+            required("operation", "text"),
+            required("affordance", "text"),
+            required("status", "text"),
+            required("code", "integer"),
+            required("result_hash", "text"),
+            optional("response", "text"),
+            optional("response_text", "text"),
+        ],
+    ],
+};
+const CONTRACT_EVENTS: Table = Table {
+    name: "contract_events",
+    columns: &[
+        RECORD,
+        &[
+            required("address", "text"),
+            optional("event", "text"),
+            optional("args", "jsonb"),
+            required("topics", "jsonb"),
+            optional("data", "text"),
+        ],
+    ],
+};
+const TABLES: [Table; 6] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, CONTRACT_EVENTS];
+/// The table of each kind of record.
+pub(super) const RECORD_TABLES: [(RecordKind, Table); 3] =
+    [(RecordKind::Firing, FIRINGS), (RecordKind::Request, REQUESTS), (RecordKind::Contract, CONTRACT_EVENTS)];
+
+/// The indexes and the view. `reading_values` has no unique index and no foreign key, which would slow down inserts.
+const INDEXES_AND_VIEW: &str = "
+    CREATE UNIQUE INDEX ON {schema}.series (thing, subject, mapping_id, property_id);
+    CREATE INDEX ON {schema}.series (thing_id);
+    CREATE INDEX ON {schema}.reading_values (series_id, time);
+    CREATE INDEX ON {schema}.firings (time);
+    CREATE INDEX ON {schema}.requests (time);
+    CREATE INDEX ON {schema}.contract_events (time);
+    CREATE VIEW {schema}.readings AS
+    SELECT v.time, s.thing_id, s.property, v.value, s.unit, v.text_value,
+        CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 1)::numeric END AS latitude,
+        CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 2)::numeric END AS longitude,
+        (ARRAY['none', 'gateway', 'quorum', 'device'])[v.trust_level + 1] AS trust_level,
+        (ARRAY['payload', 'message', 'fallback'])[v.time_source + 1] AS time_source,
+        v.possible_duplicate, s.kind, s.thing, s.fleet, s.subject, s.mapping_id, v.series_id, v.block_number,
+        concat_ws('-', to_char(v.block_number, 'FM000000000000'), to_char(v.transaction_index, 'FM9999000000'),
+            to_char(v.log_index + 1, 'FM9990000000'), to_char(v.value_index, 'FM9999900000')) COLLATE \"C\" AS id
+    FROM {schema}.reading_values v JOIN {schema}.series s ON s.id = v.series_id;
+";
+
+impl Table {
+    fn columns(&self) -> impl Iterator<Item = &'static Column> + use<> {
+        self.columns.iter().copied().flatten()
+    }
+
+    fn list(&self, each: impl Fn(&Column) -> String) -> String {
+        self.columns().map(each).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the table's name followed by the list of its columns.
+    pub(super) fn with_columns(&self, schema: &str) -> String {
+        format!("{schema}.{} ({})", self.name, self.list(|column| column.name.to_owned()))
+    }
+
+    /// Returns the statement that inserts a JSON array of events. Each column takes the member with its name in camel case.
+    pub(super) fn insert_json(&self, schema: &str) -> String {
+        let values = self.list(|column| format!("(e->>'{}')::{}", camel_case(column.name), column.kind));
+        format!(
+            "INSERT INTO {} SELECT {values} FROM jsonb_array_elements($1::text::jsonb) e",
+            self.with_columns(schema)
+        )
+    }
+}
+
+fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |name, word| name + &word[..1].to_uppercase() + &word[1..])
+}
+
+/// Creates the tables if the schema has no sink yet, and otherwise checks them. Additional columns are allowed.
+pub(super) async fn prepare(transaction: &Transaction<'_>, name: &str, genesis_hash: &str) -> Result<(), SinkError> {
+    let schema = format!("\"{name}\"");
+    // Two instances of a sink can start at the same time.
+    transaction.execute("SELECT pg_advisory_xact_lock(hashtext($1))", &[&name]).await.map_err(explain)?;
+    let columns = "SELECT c.relname::text, a.attname::text, format_type(a.atttypid, a.atttypmod) FROM pg_namespace n \
+                   LEFT JOIN pg_class c ON c.relnamespace = n.oid \
+                   LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND NOT a.attisdropped WHERE n.nspname::text = $1";
+    let rows = transaction.query(columns, &[&name]).await.map_err(explain)?;
+    let found: BTreeMap<(&str, &str), &str> = rows
+        .iter()
+        .filter_map(|row| Some(((row.try_get(0).ok()?, row.try_get(1).ok()?), row.try_get(2).ok()?)))
+        .collect();
+    if !found.keys().any(|(table, _)| *table == SINK.name) {
+        // `IF NOT EXISTS` would need the permission to create schemas even if this one exists.
+        let mut script = if rows.is_empty() { format!("CREATE SCHEMA {schema};") } else { String::new() };
+        for table in TABLES {
+            let columns = table.list(|column| format!("{} {} {}", column.name, column.kind, column.constraint));
+            script += &format!("CREATE TABLE {schema}.{} ({columns});", table.name);
+        }
+        script += &INDEXES_AND_VIEW.replace("{schema}", &schema);
+        script += &format!("INSERT INTO {schema}.sink VALUES ({VERSION}, '{genesis_hash}', NULL, now())");
+        return transaction.batch_execute(&script).await.map_err(explain);
+    }
+    for table in TABLES {
+        for Column { name: column, kind, .. } in table.columns() {
+            let actual = found.get(&(table.name, *column)).copied();
+            if actual != Some(*kind) {
+                let actual = actual.map_or_else(|| "is missing".to_owned(), |actual| format!("has the type {actual}"));
+                let fix = format!("restore it with the type {kind}, or start over in another --schema");
+                return Err(SinkError::new(
+                    SinkProblem::Schema,
+                    format!("{name}.{}.{column} {actual}; {fix}", table.name),
+                ));
+            }
+        }
+    }
+    Ok(())
+}

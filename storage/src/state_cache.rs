@@ -1,0 +1,157 @@
+//! Defines [`StateCache`], an LRU cache of the accounts and slots of the latest state.
+//!
+//! The cache is labeled with the block number and state root that its entries belong to, and serves only views with
+//! that label. A commit changes the entries and the label under the same locks. A reader that races with a commit or an
+//! unwind can therefore neither see nor insert a stale value.
+use crate::{Account, StateUpdate, StorageError};
+use alloy_primitives::{Address, B256, U256, map::DefaultHashBuilder};
+use parking_lot::Mutex;
+use schnellru::{ByLength, LruMap};
+use std::hash::{BuildHasher, Hash};
+
+/// The number of separately locked shards.
+const SHARDS: usize = 16;
+/// The maximum number of accounts per shard. It fills a hash table of 2,048 buckets, or 4.5 MiB in all shards.
+const SHARD_ACCOUNTS_MAX: u32 = 1_792;
+/// The maximum number of slots per shard. It fills a hash table of 8,192 buckets, or 12 MiB in all shards.
+const SHARD_SLOTS_MAX: u32 = 7_168;
+
+/// The identity of the state after one block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StateId {
+    pub(crate) number: u64,
+    pub(crate) root: B256,
+}
+
+/// The cached values of one state, including absent accounts and zero slots.
+pub(crate) struct StateCache {
+    pub(crate) accounts: ValueCache<Address, Option<Account>>,
+    pub(crate) slots: ValueCache<(Address, U256), U256>,
+}
+
+impl StateCache {
+    pub(crate) fn new(state: StateId) -> Self {
+        Self { accounts: ValueCache::new(state, SHARD_ACCOUNTS_MAX), slots: ValueCache::new(state, SHARD_SLOTS_MAX) }
+    }
+
+    /// Moves the cache to the state after a committed block.
+    pub(crate) fn apply(&self, update: &StateUpdate) {
+        let parent = StateId { number: update.number.saturating_sub(1), root: update.parent_root };
+        let next = StateId { number: update.number, root: update.state_root };
+        self.accounts.advance(parent, next, update.accounts.iter().map(|diff| (diff.address, diff.after)));
+        let slots = update.storages.iter();
+        let slots = slots.flat_map(|diff| diff.slots.iter().map(|(slot, _, after)| ((diff.address, *slot), *after)));
+        self.slots.advance(parent, next, slots);
+    }
+}
+
+/// A sharded LRU map of one kind of value.
+pub(crate) struct ValueCache<K, V> {
+    shards: [Mutex<Shard<K, V>>; SHARDS],
+    hasher: DefaultHashBuilder,
+}
+
+struct Shard<K, V> {
+    state: StateId,
+    values: LruMap<K, V, ByLength>,
+}
+
+impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
+    fn new(state: StateId, shard_values_max: u32) -> Self {
+        let shard = |_| Mutex::new(Shard { state, values: LruMap::new(ByLength::new(shard_values_max)) });
+        Self { shards: std::array::from_fn(shard), hasher: DefaultHashBuilder::default() }
+    }
+
+    /// Returns the value of `key` in `state`, and calls `read` for it if it is not cached.
+    pub(crate) fn get(
+        &self,
+        state: StateId,
+        key: K,
+        read: impl FnOnce() -> Result<V, StorageError>,
+    ) -> Result<V, StorageError> {
+        let shard = &self.shards[self.shard_of(&key)];
+        let lock = || Some(shard.lock()).filter(|shard| shard.state == state);
+        if let Some(value) = lock().and_then(|mut shard| shard.values.get(&key).copied()) {
+            return Ok(value);
+        }
+        let value = read()?;
+        if let Some(mut shard) = lock() {
+            shard.values.insert(key, value);
+        }
+        Ok(value)
+    }
+
+    /// Updates the cached values that a block has changed. After an unwind, the cache starts empty.
+    fn advance(&self, parent: StateId, next: StateId, changes: impl Iterator<Item = (K, V)>) {
+        let mut shards = self.shards.each_ref().map(|shard| shard.lock());
+        for shard in &mut shards {
+            if shard.state != parent {
+                shard.values.clear();
+            }
+            shard.state = next;
+        }
+        for (key, value) in changes {
+            if let Some(cached) = shards[self.shard_of(&key)].values.peek_mut(&key) {
+                *cached = value;
+            }
+        }
+    }
+
+    fn shard_of(&self, key: &K) -> usize {
+        self.hasher.hash_one(key) as usize % SHARDS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(number: u8) -> StateId {
+        StateId { number: number.into(), root: B256::repeat_byte(number) }
+    }
+
+    /// Returns the cached value of `key`, or else `stored`.
+    fn get(cache: &ValueCache<u32, u32>, state: StateId, key: u32, stored: u32) -> u32 {
+        cache.get(state, key, || Ok(stored)).unwrap()
+    }
+
+    #[test]
+    fn serves_only_the_latest_state() {
+        let cache = ValueCache::new(state(1), 8);
+        assert_eq!([get(&cache, state(1), 1, 10), get(&cache, state(1), 2, 20)], [10, 20]);
+        cache.advance(state(1), state(2), [(1, 11)].into_iter());
+        assert_eq!([get(&cache, state(2), 1, 0), get(&cache, state(2), 2, 0)], [11, 20]);
+        assert_eq!(get(&cache, state(1), 1, 10), 10);
+        assert_eq!(get(&cache, StateId { root: B256::ZERO, ..state(2) }, 1, 12), 12);
+        assert_eq!(get(&cache, state(2), 1, 0), 11);
+    }
+
+    #[test]
+    fn read_that_races_with_a_commit_is_not_cached() {
+        let cache = ValueCache::new(state(1), 8);
+        let read = || {
+            cache.advance(state(1), state(2), [(1, 11)].into_iter());
+            Ok(10)
+        };
+        assert_eq!(cache.get(state(1), 1, read).unwrap(), 10);
+        assert_eq!(get(&cache, state(2), 1, 11), 11);
+    }
+
+    #[test]
+    fn block_on_another_parent_clears_the_cache() {
+        let cache = ValueCache::new(state(5), 8);
+        get(&cache, state(5), 1, 50);
+        cache.advance(state(1), state(2), std::iter::empty());
+        assert_eq!(get(&cache, state(2), 1, 20), 20);
+    }
+
+    #[test]
+    fn evicts_least_recently_used_value_when_full() {
+        let cache = ValueCache::new(state(1), 2);
+        let keys: Vec<u32> = (0..).filter(|key| cache.shard_of(key) == 0).take(3).collect();
+        for key in [keys[0], keys[1], keys[0], keys[2]] {
+            get(&cache, state(1), key, 1);
+        }
+        assert_eq!([keys[0], keys[2], keys[1]].map(|key| get(&cache, state(1), key, 2)), [1, 1, 2]);
+    }
+}

@@ -1,0 +1,167 @@
+// A network for the explorer's tests. The members nordfrost and freshmart each run a validator. Nordfrost has a gateway,
+// an MQTT broker and a fleet of trucks, which freshmart watches with a contract.
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Contract, ContractFactory, HDNodeWallet, JsonRpcProvider, Wallet, encryptKeystoreJsonSync, id, parseEther, toBeHex, toUtf8Bytes } from 'ethers';
+import { freePort } from './pages.mjs';
+import { MNEMONIC, assert, until } from './report.mjs';
+import { compile } from './solidity.mjs';
+import { World, library } from './world.mjs';
+
+export const TEMPERATURE = 'http://qudt.org/vocab/quantitykind/Temperature';
+const HUMIDITY = 'http://qudt.org/vocab/quantitykind/RelativeHumidity';
+const POSITION = 'https://gs1.org/voc/geo';
+export const TRUCKS = 36;
+/// The trucks that are too warm, that have sent a death certificate, and that last reported hours ago.
+export const [WARM, DEAD, STALE] = [[7, 22], 13, 30];
+/// The number of messages of truck 7 and of the cold room. The latter are more than a chart draws one by one.
+export const [TRUCK_MESSAGES, ROOM_MESSAGES] = [220, 1_050];
+const MINUTE_MS = 60_000;
+const BATCH = 150;
+const CITIES = [[53.55, 9.99], [52.52, 13.4], [48.14, 11.58], [50.11, 8.68], [51.92, 4.48], [48.86, 2.35], [50.08, 14.44], [52.23, 21.01], [48.21, 16.37], [47.38, 8.54], [50.85, 4.35]];
+
+export class Carriers {
+  directory = mkdtempSync(join(tmpdir(), 'pervade-carriers-'));
+  processes = {};
+
+  constructor(binary) {
+    this.binary = binary;
+    process.on('exit', () => this.stop());
+  }
+
+  launch(name, command, args, cwd = this.directory) {
+    const log = openSync(join(this.directory, `${name}.log`), 'a');
+    this.processes[name] = spawn(command, args, { cwd, stdio: ['ignore', log, log] });
+  }
+
+  stop() {
+    Object.values(this.processes).forEach((child) => child.kill('SIGKILL'));
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async start() {
+    [this.ports, this.brokerPort] = [[await freePort(), await freePort()], await freePort()];
+    this.peerPorts = [await freePort(), await freePort()];
+    this.url = `http://127.0.0.1:${this.ports[0]}`;
+    this.broker = `mqtt://127.0.0.1:${this.brokerPort}`;
+    execFileSync(this.binary, ['testnet', 'init', '--dir', this.directory, '--validators', '2', '--member', 'nordfrost', '--member', 'freshmart', '--block-period-ms', '50', '--empty-block-period-ms', '500'], { stdio: 'pipe' });
+    this.provider = new JsonRpcProvider(this.url, 1337, { cacheTimeout: -1, pollingInterval: 50, batchStallTime: 0, staticNetwork: true });
+    [this.outsider, this.gateway] = [8, 9].map((index) => HDNodeWallet.fromPhrase(MNEMONIC, '', `m/44'/60'/0'/0/${index}`).connect(this.provider));
+    const keystore = encryptKeystoreJsonSync({ address: this.gateway.address, privateKey: this.gateway.privateKey }, 'secret', { scrypt: { N: 16 } });
+    writeFileSync(join(this.directory, 'gateway.json'), keystore.replace('"Crypto"', '"crypto"'), { mode: 0o600 });
+    writeFileSync(join(this.directory, 'gateway.txt'), 'secret\n', { mode: 0o600 });
+    this.launch('broker', '/usr/sbin/mosquitto', ['-p', String(this.brokerPort)]);
+    await Promise.all([this.startNode(0), this.startNode(1)]);
+    const read = (node, file) => readFileSync(join(this.directory, `node${node}`, file), 'utf8');
+    [this.nordfrost, this.freshmart] = [0, 1].map((node) => Wallet.fromEncryptedJsonSync(read(node, 'validator.json'), read(node, 'password.txt').trim()).connect(this.provider));
+    this.world = new World(this.nordfrost);
+    this.governance = new Contract('0x0000000000000000000000000000000000007104', compile(library, 'IGovernance.sol').abi, this.freshmart);
+    for (const { address } of [this.nordfrost, this.freshmart]) await (await this.outsider.sendTransaction({ to: address, value: parseEther('100') })).wait();
+  }
+
+  async startNode(node) {
+    const port = String(this.ports[node]);
+    const gateway = ['--gateway.allow', this.broker, '--gateway.tenants', '*', '--gateway.key', '../gateway.json', '--gateway.password', '../gateway.txt'];
+    const settings = join(this.directory, `node${node}`, 'node.toml');
+    // The generated peer addresses have fixed ports.
+    writeFileSync(settings, readFileSync(settings, 'utf8').replace(/\b3030([34])\b/g, (_, last) => this.peerPorts[last - 3]));
+    const args = ['node', '--config', 'node.toml', '--http.port', port, '--ws.port', port, '--metrics', '127.0.0.1:0', ...(node === 0 ? ['--http.explorer', ...gateway] : [])];
+    this.launch(`node${node}`, this.binary, args, join(this.directory, `node${node}`));
+    await until(`node ${node}`, () => {
+      assert.equal(this.processes[`node${node}`].exitCode, null, readFileSync(join(this.directory, `node${node}.log`), 'utf8'));
+      return fetch(`http://127.0.0.1:${port}/health`).then(({ ok }) => ok, () => false);
+    }, 60_000);
+  }
+
+  async restartNode() {
+    const exited = new Promise((resolve) => this.processes.node0.once('exit', resolve));
+    this.processes.node0.kill();
+    await exited;
+    await this.startNode(0);
+  }
+
+  call(method, ...params) {
+    return this.provider.send(method, params);
+  }
+
+  /// Runs a `pervade` command with the account of a validator.
+  command(node, ...args) {
+    const file = (name) => join(this.directory, `node${node}`, name);
+    const env = { ...process.env, PERVADE_RPC: this.url, PERVADE_KEY: file('validator.json'), PERVADE_PASSWORD: file('password.txt') };
+    return execFileSync(this.binary, args, { env, encoding: 'utf8', stdio: 'pipe' });
+  }
+
+  /// Publishes a retained MQTT message, which the gateway also receives if it subscribes later.
+  mqtt(topic, payload) {
+    execFileSync('mosquitto_pub', ['-h', '127.0.0.1', '-p', String(this.brokerPort), '-q', '1', '-r', '-t', topic, '-m', payload]);
+  }
+
+  /// Returns an unsigned message that nordfrost attests as one of the gateways.
+  message(thing, minutesAgo, payload, mappingId = this.mappingId) {
+    return { thing, sequence: 0, observedAtMs: Date.now() - minutesAgo * MINUTE_MS, mappingId, payload: toUtf8Bytes(JSON.stringify(payload)), signature: '0x' };
+  }
+
+  async publish(messages) {
+    for (let first = 0; first < messages.length; first += BATCH) {
+      const { logs } = await (await this.world.things.publishBatch(messages.slice(first, first + BATCH), { gasLimit: 15_000_000 })).wait();
+      assert.ok(logs.every(({ topics }) => topics[0] !== this.world.things.interface.getEvent('MessageRejected').topicHash), 'a message was rejected');
+    }
+  }
+
+  async register() {
+    const { things } = this.world;
+    const properties = [{ iri: TEMPERATURE, unit: 'Cel', exponent: -1 }, { iri: HUMIDITY, unit: '%' }, { iri: POSITION, kind: 'Position', unit: 'deg' }];
+    const observations = [{ property: TEMPERATURE, value: '$.temp' }, { property: HUMIDITY, value: '$.rh' }, { property: POSITION, position: { latitude: '$.lat', longitude: '$.lon' } }];
+    Object.assign(this, await this.world.defineDocuments({ iri: 'urn:example:reefer', properties }, { observations }));
+    const common = { '@context': 'https://www.w3.org/2022/wot/td/v1.1', securityDefinitions: { open: { scheme: 'nosec' } }, security: 'open' };
+    const state = { readOnly: true, observable: true, 'pervade:mapping': this.mappingId, forms: [{ href: this.broker, 'mqv:filter': 'trucks/{{N}}', op: ['observeproperty'] }] };
+    const document = (members) => toUtf8Bytes(JSON.stringify({ ...common, ...members }));
+    const resolve = (name) => things.resolve(this.nordfrost.address, `urn:example:${name}`);
+    const [fleetId, roomId] = ['urn:example:truck-{{N}}', 'urn:example:cold-room'];
+    await (await things.registerFleet(fleetId, document({ '@type': 'tm:ThingModel', id: fleetId, title: 'Truck {{N}}', properties: { state } }))).wait();
+    await (await things.register(roomId, 3, '0x', document({ id: roomId, title: 'Cold room' }), '0x')).wait();
+    [this.fleet, this.room] = [await resolve('truck-{{N}}'), await resolve('cold-room')];
+    const numbers = Array.from({ length: TRUCKS }, (_, index) => index + 1);
+    await (await things.enroll(this.fleet, numbers.map((number) => [String(number)]))).wait();
+    this.trucks = [undefined, ...(await Promise.all(numbers.map((number) => resolve(`truck-${number}`))))];
+    for (const thing of [this.fleet, this.room]) {
+      await (await things.setMinTrustLevel(thing, 1)).wait();
+      await (await things.assignGateways(thing, [this.nordfrost.address, this.gateway.address])).wait();
+    }
+  }
+
+  async watch() {
+    const { abi, bytecode } = compile(new URL('./', import.meta.url), 'Watchdog.sol');
+    this.artifact = join(this.directory, 'Watchdog.json');
+    writeFileSync(this.artifact, JSON.stringify({ abi }));
+    this.watchdog = await (await new ContractFactory(abi, bytecode, this.freshmart).deploy(this.nordfrost.address)).waitForDeployment();
+    for (const thing of [this.fleet, this.room]) {
+      await this.world.grant({ thing }, this.watchdog, 8);
+      await (await this.watchdog.limit(thing, this.model, id(TEMPERATURE), 8, { value: parseEther('10') })).wait();
+    }
+    await (await this.watchdog.exposure(this.trucks[7], this.model, id(TEMPERATURE), 8, Math.floor(Date.now() / 1000) - 12 * 3600, 30 * 60)).wait();
+  }
+
+  /// Truck 7 drives for eight hours. It is warm twice, the second time until now, and is out of reach for 40 minutes.
+  async drive() {
+    const place = (number, part) => {
+      const [from, to] = [CITIES[number % CITIES.length], CITIES[(number + 1 + (number % 4)) % CITIES.length]];
+      return { lat: +(from[0] + (to[0] - from[0]) * part + 0.15 * Math.sin(9 * part)).toFixed(5), lon: +(from[1] + (to[1] - from[1]) * part).toFixed(5) };
+    };
+    const bump = (step, center, width) => Math.exp(-(((step - center) / width) ** 2));
+    const steps = Array.from({ length: TRUCK_MESSAGES + 20 }, (_, step) => step).filter((step) => step < 130 || step >= 150);
+    const journey = steps.map((step) => {
+      const temp = 4.2 + 0.5 * Math.sin(step / 3) * (1 - bump(step, 70, 22)) * (1 - bump(step, 245, 40)) + 5.6 * bump(step, 70, 12) + 7.4 * bump(step, 245, 24);
+      return this.message(this.trucks[7], 2 * (240 - step), { temp: +temp.toFixed(1), rh: 71 + (step % 5), ...place(7, step / 260) });
+    });
+    const others = this.trucks.flatMap((thing, number) => {
+      if (!thing || number === 7) return [];
+      const payload = { temp: WARM.includes(number) ? 9.3 : (25 + ((number * 17) % 37)) / 10, rh: 60 + ((number * 7) % 25), ...place(number, ((number * 37) % 100) / 100) };
+      return [this.message(thing, number === STALE ? 190 : 1 + (number % 9), payload)];
+    });
+    const room = Array.from({ length: ROOM_MESSAGES }, (_, step) => this.message(this.room, ROOM_MESSAGES - step, { temp: step === 501 ? 12.5 : 3 + (step % 7) / 10 }));
+    await this.publish([...journey, ...room, ...others, this.message(this.trucks[DEAD], 0, {}, toBeHex(1, 32))]);
+  }
+}

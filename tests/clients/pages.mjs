@@ -1,0 +1,125 @@
+// Opens and checks pages of the explorer in Chromium.
+// PICTURES is an optional directory for screenshots. BUNDLE is an optional directory with a build of the explorer, which
+// then replaces the one in the node.
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import axe from 'axe-core';
+import { chromium } from 'playwright-core';
+import { assert, step as runStep, until } from './report.mjs';
+
+const { PICTURES: screenshotDirectory, BUNDLE: bundle } = process.env;
+
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
+
+export const SIZES = {
+  desktop: { viewport: { width: 1280, height: 900 } },
+  phone: { viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true },
+};
+
+/// Runs a step, and closes the pages that a failure has left open.
+export async function step(...args) {
+  await runStep(...args);
+  await Promise.all(browser.contexts().map((context) => context.close()));
+}
+
+export async function newContext(options = {}) {
+  const context = await browser.newContext({ ...SIZES.desktop, locale: 'en-GB', ...options });
+  if (bundle) await context.route('**/page.{js,css}', (route) => route.fulfill({ path: join(bundle, new URL(route.request().url()).pathname) }));
+  return context;
+}
+
+/// Opens a page and records its errors, dialogs and external requests, which `done` asserts to be empty. `account` is an
+/// ethers signer that acts as the browser's wallet.
+export async function open(address, { account, ...options } = {}) {
+  const context = await newContext(options);
+  if (account) {
+    await context.exposeFunction('walletRequest', async ({ method, params }) => {
+      if (method === 'eth_requestAccounts') return [account.address];
+      if (method === 'wallet_switchEthereumChain') return null;
+      assert.equal(method, 'eth_sendTransaction');
+      return (await account.sendTransaction(params[0])).hash;
+    });
+    await context.addInitScript(() => (globalThis.ethereum = { request: (call) => globalThis.walletRequest(call) }));
+  }
+  const page = await context.newPage();
+  page.errors = [];
+  page.on('pageerror', (error) => page.errors.push(error.stack));
+  page.on('console', (message) => message.type() === 'error' && page.errors.push(message.text()));
+  page.on('dialog', (dialog) => page.errors.push(`unexpected dialog: ${dialog.message()}`));
+  page.on('request', (request) => new URL(request.url().replace(/^blob:/, '')).hostname === '127.0.0.1' || page.errors.push(`external request to ${request.url()}`));
+  await page.goto(address);
+  return page;
+}
+
+export async function done(page) {
+  assert.deepEqual(page.errors, []);
+  await page.context().close();
+}
+
+export const text = async (page) => (await page.locator('main').innerText()).replaceAll('\u00a0', ' ');
+
+export async function shows(page, expected) {
+  await until(`"${expected}"`, async () => (await text(page)).includes(expected)).catch(async (error) => {
+    throw new Error(`${error.message} in:\n${(await text(page)).slice(0, 2_000)}`);
+  });
+}
+
+/// Waits until a view has loaded and verified all of its data, and no longer changes its structure.
+export async function settled(page) {
+  await page.locator('.panel').first().waitFor();
+  let before;
+  await until('all queries', async () => {
+    // Two round trips to the node and two frames let any dependent query finish and render.
+    const elements = await page.evaluate(async () => {
+      for (const _ of [0, 1]) await fetch('ready').then(() => new Promise(requestAnimationFrame));
+      const isBusy = document.querySelector('.loading, [aria-busy="true"], .map:not(:has(.marker, .cluster)), .map svg:not(.inland) .land:not([d])');
+      return !isBusy && !document.body.innerText.includes('verifying') && document.querySelectorAll('main *').length;
+    });
+    const isStable = elements && elements === before;
+    before = elements;
+    return isStable;
+  });
+}
+
+/// Saves a screenshot of the page, using the browser to encode it as WebP.
+async function screenshot(page, name) {
+  if (!screenshotDirectory) return;
+  const png = (await page.screenshot()).toString('base64');
+  const canvas = await browser.newPage();
+  const webp = await canvas.evaluate(async (data) => {
+    const image = await createImageBitmap(await (await fetch(`data:image/png;base64,${data}`)).blob());
+    const target = new OffscreenCanvas(image.width, image.height);
+    target.getContext('2d').drawImage(image, 0, 0);
+    const bytes = new Uint8Array(await (await target.convertToBlob({ type: 'image/webp', quality: 0.9 })).arrayBuffer());
+    return Array.from(bytes);
+  }, png);
+  await canvas.close();
+  writeFileSync(join(screenshotDirectory, `${name}.webp`), Buffer.from(webp));
+}
+
+/// Asserts that the page meets WCAG 2.1 AA and fits its screen. On a desktop, it checks both color schemes.
+export async function audit(page, name) {
+  await settled(page);
+  const { width } = page.viewportSize();
+  const isPhone = width === SIZES.phone.viewport.width;
+  // Playwright evaluates scripts through the debugger, which bypasses the content security policy.
+  await page.evaluate(axe.source);
+  for (const colorScheme of isPhone ? ['light'] : ['dark', 'light']) {
+    await page.emulateMedia({ colorScheme });
+    const { violations } = await page.evaluate(() => globalThis.axe.run({ runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'], resultTypes: ['violations'] }));
+    await screenshot(page, `${name}-${isPhone ? 'phone' : colorScheme}`);
+    assert.deepEqual(violations.map((found) => `${colorScheme}: ${found.help}: ${found.nodes[0].html}`), []);
+  }
+  const used = await page.evaluate(() => document.documentElement.scrollWidth);
+  assert.ok(used <= width, `${used} pixels wide`);
+}
+
+/// Returns a free port on the loopback interface.
+export const freePort = () =>
+  new Promise((resolve) => {
+    const server = createServer().listen(0, '127.0.0.1', () => {
+      const { port } = server.address();
+      server.close(() => resolve(port));
+    });
+  });

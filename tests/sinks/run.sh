@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Tests sinks, exports and proof bundles against real servers and SDKs, and prints `N passed, N failed`.
+#
+#     run.sh PERVADE [TEST...]                 all tests or the named ones, including a short run of kills.py
+#     run.sh PERVADE kills [--kills N ...]     kills sinks, the node and the targets under load
+#     run.sh PERVADE bench --baseline OLD      compares the PostgreSQL sink with a script on an older version
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+PERVADE_BIN=$(realpath "$1")
+export PERVADE_BIN PATH=$PATH:/usr/sbin
+"$here/../clients/run.sh" --install
+python=${PERVADE_CLIENTS_VENV:-$here/../clients/.venv}/bin/python
+case ${2:-} in
+  kills | bench) exec "$python" "$here/$2.py" "${@:3}" ;;
+  *) exec "$python" "$here/main.py" "${@:2}" ;;
+esac

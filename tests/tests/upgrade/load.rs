@@ -1,0 +1,146 @@
+//! A steady load of transfers and device readings.
+use alloy_primitives::{Address, B256, U256};
+use eyre::{ContextCompat, ensure};
+use pervade_tests::{
+    gateway::{Broker, BrokerProtocol, GatewayProcess, allow, gateway_key, printed_id, wait_until},
+    harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, run_command, sign_transfer},
+};
+use serde_json::{Value, json};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{task::JoinHandle, time::sleep};
+
+const MODEL: &str = r#"{"iri": "urn:example:counter", "properties": [{"iri": "urn:example:value"}]}"#;
+const MAPPING: &str = r#"{"format": "Json", "observations": [{"property": "urn:example:value", "value": "$.value"}]}"#;
+const RECEIVER: Address = Address::repeat_byte(9);
+const TRANSFER_PERIOD: Duration = Duration::from_millis(50);
+const BURST_PERIOD: Duration = Duration::from_millis(200);
+/// The number of readings that a device publishes at once.
+const BURST: u64 = 5;
+
+/// A device that counts from 1, with its own gateway.
+pub struct Device {
+    pub gateway: GatewayProcess,
+    thing: B256,
+    topic: String,
+}
+
+/// The running load. Each task returns how many transfers or readings per device were acknowledged.
+pub struct Load {
+    pub devices: Vec<Device>,
+    is_stopped: Arc<AtomicBool>,
+    transfers: JoinHandle<u64>,
+    readings: JoinHandle<eyre::Result<u64>>,
+    /// The broker must outlive the task that publishes to it.
+    _broker: Arc<Broker>,
+}
+
+impl Load {
+    /// Sends transfers to the `validators` in turn, and readings through one gateway for each of `gateway_nodes`.
+    pub async fn start(dir: &Path, validators: Vec<Rpc>, gateway_nodes: &[&Rpc]) -> eyre::Result<Self> {
+        let broker = Arc::new(Broker::start(BrokerProtocol::Mqtt, &dir.join("broker")).await?);
+        let mut devices = Vec::new();
+        for (index, node) in (0..).zip(gateway_nodes) {
+            devices.push(Device::start(dir, index, node, &broker).await?);
+        }
+        let is_stopped = Arc::new(AtomicBool::new(false));
+        let topics = devices.iter().map(|device| device.topic.clone()).collect();
+        let readings = tokio::spawn(publish(broker.clone(), topics, is_stopped.clone()));
+        let transfers = tokio::spawn(transfer(validators, is_stopped.clone()));
+        Ok(Self { devices, is_stopped, transfers, readings, _broker: broker })
+    }
+
+    /// Stops the load, and checks that the chain has every transfer, and every reading once and in order. Returns the
+    /// numbers of transfers and readings.
+    pub async fn finish(self, node: &Rpc) -> eyre::Result<[u64; 2]> {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        let (transfers, readings) = (self.transfers.await?, self.readings.await??);
+        let balance = async || parse_quantity(&node.call("eth_getBalance", json!([RECEIVER, "latest"])).await?);
+        wait_until("the transfers", async || Ok(balance().await? >= U256::from(transfers))).await?;
+        for device in &self.devices {
+            wait_until("the last reading", async || Ok(device.values(node).await?.last() == Some(&readings))).await?;
+            let values: Vec<_> = device.values(node).await?.into_iter().filter(|value| *value > 0).collect();
+            ensure!(values.iter().copied().eq(1..=readings), "{} has the readings {values:?}", device.topic);
+        }
+        Ok([transfers, readings * self.devices.len() as u64])
+    }
+}
+
+impl Device {
+    async fn start(dir: &Path, index: u32, node: &Rpc, broker: &Broker) -> eyre::Result<Self> {
+        let (topic, port, mapping) = (format!("counter{index}"), broker.port(), dir.join("mapping.json"));
+        std::fs::write(dir.join("model.json"), MODEL)?;
+        std::fs::write(&mapping, MAPPING)?;
+        let config = allow("mqtt", "127.0.0.1", "127.0.0.1", port);
+        let gateway = GatewayProcess::start(&dir.join(&topic), index, node.url(), &config).await?;
+        let line = format!(
+            "thing add urn:example:{topic} --mqtt mqtt://127.0.0.1:{port}/{topic} --rpc {} --min-trust gateway --gateway {} --mapping",
+            node.url(),
+            gateway_key(index).address()
+        );
+        let added = run_command(line.split(' ').chain(mapping.to_str()))?;
+        ensure!(added.status.success(), "pervade {line}: {}", added.stderr);
+        let device = Self { gateway, thing: printed_id(&added.stdout, "thing")?, topic };
+        // The broker drops messages until the gateway has subscribed. The value 0 does not count as a reading.
+        wait_until("the gateway's subscription", async || {
+            broker.publish(&device.topic, vec![payload(0)]).await?;
+            Ok(!device.values(node).await?.is_empty())
+        })
+        .await?;
+        Ok(device)
+    }
+
+    /// Returns the device's values on chain, oldest first.
+    async fn values(&self, node: &Rpc) -> eyre::Result<Vec<u64>> {
+        let (mut values, mut cursor) = (Vec::new(), Value::Null);
+        loop {
+            let filter = json!({ "source": self.thing, "fromBlock": "0x0", "order": "oldestFirst", "cursor": cursor });
+            let mut page = node.call("pervade_getObservations", json!([filter])).await?;
+            for entry in page["observations"].as_array().wrap_err("no observations")? {
+                values.push(entry["observation"]["value"].as_f64().wrap_err("no value")? as u64);
+            }
+            cursor = page["next"].take();
+            if cursor.is_null() {
+                return Ok(values);
+            }
+        }
+    }
+}
+
+fn payload(value: u64) -> Vec<u8> {
+    json!({ "value": value }).to_string().into_bytes()
+}
+
+async fn publish(broker: Arc<Broker>, topics: Vec<String>, is_stopped: Arc<AtomicBool>) -> eyre::Result<u64> {
+    let mut count = 0;
+    while !is_stopped.load(Ordering::Relaxed) {
+        for topic in &topics {
+            broker.publish(topic, (count + 1..=count + BURST).map(payload).collect()).await?;
+        }
+        count += BURST;
+        sleep(BURST_PERIOD).await;
+    }
+    Ok(count)
+}
+
+/// Sends each transfer to one node after another, until one of them has it.
+async fn transfer(nodes: Vec<Rpc>, is_stopped: Arc<AtomicBool>) -> u64 {
+    let (sender, mut nonce) = (dev_account(9), 0);
+    for node in nodes.iter().cycle() {
+        if is_stopped.load(Ordering::Relaxed) {
+            break;
+        }
+        let (_, raw) = sign_transfer(&sender, DEV_CHAIN_ID, nonce, RECEIVER, U256::ONE, Fees::default());
+        let sent = node.call("eth_sendRawTransaction", json!([raw])).await.map_err(|error| error.to_string());
+        let is_known = |error: &String| error.contains("already known") || error.contains("nonce too low");
+        nonce += u64::from(sent.as_ref().err().is_none_or(is_known));
+        sleep(TRANSFER_PERIOD).await;
+    }
+    nonce
+}
