@@ -126,8 +126,8 @@ conformance-iot: ## Run third-party test suites for IoT formats: make conformanc
 WORKLOADS ?= transfers,erc20
 RUNS ?= 5
 BENCHES = scaling components compare cluster gateway client scheduled gas explorer fleet
-.PHONY: bench bench-all bench-build bench-sink bench-fleet-soak $(BENCHES:%=bench-%)
-# An older `pervade` binary to compare with, and further options of `bench speed`.
+.PHONY: bench bench-all bench-build bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
+# An older `pervade` binary to compare with, and further options of `bench speed`, `fleet` and `fleet-private`.
 BASELINE ?=
 BENCH_OPTIONS ?=
 bench: bench-build ## Check the speed targets against anvil and an older binary: make bench BASELINE=FILE
@@ -171,13 +171,16 @@ bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 # The duration of the soak test.
 MINUTES ?= 30
 bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
-	$(TARGET_DIR)/release/bench fleet $(BASELINE:%=--baseline %)
+	$(TARGET_DIR)/release/bench fleet $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
 
 bench-sink: test-deps release ## Compare the PostgreSQL sink with a script on BASELINE, the binary of commit 5ae3473
 	tests/sinks/run.sh $(TARGET_DIR)/release/pervade bench $(BASELINE:%=--baseline %)
 
 bench-fleet-soak: bench-build ## Run 100,000 devices for MINUTES, and check backlog, fees, memory and state growth
 	$(TARGET_DIR)/release/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
+
+bench-fleet-private: bench-build ## Run 1,000,000 private devices on one gateway and one validator for ten minutes
+	$(TARGET_DIR)/release/bench fleet-private $(BENCH_OPTIONS)
 
 bench-explorer: test-deps bench-build ## Measure the explorer with 100,000 things and 1,200,000 readings
 	tests/clients/run.sh --install

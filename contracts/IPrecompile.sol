@@ -90,7 +90,21 @@ interface IPrecompile {
         /// The value of minReadings.
         MinReadings,
         /// The number of fleets that one account owns.
-        OwnerFleets
+        OwnerFleets,
+        /// The number of messages in the private batch.
+        PrivateMessages,
+        /// The number of readers of the private stream.
+        Readers,
+        /// The number of open triggers on the private stream.
+        PrivateTriggers,
+        /// The value of responseSeconds.
+        ResponseSeconds,
+        /// The number of leaves or trie nodes in the proof.
+        ProofItems,
+        /// The number of the member's open challenges in the private stream.
+        Challenges,
+        /// The number of pending erasures of the private stream.
+        PendingErasures
     }
 
     /// @notice The calldata has no function selector.

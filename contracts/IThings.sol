@@ -42,8 +42,9 @@ interface IThings is IPrecompile {
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing.
-    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended }
+    /// transferred the thing, or a private trigger has expired. Only private triggers get the last two notices.
+    /// Approved: the stream's owner has approved the trigger. Disputed: the delivery of batch `value` is in dispute.
+    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Approved, Disputed }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
     /// NotAuthorized: its owner has no watch grant, or no permission to run scheduled calls.
@@ -160,20 +161,20 @@ interface IThings is IPrecompile {
         uint128 maxFeePerGas;   // In wei. The callback is postponed while gas costs more.
     }
 
-    // alloy supports structs of at most 24 members, which this one has.
+    // alloy supports structs of at most 24 members, which this one has. Its enum types are qualified for IPrivateStreams.
     /// @notice The configuration of a trigger. Leave the fields that its kind does not use at zero.
     struct Trigger {
-        TriggerKind kind;
+        IThings.TriggerKind kind;
         bytes32 thing;          // The thing or fleet whose readings are evaluated.
         bytes32 otherThing;     // Colocated, Encountered.
         bytes32 subject;        // Zero matches every subject.
         bytes32 model;
         bytes32 property;       // Published, Silence: zero matches each message once. Geofence, Colocated: zero matches every position.
         bytes32 mappingId;      // Zero matches every mapping.
-        TrustLevel minTrustLevel;
+        IThings.TrustLevel minTrustLevel;
         uint64 startTime;       // AtTime, Every: the first firing. Other kinds ignore earlier readings.
         uint64 endTime;         // Readings at or after this time are ignored. Zero means no end.
-        Comparison comparison;  // Threshold, Sustained, Exposure.
+        IThings.Comparison comparison; // Threshold, Sustained, Exposure.
         int256 threshold;       // Threshold, Sustained, Exposure: the limit, in units of 10**exponent.
         int8 exponent;
         uint256 hysteresis;     // The margin that re-arms the trigger, in the threshold's units or in meters.
@@ -485,7 +486,8 @@ interface IThings is IPrecompile {
     /// @return messages The number of skipped messages for which no Skipped notice has been queued yet.
     function skippedOf(uint256 triggerId) external view returns (uint64 messages);
     /// @notice Sums up the slots of an Exposure trigger that overlap the range from `fromTime` up to but excluding `toTime`.
-    /// @param thing The device. For a trigger on a fleet, the instance.
+    /// @param thing The device. For a trigger on a fleet, the instance. For a private trigger, the tag.
+    /// @param subject For a private trigger, zero stands for its only subject.
     /// @return exposedSeconds The length of the slots with a reading beyond the limit.
     /// @return coveredSeconds The length of the slots with any reading.
     /// @return totalSeconds The length of all slots.

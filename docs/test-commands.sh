@@ -22,6 +22,8 @@ node= broker= servers=
 stop_node() {
     for process in $node $broker; do kill "$process" 2>/dev/null && wait "$process" 2>/dev/null || true; done
     for group in $servers; do kill -- "-$group" 2>/dev/null && wait "$group" 2>/dev/null || true; done
+    # The validators of a network can outlast the shell that started them.
+    for group in $servers; do for _ in $(seq 100); do kill -0 -- "-$group" 2>/dev/null && sleep 0.1 || break; done; done
     node= broker= servers=
 }
 trap 'stop_node; rm -rf "$work"' EXIT
@@ -83,8 +85,9 @@ run_block() {
         return
     fi
     [ -z "$own_network" ] || echo "pwd > '$directory/cwd'" >>"$script"
-    # Such a document also brings its own compiler.
-    env ${own_network:+--unset FOUNDRY_SOLC} bash -euo pipefail "$script" || return 1
+    # If such a document creates a project, that brings its own compiler.
+    local own_compiler=${own_network:+$(grep 'pervade new-contract' "$1" || true)}
+    env ${own_compiler:+--unset FOUNDRY_SOLC} bash -euo pipefail "$script" || return 1
     while IFS= read -r line; do
         grep -qF -- "$line" "$directory/output" || { echo "missing in the output: $line"; return 1; }
     done < <(awk -v want="$2" '/^```sh,test/ { seen++ } /^```/ { inside = /^```text,expect/ && seen == want; next } inside' "$1")

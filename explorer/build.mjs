@@ -94,7 +94,8 @@ async function packages({ outputs }) {
 /** Returns the coastlines and borders (Natural Earth, 1:50 million), without the data that the map does not draw. */
 async function world() {
   const { type, transform, arcs, objects } = JSON.parse(await readFile(join(here, "node_modules/world-atlas/countries-50m.json"), "utf8"));
-  return JSON.stringify({ type, transform, objects: { land: objects.land }, arcs });
+  // An arc compresses better as a flat list of coordinates.
+  return JSON.stringify({ type, transform, objects: { land: objects.land }, arcs: arcs.map((arc) => arc.flat()) });
 }
 
 async function compare(built) {

@@ -1,5 +1,5 @@
-//! Builds the genesis block header in the same way as geth, apart from the `mixHash` of a Pervade network.
-use crate::{ForkSchedule, PervadeConfig, error::FieldError, params, settings_hash::settings_hash};
+//! Builds the genesis block header in the same way as geth, apart from the `mixHash` and `nonce` of a Pervade network.
+use crate::{ForkSchedule, HeaderVersions, PervadeConfig, error::FieldError, params, settings_hash::settings_hash};
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header, constants::EMPTY_WITHDRAWALS};
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_genesis::Genesis;
@@ -32,7 +32,9 @@ pub(crate) fn genesis_header(
         timestamp: genesis.timestamp,
         extra_data: genesis.extra_data.clone(),
         mix_hash: pervade.map_or(genesis.mix_hash, |pervade| settings_hash(genesis.config.chain_id, pervade)),
-        nonce: B64::from(genesis.nonce),
+        nonce: pervade.map_or(B64::from(genesis.nonce), |pervade| {
+            HeaderVersions { version: pervade.protocol_version, announcement: None }.encode()
+        }),
         base_fee_per_gas: active(EthereumHardfork::London).then_some(base_fee),
         withdrawals_root: active(EthereumHardfork::Shanghai).then_some(EMPTY_WITHDRAWALS),
         blob_gas_used: cancun.then(|| genesis.blob_gas_used.unwrap_or_default()),

@@ -1,7 +1,7 @@
 //! Builds the genesis of a new Pervade network.
 use crate::{
     BaseFeeRule, BeneficiaryRule, ChainSpec, MemberConfig, PermissionRule, PervadeConfig, PrecompileActivations,
-    ValidatorConfig, fork_table::FORKS, genesis_json::PERVADE_FIELD, params, validator_set_hash,
+    ProtocolVersion, ValidatorConfig, fork_table::FORKS, genesis_json::PERVADE_FIELD, params, validator_set_hash,
 };
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip7840::BlobParams};
 use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
@@ -41,6 +41,8 @@ pub struct NetworkParams {
     pub beneficiary: BeneficiaryRule,
     /// Whether the genesis includes the deployment proxy at [`params::CREATE2_DEPLOYER_ADDRESS`].
     pub create2_deployer: bool,
+    /// The protocol version with which the chain starts.
+    pub protocol_version: ProtocolVersion,
     /// Whether the chain exists to test upgrades; see [`PervadeConfig::test_version`].
     pub test_version: bool,
 }
@@ -65,6 +67,7 @@ impl NetworkParams {
             precompiles: defaults.precompiles,
             beneficiary: defaults.beneficiary,
             create2_deployer: false,
+            protocol_version: defaults.protocol_version,
             test_version: false,
         }
     }
@@ -90,6 +93,7 @@ impl ChainSpec {
             permissions: network.permissions,
             precompiles: network.precompiles,
             beneficiary: network.beneficiary,
+            protocol_version: network.protocol_version,
             test_version: network.test_version,
         };
         let mut config = config_with_all_forks(network.chain_id);

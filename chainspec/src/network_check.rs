@@ -1,6 +1,6 @@
 //! Additional validation for a genesis that has a `config.pervade` section.
 use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig, Rules,
+    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig, ProtocolVersion, Rules,
     error::FieldError,
     members,
     network::{SYSTEM_CONTRACTS, SystemContract},
@@ -25,6 +25,11 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
     validators::check(&pervade.validators, "config.pervade.validators")?;
     members::check(&pervade.members)?;
     let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
+    if !(ProtocolVersion::V1..=ProtocolVersion::LATEST).contains(&pervade.protocol_version) {
+        let latest = ProtocolVersion::LATEST;
+        let reason = format!("must be between 1 and {latest}; a later version needs a newer release");
+        return reject("protocolVersion", reason);
+    }
     let (period, empty) = (pervade.block_period_ms, pervade.empty_block_period_ms);
     if period > Rules::V1.limits.block_period_ms_max {
         return reject(

@@ -1,8 +1,8 @@
 //! The `config.pervade` section of a genesis file.
-use crate::{GenesisMembers, Rules, params};
+use crate::{GenesisMembers, ProtocolVersion, Rules, params};
 use alloy_primitives::Address;
 use pervade_light::ValidatorConfig;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// The Pervade-specific settings of a chain. They serialize to camel-case JSON, and [`crate::ChainSpec`] parses and
 /// validates them.
@@ -33,10 +33,21 @@ pub struct PervadeConfig {
     pub precompiles: PrecompileActivations,
     /// The rule that determines the fee recipient of a block.
     pub beneficiary: BeneficiaryRule,
+    /// The protocol version with which the chain starts. Version 1 is omitted, so that the first release reads the file.
+    #[serde(skip_serializing_if = "is_first_version", serialize_with = "version_number")]
+    pub protocol_version: ProtocolVersion,
     /// Whether the chain exists to test upgrades. Only then do nodes support [`crate::ProtocolVersion::TEST`]. Such a
     /// chain needs no notice period for upgrades and may start without Osaka.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub test_version: bool,
+}
+
+fn is_first_version(version: &ProtocolVersion) -> bool {
+    *version == ProtocolVersion::V1
+}
+
+fn version_number<S: Serializer>(version: &ProtocolVersion, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u16(version.get())
 }
 
 /// The rule that determines the base fee of each block.
@@ -136,8 +147,15 @@ impl PervadeConfig {
             permissions: PermissionRule::default(),
             precompiles: PrecompileActivations::default(),
             beneficiary: BeneficiaryRule::default(),
+            protocol_version: ProtocolVersion::V1,
             test_version: false,
         }
+    }
+
+    /// Returns the rules with which the chain starts.
+    pub fn initial_rules(&self) -> &'static Rules {
+        // Validation rejects a version that this build does not know.
+        Rules::for_version(self.protocol_version).unwrap_or(Rules::LATEST)
     }
 
     /// Returns whether gas is free, regardless of the price that transactions offer.

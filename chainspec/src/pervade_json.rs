@@ -4,7 +4,7 @@
 //! settings disagree on blocks.
 use crate::{
     Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NodeId, PermissionRule, PervadeConfig,
-    PrecompileActivations, ValidatorConfig,
+    PrecompileActivations, ProtocolVersion, ValidatorConfig,
     error::FieldError,
     json::{JsonObject, JsonValue},
     params,
@@ -22,6 +22,7 @@ const FIELDS: &[&str] = &[
     "permissions",
     "precompiles",
     "beneficiary",
+    "protocolVersion",
     "testVersion",
 ];
 
@@ -40,6 +41,10 @@ pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeCon
     read_into(&mut config.permissions, &mut object, "permissions", permissions)?;
     read_into(&mut config.precompiles, &mut object, "precompiles", precompiles)?;
     read_into(&mut config.beneficiary, &mut object, "beneficiary", beneficiary)?;
+    // Validation rejects the numbers that do not fit.
+    read_into(&mut config.protocol_version, &mut object, "protocolVersion", |value| {
+        Ok(ProtocolVersion::new(u16::try_from(value.u64()?).unwrap_or(u16::MAX)))
+    })?;
     read_into(&mut config.test_version, &mut object, "testVersion", JsonValue::bool)?;
     object.reject_unknown_fields(FIELDS)?;
     Ok(config)

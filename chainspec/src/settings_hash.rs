@@ -2,7 +2,9 @@
 //!
 //! `docs/reference/genesis.md` specifies the encoding. A setting that is added later must leave it unchanged at its
 //! default, or every existing network would get another genesis hash.
-use crate::{Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations};
+use crate::{
+    Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations, ProtocolVersion,
+};
 use alloy_primitives::{B256, Keccak256, U256};
 
 /// Returns the hash of the chain ID and of `config.pervade`.
@@ -21,6 +23,7 @@ pub(crate) fn settings_hash(chain_id: u64, config: &PervadeConfig) -> B256 {
         permissions,
         precompiles: PrecompileActivations { things, contract_database, semantics, governance },
         beneficiary,
+        protocol_version,
         test_version,
     } = config;
     let mut words = Words(Keccak256::new());
@@ -52,6 +55,9 @@ pub(crate) fn settings_hash(chain_id: u64, config: &PervadeConfig) -> B256 {
     }
     if *test_version {
         words.numbers([1]);
+    }
+    if *protocol_version != ProtocolVersion::V1 {
+        words.numbers([2, protocol_version.get().into()]);
     }
     words.0.finalize()
 }

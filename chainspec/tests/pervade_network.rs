@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256, U256, address, hex, keccak256};
 use network::{KEYS, network, pervade_json, read, validator};
 use pervade_chainspec::{
     Activation, BaseFeeRule, BeneficiaryRule, ChainSpec, MemberConfig, NetworkParams, NodeId, PermissionRule,
-    PervadeConfig, Rules, encode_validator_set, params, validator_set_hash,
+    PervadeConfig, ProtocolVersion, Rules, encode_validator_set, params, validator_set_hash,
 };
 use serde_json::json;
 
@@ -119,6 +119,11 @@ fn limits_are_enforced_at_their_boundaries() {
     assert_boundaries("config.pervade.baseFee.minimum", minimum, [0, BASE_FEE_MAX], &[BASE_FEE_MAX + 1]);
     let chain_id = |network: &mut NetworkParams, value| network.chain_id = value;
     assert_boundaries("config.chainId", chain_id, [1, CHAIN_ID_MAX], &[0, CHAIN_ID_MAX + 1]);
+    let version = |network: &mut NetworkParams, value: u64| {
+        network.protocol_version = ProtocolVersion::new(value.try_into().unwrap());
+    };
+    let latest = ProtocolVersion::LATEST.get().into();
+    assert_boundaries("config.pervade.protocolVersion", version, [1, latest], &[0, latest + 1]);
     let timestamp = |network: &mut NetworkParams, value| network.timestamp = value;
     assert_boundaries("timestamp", timestamp, [0, GENESIS_SECONDS_MAX], &[GENESIS_SECONDS_MAX + 1, u64::MAX]);
     let time = |network: &mut NetworkParams, value| network.precompiles.semantics = Activation::Time(value);
@@ -248,6 +253,19 @@ fn funding_an_account_twice_sums_the_balances() {
 }
 
 #[test]
+fn block_0_names_the_protocol_version_and_a_file_without_one_starts_with_version_1() {
+    assert!(pervade_json(network())["config"]["pervade"].get("protocolVersion").is_none());
+    for (version, nonce) in [(1, 0), (2, 1 << 48)] {
+        let mut genesis = pervade_json(network());
+        genesis["config"]["pervade"]["protocolVersion"] = json!(version);
+        let spec = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap();
+        assert_eq!(u64::from(spec.genesis_header().nonce), nonce);
+        assert_eq!(spec.pervade().unwrap().initial_rules().version.get(), version);
+        assert_eq!(spec.genesis_hash() == read(network()).genesis_hash(), version == 1);
+    }
+}
+
+#[test]
 fn the_genesis_hash_covers_every_setting() {
     fn member(change: fn(&mut MemberConfig)) -> Vec<MemberConfig> {
         let mut member = MemberConfig::new("acme", Address::repeat_byte(0xac));
@@ -255,6 +273,7 @@ fn the_genesis_hash_covers_every_setting() {
         vec![member]
     }
     let changes: &[fn(&mut NetworkParams)] = &[
+        |network| network.protocol_version = ProtocolVersion::LATEST,
         |_| {},
         |network| network.chain_id += 1,
         |network| network.block_period_ms += 1,

@@ -15,6 +15,7 @@ use crate::commands::{
     mapping::MappingCommand,
     new_contract::NewContractArgs,
     node::NodeArgs,
+    private::PrivateCommand,
     readings::ReadingsCommand,
     reference::{CompletionsArgs, ManArgs},
     register_abi::RegisterAbiArgs,
@@ -117,6 +118,9 @@ pub enum Command {
     /// Manage fleets: groups of similar devices that share one subscription
     #[command(subcommand)]
     Fleet(FleetCommand),
+    /// Manage private streams: their readers, triggers, disclosures, erasures and backups
+    #[command(subcommand)]
+    Private(PrivateCommand),
     /// Create, test and publish mappings, which decode device payloads
     #[command(subcommand)]
     Mapping(MappingCommand),

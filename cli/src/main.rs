@@ -18,7 +18,24 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[used]
 pub static MALLOC_CONF: &[u8; 47] = b"dirty_decay_ms:1000,oversize_threshold:1048576\0";
 
+/// Configures the C allocator, which RocksDB uses. With its defaults, it held twice the memory that RocksDB was using.
+#[cfg(target_env = "gnu")]
+#[allow(unsafe_code, reason = "glibc has no other interface for these options")]
+fn configure_c_allocator() {
+    /// The size from which a freed buffer returns to the operating system at once. It is below that of a memtable's blocks.
+    const MAPPED_BYTES_MIN: libc::c_int = 256 << 10;
+    /// The number of arenas. Each keeps the memory that its threads have freed.
+    const ARENAS_MAX: libc::c_int = 2;
+    // SAFETY: `mallopt` only takes integers, and no other thread is running yet.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+        libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX);
+    }
+}
+
 fn main() {
+    #[cfg(target_env = "gnu")]
+    configure_c_allocator();
     exit::exit_on_broken_pipe();
     // A panic that unwound out of `main` would run the static destructors that `exit` avoids.
     exit::exit(panic::catch_unwind(run).unwrap_or(EXIT_CODE_PANIC))

@@ -9,9 +9,15 @@ use pervade_rpc_types::Capabilities;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::Duration;
+use url::{Host, Url};
 
 /// The default timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The JSON-RPC error code of a call that reverted.
+const REVERTED: i32 = 3;
+/// The JSON-RPC error code of a call whose client lacks a role.
+const MISSING_ROLE: i32 = 4100;
 
 /// Returns the command that helps with a precompile error. The node's message already explains the error itself.
 ///
@@ -65,6 +71,17 @@ impl Remote {
         NodeError::Remote { url: self.url.clone(), reason }
     }
 
+    /// Returns whether the connection uses TLS or stays on this machine.
+    pub fn is_confidential(&self) -> bool {
+        Url::parse(&self.url).is_ok_and(|url| match url.host() {
+            _ if url.scheme() == "https" => true,
+            Some(Host::Domain(name)) => name == "localhost",
+            Some(Host::Ipv4(address)) => address.is_loopback(),
+            Some(Host::Ipv6(address)) => address.is_loopback(),
+            None => false,
+        })
+    }
+
     /// Returns the SDK's client, configured to send each request once with the given timeout.
     ///
     /// # Errors
@@ -85,6 +102,26 @@ impl Remote {
         }
         let output: Bytes = self.call("eth_call", json!([transaction, "latest"])).await?;
         C::abi_decode_returns(&output).map_err(|error| self.error(format!("{}: {error}", C::SIGNATURE)))
+    }
+
+    /// Like [`Self::view`], but returns `None` if the call reverts.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn view_unless_reverted<C: SolCall>(
+        &self,
+        to: Address,
+        call: &C,
+    ) -> Result<Option<C::Return>, NodeError> {
+        let params = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest"]);
+        let result = self.client(REQUEST_TIMEOUT)?.call_raw("eth_call", &params).await;
+        match result.and_then(|result| rpc::decode_result::<Bytes>("eth_call", &result)) {
+            Ok(output) => C::abi_decode_returns(&output)
+                .map(Some)
+                .map_err(|error| self.error(format!("{}: {error}", C::SIGNATURE))),
+            Err(ClientError::Rpc { code: REVERTED, .. }) => Ok(None),
+            Err(error) => Err(self.error(describe_error(&error, false))),
+        }
     }
 
     /// Returns the oldest block whose logs the node has. A node that started from a snapshot has no earlier logs.
@@ -122,7 +159,12 @@ impl Remote {
 
 /// Formats a client error, and adds a hint if it is a known precompile error.
 pub(crate) fn describe_error(error: &ClientError, is_of_things: bool) -> String {
-    let ClientError::Rpc { method, message, data, .. } = error else { return error.to_string() };
+    let ClientError::Rpc { method, code, message, data } = error else { return error.to_string() };
+    if *code == MISSING_ROLE {
+        return format!(
+            "{method}: {message}. Hint: pass a key from the node's --rpc.keys as --rpc http://host:port/KEY"
+        );
+    }
     match revert_hint(data, is_of_things) {
         Some(hint) => format!("{method}: {message} Hint: {hint}"),
         None => format!("{method}: {message}"),
@@ -188,6 +230,19 @@ mod tests {
         let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
         let error = remote.call_within::<Value>("eth_chainId", json!([]), Duration::from_millis(10)).await.unwrap_err();
         assert!(error.to_string().ends_with("eth_chainId: no response within 0.01 s"), "{error}");
+    }
+
+    #[test]
+    fn only_tls_and_loopback_are_confidential() {
+        for url in
+            ["https://node.example/KEY", "http://localhost:8545", "http://:KEY@127.0.0.1:1/", "http://[::1]:8545"]
+        {
+            assert!(Remote::new(url).is_confidential(), "{url}");
+        }
+        for url in ["http://10.0.0.1:8545", "http://localhost.example", "http://localhost:1@node.example", "localhost"]
+        {
+            assert!(!Remote::new(url).is_confidential(), "{url}");
+        }
     }
 
     #[test]

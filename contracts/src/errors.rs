@@ -75,7 +75,7 @@ pub fn explain_revert(data: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
+    use crate::{IContractDatabase, IGovernance, IPrecompile, IPrivateStreams, ISemantics, IThings};
     use alloc::{collections::BTreeSet, vec};
     use alloy_sol_types::Revert;
 
@@ -84,6 +84,7 @@ mod tests {
         let signatures = [
             IPrecompile::IPrecompileErrors::SIGNATURES,
             IThings::IThingsErrors::SIGNATURES,
+            IPrivateStreams::IPrivateStreamsErrors::SIGNATURES,
             IContractDatabase::IContractDatabaseErrors::SIGNATURES,
             ISemantics::ISemanticsErrors::SIGNATURES,
             IGovernance::IGovernanceErrors::SIGNATURES,

@@ -8,6 +8,7 @@
 //!             columns     the row format of the Contract Database
 //!             fleet       Thing Descriptions derived from a Thing Model
 //!             limits      the limits that no protocol version changes
+//!             private     the hashes and proofs of private streams
 //!             signed      the EIP-712 structs that devices and gateways sign
 //!             requests    request status, decoded from logs
 //!             observed    observations, decoded from logs
@@ -28,11 +29,12 @@ mod errors;
 pub mod fleet;
 pub mod limits;
 mod observed;
+pub mod private;
 mod requests;
 mod signed;
 mod triggers;
 
-pub use abi::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
+pub use abi::{IContractDatabase, IGovernance, IPrecompile, IPrivateStreams, ISemantics, IThings};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
 pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};

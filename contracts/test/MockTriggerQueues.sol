@@ -15,6 +15,7 @@ abstract contract MockTriggerQueues is MockStorage {
         IThings.Trigger config;
         IThings.TriggerStatus status;
         uint256 deposit;
+        uint64 expiry;                      // Zero unless the trigger is private.
         uint64 firings;
         uint64 dropped;                     // Firings that were dropped and are not reported yet.
         uint64 missed;                      // Messages during the current suspension.
@@ -41,6 +42,11 @@ abstract contract MockTriggerQueues is MockStorage {
         firing.number = ++record.firings;
         _push(record, firing);
         if (record.firings == record.config.maxFirings) record.status = IThings.TriggerStatus.Ended;
+    }
+
+    /// @dev Queues a notice, even if the queue is full.
+    function _notify(Record storage record, IThings.FiringKind kind, uint64 value) internal {
+        _push(record, _notice(record, kind, value));
     }
 
     function _suspend(Record storage record, IThings.SuspensionReason reason) internal {

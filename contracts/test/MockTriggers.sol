@@ -32,19 +32,25 @@ abstract contract MockTriggers is MockTriggerRules {
     }
 
     function createTrigger(IThings.Trigger calldata trigger) external payable returns (uint256 triggerId) {
+        Record storage record = _create(trigger, 0);
+        _startTimers(record, _isFleet(trigger.thing));
+        return record.id;
+    }
+
+    /// @param expiry The expiry of a private trigger, or zero for an ordinary one.
+    function _create(IThings.Trigger memory trigger, uint64 expiry) internal returns (Record storage record) {
         if (msg.sender.code.length == 0) revert IThings.CallerIsNotContract();
         _validate(trigger);
         if (_isPair(trigger.kind) && _isFleet(trigger.thing)) revert IThings.IsFleet(trigger.thing);
         if (_isPair(trigger.kind) && _isFleet(trigger.otherThing)) revert IThings.IsFleet(trigger.otherThing);
-        Record storage record = _triggers[triggerId = ++triggerCount];
-        (record.id, record.owner, record.status) = (triggerId, msg.sender, IThings.TriggerStatus.Active);
-        (record.config, record.deposit) = (trigger, triggerDeposit(trigger));
+        record = _triggers[++triggerCount];
+        (record.id, record.owner, record.status) = (triggerCount, msg.sender, IThings.TriggerStatus.Active);
+        (record.config, record.deposit, record.expiry) = (trigger, triggerDeposit(trigger), expiry);
         if (!_isAuthorized(record)) revert IPrecompile.NotAuthorized(msg.sender);
         if (_funds[msg.sender] + msg.value < record.deposit) revert IThings.Underfunded(record.deposit);
         _funds[msg.sender] = _funds[msg.sender] + msg.value - record.deposit;
         _deposits[msg.sender] += record.deposit;
-        _startTimers(record, _isFleet(trigger.thing));
-        emit IThings.TriggerCreated(triggerId, trigger.thing, msg.sender);
+        emit IThings.TriggerCreated(record.id, trigger.thing, msg.sender);
     }
 
     /// @notice Deletes a trigger. A caller other than its owner acts as the thing's owner.
@@ -56,7 +62,8 @@ abstract contract MockTriggers is MockTriggerRules {
         } else {
             if (_isTimed(record.config.kind)) revert IPrecompile.NotAuthorized(msg.sender);
             if (ended) revert IThings.TriggerEnded(triggerId);
-            _requireUnbound(record.config.thing, record.owner);
+            if (record.expiry != 0) _requireNotHeld(record);
+            else _requireUnbound(record.config.thing, record.owner);
             _end(record);
         }
         if (!ended) emit IThings.TriggerDeleted(triggerId);
@@ -91,6 +98,7 @@ abstract contract MockTriggers is MockTriggerRules {
     {
         IThings.Trigger storage t = _existing(triggerId).config;
         if (t.kind != IThings.TriggerKind.Exposure) revert IThings.NotExposure(triggerId);
+        if (subject == 0 && _triggers[triggerId].expiry != 0) subject = t.subject == 0 ? thing : t.subject;
         Track storage track = _states[triggerId].tracks[thing][subject];
         if (fromTime < t.startTime) fromTime = t.startTime;
         if (toTime > t.endTime) toTime = t.endTime;
@@ -189,12 +197,16 @@ abstract contract MockTriggers is MockTriggerRules {
         for (uint256 id = 1; id <= count; id++) {
             Record storage record = _triggers[id];
             if (!_isAuthorized(record)) _suspend(record, IThings.SuspensionReason.NotAuthorized);
-            _checkTimers(record);
+            if (record.expiry == 0) _checkTimers(record);
+            else if (record.expiry <= block.timestamp && record.status != IThings.TriggerStatus.Ended) _end(record);
             _deliver(record);
         }
     }
 
-    function _existing(uint256 triggerId) private view returns (Record storage record) {
+    /// @dev Reverts if the stream's owner may not delete a private trigger.
+    function _requireNotHeld(Record storage record) internal view virtual;
+
+    function _existing(uint256 triggerId) internal view returns (Record storage record) {
         record = _triggers[triggerId];
         if (record.id == 0) revert IThings.UnknownTrigger(triggerId);
     }
@@ -205,12 +217,13 @@ abstract contract MockTriggers is MockTriggerRules {
 
     function _watches(Record storage record, bytes32 thing) private view returns (bool) {
         IThings.Trigger storage t = record.config;
-        if (record.status == IThings.TriggerStatus.Ended || _isTimed(t.kind)) return false;
+        if (record.status == IThings.TriggerStatus.Ended || _isTimed(t.kind) || record.expiry != 0) return false;
         return t.thing == thing || t.thing == _fleetOf[thing] || (_isPair(t.kind) && t.otherThing == thing);
     }
 
     function _isAuthorized(Record storage record) private view returns (bool) {
         IThings.Trigger storage t = record.config;
+        if (record.expiry != 0) return true;
         return _isTimed(t.kind) || (_mayWatch(t.thing, record.owner) && (!_isPair(t.kind) || _mayWatch(t.otherThing, record.owner)));
     }
 

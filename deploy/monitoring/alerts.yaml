@@ -164,6 +164,22 @@ groups:
           summary: "The gateway of {{ $labels.instance }} cannot pay for its transactions"
           description: "Device messages are not reaching the chain. Send funds to the account that `pervade_gatewayStatus` reports."
           runbook: docs/reference/gateway.md
+      - alert: PervadePrivateBatchesMissing
+        expr: pervade_private_missing_seconds > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has lacked a batch of a private stream for more than 10 minutes"
+          description: "No peer delivers it, or the node is fetching older batches. `pervade_privateStatus` names the stream."
+          runbook: docs/reference/private-node.md
+      - alert: PervadePrivateFailing
+        expr: pervade_private_failing == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store private batches or send their transactions"
+          description: "Erasures, endorsements and refutations may be delayed. The node's log has the reason."
+          runbook: docs/reference/private-node.md
       - alert: PervadeSinkBehind
         expr: pervade_sink_lag_seconds > 900
         for: 5m

@@ -67,14 +67,15 @@ export async function saveReadings(name: string, filter: ReadingFilter): Promise
 /** Saves a proof bundle, which `pervade verify` checks offline. */
 export async function saveProof(name: string, filter: ReadingFilter): Promise<void> {
   const lines: string[] = [];
-  let [next, bytes]: [Hex | null | undefined, number] = [undefined, 0];
+  let page: { bundle: unknown; next: Hex | null; nextBatch?: Hex } | undefined;
+  let bytes = 0;
   do {
-    const page: { bundle: unknown; next: Hex | null } = await call("pervade_getProofBundle", [{ ...filter, fromBlock: next }]);
+    page = await call<NonNullable<typeof page>>("pervade_getProofBundle", [{ ...filter, fromBlock: page?.next, fromBatch: page?.nextBatch }]);
     const line = `${JSON.stringify(page.bundle)}\n`;
     lines.push(line);
-    [next, bytes] = [page.next, bytes + line.length];
+    bytes += line.length;
     if (bytes > PROOF_BYTES_MAX) throw new Error("The proof is too large for a browser. Choose a shorter range, or use pervade readings prove.");
-  } while (next);
+  } while (page.next || page.nextBatch);
   save(name, "proof.jsonl", lines, "application/jsonl");
 }
 

@@ -34,8 +34,43 @@ interface RpcResponse {
 /** The maximum number of calls per batch, which is below the node's limit. */
 const BATCH_MAX = 200;
 const TIMEOUT_MS = 20_000;
+/** The error code of a call that needs another role. */
+export const ROLE_REQUIRED = 4100;
+const KEY_NAME = "pervade.key";
 
 let pending: PendingCall[] = [];
+
+/** Returns the API key that the user has entered. The browser keeps it until the tab is closed. */
+export function apiKey(): string | null {
+  try {
+    return sessionStorage.getItem(KEY_NAME);
+  } catch {
+    return null;
+  }
+}
+
+/** Sets or forgets the API key. The page is reloaded, so that no cached result outlives the key that fetched it. */
+export function setApiKey(key: string | null): void {
+  if (key) sessionStorage.setItem(KEY_NAME, key);
+  else sessionStorage.removeItem(KEY_NAME);
+  location.reload();
+}
+
+const post = (body: unknown, key: string | null): Promise<Response> =>
+  fetch(".", {
+    method: "POST",
+    headers: { "content-type": "application/json", ...(key && { authorization: `Bearer ${key}` }) },
+    // Without this, a wrong key would open the browser's own prompt.
+    credentials: key ? "omit" : "same-origin",
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+
+/** Returns whether the node accepts a key or token, and gives it the roles `read` and `private`. */
+export async function readsPrivate(key: string): Promise<boolean> {
+  const response = await post(["eth_chainId", "pervade_privateStatus"].map((method, id) => ({ jsonrpc: "2.0", id, method })), key);
+  return response.ok && ((await response.json()) as RpcResponse[]).every(({ error }) => error?.code !== ROLE_REQUIRED);
+}
 
 /** Calls a method. Throws `NodeError` if the node returns an error, or `UnreachableError` if it does not respond. */
 export function call<T>(method: string, params: unknown[] = []): Promise<T> {
@@ -55,12 +90,9 @@ async function send(calls: PendingCall[]): Promise<void> {
   const batch = calls.map(({ method, params }, id) => ({ jsonrpc: "2.0", id, method, params }));
   let replies: RpcResponse[];
   try {
-    const response = await fetch(".", {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(batch),
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
+    const response = await post(batch, apiKey());
+    // The key has been revoked, or the token has expired.
+    if (response.status === 401 && apiKey()) setApiKey(null);
     const reply = (await response.json()) as RpcResponse | RpcResponse[];
     // If the node rejects the whole batch, it sends a single response.
     replies = Array.isArray(reply) ? reply : calls.map((_, id) => ({ ...reply, id }));

@@ -3,7 +3,7 @@ import { hex } from "./catalog";
 import type { ReadingFilter } from "./download";
 import { isDate } from "./format";
 import { call } from "./rpc";
-import type { Hex, RetainedHistory } from "./types";
+import type { Hex, HistoryGap, RetainedHistory } from "./types";
 
 /** One reading, or the mean and the extremes of the readings in an interval. */
 export interface Point {
@@ -15,6 +15,7 @@ export interface Point {
 
 export interface Series {
   retained: RetainedHistory | null;
+  gaps?: HistoryGap[];
   points: Point[];
   readings: number;
   /** The length of the intervals, if the readings are too many to draw one by one. */
@@ -50,10 +51,10 @@ const GAP_MS_MIN = 60_000;
 
 export async function loadSeries(selected: ReadingFilter & { property: Hex }, unit: string): Promise<Series> {
   const filter = { ...selected, fromBlock: "earliest" };
-  const sampled = await call<{ retained: RetainedHistory | null; isComplete: boolean; points: [number, number, number][] }>("pervade_getSeries", [{ ...filter, points: hex(POINTS_MAX) }]);
+  const sampled = await call<{ retained: RetainedHistory | null; gaps?: HistoryGap[]; isComplete: boolean; points: [number, number, number][] }>("pervade_getSeries", [{ ...filter, points: hex(POINTS_MAX) }]);
   const points = sampled.points.filter(([timeMs]) => isDate(timeMs)).map(([timeMs, value]) => ({ timeMs, value, min: value, max: value }));
-  const [first, last, { retained }] = [points[0], points.at(-1), sampled];
-  if (sampled.isComplete || !first || !last) return { retained, points, readings: points.length, gapMs: gapOf(points) };
+  const [first, last, { retained, gaps }] = [points[0], points.at(-1), sampled];
+  if (sampled.isComplete || !first || !last) return { retained, gaps, points, readings: points.length, gapMs: gapOf(points) };
   // A sample would miss short excursions, so each interval keeps its extremes.
   const intervalMs = 1_000 * Math.max(1, Math.ceil((last.timeMs - first.timeMs) / INTERVALS / 1_000));
   const intervals = new Map<number, { count: number; sum: number; min: number; max: number }>();
@@ -66,7 +67,7 @@ export async function loadSeries(selected: ReadingFilter & { property: Hex }, un
     }
   } while (page.next);
   const means = [...intervals].sort(([one], [other]) => one - other).map(([start, { count, sum, min, max }]) => ({ timeMs: start + intervalMs / 2, value: sum / count, min, max }));
-  return { retained, points: means, readings: [...intervals.values()].reduce((sum, { count }) => sum + count, 0), intervalMs, gapMs: gapOf(means) };
+  return { retained, gaps, points: means, readings: [...intervals.values()].reduce((sum, { count }) => sum + count, 0), intervalMs, gapMs: gapOf(means) };
 }
 
 function gapOf(points: Point[]): number {

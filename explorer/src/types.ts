@@ -123,7 +123,15 @@ export interface RetainedHistory {
   fromTimeMs: Hex;
 }
 
+/** A period in which the node lacks readings of a private stream. */
+export interface HistoryGap {
+  reason: "fetching" | "disputed" | "notReader" | "erased" | "notSearched";
+  fromTimeMs: Hex;
+  toTimeMs: Hex;
+}
+
 export interface ObservationPage {
+  gaps?: HistoryGap[];
   fromBlock: Hex;
   toBlock: Hex;
   retained: RetainedHistory | null;
@@ -142,6 +150,9 @@ export interface ThingRecord {
   gateways: Hex[];
   trustLevel: "none" | "gateway" | "quorum" | "device";
   fleet?: Hex;
+  /** Whether this is a private stream or one of its devices. */
+  private?: boolean;
+  privateFleet?: boolean;
 }
 
 export interface RequestRecord {

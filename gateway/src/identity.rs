@@ -21,6 +21,9 @@ pub struct ConnectionId {
     pub endpoint: u64,
     /// Whether the broker has kept the messages that were published while the gateway was not connected.
     pub is_resumed: bool,
+    /// Whether the other gateways of the thing do not get the messages that this one does, as with a webhook or a named
+    /// queue.
+    pub is_exclusive: bool,
 }
 
 /// The identifier that a protocol gives to a message.

@@ -5,6 +5,7 @@
 //! DIR/db/            RocksDB: blocks, receipts, state; and the checkpoint that they are known to lead through
 //! DIR/txpool/        the transaction pool's journal
 //! DIR/gateway/       the embedded gateway's journal of device messages
+//! DIR/private/       the batches and definitions of private streams
 //! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/snapshots/     snapshots for new nodes, kept while they are requested
@@ -57,6 +58,11 @@ impl DataDir {
     /// Returns the directory of the sinks' positions and cursors.
     pub fn sinks(&self) -> PathBuf {
         self.root.join("sinks")
+    }
+
+    /// Returns the directory of the private store.
+    pub fn private(&self) -> PathBuf {
+        self.root.join("private")
     }
 
     /// Returns the path of the transaction pool's journal.

@@ -1,15 +1,21 @@
-//! The development network: one validator, funded accounts from a well-known mnemonic, and Osaka rules.
+//! The development network: one validator, and one member with funded accounts from a well-known mnemonic.
 //!
 //! The genesis is a pure function of the settings, so a data directory can be reopened with the same settings.
 use crate::{NodeError, config::DevConfig, keys::compressed_public_key, pacing::Pacing};
 use alloy_primitives::{Address, U256, hex, keccak256};
 use alloy_signer_local::{LocalSignerError, MnemonicBuilder, PrivateKeySigner};
-use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, PrecompileActivations, Rules, ValidatorConfig, params};
+use pervade_chainspec::{
+    BaseFeeRule, ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ProtocolVersion, Rules,
+    ValidatorConfig, params,
+};
 use rayon::prelude::*;
 use std::fmt::Write;
 
 /// The mnemonic that Ethereum development tools share.
 pub const MNEMONIC: &str = "test test test test test test test test test test test junk";
+/// The ID of the member that a development node acts for. Its admin is the [`validator`], and it has the funded
+/// accounts. A chain that starts with protocol version 1 has no member.
+pub const MEMBER_ID: u32 = 1;
 /// The number of wei in one ether.
 const ETHER: u128 = 1_000_000_000_000_000_000;
 
@@ -40,7 +46,7 @@ impl DevNetwork {
         let balance = U256::from(ETHER).saturating_mul(U256::from(config.balance));
         // The validator needs funds because governance votes, such as adding a gateway, are ordinary transactions.
         let funded = accounts.iter().chain([&validator]).map(|account| (account.address(), balance)).collect();
-        let spec = genesis(config.gaslimit, &validator, funded)?;
+        let spec = genesis(config, &validator, funded)?;
         let genesis_json = serde_json::to_vec_pretty(spec.genesis())
             .map_err(|e| NodeError::Stopped { part: "development network", reason: e.to_string() })?;
         Ok(Self { spec, genesis_json, validator, accounts, pacing: pacing(config), balance_ether: config.balance })
@@ -99,13 +105,30 @@ pub fn validator() -> Result<PrivateKeySigner, NodeError> {
         .map_err(|e| NodeError::Stopped { part: "development network", reason: e.to_string() })
 }
 
-fn genesis(gas_limit: u64, validator: &PrivateKeySigner, funded: Vec<(Address, U256)>) -> Result<ChainSpec, NodeError> {
+/// Returns the member of the validator and of as many funded accounts as a member can have.
+fn member(validator: Address, funded: &[(Address, U256)]) -> MemberConfig {
+    let accounts = funded.iter().map(|(account, _)| *account).filter(|account| *account != validator);
+    let accounts = accounts.take(Rules::LATEST.limits.member_accounts_max.saturating_sub(1)).collect();
+    MemberConfig { accounts, ..MemberConfig::new("dev", validator) }
+}
+
+fn genesis(
+    config: &DevConfig,
+    validator: &PrivateKeySigner,
+    funded: Vec<(Address, U256)>,
+) -> Result<ChainSpec, NodeError> {
+    let gas_limit = config.gaslimit;
+    let protocol_version = config.protocol_version.map_or(ProtocolVersion::LATEST, ProtocolVersion::new);
+    // The genesis of version 1 stays that of the first release, whose data directories must still open.
+    let members = (protocol_version > ProtocolVersion::V1).then(|| member(validator.address(), &funded));
     let validators = vec![ValidatorConfig {
         account: validator.address(),
         public_key: compressed_public_key(validator),
         power: params::POWER_DEFAULT,
     }];
     let network = NetworkParams {
+        protocol_version,
+        members: members.into_iter().collect(),
         funded,
         gas_limit,
         // Tools request a whole block's gas for a transaction when they detect a development network.
@@ -145,6 +168,23 @@ mod tests {
         let validator = network.spec.genesis().alloc.get(&network.validator.address()).unwrap();
         assert!(validator.balance > U256::ZERO);
         assert!(network.banner().contains(&network.validator.address().to_string()));
+    }
+
+    #[test]
+    fn starts_with_the_latest_version_and_a_member() {
+        let network = network(300);
+        let chain = network.spec.pervade().unwrap();
+        assert_eq!(network.spec.version_of(network.spec.genesis_header()), ProtocolVersion::LATEST);
+        let member_of = |index: usize| chain.members.id_of(network.accounts[index].address());
+        assert_eq!([0, 254, 255].map(member_of), [Some(MEMBER_ID), Some(MEMBER_ID), None]);
+        assert_eq!(chain.members.id_of(network.validator.address()), Some(MEMBER_ID));
+    }
+
+    #[test]
+    fn version_1_keeps_the_genesis_of_the_first_release() {
+        let config = DevConfig { protocol_version: Some(1), ..NodeOptions::default().dev.or_defaults(true) };
+        let hash = DevNetwork::new(&config).unwrap().spec.genesis_hash();
+        assert_eq!(hash.to_string(), "0x95d74129d36e6cce5c90ee58814af8d0d69092398232e6dd79e27e1c18c31d2b");
     }
 
     #[test]

@@ -45,6 +45,7 @@ pub mod logging;
 pub mod metrics;
 pub mod observer;
 pub mod pacing;
+pub mod private;
 pub mod producer;
 mod relay;
 pub mod reload;

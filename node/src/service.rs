@@ -17,6 +17,7 @@ use crate::{
     metrics::{self, MetricsSource},
     observer::{Observer, ObserverThread},
     pacing::Pacing,
+    private::{PrivateSetup, RunningPrivate},
     producer::Producer,
     relay::StreamRelay,
     reload::{ReloadTargets, Reloader},
@@ -31,8 +32,8 @@ use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
 use pervade_rpc::{
-    ClusterView, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, RpcContext,
-    RpcHandle, SinkRegistry,
+    ClusterView, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, PrivateStreams,
+    RpcContext, RpcHandle, SinkRegistry,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -124,6 +125,7 @@ pub struct Node {
     monitors: [JoinHandle<()>; 2],
     gateway: Option<JoinHandle<()>>,
     sinks: JoinHandle<()>,
+    private: Option<RunningPrivate>,
     temporary: Option<TempDir>,
 }
 
@@ -148,6 +150,7 @@ impl Node {
         let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
+        let private = PrivateSetup::open(config, &spec, &datadir)?;
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })
@@ -182,6 +185,7 @@ impl Node {
         };
         let view = cluster.as_ref().map(|cluster| cluster.view.clone());
         let health = Health::new(ledger.clone(), shutdown.clone(), view.clone());
+        let private = private.map(|setup| setup.attach(&ledger, cluster.as_ref(), &heads));
         let status = StatusBoard::default();
         let reloader = Reloader::default();
         let context = RpcContext {
@@ -197,6 +201,7 @@ impl Node {
             relay: spec.pervade().is_some().then_some(relay as Arc<dyn GatewayRelay>),
             gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
             sinks: spec.pervade().is_some().then(|| positions.clone() as Arc<dyn SinkRegistry>),
+            private: private.as_ref().map(|private| private.service.clone() as Arc<dyn PrivateStreams>),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
                 Role::Member { .. } | Role::ReadOnly => Vec::new(),
@@ -226,7 +231,7 @@ impl Node {
         let gateway = gateway.zip(journal).map(|(role, journal)| {
             gateway::start(role, journal, rpc.local.clone(), &responses, &heads, status, shutdown.clone())
         });
-        let (blocks, network) = match (role, cluster) {
+        let (blocks, network, private_requests) = match (role, cluster) {
             (Role::Producer { account, pacing, .. }, _) => {
                 let producer = Producer {
                     ledger: ledger.clone(),
@@ -236,12 +241,15 @@ impl Node {
                     pacing,
                     shutdown: shutdown.clone(),
                 };
-                (Some(producer.start(Handle::current())?), None)
+                (Some(producer.start(Handle::current())?), None, None)
             }
-            (_, Some(cluster)) => (Some(cluster.ended), Some(cluster.network)),
-            (_, None) => (None, None),
+            (_, Some(cluster)) => (Some(cluster.ended), Some(cluster.network), Some(cluster.private_requests)),
+            (_, None) => (None, None, None),
         };
-        // Start the observer last, so that a failed startup leaves no thread behind.
+        // Start these last, so that a failed startup leaves no thread behind.
+        let private = private
+            .map(|private| private.start(private_requests, rpc.local.clone(), pool.clone(), &shutdown))
+            .transpose()?;
         let observer = match Observer::is_supported(&spec) {
             true => {
                 Some(ObserverThread::start(spec, storage.clone(), config.network.backfill, observed, shutdown.clone())?)
@@ -276,6 +284,7 @@ impl Node {
             monitors,
             gateway,
             sinks,
+            private,
             temporary,
         })
     }
@@ -331,6 +340,9 @@ impl Node {
                 let _ = monitor.await;
             }
             let _ = self.sinks.await;
+            if let Some(private) = self.private {
+                private.join().await;
+            }
             self.rpc.stop().await;
             if let Some(network) = self.network {
                 network.shutdown().await;

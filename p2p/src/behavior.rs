@@ -29,6 +29,7 @@ pub(crate) struct Protocols {
     pub(crate) sync: Requests,
     pub(crate) content: Requests,
     pub(crate) snapshot: Requests,
+    pub(crate) private: Requests,
     pub(crate) identify: identify::Behaviour,
     pub(crate) ping: ping::Behaviour,
 }
@@ -53,6 +54,7 @@ impl Protocols {
             sync: request::new_behavior(request::SYNC, config.request_timeout),
             content: request::new_behavior(request::CONTENT, config.request_timeout),
             snapshot: request::new_behavior(request::SNAPSHOT, config.request_timeout),
+            private: request::new_behavior(request::PRIVATE, config.request_timeout),
             identify: identify::Behaviour::new(identify),
             ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT)),
         })
@@ -63,6 +65,7 @@ impl Protocols {
             Protocol::Sync => &mut self.sync,
             Protocol::Content => &mut self.content,
             Protocol::Snapshot => &mut self.snapshot,
+            Protocol::Private => &mut self.private,
         }
     }
 }

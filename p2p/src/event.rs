@@ -4,6 +4,7 @@
 //!                 ┌─ peers ─────────── connected, status, disconnected: never dropped, coalesced per peer
 //!  swarm task ────┼─ consensus ─────── votes, proposals, block parts: at most a quarter per peer
 //!                 ├─ requests ──────── inbound requests, each with its responder
+//!                 ├─ private ───────── inbound requests for private data
 //!                 ├─ gateway
 //!                 └─ transactions ──── can fill up without affecting the other queues
 //! ```
@@ -11,7 +12,7 @@
 //! A full queue never blocks the swarm. Events that do not fit are dropped and counted, and dropped gossip messages get
 //! the verdict `Ignore`.
 use crate::{
-    PeerHead, Status,
+    PeerHead, Protocol, Status,
     backlog::Backlog,
     handle::Responder,
     limits,
@@ -92,7 +93,7 @@ pub struct InboundRequest {
     /// The requesting peer.
     pub peer: PeerId,
     /// The protocol of the request.
-    pub protocol: crate::Protocol,
+    pub protocol: Protocol,
     /// The content of the request.
     pub data: Bytes,
     /// The handle for sending the response. Dropping it makes the request fail for the peer.
@@ -105,6 +106,7 @@ pub struct NetworkEvents {
     peers: mpsc::Receiver<NetworkEvent>,
     consensus: EventQueue,
     requests: EventQueue,
+    private: EventQueue,
     gateway: EventQueue,
     streams: EventQueue,
     transactions: EventQueue,
@@ -113,8 +115,8 @@ pub struct NetworkEvents {
 impl NetworkEvents {
     /// Returns the next event, or `None` once the network has stopped. This method is cancel safe.
     ///
-    /// The order of priority is peer events, consensus messages, requests, gateway responses, stream messages and
-    /// transactions.
+    /// The order of priority is peer events, consensus messages, requests, gateway responses, stream messages,
+    /// transactions and requests for private data.
     pub async fn recv(&mut self) -> Option<NetworkEvent> {
         tokio::select! {
             biased;
@@ -124,6 +126,7 @@ impl NetworkEvents {
             Some(event) = self.gateway.recv() => Some(event),
             Some(event) = self.streams.recv() => Some(event),
             Some(event) = self.transactions.recv() => Some(event),
+            Some(event) = self.private.recv() => Some(event),
             else => None,
         }
     }
@@ -139,6 +142,11 @@ impl NetworkEvents {
     /// Detaches the request queue so that another task can consume it. [`Self::recv`] no longer returns requests.
     pub fn take_requests(&mut self) -> EventQueue {
         std::mem::replace(&mut self.requests, EventQueue::closed())
+    }
+
+    /// Detaches the queue of [`Protocol::Private`] requests, which is separate from that of all other requests.
+    pub fn take_private_requests(&mut self) -> EventQueue {
+        std::mem::replace(&mut self.private, EventQueue::closed())
     }
 
     fn queue_for(&mut self, topic: Topic) -> &mut EventQueue {
@@ -188,6 +196,7 @@ pub(crate) struct EventSink {
     peers: mpsc::Sender<NetworkEvent>,
     consensus: EventQueueSink,
     requests: EventQueueSink,
+    private: EventQueueSink,
     gateway: EventQueueSink,
     streams: EventQueueSink,
     transactions: EventQueueSink,
@@ -229,16 +238,27 @@ pub(crate) fn queues() -> (EventSink, NetworkEvents) {
     let (consensus, consensus_out) = EventQueueSink::new("consensus", limits::CONSENSUS_QUEUE_MAX, fair);
     let queue_for = |name, capacity| EventQueueSink::new(name, capacity, Backlog::shared());
     let (requests, requests_out) = queue_for("requests", limits::REQUEST_QUEUE_MAX);
+    let (private, private_out) = queue_for("private", limits::REQUEST_QUEUE_MAX);
     let (gateway, gateway_out) = queue_for("gateway", limits::GATEWAY_QUEUE_MAX);
     let fair = Backlog::fair(limits::STREAM_QUEUE_PER_PEER_MAX);
     let (streams, streams_out) = EventQueueSink::new("streams", limits::STREAM_QUEUE_MAX, fair);
     let (transactions, transactions_out) = queue_for("transactions", limits::TRANSACTION_QUEUE_MAX);
     (
-        EventSink { peers, consensus, requests, gateway, streams, transactions, notices: PeerNotices::default() },
+        EventSink {
+            peers,
+            consensus,
+            requests,
+            private,
+            gateway,
+            streams,
+            transactions,
+            notices: PeerNotices::default(),
+        },
         NetworkEvents {
             peers: peers_out,
             consensus: consensus_out,
             requests: requests_out,
+            private: private_out,
             gateway: gateway_out,
             streams: streams_out,
             transactions: transactions_out,
@@ -260,7 +280,8 @@ impl EventSink {
 
     /// Enqueues a request. If the queue is full, the request and its responder are dropped.
     pub(crate) fn request(&self, request: InboundRequest) {
-        self.requests.push(NetworkEvent::Request(request));
+        let queue = if request.protocol == Protocol::Private { &self.private } else { &self.requests };
+        queue.push(NetworkEvent::Request(request));
     }
 
     pub(crate) fn connected(&mut self, peer: PeerId, direction: Direction, address: Multiaddr, status: Status) {

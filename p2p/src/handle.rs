@@ -156,6 +156,16 @@ impl NetworkHandle {
         self.commands.send(Command::SetAdmission { admission }).await.map_err(|_| NetworkError::Stopped)
     }
 
+    /// Replaces the partners: the peers with which this node exchanges private data. They are dialed first and connected
+    /// even if all slots for untrusted peers are taken, but get no other privilege of trusted peers. Only the first
+    /// [`limits::PARTNER_PEERS_MAX`] count.
+    ///
+    /// # Errors
+    /// Returns [`NetworkError::Stopped`] if the network has stopped.
+    pub async fn set_partners(&self, peers: Vec<PeerId>) -> Result<(), NetworkError> {
+        self.commands.send(Command::SetPartners { peers }).await.map_err(|_| NetworkError::Stopped)
+    }
+
     /// Stops the network, and returns once the address book is saved and the connections are closed.
     pub async fn shutdown(&self) {
         let (reply, receive) = oneshot::channel();
@@ -270,6 +280,7 @@ pub(crate) enum Command {
     AddPeer { peer: PeerId, address: Multiaddr },
     RemovePeer { peer: PeerId },
     SetAdmission { admission: Admission },
+    SetPartners { peers: Vec<PeerId> },
     Shutdown { reply: oneshot::Sender<()> },
 }
 

@@ -9,7 +9,7 @@
 //!   ┌─ driver: one task ────────────────────────────────┴──────────────────────────────────────────┐
 //!   │ address book, dialing     handshake: chain ID, genesis, forks      reputation, bans          │
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
-//!   │ gate │ gossipsub: five topics │ status, peers, sync, content, snapshot │ identify, ping      │
+//!   │ gate │ gossipsub: 5 topics │ status, peers, sync, content, snapshot, private │ identify, ping│
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
 //!   │ throttle: bandwidth limit per peer                                                           │
 //!   │ TCP + Noise + Yamux │ QUIC │ DNS                                                             │

@@ -56,6 +56,10 @@ pub const CONTENT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const SNAPSHOT_REQUEST_BYTES_MAX: usize = 64;
 /// The maximum size of a snapshot response. A piece is about 1 MiB, plus the remainder of its last record.
 pub const SNAPSHOT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The maximum size of a request for private data, which identifies a stream and some of its batches.
+pub const PRIVATE_REQUEST_BYTES_MAX: usize = 8 * 1024;
+/// The maximum size of a response with private data. It fits the largest batch or many small ones.
+pub const PRIVATE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024 + 1024;
 /// The maximum number of requests in flight per peer and protocol, in each direction.
 pub const REQUESTS_PER_PEER_MAX: usize = 8;
 /// The maximum total number of outbound requests in flight. It bounds the memory needed for responses.
@@ -91,6 +95,8 @@ pub const CONNECTION_UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const CONNECTION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of trusted peers. It fits four validator sets of the maximum size.
 pub const TRUSTED_PEERS_MAX: usize = 512;
+/// The maximum number of partners, which are connected in addition to the untrusted peers.
+pub const PARTNER_PEERS_MAX: usize = 64;
 /// The maximum number of peers on the allow list of a closed network.
 pub const ALLOWED_PEERS_MAX: usize = 4_096;
 /// The inbound bandwidth limit of an untrusted peer, across all of its streams. Flow control holds back any excess.
@@ -118,7 +124,7 @@ pub const CONSENSUS_QUEUE_MAX: usize = 1_024;
 /// The share of the consensus queue available to one peer, so that a flood cannot displace votes. It fits the parts of
 /// the largest block and some votes.
 pub const CONSENSUS_QUEUE_PER_PEER_MAX: usize = CONSENSUS_QUEUE_MAX / 4;
-/// The capacity of the queue for inbound requests.
+/// The capacity of the queue for inbound requests, and of the one for requests of private data.
 pub const REQUEST_QUEUE_MAX: usize = 256;
 /// The capacity of the queue for transaction batches. Dropped transactions arrive again from other peers or in a
 /// rebroadcast.

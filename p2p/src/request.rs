@@ -31,6 +31,8 @@ pub enum Protocol {
     Content,
     /// Pieces of state snapshots.
     Snapshot,
+    /// Batches and definitions of private streams.
+    Private,
 }
 
 impl Protocol {
@@ -40,6 +42,7 @@ impl Protocol {
             Self::Sync => "sync",
             Self::Content => "content",
             Self::Snapshot => "snapshot",
+            Self::Private => "private",
         }
     }
 
@@ -58,6 +61,7 @@ impl Protocol {
             Self::Sync => SYNC,
             Self::Content => CONTENT,
             Self::Snapshot => SNAPSHOT,
+            Self::Private => PRIVATE,
         }
     }
 }
@@ -113,6 +117,14 @@ pub(crate) const SNAPSHOT: WireProtocol = WireProtocol {
     id: "/pervade/snapshot/1",
     request_bytes_max: limits::SNAPSHOT_REQUEST_BYTES_MAX,
     response_bytes_max: limits::SNAPSHOT_RESPONSE_BYTES_MAX,
+    per_minute_max: 3_000,
+    burst_max: 200,
+};
+pub(crate) const PRIVATE: WireProtocol = WireProtocol {
+    name: "private",
+    id: "/pervade/private/1",
+    request_bytes_max: limits::PRIVATE_REQUEST_BYTES_MAX,
+    response_bytes_max: limits::PRIVATE_RESPONSE_BYTES_MAX,
     per_minute_max: 3_000,
     burst_max: 200,
 };

@@ -41,11 +41,11 @@ pub struct PrecompileCall<'a> {
 }
 
 impl<'a> PrecompileCall<'a> {
-    /// Creates a direct call from the zero address in block 0, under protocol version 1.
+    /// Creates a direct call from the zero address in block 0, under the rules with which the chain starts.
     pub fn new(chain: &'a PervadeConfig, address: Address, input: &'a [u8]) -> Self {
         Self {
             chain,
-            rules: Rules::V1,
+            rules: chain.initial_rules(),
             domain: SigningDomain::default(),
             address,
             caller: Address::ZERO,

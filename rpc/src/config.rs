@@ -30,9 +30,11 @@ pub struct RpcConfig {
     pub keys: Vec<ApiKey>,
     /// The identity provider whose tokens are accepted like API keys. Each subject has its own resource budgets.
     pub tokens: Option<TokenIssuer>,
-    /// Whether requests without an API key or token are rejected. Otherwise they have all roles. Health probes and IPC
-    /// never need one.
+    /// Whether requests without an API key or token are rejected. Otherwise they have [`crate::Roles::IMPLIED`].
+    /// Health probes and IPC never need one.
     pub requires_key: bool,
+    /// Whether this is a development node, on which requests without an API key also have the role `private`.
+    pub is_development: bool,
     /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<IpAddr>,
     /// The TLS configuration of the HTTP and WebSocket listeners, or `None` to disable TLS. The ALPN protocols are `h2`
@@ -59,6 +61,7 @@ impl Default for RpcConfig {
             keys: Vec::new(),
             tokens: None,
             requires_key: false,
+            is_development: false,
             proxies: Vec::new(),
             tls: None,
             explorer: false,

@@ -1,5 +1,5 @@
 //! The dependencies that the node passes to the servers, and the traits that it implements for them.
-use crate::{cluster::Cluster, http::Probe};
+use crate::{PrivateStreams, cluster::Cluster, http::Probe};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
@@ -38,6 +38,8 @@ pub struct RpcContext {
     pub gateway: Option<Arc<dyn GatewayView>>,
     /// The sinks that read from this node.
     pub sinks: Option<Arc<dyn SinkRegistry>>,
+    /// The private store and the service that fills it.
+    pub private: Option<Arc<dyn PrivateStreams>>,
     /// The accounts for which the node signs. Only a development network has any.
     pub accounts: Vec<PrivateKeySigner>,
     /// The result of `web3_clientVersion`.

@@ -84,6 +84,25 @@ pub enum RpcError {
         /// The last indexed block.
         indexed: u64,
     },
+    /// A query names a private stream, and the client lacks the role `private`.
+    #[error("private readings require an API key with the private role")]
+    PrivateRoleRequired,
+    /// The node has no access to the private stream or device that a query names.
+    #[error(
+        "this node's member is not a reader of this private stream or device; ask the owner, or use a reader's node"
+    )]
+    NotReader,
+    /// The private store cannot serve a query in its current state.
+    #[error("the private store has not caught up with the chain; retry later")]
+    PrivateBehind,
+    /// A proof of completeness needs a batch that the node does not have.
+    #[error("batch {batch} overlaps the period, but is {}", reason.describe())]
+    BatchMissing {
+        /// The number of the batch in its stream.
+        batch: u64,
+        /// The reason why the node lacks it.
+        reason: pervade_rpc_types::GapReason,
+    },
     /// `eth_feeHistory` was called for a block beyond the head.
     #[error("request beyond head block: requested {requested}, head {head}")]
     BeyondHead {
@@ -219,7 +238,7 @@ impl RpcError {
             | Self::LogResults { .. }
             | Self::Busy => -32005,
             // "Unauthorized" in EIP-1193.
-            Self::RoleRequired { .. } => 4100,
+            Self::RoleRequired { .. } | Self::PrivateRoleRequired => 4100,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
             Self::Storage(
@@ -311,6 +330,12 @@ impl From<ExecutionError> for RpcError {
             ExecutionError::Reverted { output, diagnostic } => Self::reverted(output, diagnostic.as_deref()),
             other => Self::Execution { reason: other.to_string() },
         }
+    }
+}
+
+impl From<pervade_private::Error> for RpcError {
+    fn from(error: pervade_private::Error) -> Self {
+        Self::Internal { reason: format!("failed to read the private store: {error}") }
     }
 }
 

@@ -63,6 +63,8 @@ mod otterscan;
 mod params;
 mod pervade;
 mod post;
+mod private;
+mod private_admin;
 mod proof_bundle;
 mod protocol;
 mod receipt_proof;
@@ -96,6 +98,7 @@ pub use local::LocalCalls;
 pub use pervade_rpc_types::{
     ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, RelayedMessages, SignedStreamMessage,
 };
+pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};

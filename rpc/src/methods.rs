@@ -1,7 +1,7 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
     admin, api::Module, browse, catalog, database, debug, eth, events, gateway, modules, net, observations, otterscan,
-    pervade, proof_bundle, receipt_proof, subscribe, testing, things, trace, txpool, web3,
+    pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things, trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
@@ -29,5 +29,6 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     events::register(&mut module)?;
     subscribe::register(&mut module)?;
     gateway::register(&mut module)?;
+    private_admin::register(&mut module)?;
     Ok(module)
 }

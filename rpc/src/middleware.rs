@@ -180,8 +180,10 @@ impl Dispatcher {
         };
         let started = Instant::now();
         let span = tracing::debug_span!("rpc_request", method = request.method_name());
-        let result =
-            span.in_scope(|| method.inline.run(&self.api, &request.params(), method.arguments_max, origin.caller));
+        let has_private_role = origin.roles.is_some_and(|roles| roles.contains(Role::Private));
+        let result = span.in_scope(|| {
+            method.inline.run(&self.api, &request.params(), method.arguments_max, origin.caller, has_private_role)
+        });
         let Some(result) = result else { return ControlFlow::Continue(Deferred { request, method, started, span }) };
         let bytes_max = self.limits().response_bytes_max as usize;
         let response = MethodResponse::response(request.id, result.into_response(), bytes_max);

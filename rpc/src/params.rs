@@ -14,6 +14,7 @@ use std::borrow::Cow;
 pub(crate) struct Arguments<'a> {
     values: Vec<&'a RawValue>,
     caller: Option<Caller>,
+    has_private_role: bool,
 }
 
 impl<'a> Arguments<'a> {
@@ -26,12 +27,22 @@ impl<'a> Arguments<'a> {
         if values.len() > max {
             return Err(RpcError::TooManyArguments { max });
         }
-        Ok(Self { values, caller: None })
+        Ok(Self { values, caller: None, has_private_role: false })
     }
 
     /// Attaches the caller.
     pub(crate) fn by(self, caller: Option<Caller>) -> Self {
         Self { caller, ..self }
+    }
+
+    /// Attaches whether the caller has the role `private`.
+    pub(crate) fn with_private_role(self, has_private_role: bool) -> Self {
+        Self { has_private_role, ..self }
+    }
+
+    /// Returns whether the caller has the role `private`.
+    pub(crate) const fn has_private_role(&self) -> bool {
+        self.has_private_role
     }
 
     /// Reserves part of one of the caller's budgets. Calls from the node itself are not limited.

@@ -6,6 +6,7 @@ use crate::{
     limits::OBSERVATION_LAG_BLOCKS_MAX,
     observations::EntryBuilder,
     pervade::{decode_set, validators},
+    private::{Selection, bundle_page},
     receipt_proof::{encoded, prove_each},
 };
 use alloy_primitives::{B256, Bytes, U64};
@@ -24,16 +25,24 @@ use std::{
 /// The number of readings after which a page ends with the current block.
 const READINGS_MAX: usize = 4_096;
 /// The size of the proofs after which a page ends with the current block, in bytes. JSON doubles it.
-const PROOF_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const PROOF_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The time after which a page ends with the current block.
-const BUILD_TIME_MAX: Duration = Duration::from_secs(2);
+pub(crate) const BUILD_TIME_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of changes of the validator set in a bundle.
 const CHANGES_MAX: usize = 1_024;
 /// The maximum number of blocks by which a reading may precede the checkpoint. Each adds its header to the bundle.
 const ANCESTORS_MAX: u64 = 8_192;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "pervade_getProofBundle", 1, |api, arguments| json(&page(api, &arguments.required(0)?)?))
+    heavy(module, "pervade_getProofBundle", 1, |api, arguments| {
+        let (request, has_role): (BundleRequest, _) = (arguments.required(0)?, arguments.has_private_role());
+        let [sources, subjects, fleets] = [request.source, request.subject, request.fleet].map(Vec::from_iter);
+        let names = ObservationFilter { sources, subjects, fleets, ..ObservationFilter::default() };
+        json(&match Selection::of(api, &names, has_role, request.fleet.is_some() || request.from_batch.is_some())? {
+            Some(selection) => bundle_page(api, has_role, &selection, &request)?,
+            None => page(api, &request)?,
+        })
+    })
 }
 
 fn page(api: &Api, request: &BundleRequest) -> Result<BundlePage, RpcError> {
@@ -91,15 +100,17 @@ fn page(api: &Api, request: &BundleRequest) -> Result<BundlePage, RpcError> {
         checkpoint: checkpoint.transpose()?,
         validator_changes: validator_changes(storage, last_proved)?,
         blocks,
+        private: None,
     };
-    Ok(BundlePage { bundle, next: (numbered.last_block < end).then(|| U64::from(numbered.last_block + 1)) })
+    let next = (numbered.last_block < end).then(|| U64::from(numbered.last_block + 1));
+    Ok(BundlePage { bundle, next, next_batch: None })
 }
 
 fn encoded_header(storage: &Storage, number: u64) -> Result<Bytes, StorageError> {
     Ok(alloy_rlp::encode(storage.header(number)?.ok_or_else(|| missing_block(storage, number))?).into())
 }
 
-fn certified_header(storage: &Storage, number: u64) -> Result<CertifiedHeader, StorageError> {
+pub(crate) fn certified_header(storage: &Storage, number: u64) -> Result<CertifiedHeader, StorageError> {
     Ok(CertifiedHeader { header: encoded_header(storage, number)?, certificate: storage.certificate(number)? })
 }
 
@@ -111,7 +122,7 @@ fn prove_block(storage: &Storage, number: u64, indexes: &[usize]) -> Result<Bund
     Ok(BundleBlock { block: certified_header(storage, number)?, receipts: receipts.collect() })
 }
 
-fn validator_changes(storage: &Storage, last: u64) -> Result<Vec<ValidatorChange>, RpcError> {
+pub(crate) fn validator_changes(storage: &Storage, last: u64) -> Result<Vec<ValidatorChange>, RpcError> {
     let changes = storage.validator_changes(0, last, CHANGES_MAX + 1)?;
     if changes.len() > CHANGES_MAX {
         return Err(RpcError::argument(0, format!("the validator set has changed more than {CHANGES_MAX} times")));
@@ -124,7 +135,7 @@ fn validator_changes(storage: &Storage, last: u64) -> Result<Vec<ValidatorChange
     Ok(proved)
 }
 
-fn link_checkpoint(api: &Api, number: u64, first_proved: Option<u64>) -> Result<BundleCheckpoint, RpcError> {
+pub(crate) fn link_checkpoint(api: &Api, number: u64, first_proved: Option<u64>) -> Result<BundleCheckpoint, RpcError> {
     let (storage, first) = (api.storage(), first_proved.unwrap_or(number).min(number));
     if number > storage.head().number() {
         return Err(RpcError::BeyondHead { requested: number, head: storage.head().number() });

@@ -1,4 +1,5 @@
 //! API keys and their roles, which determine the methods that a client may call.
+use jsonrpsee::Extensions;
 use std::{fmt, str::FromStr};
 
 /// A group of methods. Every method belongs to exactly one, and no role includes another.
@@ -10,10 +11,12 @@ pub enum Role {
     Send,
     /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which affect pruning.
     Debug,
+    /// Reads the private streams that the node holds, and submits their definitions and batches. It is never implied.
+    Private,
 }
 
 impl Role {
-    const ALL: [Self; 3] = [Self::Read, Self::Send, Self::Debug];
+    const ALL: [Self; 4] = [Self::Read, Self::Send, Self::Debug, Self::Private];
 
     /// Returns the role that a method requires.
     pub(crate) fn of_method(method: &str) -> Self {
@@ -21,6 +24,7 @@ impl Role {
             Some(("debug" | "trace" | "ots" | "erigon" | "testing", _) | ("pervade", "submitSinkStatus")) => {
                 Self::Debug
             }
+            Some(("pervade", name)) if name.starts_with("private") || name.contains("Private") => Self::Private,
             Some(("pervade", "signingDomain")) => Self::Read,
             Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,
             _ => Self::Read,
@@ -33,6 +37,7 @@ impl Role {
             Self::Read => "read",
             Self::Send => "send",
             Self::Debug => "debug",
+            Self::Private => "private",
         }
     }
 
@@ -46,8 +51,10 @@ impl Role {
 pub struct Roles(u8);
 
 impl Roles {
+    /// The roles of a client of an open server.
+    pub const IMPLIED: Self = Self(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
     /// The set of all roles.
-    pub const ALL: Self = Self(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
+    pub const ALL: Self = Self(Self::IMPLIED.0 | Role::Private.bit());
 
     /// Returns the roles among `names`, or `None` if there is none. Other names are ignored.
     pub(crate) fn of_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
@@ -67,10 +74,18 @@ impl FromStr for Roles {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         text.split(',').try_fold(Self(0), |roles, name| {
             let role = Role::ALL.into_iter().find(|role| role.name() == name.trim());
-            let role = role.ok_or("list one or more of the roles read, send and debug after the key: KEY read,send")?;
+            let role =
+                role.ok_or("list one or more of the roles read, send, debug and private after the key: KEY read,send")?;
             Ok(Self(roles.0 | role.bit()))
         })
     }
+}
+
+/// Returns whether the sender of a call has the role `private`.
+///
+/// Only IPC and in-process calls have no roles among their extensions. The middleware rejects any other such call.
+pub(crate) fn has_private_role(extensions: &Extensions) -> bool {
+    extensions.get::<Roles>().is_none_or(|roles| roles.contains(Role::Private))
 }
 
 /// An API key and its roles. Its `Debug` output omits the secret.
@@ -110,5 +125,15 @@ mod tests {
         ];
         assert_eq!(sending, expected);
         assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Debug);
+    }
+
+    #[test]
+    fn private_role_is_never_implied() {
+        assert!(!Roles::IMPLIED.contains(Role::Private));
+        assert_eq!("read,send,debug".parse(), Ok(Roles::IMPLIED));
+        assert_eq!("private,read,send,debug".parse(), Ok(Roles::ALL));
+        for method in ["pervade_submitPrivateBatch", "pervade_getPrivateDefinition", "pervade_privateStatus"] {
+            assert_eq!(Role::of_method(method), Role::Private);
+        }
     }
 }

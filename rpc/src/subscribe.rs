@@ -6,6 +6,8 @@ use crate::{
     eth::LogCursor,
     observations::{EntryBuilder, subscription_filter},
     params::{Arguments, Number, Text},
+    private::{PrivateSubscription, Selection},
+    roles::has_private_role,
     subscription::{LagPolicy, Subscriber, log_end, serve},
 };
 use alloy_primitives::{Address, B256, U256};
@@ -26,7 +28,7 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 }
 
 enum PervadeSubscription {
-    Observations(ObservationFilter),
+    Observations { filter: ObservationFilter, is_private: bool },
     Requests(RequestFilter),
 }
 
@@ -43,7 +45,10 @@ fn kind(params: &Params<'_>) -> Result<PervadeSubscription, RpcError> {
     let arguments = Arguments::new(params, 2)?;
     let Text(kind) = arguments.required(0)?;
     Ok(match &*kind {
-        "observations" => PervadeSubscription::Observations(subscription_filter(&arguments, 1)?),
+        "observations" => {
+            let (filter, is_private) = subscription_filter(&arguments, 1)?;
+            PervadeSubscription::Observations { filter, is_private }
+        }
         "requests" => PervadeSubscription::Requests(arguments.optional(1)?.unwrap_or_default()),
         _ => return Err(RpcError::UnknownSubscription { kind: kind.into_owned(), namespace: "pervade" }),
     })
@@ -56,10 +61,18 @@ async fn subscribe(params: Params<'static>, pending: PendingSubscriptionSink, ap
     };
     // Subscribe to the feeds before accepting, so that nothing is missed in between.
     let (heads, observed) = (api.context.heads.subscribe(), api.context.observed.subscribe());
+    let private = match private_subscription(&api, &kind, &subscriber, has_private_role(&extensions)).await {
+        Ok(private) => private,
+        Err(error) => return pending.reject(ErrorObjectOwned::from(error)).await,
+    };
     let Ok(sink) = pending.accept().await else { return };
+    if let Some(private) = private {
+        drop((heads, observed));
+        return log_end(&sink, &private.serve(api, &sink, &subscriber).await);
+    }
     let time_max = api.limits.ws_send_time_max;
     let end = match kind {
-        PervadeSubscription::Observations(filter) => {
+        PervadeSubscription::Observations { filter, .. } => {
             drop(heads);
             let mut entries = EntryBuilder::default();
             let next =
@@ -78,6 +91,20 @@ async fn subscribe(params: Params<'static>, pending: PendingSubscriptionSink, ap
         }
     };
     log_end(&sink, &end);
+}
+
+/// Starts a subscription to a private stream, if the filter names one.
+async fn private_subscription(
+    api: &Arc<Api>,
+    kind: &PervadeSubscription,
+    subscriber: &Subscriber,
+    has_private_role: bool,
+) -> Result<Option<PrivateSubscription>, RpcError> {
+    let PervadeSubscription::Observations { filter, is_private } = kind else { return Ok(None) };
+    let Some(selection) = Selection::of(api, filter, has_private_role, *is_private)? else { return Ok(None) };
+    let shared = api.clone();
+    let start = move || PrivateSubscription::new(&shared, has_private_role, selection);
+    api.heavy.run(subscriber.caller(), start).await.map(Some)
 }
 
 /// Returns the block's next matching observation at or after `position`, and advances `position`.
@@ -187,7 +214,7 @@ mod tests {
     #[test]
     fn parses_subscription_types_and_arguments() {
         let parse = |text| kind(&Params::new(Some(text)));
-        assert!(matches!(parse("[\"observations\"]"), Ok(PervadeSubscription::Observations(_))));
+        assert!(matches!(parse("[\"observations\"]"), Ok(PervadeSubscription::Observations { .. })));
         assert!(matches!(parse("[\"requests\", {\"requestId\":\"0x1\"}]"), Ok(PervadeSubscription::Requests(_))));
         assert!(matches!(parse("[\"requests\"]"), Ok(PervadeSubscription::Requests(_))));
         assert_eq!(parse("[\"newHeads\"]").err().unwrap().code(), -32601);

@@ -30,6 +30,25 @@ impl Subscriber {
         Ok(Self { caller, _reservation: reservation })
     }
 
+    pub(crate) const fn caller(&self) -> Option<&Caller> {
+        self.caller.as_ref()
+    }
+
+    /// Sends a notification, unless the client has no memory left or does not read it within `time_max`.
+    pub(crate) async fn send(
+        &self,
+        sink: &SubscriptionSink,
+        message: Json,
+        time_max: Duration,
+    ) -> Result<(), SubscriptionEnd> {
+        if !self.has_capacity() {
+            return Err(SubscriptionEnd::TooSlow);
+        }
+        self.charge_response(&message);
+        let sent = sink.send_timeout(message, time_max).await;
+        sent.map_err(|_| if sink.is_closed() { SubscriptionEnd::Closed } else { SubscriptionEnd::TooSlow })
+    }
+
     /// Returns whether the client has memory left for another notification.
     fn has_capacity(&self) -> bool {
         self.caller.as_ref().is_none_or(|caller| caller.client().has_capacity())
@@ -99,9 +118,8 @@ pub(crate) async fn serve<T: Clone + Send + 'static, P: Default, Event>(
                 return SubscriptionEnd::TooSlow;
             }
             let Ok(message) = write(&item, event) else { return SubscriptionEnd::Closed };
-            subscriber.charge_response(&message);
-            if sink.send_timeout(message, time_max).await.is_err() {
-                return if sink.is_closed() { SubscriptionEnd::Closed } else { SubscriptionEnd::TooSlow };
+            if let Err(end) = subscriber.send(sink, message, time_max).await {
+                return end;
             }
         }
     }

@@ -4,6 +4,7 @@ use crate::{
     api::{Api, Json, Module, json, light, state},
     block_id::BlockId,
     params::{Arguments, Number, Number64},
+    private::{PrivateView, latest_state},
 };
 use alloy_primitives::{Address, B256, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
@@ -19,12 +20,7 @@ const REQUESTS_MAX: u64 = 256;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "pervade_signingDomain", 0, |api, _| json(&signing_domain(api)))?;
-    state(module, "pervade_getThing", 2, 1, |api, arguments| {
-        let id: B256 = arguments.required(0)?;
-        let view = api.view(block(arguments, 1)?)?;
-        let record = things::thing(api.spec(), &view, view.number(), id)?;
-        json(&record.map(|record| thing_response(id, record)).transpose()?)
-    })?;
+    state(module, "pervade_getThing", 2, 1, |api, arguments| json(&thing(api, arguments)?))?;
     state(module, "pervade_getRequest", 2, 1, |api, arguments| {
         let Number(id) = arguments.required(0)?;
         let view = api.view(block(arguments, 1)?)?;
@@ -32,6 +28,24 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         json(&record.map(|record| request_response(id, record)).transpose()?)
     })?;
     state(module, "pervade_getRequests", 2, 1, requests)
+}
+
+/// Returns a thing. A private stream always has its on-chain ID and no description, so that a client with the role
+/// `private`, such as a gateway, cannot mistake it for a public thing and publish its details.
+fn thing(api: &Api, arguments: &Arguments<'_>) -> Result<Option<RegisteredThing>, RpcError> {
+    let name: B256 = arguments.required(0)?;
+    let view = api.view(block(arguments, 1)?)?;
+    let registered = |name| things::thing(api.spec(), &view, view.number(), name);
+    if let Some(record) = registered(name)? {
+        let stream = if record.is_private { latest_state(api).stream(name)? } else { None };
+        let private_fleet = stream.is_some_and(|stream| stream.isFleet);
+        return Ok(Some(RegisteredThing { private_fleet, ..thing_response(name, record)? }));
+    }
+    let Some(private) = PrivateView::if_available(api, arguments.has_private_role()) else { return Ok(None) };
+    let Some((stream, id)) = private.device(name)? else { return Ok(None) };
+    registered(stream)?
+        .map(|record| thing_response(name, ThingRecord { id, fleet: Some(stream), ..record }))
+        .transpose()
 }
 
 fn signing_domain(api: &Api) -> TypedDataDomain {
@@ -68,6 +82,8 @@ fn thing_response(thing: B256, record: ThingRecord) -> Result<RegisteredThing, R
         trust_level: decode_enum(record.trust_level, TrustLevel::from_abi)?,
         fleet: record.fleet,
         offline: record.is_offline,
+        private: record.is_private,
+        private_fleet: false,
     })
 }
 

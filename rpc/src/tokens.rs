@@ -55,7 +55,7 @@ pub(crate) enum InvalidToken {
     Issuer,
     #[error("its aud claim does not contain --rpc.jwt-audience")]
     Audience,
-    #[error("it has none of the scopes pervade:read, pervade:send and pervade:debug")]
+    #[error("it has none of the scopes pervade:read, pervade:send, pervade:debug and pervade:private")]
     NoRole,
 }
 

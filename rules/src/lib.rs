@@ -42,6 +42,7 @@ mod limits;
 mod prices;
 mod test_version;
 mod v1;
+mod v2;
 
 pub use limits::{AttestationLimits, Limits, MappingLimits};
 pub use prices::{GasPrices, WorkPrices};
@@ -57,6 +58,8 @@ pub struct ProtocolVersion(u16);
 impl ProtocolVersion {
     /// The version with which every chain starts.
     pub const V1: Self = Self(1);
+    /// The version that adds private streams.
+    pub const V2: Self = Self(2);
     /// The newest released version.
     pub const LATEST: Self = Rules::LATEST.version;
     /// The version after the newest released one. It only exists to test upgrades, and changes with each release.
@@ -131,10 +134,12 @@ pub struct Parameter {
 impl Rules {
     /// The rules of version 1.
     pub const V1: &'static Self = &v1::RULES;
+    /// The rules of version 2.
+    pub const V2: &'static Self = &v2::RULES;
     /// The rules of the newest released version. Consensus code must use the rules of its block instead.
-    pub const LATEST: &'static Self = Self::V1;
+    pub const LATEST: &'static Self = Self::V2;
     /// The rules of all released versions, oldest first.
-    pub const RELEASED: &'static [&'static Self] = &[Self::V1];
+    pub const RELEASED: &'static [&'static Self] = &[Self::V1, Self::V2];
     /// The rules of [`ProtocolVersion::TEST`].
     pub const TEST: &'static Self = &test_version::RULES;
 

@@ -189,6 +189,26 @@ parameters! {
         trigger_step_gas_max: u64,
         /// An upper bound on the gas for loading a trigger, including all that is reserved for it and its owner.
         trigger_load_gas_max: u64,
+        /// The maximum number of messages in a batch of a private stream.
+        private_messages_max: Option<u32>,
+        /// The maximum number of different gateways that ever commit a batch to one private stream.
+        private_gateways_max: Option<u64>,
+        /// The maximum number of readers of a private stream. Each pair of a member and a device counts once.
+        private_readers_max: Option<usize>,
+        /// The maximum number of open private triggers on a stream. One transaction must be able to check all of them.
+        private_triggers_max: Option<usize>,
+        /// The maximum number of marks, words of slots or disclosures in one call.
+        private_items_max: Option<usize>,
+        /// The maximum number of open challenges of one member in a private stream.
+        private_challenges_max: Option<usize>,
+        /// The maximum number of pending erasures of a private stream.
+        private_erasures_max: Option<usize>,
+        /// The response time of a challenge that concerns no open trigger, in seconds.
+        response_seconds_default: Option<u32>,
+        /// The maximum response time of a private trigger, in seconds (30 days).
+        response_seconds_max: Option<u32>,
+        /// The maximum number of triggers that one call notifies of a dispute.
+        dispute_notices_max: Option<usize>,
     }
 }
 

@@ -3,7 +3,8 @@
 //! It differs from the newest released version in one price, one function, one format and one limit of mappings.
 use crate::{
     Functions, GasPrices, MappingLimits, ProtocolVersion, Rules,
-    v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
+    v1::{DATABASE, GOVERNANCE, SEMANTICS, THINGS},
+    v2::{self, PRIVATE_STREAMS},
 };
 
 /// The selector of `IContractDatabase.slotOf`.
@@ -11,10 +12,17 @@ const SLOT_OF: u32 = 0xe8ba_7b88;
 
 pub(crate) const RULES: Rules = Rules {
     version: ProtocolVersion::TEST,
-    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, Functions { added: &[], removed: &[SLOT_OF], ..DATABASE }],
+    functions: &[
+        THINGS,
+        DATABASE,
+        SEMANTICS,
+        GOVERNANCE,
+        PRIVATE_STREAMS,
+        Functions { added: &[], removed: &[SLOT_OF], ..DATABASE },
+    ],
     // All formats except M-Bus, which is the last.
-    formats: v1::RULES.formats.split_at(13).0,
-    gas: GasPrices { call: 400, ..v1::RULES.gas },
-    mapping: MappingLimits { rules_max: 100, ..v1::RULES.mapping },
-    ..v1::RULES
+    formats: v2::RULES.formats.split_at(13).0,
+    gas: GasPrices { call: 400, ..v2::RULES.gas },
+    mapping: MappingLimits { rules_max: 100, ..v2::RULES.mapping },
+    ..v2::RULES
 };

@@ -6,7 +6,7 @@ use crate::{
 use alloy_primitives::{Address, B256, keccak256};
 use clap::Args;
 use pervade_contracts::fleet::split_placeholder;
-use pervade_rpc_types::{EventFilter, EventKind};
+use pervade_rpc_types::{EventFilter, EventKind, RegisteredThing};
 use serde::Deserialize;
 use serde_json::json;
 use std::{
@@ -45,9 +45,13 @@ pub struct SinkConfig {
     /// before it [default: earliest]
     #[arg(long, value_name = "BLOCK")]
     pub from_block: Option<StartBlock>,
-    /// Kinds of events to deliver: reading, firing and request, or none [default: all three]
+    /// Kinds of events to deliver: reading, firing, request and erasure, or none [default: the first three]
     #[arg(long, value_name = "KINDS", value_delimiter = ',', help_heading = "Filter")]
     pub events: Option<Vec<String>>,
+    /// Also deliver the private readings that the node holds, with their erasures and gaps. It needs an API key with the
+    /// role private
+    #[arg(long, help_heading = "Filter")]
+    pub private: bool,
     /// Also deliver the events of this contract, decoded with an ABI or a compiler artifact; repeat it for several
     #[arg(long, value_name = "ADDRESS=FILE", help_heading = "Filter")]
     pub contract: Vec<String>,
@@ -65,12 +69,19 @@ impl fmt::Debug for SinkConfig {
 impl SinkConfig {
     /// Returns the kinds of events to deliver.
     pub(crate) fn kinds(&self) -> Result<Vec<EventKind>, SinkError> {
-        let Some(names) = &self.events else {
-            return Ok(vec![EventKind::Reading, EventKind::Firing, EventKind::Request]);
+        let invalid =
+            |name| SinkError::config(format!("--events: {name} is not reading, firing, request, erasure or none"));
+        let mut kinds = match &self.events {
+            None => vec![EventKind::Reading, EventKind::Firing, EventKind::Request],
+            Some(names) => {
+                let names = names.iter().filter(|name| *name != "none");
+                names
+                    .map(|name| serde_json::from_value(json!(name)).map_err(|_| invalid(name)))
+                    .collect::<Result<_, _>>()?
+            }
         };
-        let invalid = |name| SinkError::config(format!("--events: {name} is not reading, firing, request or none"));
-        let names = names.iter().filter(|name| *name != "none");
-        names.map(|name| serde_json::from_value(json!(name)).map_err(|_| invalid(name))).collect()
+        kinds.extend(self.private.then_some(EventKind::Erasure));
+        Ok(kinds)
     }
 }
 
@@ -119,7 +130,7 @@ pub struct ReadingFilter {
 }
 
 impl ReadingFilter {
-    /// Resolves the names to a filter for readings.
+    /// Resolves the names to a filter for readings. It asks for private readings if a thing is private.
     ///
     /// # Errors
     /// Returns an error if the node does not know a thing, or if there are both things and fleets.
@@ -139,7 +150,10 @@ impl ReadingFilter {
             };
             // This method also knows retired fleets, whose backlog the sink may not have delivered yet.
             let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[thing]])).await?;
-            let is_fleet = ids.iter().flatten().any(|id| split_placeholder(id).is_some());
+            let record: Option<RegisteredThing> = call(node, "pervade_getThing", json!([thing])).await?;
+            filter.private |= record.as_ref().is_some_and(|record| record.private);
+            let is_fleet = record.is_some_and(|record| record.private_fleet)
+                || ids.iter().flatten().any(|id| split_placeholder(id).is_some());
             if is_fleet { &mut filter.fleet } else { &mut filter.source }.push(thing);
         }
         if !filter.fleet.is_empty() && !filter.source.is_empty() {
@@ -186,11 +200,13 @@ mod tests {
     #[test]
     fn file_has_the_same_settings_as_the_flags() {
         let text = "[[sink]]\nurl = 'a'\nfrom-block = 7\nevents = ['none']\nfilter.thing = ['urn:x']\n\
-                    [[sink]]\nurl = 'b'\nfrom-block = 'latest'\nevents = ['reading', 'erasure']";
+                    [[sink]]\nurl = 'b'\nfrom-block = 'latest'\nevents = ['reading', 'alarm']";
         let sinks = read(text).unwrap();
         assert_eq!([sinks[0].from_block, sinks[1].from_block], [Some(StartBlock::Number(7)), Some(StartBlock::Latest)]);
         assert_eq!((sinks[0].kinds(), &sinks[0].filter.thing[..]), (Ok(Vec::new()), &["urn:x".to_owned()][..]));
-        assert!(sinks[1].kinds().unwrap_err().detail.contains("erasure"));
+        assert!(sinks[1].kinds().unwrap_err().detail.contains("alarm"));
+        let private = read("[[sink]]\nurl = 'a'\nprivate = true\nevents = ['reading']").unwrap();
+        assert_eq!(private[0].kinds(), Ok(vec![EventKind::Reading, EventKind::Erasure]));
     }
 
     #[test]

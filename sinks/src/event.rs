@@ -1,57 +1,12 @@
-//! Events, their IDs and their JSON forms.
+//! Events and their JSON forms.
 use alloy_primitives::B256;
-use pervade_rpc_types::{ReadingField, ReadingKind};
+use pervade_contracts::private::DAY_SECONDS;
+use pervade_rpc_types::{EventId, ReadingField, ReadingKind};
 use serde_json::{Map, Value, json};
-use std::{fmt, str::FromStr, sync::Arc};
+use std::sync::Arc;
 
 /// The last millisecond of the year 9999, after which RFC 3339 has no times.
 pub(crate) const TIME_MS_MAX: u64 = 253_402_300_799_999;
-
-/// The position of an event in the chain, which is the same on every node. IDs sort in chain order, also as strings.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EventId {
-    /// The block number.
-    pub block: u64,
-    /// The index of the transaction in the block.
-    pub transaction: u32,
-    /// The index of the log in the block, or `None` for the transaction's calldata.
-    pub log: Option<u32>,
-    /// Zero for the log itself, and 1, 2 and so on for the readings in it.
-    pub index: u32,
-}
-
-impl EventId {
-    /// Returns the position before all events of a block.
-    pub const fn start_of(block: u64) -> Self {
-        Self { block, transaction: 0, log: None, index: 0 }
-    }
-
-    /// Returns the index of the log, or -1 for calldata.
-    pub(crate) fn log_index(&self) -> i64 {
-        self.log.map_or(-1, i64::from)
-    }
-}
-
-impl fmt::Display for EventId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:012}-{:06}-{:07}-{:05}", self.block, self.transaction, self.log_index() + 1, self.index)
-    }
-}
-
-impl FromStr for EventId {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parse = || {
-            let mut parts = text.split('-');
-            let block = parts.next()?.parse().ok()?;
-            let mut part = || parts.next()?.parse::<u32>().ok();
-            let id = Self { block, transaction: part()?, log: part()?.checked_sub(1), index: part()? };
-            parts.next().is_none().then_some(id)
-        };
-        parse().ok_or_else(|| format!("{text:?} is not an event ID"))
-    }
-}
 
 /// Formats Unix milliseconds as RFC 3339. A time after the year 9999 becomes the end of that year.
 pub fn format_time(time_ms: u64) -> String {
@@ -93,6 +48,21 @@ pub(crate) struct Reading {
     pub(crate) field: Arc<ReadingField>,
     /// The value, as [`ReadingKind::format`] returns it.
     pub(crate) text: String,
+    /// The batch, if the reading is private.
+    pub(crate) batch: Option<PrivateBatch>,
+}
+
+/// The properties of a private batch that decide whether an erasure covers it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PrivateBatch {
+    pub(crate) number: u64,
+    /// The UTC day of its messages, counted from 1970.
+    pub(crate) day: u32,
+}
+
+/// Formats a UTC day that is counted from 1970 as `YYYY-MM-DD`.
+pub(crate) fn format_day(day: u32) -> String {
+    format_time(u64::from(day) * DAY_SECONDS * 1_000).split('T').next().unwrap_or_default().to_owned()
 }
 
 /// A kind of event other than a reading.
@@ -101,6 +71,8 @@ pub(crate) enum RecordKind {
     Firing,
     Request,
     Contract,
+    Erasure,
+    Gap,
 }
 
 impl Reading {
@@ -120,10 +92,22 @@ impl Reading {
 }
 
 impl Event {
+    /// Returns whether the event is a reading.
+    pub const fn is_reading(&self) -> bool {
+        matches!(self.body, Body::Reading(_))
+    }
+
     /// Returns the key whose events must stay in order: the thing's ID if it has one, or else its identifier, the
     /// contract, the requester or the trigger.
     pub(crate) fn key(&self) -> String {
         match (&self.source, &self.body) {
+            // The events of a private stream share a key, so that an erasure cannot overtake the readings that it covers.
+            (Some(source), Body::Reading(Reading { batch: Some(_), field, .. })) => {
+                field.fleet.unwrap_or(source.thing).to_string()
+            }
+            (_, Body::Record(RecordKind::Erasure | RecordKind::Gap, members)) => {
+                members.get("stream").and_then(Value::as_str).unwrap_or_default().to_owned()
+            }
             (Some(source), _) => source.id.clone().unwrap_or_else(|| source.thing.to_string()),
             (None, Body::Reading(reading)) => reading.subject.to_string(),
             (None, Body::Record(_, members)) => {
@@ -147,6 +131,11 @@ impl Event {
                 })
             }
         };
+        if let Body::Reading(Reading { batch: Some(batch), .. }) = &self.body {
+            data["private"] = json!(true);
+            data["batch"] = json!(batch.number);
+            data["day"] = json!(format_day(batch.day));
+        }
         data["id"] = json!(self.id.to_string());
         data["time"] = json!(format_time(self.time_ms));
         data["blockNumber"] = json!(self.id.block);
@@ -164,6 +153,8 @@ impl Event {
             Body::Record(RecordKind::Firing, _) => "pervade.firing.v1",
             Body::Record(RecordKind::Request, _) => "pervade.request.v1",
             Body::Record(RecordKind::Contract, _) => "pervade.contract-event.v1",
+            Body::Record(RecordKind::Erasure, _) => "pervade.erasure.v1",
+            Body::Record(RecordKind::Gap, _) => "pervade.gap.v1",
         };
         let event = json!({
             "specversion": "1.0", "id": self.id.to_string(), "source": format!("urn:pervade:{genesis_hash}"),
@@ -191,23 +182,15 @@ pub(crate) mod tests {
             possible_duplicate: false,
         };
         Event {
-            id: EventId { block: 12, transaction: 1, log: Some(0), index: 2 },
+            id: EventId { block: 12, transaction: 1, log: Some(0), index: 2, private: None },
             time_ms: 1_700_000_000_001,
             source: Some(Arc::new(Source { thing: B256::repeat_byte(1), id: Some("urn:example:cellar".into()) })),
-            body: Body::Reading(Reading { subject: B256::repeat_byte(2), field: Arc::new(field), text: text.into() }),
-        }
-    }
-
-    #[test]
-    fn ids_round_trip_and_sort_like_their_strings() {
-        let id = |block, transaction, log, index| EventId { block, transaction, log, index };
-        let ids =
-            [id(9, 0, None, 0), id(9, 0, None, 1), id(9, 0, Some(0), 0), id(9, 10, Some(2), 3), id(10, 0, None, 0)];
-        assert!(ids.is_sorted() && ids.map(|id| id.to_string()).is_sorted());
-        assert_eq!(ids.map(|id| id.to_string().parse()), ids.map(Ok));
-        assert_eq!(ids[3].to_string(), "000000000009-000010-0000003-00003");
-        for invalid in ["", "1-2-3", "1-2-3-4-5", "1-2-x-4"] {
-            assert!(invalid.parse::<EventId>().is_err(), "{invalid}");
+            body: Body::Reading(Reading {
+                subject: B256::repeat_byte(2),
+                field: Arc::new(field),
+                text: text.into(),
+                batch: None,
+            }),
         }
     }
 

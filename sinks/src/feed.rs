@@ -2,12 +2,15 @@
 use crate::{
     Event, EventId, SinkError,
     contract::ContractAbis,
-    event::{Body, Reading, RecordKind, Source},
+    event::{Body, PrivateBatch, Reading, RecordKind, Source, format_day},
+    format_time,
 };
-use alloy_primitives::{B256, U64, map::B256Map};
+use alloy_primitives::{B256, map::B256Map};
 use async_trait::async_trait;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
-use pervade_rpc_types::{EventDetail, EventFilter, EventPage, LoggedEvent, SinkProblem};
+use pervade_rpc_types::{
+    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventPage, LoggedEvent, SinkProblem,
+};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
 use std::sync::Arc;
@@ -67,7 +70,12 @@ pub struct Feed {
 impl Feed {
     /// Creates a reader. The filter's first block is ignored.
     pub fn new(node: Arc<dyn NodeClient>, filter: EventFilter) -> Self {
-        Self { node, filter, contracts: Arc::default(), sources: B256Map::default() }
+        Self {
+            node,
+            filter: EventFilter { from_block: None, ..filter },
+            contracts: Arc::default(),
+            sources: B256Map::default(),
+        }
     }
 
     /// Adds the decoded logs of these contracts to the feed.
@@ -89,43 +97,52 @@ impl Feed {
     /// # Errors
     /// Returns an error if the node does not respond or has pruned the block.
     pub async fn read(&mut self, from: EventId) -> Result<Batch, SinkError> {
-        self.filter.from_block = Some(U64::from(from.block));
+        self.filter.from_event = Some(from);
         let page: EventPage = call(&*self.node, "pervade_getEvents", json!([self.filter])).await?;
+        if self.sources.len() > SOURCES_CACHED_MAX {
+            self.sources.clear();
+        }
         self.load_sources(&page).await?;
         let invalid = || SinkError::new(SinkProblem::Node, "pervade_getEvents: a reading refers to a missing entry");
-        let sources: Vec<_> = page.names.iter().map(|name| self.sources.get(name).cloned()).collect();
+        let mut sources: Vec<_> = page.names.iter().map(|name| self.sources.get(name).cloned()).collect();
+        for (index, id) in page.device_ids {
+            let thing = *page.names.get(index).ok_or_else(invalid)?;
+            sources[index] = Some(Arc::new(Source { thing, id: Some(id) }));
+        }
         let fields: Vec<_> = page.fields.into_iter().map(Arc::new).collect();
+        let expand = |block, reading: CompactReading, private: Option<(u8, PrivateBatch)>| {
+            let CompactReading { transaction, log, index, time_ms, .. } = reading;
+            let (subject, device) = (*page.names.get(reading.subject)?, *page.names.get(reading.source)?);
+            let position = private.map(|(message, _)| BatchPosition { device, message, value: index });
+            let index = if private.is_some() { 0 } else { index };
+            let (field, batch) = (fields.get(reading.field)?.clone(), private.map(|(_, batch)| batch));
+            Some(Event {
+                id: EventId { block, transaction, log, index, private: position },
+                time_ms,
+                source: sources.get(reading.source)?.clone(),
+                body: Body::Reading(Reading { subject, field, text: reading.value, batch }),
+            })
+        };
         let mut events = Vec::with_capacity(page.blocks.iter().map(|block| block.readings.len()).sum());
         for block in page.blocks {
             let (number, block_time_ms) = (block.number.to(), block.timestamp.to::<u64>().saturating_mul(1_000));
             for reading in block.readings {
-                let subject = *page.names.get(reading.subject).ok_or_else(invalid)?;
-                let field = fields.get(reading.field).ok_or_else(invalid)?.clone();
-                events.push(Event {
-                    id: EventId {
-                        block: number,
-                        transaction: reading.transaction,
-                        log: reading.log,
-                        index: reading.index,
-                    },
-                    time_ms: reading.time_ms,
-                    source: sources.get(reading.source).ok_or_else(invalid)?.clone(),
-                    body: Body::Reading(Reading { subject, field, text: reading.value }),
-                });
+                events.push(expand(number, reading, None).ok_or_else(invalid)?);
+            }
+            for BatchReadings { batch, day, readings } in block.batches {
+                let batch = PrivateBatch { number: batch.to(), day };
+                for (message, reading) in readings {
+                    events.push(expand(number, reading, Some((message, batch))).ok_or_else(invalid)?);
+                }
             }
             events.extend(block.logs.into_iter().map(|log| self.expand(number, block_time_ms, log)));
         }
-        events.retain(|event| event.id >= from);
         events.sort_by_key(|event| event.id);
-        let next = EventId::start_of(page.next_block.to()).max(from);
-        Ok(Batch { genesis_hash: page.genesis_hash, events, next, head: page.head.to() })
+        Ok(Batch { genesis_hash: page.genesis_hash, events, next: page.next_event.max(from), head: page.head.to() })
     }
 
-    /// Caches the IDs of the things on a page.
+    /// Caches the public IDs of the things on a page. Only readings carry the IDs of private devices.
     async fn load_sources(&mut self, page: &EventPage) -> Result<(), SinkError> {
-        if self.sources.len() > SOURCES_CACHED_MAX {
-            self.sources.clear();
-        }
         let mut is_source = vec![false; page.names.len()];
         for reading in page.blocks.iter().flat_map(|block| &block.readings) {
             if let Some(is_source) = is_source.get_mut(reading.source) {
@@ -173,6 +190,20 @@ impl Feed {
                 });
                 (RecordKind::Request, members)
             }
+            EventDetail::Erasure { stream, device, first_day, last_day, through_batch } => {
+                let members = json!({
+                    "stream": stream, "device": device, "firstDay": format_day(first_day),
+                    "lastDay": format_day(last_day), "throughBatch": through_batch.to::<u64>(),
+                });
+                (RecordKind::Erasure, members)
+            }
+            EventDetail::Gap { stream, batch, first_time_ms, last_time_ms } => {
+                let members = json!({
+                    "stream": stream, "batch": batch.to::<u64>(), "firstTime": format_time(first_time_ms.to()),
+                    "lastTime": format_time(last_time_ms.to()),
+                });
+                (RecordKind::Gap, members)
+            }
             EventDetail::Contract { address, topics, data } => {
                 let decoded = data.as_ref().and_then(|data| self.contracts.decode(address, &topics, data));
                 let (event, args) = decoded.map(|log| (log.name, log.arguments)).unzip();
@@ -183,7 +214,7 @@ impl Feed {
         };
         members["transactionHash"] = json!(log.transaction_hash);
         Event {
-            id: EventId { block, transaction: log.transaction, log: Some(log.log), index: 0 },
+            id: EventId::of_log(block, log.transaction, log.log),
             time_ms,
             source: log.thing.and_then(|thing| self.sources.get(&thing).cloned()),
             body: Body::Record(kind, members.as_object_mut().map(std::mem::take).unwrap_or_default()),

@@ -13,6 +13,7 @@
 //! - An [`EventId`] is a position in the chain. It does not depend on the node or on the filter.
 //! - A target moves its cursor only after the events before it are stored, so a failure can repeat events but cannot lose
 //!   any. PostgreSQL stores both in one transaction, and so repeats none.
+//! - A sink that stores private readings or device IDs also receives the erasures that cover them.
 //! - No data on the chain can block a sink. Values that a target cannot store are made to fit.
 //!
 //! # Non-goals
@@ -29,10 +30,11 @@ mod feed;
 mod sink;
 mod target;
 
-pub use bundle::{BundleError, BundleVerifier, GenesisAnchor, ProvedReading};
+pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedReading};
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
 pub use error::SinkError;
-pub use event::{Event, EventId, format_time};
+pub use event::{Event, format_time};
 pub use export::{ExportFormat, ReadingWriter};
 pub use feed::{Batch, Feed, NodeClient};
+pub use pervade_rpc_types::EventId;
 pub use sink::Sink;

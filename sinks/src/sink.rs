@@ -122,9 +122,15 @@ impl Sink {
             Some(filter) => filter,
             None => self.filter.insert(self.config.filter.resolve(&**node).await?).clone(),
         };
+        let private = self.config.private;
+        if filter.private && !private && self.kinds.contains(&EventKind::Reading) {
+            return Err(SinkError::config("--thing names a private thing or fleet; add --private"));
+        }
         let mut target = self.destination.connect(&self.config, genesis_hash).await?;
+        let kinds =
+            self.kinds.iter().copied().chain(target.has_private_readings().then_some(EventKind::Erasure)).collect();
         let limit = target.batch_events_max().map(U64::from);
-        let filter = EventFilter { kinds: self.kinds.clone(), to_block: last.map(U64::from), limit, ..filter };
+        let filter = EventFilter { kinds, to_block: last.map(U64::from), limit, private, ..filter };
         loop {
             let from = self.start(&**node, &mut *target, genesis_hash).await?;
             self.report(&**node, Some(from.block)).await;

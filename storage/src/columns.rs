@@ -11,6 +11,9 @@ const WRITE_BUFFERS_BYTES_MIN: usize = 4 << 20;
 const WRITE_BUFFER_HOT_BYTES: usize = 16 << 20;
 /// The memtable size of the other columns.
 const WRITE_BUFFER_COLD_BYTES: usize = 4 << 20;
+/// The number of flushed files at which a write-heavy column is compacted. The files are small and their keys are
+/// scattered, so each compaction rewrites the whole next level. RocksDB's default of 4 would do that twice as often.
+const HOT_LEVEL_0_FILES: i32 = 8;
 /// The maximum size of the write-ahead log. Replaying this much after a crash takes well under a second.
 const WAL_BYTES_MAX: u64 = 96 << 20;
 /// The manifest preallocation. RocksDB's default of 4 MiB slows down opening on file systems that preallocate by
@@ -239,6 +242,9 @@ impl Column {
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(self.compression());
         options.set_write_buffer_size(if self.is_hot() { WRITE_BUFFER_HOT_BYTES } else { WRITE_BUFFER_COLD_BYTES });
+        if self.is_hot() {
+            options.set_level_zero_file_num_compaction_trigger(HOT_LEVEL_0_FILES);
+        }
         options
     }
 }

@@ -13,8 +13,10 @@ use std::hash::{BuildHasher, Hash};
 const SHARDS: usize = 16;
 /// The maximum number of accounts per shard. It fills a hash table of 2,048 buckets, or 4.5 MiB in all shards.
 const SHARD_ACCOUNTS_MAX: u32 = 1_792;
-/// The maximum number of slots per shard. It fills a hash table of 8,192 buckets, or 12 MiB in all shards.
-const SHARD_SLOTS_MAX: u32 = 7_168;
+/// The maximum number of slots per shard. It fills a hash table of 32,768 buckets, or 48 MiB in all shards, which are
+/// allocated as they fill. Devices report in turn, so a fleet whose slots do not all fit gets no hits at all. A device
+/// uses two slots.
+const SHARD_SLOTS_MAX: u32 = 28_672;
 
 /// The identity of the state after one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

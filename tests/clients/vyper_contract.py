@@ -33,7 +33,7 @@ owner = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/6")
 w3 = connect(HTTP, owner)
 
 precompiles = {"IThings": w3.pervade.things, "IContractDatabase": w3.pervade.database,
-               "ISemantics": w3.pervade.semantics, "IGovernance": w3.pervade.governance}
+               "IPrivateStreams": w3.pervade.private_streams, "ISemantics": w3.pervade.semantics, "IGovernance": w3.pervade.governance}
 for interface, precompile in precompiles.items():
     wanted = [signature(item) for item in precompile.abi if item["type"] == "function" and item["name"] != "range"]
     assert sorted(map(signature, json.loads(vyper(f"{interface}.vyi", "abi")))) == sorted(wanted), interface

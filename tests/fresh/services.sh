@@ -42,7 +42,7 @@ if [ "${1:-}" = --inside ]; then
   ! systemctl start pervade-signer 2> /dev/null || fail 'the signer started without its sign state'
   [ "$SECONDS" -lt 30 ] || fail 'the signer took too long to fail'
   mv /var/lib/pervade/consensus/signed /var/lib/pervade-signer/
-  sed -i 's|^key = .*|signer = "unix:/run/pervade-signer/signer.sock"|; /^password/d' /etc/pervade/node.toml
+  sed -i 's|^key = "validator.json"|signer = "unix:/run/pervade-signer/signer.sock"|; /^password = "password.txt"/d' /etc/pervade/node.toml
   systemctl enable --quiet --now pervade-signer || fail 'the signer does not start'
   systemctl start pervade
   until_status 'signer *connected'

@@ -187,6 +187,22 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 23m, exp_samples: [{ labels: '{alertname="PervadeSinkBehind", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a missing private batch
+    interval: 1m
+    input_series:
+      - { series: 'pervade_private_missing_seconds{job="pervade", instance="a"}', values: '0+60x30' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{ labels: '{alertname="PervadePrivateBatchesMissing", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a failing private store or agent
+    interval: 1m
+    input_series:
+      - { series: 'pervade_private_failing{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadePrivateFailing", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a failing sink
     interval: 1m
     input_series:

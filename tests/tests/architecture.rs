@@ -7,12 +7,13 @@
 //! contracts, semantics, attestation <- gateway <--------------------------+
 //! light <- rpc-types <- client <- gateway, sinks, cli, examples           |
 //! chainspec, light <- p2p, consensus <------------------------------------+
+//! contracts <- private <- gateway, rpc
 //! ```
 use serde_json::Value;
 use std::{collections::BTreeMap, process::Command};
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 22] = [
+const LAYERS: [&str; 23] = [
     "pervade-rules",
     "pervade-contracts",
     "pervade-light",
@@ -27,6 +28,7 @@ const LAYERS: [&str; 22] = [
     "pervade-txpool",
     "pervade-p2p",
     "pervade-consensus",
+    "pervade-private",
     "pervade-gateway",
     "pervade-sinks",
     "pervade-rpc",
@@ -38,10 +40,11 @@ const LAYERS: [&str; 22] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 12] = [
+const STANDALONE: [(&str, &[&str]); 13] = [
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
+    ("pervade-private", &["pervade-contracts", "pervade-rules"]),
     ("pervade-rpc-types", &["pervade-light"]),
     ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
     ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics"]),
@@ -54,6 +57,7 @@ const STANDALONE: [(&str, &[&str]); 12] = [
             "pervade-contracts",
             "pervade-attestation",
             "pervade-semantics",
+            "pervade-private",
         ],
     ),
     ("pervade-sinks", &["pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),

@@ -109,7 +109,7 @@ impl DatabaseChain {
         let attributes = ProposalAttributes {
             timestamp: self.ledger.head().header().timestamp + 1,
             proposer: self.network.validator.address(),
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(10),
         };
         self.ledger.propose(&attributes, &mut TransactionList(vec![candidate].into_iter()))

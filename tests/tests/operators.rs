@@ -187,7 +187,7 @@ async fn reloads_settings_on_sighup_and_admin_command() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let reloaded = admin(&["reload"]);
-    assert_eq!(reloaded, "to restart cache: 17 instead of 192\n");
+    assert_eq!(reloaded, "changed    rpc.keys: 1 loaded\nto restart cache: 17 instead of 192\n");
 
     // An invalid configuration is rejected and changes nothing.
     let good = fs::read_to_string(own.join("node.toml")).unwrap();

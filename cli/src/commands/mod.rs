@@ -14,6 +14,7 @@ pub mod keys;
 pub mod mapping;
 pub mod new_contract;
 pub mod node;
+pub mod private;
 pub mod readings;
 pub mod reference;
 pub mod register_abi;
@@ -136,6 +137,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Man(args) => reference::man(&args),
         Command::Thing(command) => thing::run(command),
         Command::Fleet(command) => thing::fleet::run(command),
+        Command::Private(command) => private::run(&command),
         Command::RegisterAbi(args) => register_abi::run(&args),
         Command::NewContract(args) => new_contract::run(&args),
     }

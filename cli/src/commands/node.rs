@@ -4,7 +4,7 @@ use clap::Args;
 use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_node::{
     NodeError, OpenedChain, bootstrap,
-    config::{LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
+    config::{DevConfig, LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
     datadir::DataDir,
     dev::{DevNetwork, mnemonic_accounts},
     files,
@@ -149,7 +149,7 @@ fn gateway_role(config: &NodeConfig, spec: &ChainSpec) -> Result<Option<GatewayR
 /// Returns an error if a file, the chain or the data directory is invalid.
 pub fn open(config: &NodeConfig) -> Result<(OpenedChain, Role, Option<String>), NodeError> {
     if config.dev.enabled {
-        let network = DevNetwork::new(&config.dev)?;
+        let network = DevNetwork::new(&dev_config(config)?)?;
         let banner = network.banner();
         let account = network.validator.address();
         let accounts = network.accounts.iter().chain([&network.validator]).cloned().collect();
@@ -187,6 +187,14 @@ impl NodeSetup {
         let (spec, storage) = datadir.open_chain(config.chain.chain.as_deref(), config.storage_options()?)?;
         Ok((OpenedChain { spec, storage, datadir, temporary: None }, role, None))
     }
+}
+
+/// Returns the settings of the development network. An existing chain keeps the protocol version that it started with.
+fn dev_config(config: &NodeConfig) -> Result<DevConfig, NodeError> {
+    let stored = config.chain.datadir.as_ref().map(|dir| DataDir::new(dir).genesis()).filter(|file| file.exists());
+    let stored = stored.map(|file| ChainSpec::read(&file)).transpose()?;
+    let initial = stored.map(|spec| spec.version_of(spec.genesis_header()).get());
+    Ok(DevConfig { protocol_version: config.dev.protocol_version.or(initial), ..config.dev.clone() })
 }
 
 fn open_dev(config: &NodeConfig, network: DevNetwork) -> Result<OpenedChain, NodeError> {

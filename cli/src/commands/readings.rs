@@ -6,19 +6,27 @@ use super::{
     write_new,
 };
 use crate::remote::{Remote, RemoteArgs};
-use alloy_primitives::{Address, U64, keccak256};
+use alloy_primitives::{Address, B256, U64, keccak256};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_node::{NodeError, checkpoint::Checkpoint};
-use pervade_rpc_types::{BundlePage, BundleRequest, CertifiedHeader, EventFilter, ProofBundle, SinkProblem};
-use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError};
+use pervade_rpc_types::{
+    BundlePage, BundleRequest, CertifiedHeader, EventFilter, GapReason, ObservationPage, ProofBundle, SinkProblem,
+};
+use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError, format_time};
 use serde_json::json;
 use std::{
     fs::File,
     io::{self, Write},
     path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, Instant},
 };
+
+/// The maximum time for which an export waits for a private batch that the node is fetching.
+const BATCH_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The time between two requests while it waits.
+const BATCH_POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// The subcommands of `pervade readings`.
 #[derive(Debug, Subcommand)]
@@ -55,6 +63,10 @@ pub struct ExportReadingsArgs {
     /// Format [default: jsonl if the file name ends in .jsonl or .ndjson, otherwise csv]
     #[arg(long)]
     pub format: Option<ExportFormat>,
+    /// Include the private readings that the node holds, which needs an API key with the role private [default: only if
+    /// --thing is private]
+    #[arg(long)]
+    pub private: bool,
     /// The things, assets and properties.
     #[command(flatten)]
     pub filter: ReadingFilter,
@@ -75,6 +87,9 @@ pub struct ProveArgs {
     /// Owner of the thing, in case other accounts use the same ID
     #[arg(long, value_name = "ADDRESS", requires = "thing")]
     pub owner: Option<Address>,
+    /// On-chain identifier of the private fleet, in case the node has no message of the device that --thing identifies
+    #[arg(long, value_name = "STREAM", requires = "thing")]
+    pub fleet: Option<B256>,
     /// ID or 32-byte subject of the asset that the readings describe
     #[arg(long, value_name = "ASSET")]
     pub subject: Option<String>,
@@ -105,8 +120,8 @@ pub fn run(command: &ReadingsCommand) -> Result<(), NodeError> {
             Ok(())
         }
         ReadingsCommand::Prove(args) => {
-            let blocks = write_synced(&args.file, |file| super::block_on(prove(args, file))?)?;
-            print_field("proved", &format!("the readings of {blocks} blocks in {}", args.file.display()));
+            let covered = write_synced(&args.file, |file| super::block_on(prove(args, file))?)?;
+            print_field("proved", &format!("the readings of {covered} in {}", args.file.display()));
             let anchor = args.checkpoint.map(|checkpoint| format!(" --checkpoint {checkpoint}")).unwrap_or_default();
             print_field(
                 "verify",
@@ -143,22 +158,41 @@ fn read_error(error: SinkError) -> NodeError {
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, NodeError> {
     let node = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::extent(&*node).await.map_err(sink_error)?;
+    let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
+    let named_private = named.private;
     let filter = EventFilter {
+        private: args.private || named.private,
         to_block: Some(extent.head),
         from_time_ms: args.period.from.map(U64::from),
         to_time_ms: args.period.to.map(U64::from),
-        ..args.filter.resolve(&*node).await.map_err(sink_error)?
+        ..named
     };
+    if named_private {
+        warn_of_gaps(&args.period, &filter).await?;
+    }
     let is_jsonl = args.file.extension().is_some_and(|extension| extension == "jsonl" || extension == "ndjson");
     let format = args.format.unwrap_or(if is_jsonl { ExportFormat::Jsonl } else { ExportFormat::Csv });
     let mut writer = ReadingWriter::new(output, format).map_err(NodeError::file("write", &args.file))?;
     let (earliest, head) = (extent.from_block.to::<u64>(), extent.head.to::<u64>());
     let mut next = EventId::start_of(if args.period.retained { earliest } else { 1 });
     let (mut feed, mut count, progress) = (Feed::new(node, filter), 0, progress_bar(earliest, head));
+    let mut advanced = Instant::now();
     loop {
         let batch = feed.read(next).await.map_err(read_error)?;
+        if batch.next > next {
+            advanced = Instant::now();
+        } else if advanced.elapsed() > BATCH_WAIT_MAX {
+            let reason = format!("the node still lacks a private batch of block {}; retry later", next.block);
+            return Err(NodeError::Call { reason });
+        } else if next.block <= head {
+            tokio::time::sleep(BATCH_POLL_PERIOD).await;
+        }
+        let disputed = batch.events.iter().filter(|event| !event.is_reading()).count();
+        if disputed > 0 {
+            progress.suspend(|| eprintln!("warning: {disputed} disputed private batches are missing"));
+        }
         writer.write(&batch.events).map_err(NodeError::file("write", &args.file))?;
-        (count, next) = (count + batch.events.len(), batch.next);
+        (count, next) = (count + batch.events.len() - disputed, batch.next);
         progress.set_message(format!("{count} readings"));
         progress.set_position(next.block.saturating_sub(earliest));
         if next.block > head {
@@ -168,7 +202,32 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     }
 }
 
-async fn prove(args: &ProveArgs, mut file: &File) -> Result<usize, NodeError> {
+/// Prints the periods for which the node cannot serve the private things of an export.
+async fn warn_of_gaps(period: &PeriodArgs, filter: &EventFilter) -> Result<(), NodeError> {
+    let remote = Remote::new(&period.remote.rpc);
+    let named =
+        filter.fleet.iter().map(|fleet| ("fleet", fleet)).chain(filter.source.iter().map(|tag| ("source", tag)));
+    for (field, name) in named {
+        let query = json!([{
+            field: name, "fromBlock": "earliest", "fromTimeMs": filter.from_time_ms, "toTimeMs": filter.to_time_ms,
+            "limit": "0x1",
+        }]);
+        let page: ObservationPage = remote.call_within("pervade_getObservations", query, PAGE_TIMEOUT).await?;
+        // The export waits for the batches that are on their way.
+        for gap in page.gaps.into_iter().flatten().filter(|gap| gap.reason != GapReason::Fetching) {
+            let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
+            eprintln!(
+                "warning: readings of {} from {from} to {to} are {}",
+                gap.device.unwrap_or(*name),
+                gap.reason.describe()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Writes the bundles, and returns what they cover.
+async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
     let remote = Remote::new(&args.period.remote.rpc);
     let client = remote.client(PAGE_TIMEOUT)?;
     let extent = Feed::extent(&client).await.map_err(sink_error)?;
@@ -186,19 +245,30 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<usize, NodeError> {
         from_block: args.period.retained.then_some(extent.from_block),
         to_block: Some(extent.head),
         checkpoint: args.checkpoint.map(|checkpoint| U64::from(checkpoint.number)),
+        fleet: args.fleet,
+        from_batch: None,
     };
     let asset = args.subject.as_deref().map(|asset| pervade_semantics::canonical(asset).into_owned());
     let asset = asset.filter(|asset| Some(keccak256(asset)) == request.subject);
-    let (mut blocks, progress) = (0, progress_bar(extent.from_block.to(), extent.head.to()));
+    let (mut blocks, mut batches, progress) = (0, None, progress_bar(extent.from_block.to(), extent.head.to()));
     loop {
         let page = remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await?;
-        let BundlePage { mut bundle, next } = page;
+        let BundlePage { mut bundle, next, next_batch } = page;
         check_anchor(&bundle, args.checkpoint)?;
-        if !bundle.blocks.is_empty() {
+        if let Some(proof) = &bundle.private {
+            *batches.get_or_insert(0) += proof.batches.len();
+        } else {
             blocks += bundle.blocks.len();
             bundle.labels.extend(asset.clone());
+        }
+        if bundle.private.is_some() || !bundle.blocks.is_empty() {
             let line = serde_json::to_string(&bundle).unwrap_or_default() + "\n";
             file.write_all(line.as_bytes()).map_err(NodeError::file("write", &args.file))?;
+        }
+        if next_batch.is_some() {
+            request.from_batch = next_batch;
+            progress.set_message(format!("{} private batches", batches.unwrap_or(0)));
+            continue;
         }
         let Some(next) = next else { break };
         request.from_block = Some(next);
@@ -206,10 +276,11 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<usize, NodeError> {
         progress.set_position(next.saturating_sub(extent.from_block).to());
     }
     progress.finish_and_clear();
-    if blocks == 0 {
-        return Err(remote.error("it has no provable readings of this thing or asset in this period".into()));
+    match (batches, blocks) {
+        (Some(batches), _) => Ok(format!("{batches} private batches")),
+        (None, 0) => Err(remote.error("it has no provable readings of this thing or asset in this period".into())),
+        (None, _) => Ok(format!("{blocks} blocks")),
     }
-    Ok(blocks)
 }
 
 /// Checks that a verifier will be able to link the blocks of a bundle to what it trusts.
@@ -218,7 +289,13 @@ fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<
     let is_linked = |block: &CertifiedHeader| block.certificate.is_some() || headers.contains(&block.header);
     let reason = if headers.first().map(keccak256) != checkpoint.map(|checkpoint| checkpoint.hash) {
         "the node has another block with this number"
-    } else if !bundle.blocks.iter().all(|block| is_linked(&block.block)) {
+    } else if !bundle
+        .blocks
+        .iter()
+        .map(|block| &block.block)
+        .chain(bundle.private.as_ref().map(|it| &it.block))
+        .all(is_linked)
+    {
         "a development node has no commit certificates, so name a block after the readings: --checkpoint $(pervade checkpoint)"
     } else {
         return Ok(());

@@ -4,8 +4,8 @@ use alloy_primitives::{Address, B256, U64};
 use pervade_chainspec::ChainSpec;
 use pervade_client::ChainIdentity;
 use pervade_node::{NodeError, checkpoint::Checkpoint};
-use pervade_rpc_types::{ProofBundle, ReadingKind, TimeSource, TrustLevel};
-use pervade_sinks::{BundleVerifier, GenesisAnchor, ProvedReading, format_time};
+use pervade_rpc_types::{BundleSelection, ProofBundle, ReadingKind, TimeSource, TrustLevel};
+use pervade_sinks::{BundleVerifier, Completeness, GenesisAnchor, ProvedReading, format_time};
 use std::{
     collections::BTreeMap,
     fs::File,
@@ -16,6 +16,9 @@ use std::{
 const PROVES: &str = "Each of these readings is in a final block of this chain, with this source, subject, value, event time and trust level.";
 const DOES_NOT_PROVE: &str = "That these are all readings of the period: the author of the bundle can have left some out. \
                               Nor that the device measured correctly.";
+
+const PRIVATE_DOES_NOT_PROVE: &str = "That the owner has committed all that the device sent, or will commit nothing more for this period. \
+                                      Nor that the device measured correctly.";
 
 /// Verifies the bundles in a file and prints the readings, as a summary or with `lists` one by one.
 pub(super) fn run(
@@ -40,12 +43,20 @@ pub(super) fn run(
         let bundle = bundle.map_err(|error| invalid(format!("it is not a proof bundle: {error}")))?;
         readings.extend(verifier.verify(&bundle).map_err(|error| invalid(error.to_string()))?);
     }
-    let (Some(first), Some(last), Some(selection)) = (readings.first(), readings.last(), verifier.selection()) else {
+    let completeness = verifier.completeness().map_err(|error| invalid(error.to_string()))?;
+    let Some(selection) = verifier.selection().filter(|_| completeness.is_some() || !readings.is_empty()) else {
         return Err(invalid("it has no readings".into()));
     };
 
-    print_field("verified", &format!("{} readings in blocks {} to {}", readings.len(), first.block, last.block));
-    print_field("recorded", &format!("{} to {}", format_time(first.block_time_ms), format_time(last.block_time_ms)));
+    if let (Some(first), Some(last)) = (readings.first(), readings.last()) {
+        print_field("verified", &format!("{} readings in blocks {} to {}", readings.len(), first.block, last.block));
+        print_field(
+            "recorded",
+            &format!("{} to {}", format_time(first.block_time_ms), format_time(last.block_time_ms)),
+        );
+    } else {
+        print_field("verified", "0 readings");
+    }
     if let Some(spec) = spec {
         print_field("chain", &format!("{}, genesis {}", spec.chain_id(), spec.genesis_hash()));
     }
@@ -60,13 +71,49 @@ pub(super) fn run(
     readings.sort_by_key(|reading| reading.time_ms);
     print_summary(&verifier, &readings);
     print_field("proves", PROVES);
-    print_field("not proved", DOES_NOT_PROVE);
+    match completeness {
+        Some(proved) => {
+            print_completeness(&verifier, &proved, &selection);
+            print_field("not proved", PRIVATE_DOES_NOT_PROVE);
+        }
+        None => print_field("not proved", DOES_NOT_PROVE),
+    }
     if lists {
         let mut output = io::stdout().lock();
         // A reader such as `head` closes the output early.
         let _ = readings.iter().try_for_each(|reading| writeln!(output, "{}", line(&verifier, reading)));
     }
     Ok(())
+}
+
+/// Prints that the bundle has every message of a private device, and each limit of that statement.
+fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selection: &BundleSelection) {
+    let Completeness { stream, device, block, block_time_ms, batches, messages, .. } = *proved;
+    print_field("stream", &format!("{stream} (private)"));
+    let is_limited = proved.erased_batches > 0 || proved.undecoded > 0 || selection.subject.is_some();
+    let verdict = format!(
+        "The bundle has every message of {} in this period that was committed up to block {block} at {}{}: {messages} \
+         messages in {batches} batches.",
+        name(verifier, &device),
+        format_time(block_time_ms),
+        if is_limited { ", except as noted below" } else { "" },
+    );
+    print_field("complete", &verdict);
+    for (label, count, what) in [
+        ("erased", proved.erased_batches, "batches were erased, and any messages in them are missing"),
+        ("undecoded", proved.undecoded, "messages name a mapping that the bundle lacks, so their readings are missing"),
+        ("no readings", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
+    ] {
+        if count > 0 {
+            print_field(label, &format!("{count} {what}"));
+        }
+    }
+    if let Some(subject) = selection.subject {
+        print_field("only", &format!("the readings of the asset {} are shown", name(verifier, &subject)));
+    }
+    if selection.to_time_ms.is_none_or(|end_ms| end_ms.to::<u64>() > block_time_ms) {
+        print_field("open", "The period had not ended at that block.");
+    }
 }
 
 /// Escapes control characters, with which a string from the chain could forge lines of the report.

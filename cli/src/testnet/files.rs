@@ -1,6 +1,7 @@
 //! Creates and opens the directory of a test network.
 use super::{
-    CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE,
+    AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
+    PASSWORD_FILE,
     settings::{SYSTEMD_UNIT, TestnetPlan, compose_yaml, node_toml},
 };
 use alloy_primitives::{Address, U256, hex};
@@ -21,8 +22,8 @@ use std::{
 
 /// The number of well-known mnemonic accounts that are funded if [`TestnetPlan::public_accounts`] is set.
 pub const FUNDED_ACCOUNTS: u32 = 10;
-/// The number of random bytes in a generated password.
-const PASSWORD_BYTES: usize = 16;
+/// The number of random bytes in a generated password or API key.
+const SECRET_BYTES: usize = 16;
 
 /// The directory of a network.
 #[derive(Debug, Clone)]
@@ -42,6 +43,18 @@ pub struct ValidatorDir {
     pub dir: PathBuf,
     /// The validator's account in the genesis.
     pub account: Address,
+}
+
+impl ValidatorDir {
+    /// Reads the node's first API key. The generated one has the roles `read`, `send` and `private`.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read.
+    pub fn api_key(&self) -> Result<String, NodeError> {
+        let path = self.dir.join(API_KEYS_FILE);
+        let text = fs::read_to_string(&path).map_err(NodeError::file("read", &path))?;
+        Ok(text.split_whitespace().next().unwrap_or_default().to_owned())
+    }
 }
 
 /// Returns the directory of validator `index`.
@@ -91,27 +104,28 @@ impl Testnet {
             power: params::POWER_DEFAULT,
         });
         let accounts = if plan.member_accounts { mnemonic_accounts(FUNDED_ACCOUNTS)? } else { Vec::new() };
-        let members = keys.iter().enumerate().map(|(index, (signer, peer_id))| {
+        let agents: Vec<_> = keys.iter().map(|_| PrivateKeySigner::random()).collect();
+        let members = keys.iter().zip(&agents).enumerate().map(|(index, ((signer, peer_id), agent))| {
             let name = plan.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"));
             let node = peer_id.parse().map_err(|reason| NodeError::Setting { setting: "nodekey", reason })?;
-            let accounts = accounts.get(index).map(PrivateKeySigner::address).into_iter().collect();
+            let accounts = accounts.get(index).into_iter().chain([agent]).map(PrivateKeySigner::address).collect();
             Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, signer.address()) })
         });
         let members = members.collect::<Result<Vec<_>, NodeError>>()?;
-        let (spec, genesis) = genesis(plan, validators.collect(), members.clone(), now)?;
+        let (spec, genesis) = genesis(plan, validators.collect(), members.clone(), &agents, now)?;
         for (member, account) in members.iter().zip(&accounts) {
             write_keystore(&member_keystore(dir, &member.name), account, "")?;
         }
         let addresses: Vec<String> =
             keys.iter().enumerate().map(|(index, (_, peer_id))| plan.endpoints(index).multiaddress(peer_id)).collect();
         let mut dirs = Vec::with_capacity(keys.len());
-        for (index, (signer, _)) in keys.iter().enumerate() {
+        for (index, ((signer, _), agent)) in keys.iter().zip(&agents).enumerate() {
             let node_dir = validator_dir(dir, index);
             let others = addresses.iter().enumerate().filter(|(other, _)| *other != index);
             let others: Vec<_> = others.map(|(_, address)| address.clone()).collect();
-            let password = hex::encode(random_bytes::<PASSWORD_BYTES>());
-            write_new(&node_dir.join(PASSWORD_FILE), format!("{password}\n").as_bytes(), 0o600)?;
-            write_keystore(&node_dir.join(KEYSTORE_FILE), signer, &password)?;
+            write_key(&node_dir.join(KEYSTORE_FILE), &node_dir.join(PASSWORD_FILE), signer)?;
+            write_key(&node_dir.join(AGENT_KEYSTORE_FILE), &node_dir.join(AGENT_PASSWORD_FILE), agent)?;
+            write_new(&node_dir.join(API_KEYS_FILE), format!("{} read,send,private\n", secret()).as_bytes(), 0o600)?;
             write_new(&node_dir.join(CONFIG_FILE), node_toml(&plan.endpoints(index), &others, plan).as_bytes(), 0o644)?;
             write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
             write_new(&node_dir.join("pervade.service"), SYSTEMD_UNIT.as_bytes(), 0o644)?;
@@ -147,14 +161,27 @@ impl Testnet {
     }
 }
 
+fn secret() -> String {
+    hex::encode(random_bytes::<SECRET_BYTES>())
+}
+
+/// Writes a keystore and a new password for it.
+fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), NodeError> {
+    let password = secret();
+    write_new(password_file, format!("{password}\n").as_bytes(), 0o600)?;
+    write_keystore(keystore, key, &password)
+}
+
 fn genesis(
     plan: &TestnetPlan,
     validators: Vec<ValidatorConfig>,
     members: Vec<MemberConfig>,
+    agents: &[PrivateKeySigner],
     now: u64,
 ) -> Result<(ChainSpec, Vec<u8>), NodeError> {
     let balance = U256::from(10).pow(U256::from(18)).saturating_mul(U256::from(plan.balance_ether));
     let mut funded: Vec<_> = validators.iter().map(|validator| validator.account).collect();
+    funded.extend(agents.iter().map(PrivateKeySigner::address));
     if plan.public_accounts {
         funded.extend(mnemonic_accounts(FUNDED_ACCOUNTS)?.iter().map(PrivateKeySigner::address));
     }
@@ -164,6 +191,7 @@ fn genesis(
         funded: funded.into_iter().map(|account| (account, balance)).collect(),
         gas_limit: plan.gas_limit,
         base_fee: plan.base_fee,
+        protocol_version: plan.protocol_version,
         block_period_ms: plan.block_period_ms,
         empty_block_period_ms: plan.empty_block_period_ms,
         precompiles: PrecompileActivations::all_from_genesis(),

@@ -8,6 +8,9 @@
 //!     genesis.json       a copy of the genesis file
 //!     validator.json     keystore of the consensus key
 //!     password.txt       password of the keystore
+//!     agent.json         keystore of the account that endorses and challenges for the member's private streams
+//!     agent-password.txt password of that keystore
+//!     api-keys.txt       an API key with the role `private`
 //!     nodekey            peer-to-peer identity
 //!     pervade.service    systemd unit
 //!     data/              data directory, created by the node
@@ -29,6 +32,12 @@ pub const CONFIG_FILE: &str = "node.toml";
 pub const KEYSTORE_FILE: &str = "validator.json";
 /// The name of the keystore's password file.
 pub const PASSWORD_FILE: &str = "password.txt";
+/// The name of the keystore with which a node sends the transactions for private streams.
+pub const AGENT_KEYSTORE_FILE: &str = "agent.json";
+/// The name of that keystore's password file. It is separate, because the consensus key may move to a remote signer.
+pub const AGENT_PASSWORD_FILE: &str = "agent-password.txt";
+/// The name of a node's file of API keys.
+pub const API_KEYS_FILE: &str = "api-keys.txt";
 /// The name of a node's peer-to-peer key file.
 pub const NODE_KEY_FILE: &str = "nodekey";
 /// The name of a node's data directory.

@@ -1,6 +1,9 @@
 //! The plan of a new network, and the templates for its configuration files.
-use super::{DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE};
-use pervade_chainspec::BaseFeeRule;
+use super::{
+    AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
+    PASSWORD_FILE,
+};
+use pervade_chainspec::{BaseFeeRule, ProtocolVersion};
 use pervade_node::NodeError;
 use std::net::IpAddr;
 
@@ -19,7 +22,9 @@ pub struct TestnetPlan {
     pub gas_limit: u64,
     /// The rule that determines the base fee.
     pub base_fee: BaseFeeRule,
-    /// The balance of each validator's account in ether.
+    /// The protocol version with which the chain starts.
+    pub protocol_version: ProtocolVersion,
+    /// The balance of each validator's and agent's account in ether.
     pub balance_ether: u64,
     /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
     /// networks.
@@ -165,8 +170,15 @@ allowed-peers = [
 [validator]
 key = \"{KEYSTORE_FILE}\"
 
-# JSON-RPC for local clients only. To expose it, set `auth`, `keys` and `tls-cert` in [rpc], and give the debug role,
-# which re-executes blocks, only to operators.
+# The member's account that endorses, refutes and challenges for private streams. The node stores the streams that
+# `owners` share with it. In production, replace * with the IDs of the members that you deal with.
+[private]
+owners = \"*\"
+key = \"{AGENT_KEYSTORE_FILE}\"
+password = \"{AGENT_PASSWORD_FILE}\"
+
+# JSON-RPC for local clients only. To expose it, set `auth` and `tls-cert` in [rpc], and give the debug role, which
+# re-executes blocks, only to operators.
 [http]
 addr = \"127.0.0.1\"
 port = {http_port}
@@ -177,6 +189,8 @@ addr = \"127.0.0.1\"
 port = {http_port}
 
 [rpc]
+# Private readings need a key with the role `private`, even without `auth`. Append /KEY to the URL.
+keys = \"{API_KEYS_FILE}\"
 # Accept transactions without a chain ID, such as the one that deploys Multicall3. They can be replayed on any chain, so
 # remove this if the same accounts hold value on other chains.
 allow-unprotected-txs = true

@@ -1,6 +1,6 @@
 //! Tests that `pervade testnet init` writes files that nodes accept.
 use alloy_primitives::Address;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_cli::testnet::{Testnet, TestnetPlan};
 use pervade_node::{
     config::NodeOptions,
@@ -22,6 +22,7 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         empty_block_period_ms: 10_000,
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
+        protocol_version: ProtocolVersion::LATEST,
         balance_ether: 7,
         public_accounts: hosts.is_empty(),
         member_accounts: false,
@@ -38,6 +39,12 @@ fn create(dir: &Path, plan: &TestnetPlan) -> Testnet {
     Testnet::create(dir, plan, 1_800_000_000).unwrap()
 }
 
+/// Returns the account of a node's agent.
+fn agent(dir: &Path) -> Address {
+    let password = read_password(Some(&dir.join("agent-password.txt"))).unwrap();
+    read_keystore(&dir.join("agent.json"), &password).unwrap().address()
+}
+
 /// Returns the accounts that have the plan's balance.
 fn funded(spec: &ChainSpec) -> BTreeSet<Address> {
     let accounts = spec.genesis().alloc.iter();
@@ -45,10 +52,11 @@ fn funded(spec: &ChainSpec) -> BTreeSet<Address> {
 }
 
 #[test]
-fn multi_host_network_funds_only_validators() {
+fn multi_host_network_funds_only_validators_and_agents() {
     let dir = tempfile::tempdir().unwrap();
     let testnet = create(dir.path(), &plan(2, &["192.0.2.1", "192.0.2.2"]));
-    assert_eq!(funded(&testnet.spec), testnet.validators.iter().map(|validator| validator.account).collect());
+    let accounts = testnet.validators.iter().flat_map(|node| [node.account, agent(&node.dir)]);
+    assert_eq!(funded(&testnet.spec), accounts.collect());
 }
 
 #[test]
@@ -57,7 +65,8 @@ fn each_validator_gets_valid_settings_and_its_genesis_key() {
     let testnet = create(dir.path(), &plan(2, &[]));
     let spec = ChainSpec::read(&dir.path().join("genesis.json")).unwrap();
     assert_eq!((spec.chain_id(), spec.genesis_hash()), (4242, testnet.spec.genesis_hash()));
-    assert_eq!(funded(&spec).len(), 12, "two validators and ten well-known accounts");
+    assert_eq!(funded(&spec).len(), 14, "two validators, their agents and ten well-known accounts");
+    assert_eq!(spec.version_of(spec.genesis_header()), ProtocolVersion::LATEST);
     for (index, node) in testnet.validators.iter().enumerate() {
         let config = NodeOptions::default().resolve(Some(&node.dir.join("node.toml"))).unwrap();
         assert_eq!((config.network.port, config.http.port), (30_303 + index as u16, 8545 + index as u16));
@@ -73,7 +82,11 @@ fn each_validator_gets_valid_settings_and_its_genesis_key() {
         let key = read_keystore(&node.dir.join("validator.json"), &password).unwrap();
         let validator = &spec.pervade().unwrap().validators[index];
         assert_eq!((validator.account, &validator.public_key), (node.account, &compressed_public_key(&key)));
-        for secret in ["validator.json", "password.txt", "nodekey"] {
+        assert_eq!(spec.pervade().unwrap().members[index].accounts, [agent(&node.dir)]);
+        let keys = fs::read_to_string(config.rpc.keys.as_ref().map(|file| node.dir.join(file)).unwrap()).unwrap();
+        assert_eq!(keys, format!("{} read,send,private\n", node.api_key().unwrap()));
+        for secret in ["validator.json", "password.txt", "nodekey", "agent.json", "agent-password.txt", "api-keys.txt"]
+        {
             let mode = fs::metadata(node.dir.join(secret)).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{secret}");
         }
@@ -183,8 +196,9 @@ fn genesis_new_matches_testnet_genesis() {
     let fund = format!("{}=7", validator.account);
     let mut line = vec!["genesis", "new", "--validator", &named, "--fund", &fund, "--out", "new.json"];
     line.extend(["--chain-id", "4242", "--block-period-ms", "200", "--timestamp", "1800000000"]);
-    let member = format!("member0:{},{}", validator.account, testnet.spec.pervade().unwrap().members[0].nodes[0]);
-    line.extend(["--member", &member]);
+    let (agent, node) = (agent(&testnet.validators[0].dir), testnet.spec.pervade().unwrap().members[0].nodes[0]);
+    let (member, fund_agent) = (format!("member0:{},{agent},{node}", validator.account), format!("{agent}=7"));
+    line.extend(["--member", &member, "--fund", &fund_agent]);
     let created = run(dir.path(), &line);
     assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
     let spec = ChainSpec::read(&dir.path().join("new.json")).unwrap();

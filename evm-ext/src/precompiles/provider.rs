@@ -34,7 +34,7 @@ impl PrecompileSet {
         chain: Arc<PervadeConfig>,
         precompiles: impl IntoIterator<Item = (Address, &'static dyn Precompile)>,
     ) -> Self {
-        Self { chain: Some(chain), rules: Rules::V1, by_address: precompiles.into_iter().collect() }
+        Self { rules: chain.initial_rules(), chain: Some(chain), by_address: precompiles.into_iter().collect() }
     }
 
     /// Returns the precompiles that the genesis file or a governance vote has activated by this block. `state` is the

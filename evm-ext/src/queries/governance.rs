@@ -65,6 +65,14 @@ pub fn gateways(spec: &ChainSpec, state: impl StateReader, number: u64) -> Resul
 /// # Errors
 /// Returns an error if the state cannot be read.
 pub fn nodes(spec: &ChainSpec, state: impl StateReader) -> Result<BTreeSet<NodeId>, StorageError> {
+    Ok(nodes_by_member(spec, state)?.into_iter().flat_map(|(_, nodes)| nodes).collect())
+}
+
+/// Returns the ID and the nodes of each member that is not expelled. Several members can list the same node.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn nodes_by_member(spec: &ChainSpec, state: impl StateReader) -> Result<Vec<(u32, Vec<NodeId>)>, StorageError> {
     Ok(query(spec, &mut BlockState::new(state), 0, |frame, _| member_nodes(frame))?.unwrap_or_default())
 }
 

@@ -1,6 +1,7 @@
 //! Read-only queries of the precompiles' state after a block, for use by the rest of the node.
 mod database;
 pub mod governance;
+pub mod private;
 mod semantics;
 pub mod things;
 pub mod upgrades;

@@ -47,7 +47,7 @@ impl Validators {
             params.validators = keys.iter().zip(powers).map(validator).rev().collect();
             params.funded.extend(keys.iter().map(|key| (key.address(), U256::from(ETHER))));
             params.precompiles = PrecompileActivations::all_from_genesis();
-            params.test_version = true;
+            (params.protocol_version, params.test_version) = (OLD, true);
             change(params);
         });
         Self { network, keys }
@@ -187,6 +187,24 @@ fn upgrade_waits_for_its_time_and_for_every_validator() {
     let version_at =
         |number| upgrades::version(&chain.network.spec, chain.network.storage.latest_view(), number).unwrap();
     assert_eq!([first.number() - 1, first.number()].map(version_at), [OLD, NEW]);
+}
+
+#[test]
+fn chain_starts_with_the_version_of_its_genesis() {
+    for rules in Rules::RELEASED {
+        let chain = Validators::new(&[1], |params| params.protocol_version = rules.version);
+        let (spec, version) = (&chain.network.spec, rules.version);
+        assert_eq!(spec.version_of(spec.genesis_header()), version);
+        let active = chain.view(&IGovernance::protocolVersionCall {});
+        assert_eq!((active.version, active.firstBlock, active.time), (version.get(), 0, 0));
+        let validator = chain.keys[0].address();
+        assert_eq!(chain.view(&IGovernance::supportedVersionCall { validator }), version.get());
+        let first = chain.produce(0, version, START, Vec::new()).block;
+        assert_eq!(first.header().nonce, spec.genesis_header().nonce, "there is nothing to announce");
+        assert_eq!(upgrades::activations(spec, chain.network.storage.latest_view(), 2).unwrap(), []);
+        let fault = |to: u16| chain.fault(Action::ScheduleUpgrade, upgrade(to, START, Readiness::TwoThirds));
+        assert_eq!([version.get(), version.next().get()].map(fault), [Some(ProposalFault::NotNextVersion), None]);
+    }
 }
 
 #[test]
@@ -344,14 +362,17 @@ fn version_removes_a_function_and_a_format_but_stored_mappings_keep_their_behavi
 fn header_announces_only_a_change_and_only_for_its_proposer() {
     let chain = Validators::new(&[1, 1], |_| {});
     let nonce = |supported| chain.produce(1, supported, START, Vec::new()).block.header().nonce;
-    assert_eq!([OLD, NEW, NEW, OLD].map(nonce), [0, 0x0002_0002_u64, 0, 0x0002_0001].map(B64::from));
+    let (old, new) = (u64::from(OLD.get()), u64::from(NEW.get()));
+    let plain = (old - 1) << 48;
+    let expected = [plain, plain | 0x0002_0000 | new, plain, plain | 0x0002_0000 | old];
+    assert_eq!([OLD, NEW, NEW, OLD].map(nonce), expected.map(B64::from));
 
     let spec = &chain.network.spec;
     for (nonce, reason) in [
-        (0x0001_0002_u64, "which is not the proposer"),
-        (0x0003_0002, "for validator 3 of 2"),
-        (0x0002_0000, "not a valid encoding"),
-        (0x0001_0000_0000_0000, "names protocol version 2"),
+        (plain | 0x0001_0002, "which is not the proposer"),
+        (plain | 0x0003_0002, "for validator 3 of 2"),
+        (plain | 0x0002_0000, "not a valid encoding"),
+        (old << 48, &format!("names protocol version {NEW}")),
     ] {
         let mut block = chain.build(spec, 1, OLD, START, Vec::new()).unwrap();
         block.header.nonce = nonce.into();

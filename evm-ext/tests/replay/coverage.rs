@@ -11,13 +11,18 @@ const ENUMS: [&str; 8] =
     ["TriggerKind", "FiringKind", "SuspensionReason", "Format", "Action", "Aggregation", "Status", "Limit"];
 
 /// What the chains do not contain, with the reason.
-const ABSENT: [(&str, &str); 7] = [
+const ABSENT: [(&str, &str); 9] = [
     ("InternalError", "it needs inconsistent state"),
     ("TransferFailed", "a precompile always holds the funds that it owes"),
     ("Limit.TableRows", "it needs 2^32 rows"),
     (
         "Limit.RequesterRequests",
         "4,096 open requests would double the chains; the snapshot of the rules has the number",
+    ),
+    ("Limit.Readers", "4,096 readers would double the chains; the tests of the precompile reach the limit"),
+    (
+        "Limit.PrivateTriggers",
+        "1,024 open triggers would double the chains; the tests of the precompile reach the limit",
     ),
     ("Status.None", "no request has this status"),
     ("Status.Pending", "no log has the initial status"),

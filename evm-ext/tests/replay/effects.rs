@@ -6,7 +6,7 @@ use crate::interfaces::INTERFACES;
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{B256, Bytes, Log, hex, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
-use pervade_contracts::{IGovernance, ISemantics, IThings, addresses::PRECOMPILE_ADDRESSES};
+use pervade_contracts::{IGovernance, IPrivateStreams, ISemantics, IThings, addresses::PRECOMPILE_ADDRESSES};
 use pervade_storage::Transaction;
 use std::{collections::BTreeMap, fmt};
 
@@ -81,6 +81,11 @@ impl EventNames {
         let id = *log.topics().get(1)?;
         let last_byte = |words: &[u8], index: usize| words.get(32 * index + 31).copied();
         let created = match topic {
+            IThings::TriggerCreated::SIGNATURE_HASH
+                if input.starts_with(&IPrivateStreams::createPrivateTriggerCall::SELECTOR) =>
+            {
+                Some(("TriggerKind", last_byte(input.get(4..)?, 5)?))
+            }
             IThings::TriggerCreated::SIGNATURE_HASH => Some(("TriggerKind", last_byte(input.get(4..)?, 1)?)),
             IThings::Requested::SIGNATURE_HASH if input.starts_with(&IThings::requestCall::SELECTOR) => {
                 Some(("Aggregation", last_byte(input.get(4..)?, 6)?))

@@ -19,7 +19,7 @@ mod sweep;
 use files::{Network, Releases};
 use node::Node;
 use recorder::Recorder;
-use script::{NETWORKS, OPEN, PERMISSIONED};
+use script::{NETWORKS, OPEN, PERMISSIONED, UPGRADED};
 
 fn replay(network: &Network) {
     let mut node = Node::new(&network.read_genesis());
@@ -36,6 +36,11 @@ fn open_network_replays() {
 #[test]
 fn permissioned_network_replays() {
     replay(&PERMISSIONED);
+}
+
+#[test]
+fn upgraded_network_replays() {
+    replay(&UPGRADED);
 }
 
 /// `make replay-record` and `make replay-release` run this test with `REPLAY` set, to write the files first.

@@ -67,7 +67,9 @@ function toLine(positions: number[][]): Line {
 /** Loads the map data on first use. */
 const world = (): Promise<{ land: Line[]; borders: Line[] }> =>
   cached("world", async () => {
-    const topology = (await (await fetch("world.json")).json()) as Topology<{ land: GeometryCollection }>;
+    const file = await (await fetch("world.json")).json();
+    const arcs = (file.arcs as number[][]).map((flat) => Array.from({ length: flat.length / 2 }, (_, index) => flat.slice(2 * index, 2 * index + 2)));
+    const topology = { ...file, arcs } as Topology<{ land: GeometryCollection }>;
     const { scale, translate } = topology.transform as { scale: Point; translate: Point };
     // TopoJSON arcs are delta-encoded in units of the scale.
     const borders = topology.arcs.map((arc) => {

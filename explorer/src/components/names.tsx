@@ -49,7 +49,15 @@ export const RequestNumber = ({ id }: { id: bigint | Hex }) => <a href={link("re
 export const TriggerNumber = ({ id }: { id: bigint | Hex }) => <a href={link("trigger", BigInt(id))}>trigger&nbsp;{count(id)}</a>;
 
 /** Returns the record of a thing, or `null` if it is not registered. The result is cached after the first lookup. */
-export const thing = (id: Hex): Promise<ThingRecord | null> => cached(`thing ${id}`, () => call("pervade_getThing", [id]));
+export const thing = (id: Hex): Promise<ThingRecord | null> => cached(`thing ${id}`, () => loadThing(id));
+
+/** Loads the record of a thing. A private stream gets its real ID if the node knows it and the user may see it. */
+export async function loadThing(id: Hex): Promise<ThingRecord | null> {
+  const record = await call<ThingRecord | null>("pervade_getThing", [id]);
+  if (!record?.private || record.fleet) return record;
+  const [known] = await call<string[]>("pervade_getThingIds", [[id], true]).catch(() => []);
+  return { ...record, id: known && known !== record.id ? known : `Private ${record.privateFleet ? "fleet" : "thing"} ${shorten(id)}` };
+}
 
 /** Returns the display name of a thing or fleet: the title of its description, or its ID. */
 export function titleOf({ id, description }: ThingRecord): string {

@@ -11,6 +11,7 @@ import { Chart } from "./chart";
 import { Empty, Panel, QueryView } from "./layout";
 import { Thing } from "./names";
 import { PrunedHistory } from "./observations";
+import { Gaps } from "./private";
 import { properties } from "./properties";
 
 const HOUR_MS = 3_600_000;
@@ -110,7 +111,7 @@ function SeriesChart({ source, observation, range, triggers, onZoom }: SeriesCha
     <QueryView query={query}>
       {(series) => {
         const { points, retained, readings, intervalMs } = series;
-        const pruned = <PrunedHistory retained={retained && (timesOf(range).from ?? 0) < Number(retained.fromTimeMs) ? retained : null} />;
+        const pruned = <><PrunedHistory retained={retained && (timesOf(range).from ?? 0) < Number(retained.fromTimeMs) ? retained : null} /><Gaps gaps={series.gaps} /></>;
         const [first, last] = [points[0], points.at(-1)];
         if (!first || !last) return <>{pruned}<Empty>No readings in this range. The latest one is from {dateTime(Number(timeMs))}.</Empty></>;
         const [min, max] = [Math.min(...points.map((point) => point.min)), Math.max(...points.map((point) => point.max))];

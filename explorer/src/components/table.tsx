@@ -57,5 +57,5 @@ export function FilterField({ label, value, onChange }: { label: string; value: 
 /** Warns that the node's catalog lacks some things or alarms. */
 export function Incomplete({ state }: { state: CatalogState }) {
   if (state.isLoading) return <p class="notice" role="status">The node is still reading the chain into its catalog, so this list may be incomplete.</p>;
-  return state.isTruncated ? <p class="notice" role="status">The chain has more things or alarms than the node’s catalog holds, so this list is incomplete.</p> : null;
+  return state.isTruncated ? <p class="notice" role="status">There are more things or alarms than the node’s catalog holds, so this list is incomplete.</p> : null;
 }

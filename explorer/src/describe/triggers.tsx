@@ -98,6 +98,8 @@ export function describeFiring({ kind, number, dropped, value, late }: Firing): 
     `reported its resumption after missing ${messages}`,
     "reported a change to its thing",
     "reported its end",
+    "reported its approval",
+    `reported a dispute over batch ${count(value)}`,
   ][kind];
   return `${text}${late ? " on a late reading" : ""}${dropped > 0n ? `, with ${plural(Number(dropped), "firing")} dropped` : ""}`;
 }

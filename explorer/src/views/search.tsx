@@ -26,6 +26,9 @@ export async function find(text: string): Promise<string | undefined> {
   const matches = [...things, ...fleets];
   const [exact, ambiguous] = matches.filter(({ id, title }) => id === term || title?.toLowerCase() === term.toLowerCase());
   if (exact && !ambiguous) return link("thing", exact.thing);
+  // The catalog has no private things.
+  const resolved = matches.length === 0 && (await call<Hex>("pervade_resolveThing", [term]).catch(() => undefined));
+  if (resolved) return link("thing", resolved);
   const asset = keccak256(stringToHex(term));
   const subject = await call<ObservationPage>("pervade_getAssetHistory", [asset, { fromBlock: "earliest", limit: "0x1" }]);
   if (subject.observations.length > 0) return link("history", asset);
@@ -34,15 +37,15 @@ export async function find(text: string): Promise<string | undefined> {
 }
 
 async function byHash(hash: Hex): Promise<string | undefined> {
-  const [transaction, block, thing, history] = await Promise.all([
+  const [transaction, block, thing] = await Promise.all([
     call("eth_getTransactionByHash", [hash]),
     call("eth_getBlockByHash", [hash, false]),
     call("pervade_getThing", [hash]),
-    call<ObservationPage>("pervade_getAssetHistory", [hash, { fromBlock: "earliest", limit: "0x1" }]),
   ]);
   if (transaction) return link("transaction", hash);
   if (block) return link("block", hash);
   if (thing) return link("thing", hash);
+  const history = await call<ObservationPage>("pervade_getAssetHistory", [hash, { fromBlock: "earliest", limit: "0x1" }]);
   return history.observations.length > 0 ? link("history", hash) : undefined;
 }
 

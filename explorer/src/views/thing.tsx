@@ -8,8 +8,9 @@ import { type QueryResult, useQuery } from "../live";
 import { call } from "../rpc";
 import { AlarmPanel } from "../components/alarms";
 import { Grants } from "../components/grants";
-import { Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
-import { Account, BlockNumber, Thing, TransactionHash, titleOf } from "../components/names";
+import { Badge, Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
+import { Account, BlockNumber, Thing, TransactionHash, loadThing, titleOf } from "../components/names";
+import { Gaps, KeyForm, needsKey } from "../components/private";
 import { Readings } from "../components/readings";
 import { Requests } from "../components/requests";
 import { ObservationList, ObservationTime, ObservationValue } from "../components/observations";
@@ -28,9 +29,9 @@ const VALUES_REFRESH_MS = 2_000;
 const TRUST_LEVELS = { none: "", gateway: "attested by one gateway", quorum: "attested by a quorum of gateways", device: "signed by the device" };
 
 export function ThingView({ id }: { id: Hex }) {
-  const query = useQuery(`thing ${id}`, () => call<ThingRecord | null>("pervade_getThing", [id]), true);
+  const query = useQuery(`thing ${id}`, () => loadThing(id), true);
   if (query.value === null) return <NotFound id={id} />;
-  return <QueryView query={query}>{(thing) => (readDescription(thing.description).isFleet ? <FleetDetails fleet={thing} /> : <ThingDetails thing={thing} />)}</QueryView>;
+  return <QueryView query={query}>{(thing) => (thing.privateFleet || readDescription(thing.description).isFleet ? <FleetDetails fleet={thing} /> : <ThingDetails thing={thing} />)}</QueryView>;
 }
 
 function NotFound({ id }: { id: Hex }) {
@@ -49,21 +50,23 @@ function NotFound({ id }: { id: Hex }) {
 function FleetDetails({ fleet }: { fleet: ThingRecord }) {
   const { value: quota } = useQuery(`quota of ${fleet.thing}`, () => readPrecompile<[number, string]>(THINGS, "enrollmentQuotaOf", [fleet.thing]), true);
   const triggers = useTriggers(fleet);
+  const { error } = useQuery(`access to ${fleet.thing}`, async () => fleet.private && call("pervade_getThings", [{ privateStream: fleet.thing, limit: "0x1" }]));
   return (
     <>
       <header class="title">
         <h1>{titleOf(fleet)}</h1>
+        {fleet.private && <Badge tone="plain">Private</Badge>}
         <p class="muted">Owned by <Account address={fleet.owner} /></p>
       </header>
       <Waiting fleet={fleet.thing} />
-      <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />
-      <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />
+      {needsKey(error) ? <KeyForm /> : <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />}
+      {fleet.private ? <p class="note">Alarms are not counted for private devices. Open a trigger to see its firings.</p> : <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />}
       <div class="columns">
         <div>
           <Triggers query={triggers} />
           <Grants record={fleet} />
         </div>
-        <Details thing={fleet} enrollment={quota && (quota[0] > 0 ? `Gateways may enroll ${plural(quota[0], "more device")}` : "New devices wait for approval")} />
+        <Details thing={fleet} enrollment={fleet.private ? undefined : quota && (quota[0] > 0 ? `Gateways may enroll ${plural(quota[0], "more device")}` : "New devices wait for approval")} />
       </div>
     </>
   );
@@ -79,13 +82,15 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
     <>
       <header class="title">
         <h1>{titleOf(thing)}</h1>
+        {thing.private && <Badge tone="plain">Private</Badge>}
         {listed && <p class="status"><StatusBadge status={listed.status} /> <AlarmCount alarms={listed.openAlarms} /></p>}
         <p class="muted">{thing.fleet ? <><Thing id={thing.fleet} /> of</> : "Owned by"} <Account address={thing.owner} /></p>
       </header>
       {text && <p class="lead">{text}</p>}
-      {query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : query.value ? <LatestValues entries={latest} thing={thing} /> : <div class="loading" />}
+      {latest.length === 0 && <Gaps gaps={query.value?.gaps} />}
+      {needsKey(query.error) ? <KeyForm /> : query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : query.value ? <LatestValues entries={latest} thing={thing} /> : <div class="loading" />}
       <Readings source={thing.thing} name={titleOf(thing)} latest={latest} triggers={triggers.value?.map(({ trigger }) => trigger) ?? []} />
-      <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />
+      {!thing.private && <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />}
       <Track latest={latest} source={thing.thing} />
       <div class="columns">
         <div>
@@ -106,20 +111,20 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
 function Details({ thing, enrollment }: { thing: ThingRecord; enrollment?: string }) {
   const { manufacturer, affordances, isFleet } = readDescription(thing.description);
   return (
-    <Panel title="Details" more={!isFleet && <a href={link("history", thing.thing)}>Verified history</a>}>
+    <Panel title="Details" more={!isFleet && !thing.private && <a href={link("history", thing.thing)}>Verified history</a>}>
       <DetailList
         items={[
           ["ID", <span class="code">{thing.id}</span>],
           ["Manufacturer", manufacturer],
           ["Enrollment", enrollment],
           ["Gateways", thing.gateways.length > 0 ? thing.gateways.map((gateway) => <><Account key={gateway} address={gateway} /> </>) : "none, so it cannot receive requests"],
-          ["Key", !isFleet && (thing.keyType === "none" ? "none, so it does not sign its messages" : thing.keyType)],
+          ["Key", !isFleet && !thing.private && (thing.keyType === "none" ? "none, so it does not sign its messages" : thing.keyType)],
           ["Minimum trust", TRUST_LEVELS[thing.trustLevel]],
           ["Generation", Number(thing.generation) > 1 && count(thing.generation)],
         ]}
       />
       <Affordances all={affordances} />
-      <details>
+      <details hidden={thing.private}>
         <summary>{isFleet ? "Thing Model" : "Thing Description"}</summary>
         <pre tabIndex={0}>{pretty(thing.description)}</pre>
       </details>

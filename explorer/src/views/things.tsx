@@ -2,6 +2,7 @@
 import { pageOf, useCatalog } from "../catalog";
 import { Panel } from "../components/layout";
 import { Account } from "../components/names";
+import { PrivateStreams } from "../components/private";
 import { Pages, Scroll, useRemembered } from "../components/table";
 import { type Focus, ThingList } from "../components/thing-list";
 import { useWaiting } from "../components/waiting";
@@ -21,6 +22,7 @@ export function Things({ text, focus }: { text: string; focus: string }) {
       </header>
       {!text && !focus && <Fleets />}
       <ThingList scope={{}} name="things" initial={{ text, focus: FOCUSES.includes(focus) ? (focus as Focus) : "things" }} />
+      {!text && !focus && <PrivateStreams />}
     </>
   );
 }

@@ -44,7 +44,9 @@ impl Counter {
     pub(super) async fn open(client: &AmqpConnection, queue: &Queue) -> Result<Option<Self>, Blocked> {
         let opened = unless_blocked(client.connection.status(), Self::restore(client, queue)).await?;
         let report = |failure: &Failure| {
-            tracing::warn!(queue = %queue.name(), reason = %failure.reason, "cannot count AMQP acknowledgments");
+            // The queue's name is a hash, but the reason can quote the virtual host of a private stream.
+            tracing::warn!(queue = %queue.name(), code = failure.code as u16, "cannot count AMQP acknowledgments");
+            tracing::debug!(queue = %queue.name(), reason = %failure.reason, "AMQP counter failed");
         };
         Ok(opened.inspect_err(report).ok())
     }

@@ -74,13 +74,13 @@ pub(super) async fn run_subscription(
         }
         let (channel, consumer) = consume(&client, &name, position, counter.as_ref()).await?;
         let acks = Acks::new(&client, channel, counter);
-        Ok::<_, Failure>((client, acks, consumer, existed))
+        Ok::<_, Failure>((client, acks, consumer, existed, destination.queue.is_some()))
     };
     let limit = context.policy.config().attempt_timeout;
     let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
     // Dropping the connection would close it.
-    let (_client, mut acks, mut consumer, existed) = opened?;
-    sink.connection.is_resumed = existed;
+    let (_client, mut acks, mut consumer, existed, is_named) = opened?;
+    (sink.connection.is_resumed, sink.connection.is_exclusive) = (existed, is_named);
     if !std::mem::replace(&mut sink.had_session, true) {
         sink.position.get_or_insert(StreamPosition::Since(started_ms));
     }

@@ -68,6 +68,11 @@ impl Bindings {
         self.config.fees
     }
 
+    /// Returns the settings for private streams.
+    pub(crate) fn private_settings(&self) -> crate::config::PrivateSettings {
+        self.config.private
+    }
+
     /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
     fn context(&self, origin: Option<DescriptionOrigin>, operation: Operation) -> BindingContext {
         let policy = Policy::new(self.config.clone(), self.resolver.clone(), Scope::new(origin, operation));
@@ -347,6 +352,7 @@ impl BindingContext {
         let url = admitted.target().to_string();
         sink.connection.endpoint = fingerprint([url.as_str(), will_topic, session].map(str::as_bytes));
         sink.connection.is_resumed = false;
+        sink.connection.is_exclusive = admitted.target().scheme.profile().messages == super::MessageDelivery::Pushed;
         let call = Call { context, admitted: &admitted, exchange: &exchange };
         match admitted.target().scheme.binding().subscribe(call, session, sink).await {
             // An oversized message must not end the subscription.

@@ -8,6 +8,11 @@
 //! tip = 0                           # the priority fee
 //! max_per_gas = 1000000000          # nothing is sent while the base fee and the tip exceed this
 //!
+//! [private]                         # optional; for private streams
+//! commit_ms = 5000                  # the interval between commitments while there are messages
+//! heartbeat_seconds = 60            # the time without a commitment after which an empty one is sent
+//! split = "hash"                    # commit only this gateway's part of the devices; "none" commits all messages
+//!
 //! [[allow]]                         # everything else is denied
 //! scheme = "https"
 //! host = "*.carrier.example"        # a host name, an IP address or a subdomain wildcard
@@ -38,8 +43,10 @@
 //!
 //! Each binding may have a section of its own, such as `[[broker]]` for MQTT. File paths are relative to the directory of the configuration file.
 mod credential;
+mod private;
 
 pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret};
+pub(crate) use private::{PrivateSettings, Split};
 
 use crate::{
     binding::{BINDINGS, CommandDelivery, Scheme, Settings},
@@ -61,7 +68,7 @@ use std::{
 };
 
 /// The top-level fields that belong to no binding.
-const COMMON_FIELDS: &str = "ca, attempt_ms, fees, allow, alias, credential, ipfs, keys, tenant";
+const COMMON_FIELDS: &str = "ca, attempt_ms, fees, private, allow, alias, credential, ipfs, keys, tenant";
 
 /// A validated gateway configuration. The default configuration allows nothing.
 #[derive(Debug, Clone)]
@@ -81,6 +88,7 @@ pub struct GatewayConfig {
     /// Whether a tenant without its own gas budget gets the default one. Otherwise its gas is unlimited.
     pub(crate) has_default_budget: bool,
     pub(crate) fees: FeeSettings,
+    pub(crate) private: PrivateSettings,
 }
 
 /// The prices that the gateway offers, in wei per gas.
@@ -115,6 +123,8 @@ struct RawConfig {
     attempt_ms: Option<u64>,
     #[serde(default)]
     fees: FeeSettings,
+    #[serde(default)]
+    private: PrivateSettings,
     #[serde(default)]
     allow: Vec<RawAllowRule>,
     #[serde(default)]
@@ -172,6 +182,7 @@ impl Default for GatewayConfig {
             tenants: Vec::new(),
             has_default_budget: true,
             fees: FeeSettings::default(),
+            private: PrivateSettings::default(),
         }
     }
 }
@@ -278,6 +289,7 @@ impl GatewayConfig {
             attempt_timeout: Duration::from_millis(attempt_ms),
             tenants: parsed.tenant,
             fees: parsed.fees,
+            private: parsed.private.check()?,
             has_default_budget: true,
             authorities: parsed
                 .ca

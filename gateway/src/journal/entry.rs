@@ -6,7 +6,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 
 /// The bytes that an entry is charged in addition to its encoding, for its keys and index rows.
-const INDEX_BYTES: u64 = 96;
+pub(super) const INDEX_BYTES: u64 = 96;
 
 /// The way in which a message reaches the chain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,7 +103,14 @@ struct EntryRecord {
     feed: u32,
 }
 
+/// The subscription that delivered an entry: its [`Entry::source`] and [`Entry::feed`].
+pub(super) type Origin = alloy_primitives::FixedBytes<36>;
+
 impl Entry {
+    pub(super) fn origin(&self) -> Origin {
+        self.source.concat_const(self.feed.to_be_bytes().into())
+    }
+
     /// Encodes everything except the number, which is the entry's key.
     pub(super) fn encode(&self) -> Vec<u8> {
         let unless = |is_usual: bool, bytes: &[u8]| if is_usual { Vec::new() } else { bytes.to_vec() };

@@ -54,6 +54,16 @@ pub(crate) struct FeedState {
     pub(crate) queue_epoch: u64,
     #[prost(uint64, tag = "9")]
     pub(crate) queue_number: u64,
+    /// Whether the subscription belongs to a private stream, so that its receipts are encrypted.
+    #[prost(bool, tag = "10")]
+    pub(crate) is_private: bool,
+}
+
+impl FeedState {
+    /// Returns the number of receipts that are still needed.
+    pub(crate) fn needed_receipts(&self) -> u64 {
+        self.next_receipt.saturating_sub(self.first_receipt)
+    }
 }
 
 /// The record of a delivery whose acknowledgment may not have reached the broker.
@@ -109,24 +119,27 @@ impl Transaction<'_> {
         self.get(FEEDS, &id.0)?.map(|bytes| decode_state(&bytes)).transpose()
     }
 
-    /// Returns a subscription's receipts that are still needed, oldest first.
+    /// Returns a subscription's receipts that are still needed, oldest first. Private ones may have expired.
     pub(crate) fn receipts(&self, id: FeedId) -> Result<Vec<Receipt>, JournalError> {
         let Some(state) = self.feed(id)? else { return Ok(Vec::new()) };
-        let mut receipts = Vec::new();
-        for row in self.rows(RECEIPTS, &id.0, Some(&id.key(state.first_receipt)), usize::MAX)? {
-            let (pairs, _) = row.value.as_chunks::<8>().0.as_chunks();
-            let decode = |[id, digest]: &[[u8; 8]; 2]| Receipt {
-                id: u64::from_be_bytes(*id),
-                digest: u64::from_be_bytes(*digest),
-            };
-            receipts.extend(pairs.iter().map(decode));
-        }
-        let needed = state.next_receipt.saturating_sub(state.first_receipt) as usize;
-        Ok(receipts.split_off(receipts.len().saturating_sub(needed)))
+        let encoded = if state.is_private {
+            self.private_receipts(id)?
+        } else {
+            let rows = self.rows(RECEIPTS, &id.0, Some(&id.key(state.first_receipt)), usize::MAX)?;
+            rows.into_iter().flat_map(|row| row.value).collect()
+        };
+        let (pairs, _) = encoded.as_chunks::<8>().0.as_chunks();
+        let decode =
+            |[id, digest]: &[[u8; 8]; 2]| Receipt { id: u64::from_be_bytes(*id), digest: u64::from_be_bytes(*digest) };
+        Ok(pairs.iter().skip(pairs.len().saturating_sub(state.needed_receipts() as usize)).map(decode).collect())
     }
 
     /// Stores the updates of one commit, with one row of receipts for each subscription.
-    pub(super) fn update_feeds(&mut self, updates: impl Iterator<Item = FeedUpdate>) -> Result<(), JournalError> {
+    pub(super) fn update_feeds(
+        &mut self,
+        updates: impl Iterator<Item = FeedUpdate>,
+        now_ms: u64,
+    ) -> Result<(), JournalError> {
         let mut feeds = BTreeMap::<FeedId, (FeedState, Vec<u8>)>::new();
         for update in updates {
             let (state, receipts) = feeds.entry(update.id).or_default();
@@ -135,6 +148,12 @@ impl Transaction<'_> {
         }
         for (id, (state, receipts)) in feeds {
             self.put(FEEDS, &id.0, &state.encode_to_vec())?;
+            if state.is_private {
+                if !receipts.is_empty() {
+                    self.push_private_receipts(id, receipts, state.needed_receipts(), now_ms)?;
+                }
+                continue;
+            }
             if !receipts.is_empty() {
                 self.put(RECEIPTS, &id.key(state.next_receipt), &receipts)?;
             }

@@ -1,5 +1,8 @@
 //! The files of a journal.
-use super::JournalError;
+use super::{
+    JournalError,
+    keyring::{KEY_BYTES, KeyBytes},
+};
 use redb::Database;
 use rustix::{
     fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs},
@@ -8,7 +11,7 @@ use rustix::{
 use std::{
     fs::{self, DirBuilder, File, TryLockError},
     io::{self, Read},
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
@@ -18,6 +21,7 @@ const CACHE_BYTES: usize = 16 << 20;
 const RESERVE_BYTES: u64 = 8 << 20;
 
 const DATABASE_FILE: &str = "journal.redb";
+const KEYS_FILE: &str = "keys";
 const RESERVE_FILE: &str = "reserve";
 const LOCK_FILE: &str = "lock";
 
@@ -31,6 +35,12 @@ pub(super) trait Medium: Send {
 
     /// Frees the space that was set aside.
     fn release(&mut self);
+
+    /// Returns the slots of the keyring in the state that is on the medium.
+    fn read_keys(&mut self) -> Result<Vec<u8>, JournalError>;
+
+    /// Overwrites slots of the keyring in place, and makes them durable.
+    fn write_keys(&mut self, keys: &[(u32, KeyBytes)]) -> Result<(), JournalError>;
 }
 
 /// A directory that this process has locked.
@@ -103,5 +113,22 @@ impl Medium for Directory {
     fn release(&mut self) {
         // The file is missing if it has been released before.
         let _ = fs::remove_file(self.path.join(RESERVE_FILE));
+    }
+
+    fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {
+        let mut options = File::options();
+        let mut file = options.read(true).append(true).create(true).mode(0o600).open(self.path.join(KEYS_FILE))?;
+        file.sync_data()?;
+        File::open(&self.path)?.sync_all()?;
+        fadvise(&file, 0, None, Advice::DontNeed).map_err(io::Error::from)?;
+        let mut slots = Vec::new();
+        file.read_to_end(&mut slots)?;
+        Ok(slots)
+    }
+
+    fn write_keys(&mut self, keys: &[(u32, KeyBytes)]) -> Result<(), JournalError> {
+        let file = File::options().write(true).open(self.path.join(KEYS_FILE))?;
+        keys.iter().try_for_each(|(slot, key)| file.write_all_at(key, u64::from(*slot) * KEY_BYTES as u64))?;
+        Ok(file.sync_data()?)
     }
 }

@@ -11,23 +11,32 @@
 //! - An appended message is committed exactly once and in order, or not at all if the process ends first. A failed
 //!   commit is retried until it succeeds, and nothing is acknowledged in the meantime.
 //! - An entry and the record by which its redelivery is recognized are committed together.
-//! - A tenant's entries exceed its share by at most one message. Memory use does not depend on the backlog.
+//! - A tenant's entries exceed its share, or the spare space beyond it, by at most one message. Memory use does not
+//!   depend on the backlog.
+//! - The database holds private messages and their hashes only in encrypted form, and each key is destroyed when its
+//!   last message leaves.
 mod clock;
 mod entry;
 mod feeds;
+mod keyring;
 mod medium;
+mod private;
+mod sealed;
 mod transaction;
 mod writer;
 
 pub(crate) use entry::{Entry, EntryKind, FleetDevice};
 pub(crate) use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
+pub(crate) use private::{PrivateBacklog, PrivateEntry};
 pub(crate) use transaction::{Backlog, Page, Row, Table, Transaction};
 
 use crate::Tenant;
 use alloy_primitives::{Address, B256};
 use clock::ArrivalClock;
+use entry::Origin;
 use medium::{Directory, Medium};
 use parking_lot::Mutex;
+use pervade_contracts::Rules;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -43,6 +52,11 @@ pub const JOURNAL_MEGABYTES_DEFAULT: u64 = 4_096;
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 /// The bytes that an append without an entry counts toward [`QUEUED_BYTES_MAX`].
 const EMPTY_APPEND_BYTES: u64 = 256;
+/// The number of entries that a subscription with a quorum may hold even if its tenant's share is full. It is a batch
+/// and a quarter, because some of them may be messages that the other gateways do not have.
+const SPARE_ENTRIES: u64 = Rules::LATEST.limits.batch_messages_max as u64 * 5 / 4;
+/// The most by which such entries may exceed a share. For a small share, the limit is half of the share.
+const SPARE_BYTES_MAX: u64 = 64 << 20;
 
 /// An error of the gateway's journal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -109,10 +123,24 @@ pub(crate) struct JournalSummary {
 struct Progress {
     summary: JournalSummary,
     last_number: u64,
+    /// The private streams that have messages.
+    private: BTreeMap<B256, PrivateBacklog>,
     /// The bytes of each tenant that wait for a commit.
     queued: BTreeMap<Tenant, u64>,
+    /// The number of entries of each subscription that has any.
+    origins: BTreeMap<Origin, u64>,
+    /// The same for the entries that wait for a commit and may use the spare space.
+    queued_origins: BTreeMap<Origin, u64>,
     /// The number of tenants among which the journal is divided.
     tenants: u64,
+}
+
+impl Progress {
+    /// Returns the size of a tenant's entries, including those that wait for a commit.
+    fn used_bytes(&self, tenant: Tenant) -> u64 {
+        let stored = self.summary.backlogs.get(&tenant).map_or(0, |backlog| backlog.bytes);
+        stored.saturating_add(self.queued.get(&tenant).copied().unwrap_or_default())
+    }
 }
 
 struct Shared {
@@ -201,20 +229,49 @@ impl Journal {
     /// If the future is dropped, the message has not been queued.
     pub(crate) async fn append(&self, tenant: Tenant, append: Append) {
         let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
+        self.enqueue(QueuedAppend { append, private: None, tenant, bytes, origin: None }).await;
+    }
+
+    /// Queues a message that a quorum of gateways must confirm. Unlike [`Self::append`], it does not wait for a full
+    /// share while its subscription has fewer than [`SPARE_ENTRIES`] entries.
+    ///
+    /// Gateways read their subscriptions at different speeds. Their shares could otherwise fill with the messages of
+    /// different subscriptions, and each gateway would wait for confirmations that the others have no space to give.
+    pub(crate) async fn append_for_quorum(&self, tenant: Tenant, append: Append) {
+        let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
+        let origin = append.entry.as_ref().map(Entry::origin);
+        self.enqueue(QueuedAppend { append, private: None, tenant, bytes, origin }).await;
+    }
+
+    /// Queues a message of a private stream like [`Self::append`]. `append` has no entry of its own.
+    pub(crate) async fn append_private(&self, tenant: Tenant, entry: PrivateEntry, append: Append) {
+        let bytes = EMPTY_APPEND_BYTES.saturating_add(entry.message.size() as u64);
+        self.enqueue(QueuedAppend { append, private: Some(entry), tenant, bytes, origin: None }).await;
+    }
+
+    async fn enqueue(&self, queued: QueuedAppend) {
+        let QueuedAppend { tenant, bytes, origin, .. } = queued;
+        let has_message = queued.append.entry.is_some() || queued.private.is_some();
         loop {
             let committed = self.shared.committed.notified();
             {
                 let mut progress = self.shared.progress.lock();
-                let is_full = append.entry.is_some() && self.has_used_share(&progress, tenant);
+                let is_full = has_message
+                    && self.has_used_share(&progress, tenant)
+                    && !origin.is_some_and(|origin| self.has_spare_space(&progress, tenant, origin));
                 if !is_full && progress.queued.values().sum::<u64>() < QUEUED_BYTES_MAX {
                     let queued = progress.queued.entry(tenant).or_default();
                     *queued = queued.saturating_add(bytes);
+                    if let Some(origin) = origin {
+                        let queued = progress.queued_origins.entry(origin).or_default();
+                        *queued = queued.saturating_add(1);
+                    }
                     break;
                 }
             }
             committed.await;
         }
-        let _ = self.writer.commands.send(Command::Append(QueuedAppend { append, tenant, bytes }));
+        let _ = self.writer.commands.send(Command::Append(queued));
     }
 
     /// Waits until all messages that have been appended are durable.
@@ -248,8 +305,14 @@ impl Journal {
     }
 
     fn has_used_share(&self, progress: &Progress, tenant: Tenant) -> bool {
-        let stored = progress.summary.backlogs.get(&tenant).map_or(0, |backlog| backlog.bytes);
-        stored.saturating_add(progress.queued.get(&tenant).copied().unwrap_or_default()) >= self.share_of(progress)
+        progress.used_bytes(tenant) >= self.share_of(progress)
+    }
+
+    fn has_spare_space(&self, progress: &Progress, tenant: Tenant, origin: Origin) -> bool {
+        let counts = [&progress.origins, &progress.queued_origins];
+        let (entries, share) =
+            (counts.iter().filter_map(|counts| counts.get(&origin)).sum::<u64>(), self.share_of(progress));
+        entries < SPARE_ENTRIES && progress.used_bytes(tenant) < share.saturating_add(SPARE_BYTES_MAX.min(share / 2))
     }
 
     fn share_of(&self, progress: &Progress) -> u64 {
@@ -267,6 +330,16 @@ impl Journal {
 
     pub(crate) fn summary(&self) -> JournalSummary {
         self.shared.progress.lock().summary.clone()
+    }
+
+    /// Returns the backlog of a private stream, if it has messages.
+    pub(crate) fn private_backlog(&self, stream: B256) -> Option<PrivateBacklog> {
+        self.shared.progress.lock().private.get(&stream).copied()
+    }
+
+    /// Returns the private streams that have messages.
+    pub(crate) fn private_streams(&self) -> Vec<B256> {
+        self.shared.progress.lock().private.keys().copied().collect()
     }
 
     /// Returns the number of the newest entry that was ever committed, or 0.

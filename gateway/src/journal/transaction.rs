@@ -1,7 +1,8 @@
 //! The journal's tables, and the operations of one atomic transaction.
 use super::{
-    Entry, EntryKind, JournalError,
-    entry::{charged_bytes, decode_tenant, encode_tenant},
+    Entry, EntryKind, JournalError, PrivateBacklog,
+    entry::{Origin, charged_bytes, decode_tenant, encode_tenant},
+    keyring::Keyring,
 };
 use crate::Tenant;
 use alloy_primitives::B256;
@@ -24,6 +25,8 @@ impl Table {
     pub(super) const META: Self = Self("meta");
     /// The number and size of each tenant's entries.
     const USAGE: Self = Self("usage");
+    /// The number of each subscription's entries.
+    const ORIGINS: Self = Self("origins");
 
     const fn definition(self) -> TableDefinition<'static, &'static [u8], &'static [u8]> {
         TableDefinition::new(self.0)
@@ -67,17 +70,25 @@ pub(crate) struct Transaction<'a> {
     by_thing: redb::Table<'a, (&'static [u8; 32], u64), ()>,
     /// The new backlogs of the tenants whose entries have changed.
     backlogs: BTreeMap<Tenant, Backlog>,
+    /// The new numbers of entries of the subscriptions whose entries have changed.
+    pub(super) origins: BTreeMap<Origin, u64>,
+    /// The new backlogs of the private streams whose messages have changed.
+    pub(super) private_backlogs: BTreeMap<B256, PrivateBacklog>,
+    pub(super) keyring: &'a mut Keyring,
     is_changed: bool,
 }
 
 impl<'a> Transaction<'a> {
-    pub(super) fn new(inner: &'a WriteTransaction) -> Result<Self, JournalError> {
+    pub(super) fn new(inner: &'a WriteTransaction, keyring: &'a mut Keyring) -> Result<Self, JournalError> {
         Ok(Self {
             inner,
             entries: inner.open_table(ENTRIES)?,
             by_source: inner.open_table(BY_SOURCE)?,
             by_thing: inner.open_table(BY_THING)?,
             backlogs: BTreeMap::new(),
+            origins: BTreeMap::new(),
+            private_backlogs: BTreeMap::new(),
+            keyring,
             is_changed: false,
         })
     }
@@ -131,6 +142,7 @@ impl<'a> Transaction<'a> {
         };
         self.by_source.remove((entry.kind as u8, &entry.source.0, number))?;
         self.by_thing.remove((&entry.thing.0, number))?;
+        self.count_entry(entry.origin(), -1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         *backlog = Backlog { entries: backlog.entries.saturating_sub(1), bytes: backlog.bytes.saturating_sub(bytes) };
         Ok(Some(entry))
@@ -144,6 +156,7 @@ impl<'a> Transaction<'a> {
         if entry.kind == EntryKind::Unsigned {
             self.by_thing.insert((&entry.thing.0, entry.number), ())?;
         }
+        self.count_entry(entry.origin(), 1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         backlog.entries = backlog.entries.saturating_add(1);
         backlog.bytes = backlog.bytes.saturating_add(charged_bytes(&encoded));
@@ -200,7 +213,7 @@ impl<'a> Transaction<'a> {
         rows.into_iter().map(|row| decode(row).ok_or(JournalError::Corrupt("usage"))).collect()
     }
 
-    fn backlog_mut(&mut self, tenant: Tenant) -> Result<&mut Backlog, JournalError> {
+    pub(super) fn backlog_mut(&mut self, tenant: Tenant) -> Result<&mut Backlog, JournalError> {
         let mut stored = Backlog::default();
         if !self.backlogs.contains_key(&tenant)
             && let Some(bytes) = self.get(Table::USAGE, &encode_tenant(tenant))?
@@ -210,8 +223,32 @@ impl<'a> Transaction<'a> {
         Ok(self.backlogs.entry(tenant).or_insert(stored))
     }
 
+    fn count_entry(&mut self, origin: Origin, change: i64) -> Result<(), JournalError> {
+        let entries = match self.origins.get(&origin) {
+            Some(entries) => *entries,
+            None => self.get(Table::ORIGINS, origin.as_slice())?.map_or(Ok(0), |bytes| decode_count(&bytes))?,
+        };
+        self.origins.insert(origin, entries.saturating_add_signed(change));
+        Ok(())
+    }
+
+    /// Adds the stored counts of all subscriptions to [`Self::origins`].
+    pub(super) fn load_origins(&mut self) -> Result<(), JournalError> {
+        for Row { key, value } in self.rows(Table::ORIGINS, &[], None, usize::MAX)? {
+            let origin = Origin::try_from(key.as_slice()).map_err(|_| JournalError::Corrupt("origin"))?;
+            self.origins.insert(origin, decode_count(&value)?);
+        }
+        Ok(())
+    }
+
     /// Stores the changed backlogs. Returns whether the transaction has anything to commit.
     pub(super) fn finish(&mut self) -> Result<bool, JournalError> {
+        for (origin, entries) in self.origins.clone() {
+            match entries {
+                0 => self.delete(Table::ORIGINS, origin.as_slice())?,
+                _ => self.put(Table::ORIGINS, origin.as_slice(), &entries.to_be_bytes())?,
+            }
+        }
         for (tenant, Backlog { entries, bytes }) in std::mem::take(&mut self.backlogs) {
             let key = encode_tenant(tenant);
             match entries {
@@ -221,6 +258,10 @@ impl<'a> Transaction<'a> {
         }
         Ok(self.is_changed)
     }
+}
+
+fn decode_count(bytes: &[u8]) -> Result<u64, JournalError> {
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| JournalError::Corrupt("origin"))
 }
 
 fn decode_backlog(bytes: &[u8]) -> Option<Backlog> {

@@ -1,9 +1,12 @@
 //! The thread that owns the database. It groups appends into commits and recovers from storage failures.
-use super::{Append, Entry, JournalError, Page, Shared, Table, Transaction, feeds::Novelty, medium::Medium};
+use super::{
+    Append, Entry, JournalError, Page, PrivateEntry, Shared, Table, Transaction, entry::Origin, feeds::Novelty,
+    keyring::Keyring, medium::Medium,
+};
 use crate::Tenant;
 use alloy_primitives::{Address, hex};
 use metrics::counter;
-use redb::{CompactionMode, Database};
+use redb::{CompactionMode, Database, WriteTransaction};
 use std::{
     sync::{
         Arc,
@@ -43,14 +46,19 @@ pub(super) enum Command {
 /// An append, and the bytes that are reserved for it until it is committed.
 pub(super) struct QueuedAppend {
     pub(super) append: Append,
+    pub(super) private: Option<PrivateEntry>,
     pub(super) tenant: Tenant,
     pub(super) bytes: u64,
+    /// The subscription, if the entry may use the spare space of a full share.
+    pub(super) origin: Option<Origin>,
 }
 
 pub(super) struct Writer {
     /// The database, or `None` after a failure.
     database: Option<Database>,
     medium: Box<dyn Medium>,
+    /// The keys, which are loaded with the database.
+    keyring: Keyring,
     shared: Arc<Shared>,
     /// The appends that are not known to be durable, in order.
     waiting: Vec<QueuedAppend>,
@@ -60,6 +68,8 @@ pub(super) struct Writer {
     last_group: u64,
     /// Whether the medium has space set aside. Messages are only committed while it has.
     has_reserve: bool,
+    /// Whether no transaction has been committed since the database was opened.
+    is_reopened: bool,
     /// The time before which the database is not reopened.
     reopen_at: Instant,
 }
@@ -69,11 +79,13 @@ impl Writer {
         let mut writer = Self {
             database: None,
             medium,
+            keyring: Keyring::default(),
             shared: shared.clone(),
             waiting: Vec::new(),
             group_size: None,
             last_group: 0,
             has_reserve: false,
+            is_reopened: false,
             reopen_at: Instant::now(),
         };
         let start = |transaction: &mut Transaction<'_>| {
@@ -143,7 +155,7 @@ impl Writer {
         let result = self.transact(|transaction| {
             // A commit that reported an error may have reached the disk anyway.
             if counter(transaction, LAST_GROUP)? != group {
-                store(transaction, appends)?;
+                store(transaction, appends, now_ms)?;
             }
             set_counter(transaction, LAST_GROUP, group)?;
             set_counter(transaction, CLOCK, now_ms)
@@ -158,7 +170,12 @@ impl Writer {
 
     fn acknowledge(&self, appends: Vec<QueuedAppend>) {
         let mut progress = self.shared.progress.lock();
-        for QueuedAppend { tenant, bytes, .. } in &appends {
+        for QueuedAppend { tenant, bytes, origin, .. } in &appends {
+            if let Some(origin) = origin
+                && let Some(queued) = progress.queued_origins.remove(origin).filter(|queued| *queued > 1)
+            {
+                progress.queued_origins.insert(*origin, queued.saturating_sub(1));
+            }
             progress.queued.entry(*tenant).and_modify(|queued| *queued = queued.saturating_sub(*bytes));
         }
         drop(progress);
@@ -191,7 +208,10 @@ impl Writer {
                 if let Some(failure) = failure.filter(|_| Instant::now() < self.reopen_at) {
                     return Err(failure);
                 }
-                self.medium.open().map_err(|error| self.fail(error))?
+                let database = self.medium.open().map_err(|error| self.fail(error))?;
+                self.keyring = Keyring::load(&mut *self.medium).map_err(|error| self.fail(error))?;
+                self.is_reopened = true;
+                database
             }
         };
         Ok(self.database.insert(database))
@@ -213,38 +233,52 @@ impl Writer {
         &mut self,
         work: impl FnOnce(&mut Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
-        let (shared, is_reopened) = (self.shared.clone(), self.database.is_none());
-        let database = self.database()?;
-        let run = || {
-            let inner = database.begin_write()?;
-            let mut transaction = Transaction::new(&inner)?;
-            let value = work(&mut transaction)?;
-            let is_changed = transaction.finish()?;
-            if !is_changed && !is_reopened {
-                return Ok(value);
-            }
-            let (backlogs, last_number) = (transaction.backlogs()?, counter(&transaction, LAST_NUMBER)?);
-            let oldest = transaction.entries(Page { after: 0, limit: 1 })?.pop();
-            drop(transaction);
-            // A reopened database is committed too, so that the tables exist and the state that was read is durable.
-            inner.commit()?;
-            let mut progress = shared.progress.lock();
-            (progress.summary.backlogs, progress.last_number) = (backlogs, last_number);
-            progress.summary.oldest_ms = oldest.map(|entry| entry.arrived_at_ms);
-            shared.committed.notify_waiters();
-            Ok(value)
-        };
-        let result: Result<T, JournalError> = run();
-        if result.is_err() && is_reopened {
-            // The next transaction must still publish the state of the reopened database.
-            self.database = None;
-        }
+        let inner = self.database()?.begin_write();
+        let result = inner.map_err(JournalError::from).and_then(|inner| self.run_transaction(inner, work));
+        self.keyring.roll_back();
         result.map_err(|error| self.fail(error))
+    }
+
+    fn run_transaction<T>(
+        &mut self,
+        inner: WriteTransaction,
+        work: impl FnOnce(&mut Transaction<'_>) -> Result<T, JournalError>,
+    ) -> Result<T, JournalError> {
+        let mut transaction = Transaction::new(&inner, &mut self.keyring)?;
+        let value = work(&mut transaction)?;
+        if !transaction.finish()? && !self.is_reopened {
+            return Ok(value);
+        }
+        if self.is_reopened {
+            transaction.release_unused_keys()?;
+            transaction.load_private_backlogs()?;
+            transaction.load_origins()?;
+        }
+        let (backlogs, last_number) = (transaction.backlogs()?, counter(&transaction, LAST_NUMBER)?);
+        let oldest = transaction.entries(Page { after: 0, limit: 1 })?.pop();
+        let private_backlogs = std::mem::take(&mut transaction.private_backlogs);
+        let (origins, has_all_origins) = (std::mem::take(&mut transaction.origins), self.is_reopened);
+        drop(transaction);
+        self.keyring.store_created(&mut *self.medium)?;
+        // A reopened database is committed too, so that the tables exist and the state that was read is durable.
+        inner.commit()?;
+        self.is_reopened = false;
+        self.keyring.destroy_released(&mut *self.medium)?;
+        let mut progress = self.shared.progress.lock();
+        (progress.summary.backlogs, progress.last_number) = (backlogs, last_number);
+        progress.origins.retain(|origin, _| !has_all_origins && !origins.contains_key(origin));
+        progress.origins.extend(origins.into_iter().filter(|(_, entries)| *entries > 0));
+        progress.private.extend(private_backlogs);
+        progress.private.retain(|_, backlog| backlog.messages > 0);
+        let private_ms = progress.private.values().map(|backlog| backlog.first_ms);
+        progress.summary.oldest_ms = private_ms.chain(oldest.map(|entry| entry.arrived_at_ms)).min();
+        self.shared.committed.notify_waiters();
+        Ok(value)
     }
 }
 
 /// Numbers and inserts the entries of a group, and updates their subscriptions.
-fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend]) -> Result<(), JournalError> {
+fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend], now_ms: u64) -> Result<(), JournalError> {
     let mut number = counter(transaction, LAST_NUMBER)?;
     for Append { entry, feed, .. } in appends.iter().map(|queued| &queued.append) {
         let novelty = match feed.and_then(|feed| Some((feed.id, feed.latest?))) {
@@ -257,7 +291,9 @@ fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend]) -> Result<
             transaction.insert(&Entry { number, is_possible_duplicate, ..entry.clone() })?;
         }
     }
-    transaction.update_feeds(appends.iter().filter_map(|queued| queued.append.feed))?;
+    let private = appends.iter().filter_map(|queued| Some((queued.tenant, queued.private.as_ref()?)));
+    transaction.insert_private(private, now_ms)?;
+    transaction.update_feeds(appends.iter().filter_map(|queued| queued.append.feed), now_ms)?;
     set_counter(transaction, LAST_NUMBER, number)
 }
 

@@ -8,13 +8,15 @@ use pervade_contracts::{IContractDatabase, ISemantics, IThings, SigningDomain};
 pub(crate) use pervade_rpc_types::{
     Aggregation, ContentRange, RegisteredThing, RequestOperation, RequestStatus, ThingRequest, TrustLevel,
 };
-use pervade_rpc_types::{Capabilities, NodeStatus, RequestPage, ThingPage, TypedDataDomain};
+use pervade_rpc_types::{Capabilities, GatewayStreams, NodeStatus, RequestPage, ThingPage, TypedDataDomain};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The JSON-RPC error code of an overloaded node. It does not imply that the call was invalid.
 pub(crate) const BUSY: i64 = -32_005;
+/// The JSON-RPC error code of a method that the node does not have.
+const UNKNOWN_METHOD: i64 = -32_601;
 
 impl From<RequestOperation> for Operation {
     fn from(operation: RequestOperation) -> Self {
@@ -154,6 +156,18 @@ impl Chain {
             page.things.into_iter().filter(|listed| listed.fleet.is_none()).map(|listed| listed.thing).collect(),
             page.next,
         ))
+    }
+
+    /// Returns one page of the private streams that name `gateway`, and the next cursor. An older node has none.
+    pub(crate) async fn private_streams(
+        &self,
+        gateway: Address,
+        cursor: Option<U64>,
+    ) -> Result<GatewayStreams, GatewayError> {
+        match self.rpc("pervade_getGatewayStreams", json!([gateway, cursor])).await {
+            Err(GatewayError::Rpc { code: UNKNOWN_METHOD, .. }) => Ok(GatewayStreams::default()),
+            page => page,
+        }
     }
 
     /// Returns the Things logs in blocks `from` to `to` whose first topic is one of `kinds`.

@@ -9,9 +9,9 @@
 //!   │                                │       └──► signed response ───────────────┘
 //!   │ report, custody                ▼ aggregation
 //!   ├──────────────────────── transactions
-//!   │ ingest, publishBatch           ▲
+//!   │ ingest, publishBatch, commit   ▲
 //!   └────────────────────────────────┴──────────────────────┐
-//!  device ──► broker ──► intake ──► journal ──► publisher (unsigned), mailbox (signed)
+//!  device ──► broker ──► intake ──► journal ──► publisher (unsigned), mailbox (signed), private (streams)
 //! ```
 //!
 //! # Invariants
@@ -40,6 +40,7 @@ mod mailbox;
 mod message_cache;
 mod node;
 mod ownership;
+mod private;
 mod provider;
 mod publisher;
 mod rejections;
@@ -103,7 +104,8 @@ impl Gateway {
         let bindings = self.bindings.clone();
         status.update(|status| status.webhook_url.clear());
         let servers = bindings.serve(|url| status.update(|status| status.webhook_url = url));
-        tokio::join!(backlog::report(&journal, &status), servers, Box::pin(self.serve()));
+        let receipts = private::expire_receipts(&journal);
+        tokio::join!(backlog::report(&journal, &status), receipts, servers, Box::pin(self.serve()));
     }
 
     async fn serve(self) {

@@ -26,8 +26,11 @@ pub(crate) struct Origin {
 
 impl Origin {
     /// Returns the origin of a message from a subscription. If the topic does not identify a valid device of a fleet,
-    /// the origin has only the topic.
+    /// the origin has only the topic. That of a private stream has neither.
     pub(crate) fn of(feed: &Feed, variables: &Variables, topic: &str) -> Self {
+        if feed.private.is_some() {
+            return feed.source.into();
+        }
         let device = fleet::instance_id(&feed.id, variables).unwrap_or_default();
         Self { source: feed.source, device, topic: topic.to_owned() }
     }

@@ -25,7 +25,7 @@ use pervade_consensus::{
     ChainIdentity, ConsensusFiles, ConsensusSettings, Machine, MissingSignState, PublicKey, RecoveredState,
     Secp256k1Signer, Secp256k1Verifier, Signer, signing::consensus_address,
 };
-use pervade_p2p::{Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerId, Topic};
+use pervade_p2p::{EventQueue, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerId, Topic};
 use pervade_storage::{ExecutedBlock, Storage, StorageError};
 use pervade_txpool::TxPool;
 use std::{
@@ -71,6 +71,8 @@ pub struct Cluster {
     pub ended: oneshot::Receiver<Result<(), NodeError>>,
     /// The network handle. The owner must shut it down to close all connections and save the address book.
     pub network: NetworkHandle,
+    /// The peers' requests for private data, which bypass the consensus thread.
+    pub private_requests: EventQueue,
 }
 
 impl Cluster {
@@ -97,6 +99,7 @@ impl Cluster {
         };
         let own_head = head_of(&head, earliest.max(storage.first_block()));
         let (network, mut events) = pervade_p2p::start(settings.network, identity, own_head)?;
+        let private_requests = events.take_private_requests();
 
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;
         // Only a local key has a local sign state.
@@ -144,7 +147,7 @@ impl Cluster {
             .map(|directory| SnapshotStore::new(spec.clone(), storage.clone(), directory, PIECE_BYTES));
         let launcher = ConsensusLauncher { chain, signer, remote_signer, files, recovered, events, early, snapshots };
         let ended = launcher.start(ledger, pool, heads, network.clone(), view.clone(), shutdown, runtime)?;
-        Ok(Self { view, ended, network })
+        Ok(Self { view, ended, network, private_requests })
     }
 
     /// Stops all components after a failed node startup. Any that outlived the Tokio runtime would panic.

@@ -119,6 +119,14 @@ impl LocalView {
         self.behind.load(Ordering::Relaxed)
     }
 
+    /// Returns whether peers are connected and the local head has reached theirs. Unlike [`Self::is_behind`], this is
+    /// also meaningful just after startup.
+    pub fn has_reached_peers(&self) -> bool {
+        let heads: Vec<u64> = self.peers.read().iter().map(|peer| peer.head).collect();
+        let (head, highest) = (self.head.load(Ordering::Relaxed), self.highest.load(Ordering::Relaxed));
+        !heads.is_empty() && head >= highest.max(credible_head(heads))
+    }
+
     /// Returns the details of the current consensus stall, if there is one.
     pub fn stall(&self) -> Option<StallStatus> {
         self.consensus.read().stall.clone()

@@ -62,6 +62,9 @@ pub struct NodeOptions {
     /// The embedded gateway.
     #[command(flatten, next_help_heading = "Gateway")]
     pub gateway: GatewayOptions,
+    /// The node's part in private streams.
+    #[command(flatten, next_help_heading = "Private streams")]
+    pub private: PrivateOptions,
     /// The peer-to-peer network.
     #[command(flatten, next_help_heading = "Peer-to-peer network")]
     pub network: NetworkOptions,
@@ -112,6 +115,8 @@ pub struct NodeConfig {
     pub validator: ValidatorConfig,
     /// The embedded gateway.
     pub gateway: GatewaySettings,
+    /// The node's part in private streams.
+    pub private: PrivateSettings,
     /// The JSON-RPC server over HTTP.
     pub http: HttpConfig,
     /// The JSON-RPC server over WebSocket.
@@ -137,6 +142,7 @@ impl NodeOptions {
             validator: self.validator.or(fallback.validator),
             operator: self.operator.or(fallback.operator),
             gateway: self.gateway.or(fallback.gateway),
+            private: self.private.or(fallback.private),
             network: self.network.or(fallback.network),
             http: self.http.or(fallback.http),
             ws: self.ws.or(fallback.ws),
@@ -167,6 +173,7 @@ impl NodeOptions {
             store: all.store.or_defaults(dev),
             operator: all.operator.or_defaults(dev),
             gateway: all.gateway.or_defaults(dev),
+            private: all.private.or_defaults(dev),
             network: all.network.or_defaults(dev),
             verbosity: all.verbosity.or_defaults(dev),
             history: all.history.or_defaults(dev),
@@ -187,6 +194,13 @@ impl GatewaySettings {
     /// Returns whether the embedded gateway is enabled.
     pub fn is_enabled(&self) -> bool {
         self.config.is_some() || !self.allow.0.is_empty() || self.webhooks.is_some()
+    }
+}
+
+impl PrivateSettings {
+    /// Returns whether the operator accepts the streams of another member.
+    pub fn accepts_owner(&self, member: u32) -> bool {
+        self.owners.0.iter().any(|owner| owner == "*" || owner.parse() == Ok(member))
     }
 }
 
@@ -238,6 +252,12 @@ impl NodeConfig {
                 "gateway.tenants",
                 "requires --gateway.allow or --gateway.webhooks; a gateway file lists its own tenants".into(),
             );
+        }
+        if let Some(owner) = self.private.owners.0.iter().find(|owner| *owner != "*" && owner.parse::<u32>().is_err()) {
+            return invalid("private.owners", format!("`{owner}` is not a member's ID; use a number, or * for all"));
+        }
+        if self.private.retry_interval.0.is_zero() {
+            return invalid("private.retry-interval", "must be greater than 0".into());
         }
         if self.network.backfill.is_some() && self.history.chain.is_some() {
             return invalid(
@@ -341,6 +361,7 @@ impl NodeConfig {
             keys: keys.unwrap_or_default(),
             tokens,
             requires_key: self.rpc.auth,
+            is_development: self.dev.enabled,
             proxies: self.proxies()?,
             tls: tls.transpose()?,
             http: self.http.enabled.then_some(SocketAddr::new(self.http.addr, self.http.port)),

@@ -114,6 +114,41 @@ section! {
 }
 
 section! {
+    /// The node's part in private streams.
+    PrivateOptions => PrivateSettings (dev)
+    switches {
+        /// Endorse the facts of approved private triggers that the node's member is a party to [default: true]
+        endorse ["private.endorse", "PERVADE_PRIVATE_ENDORSE"] = true;
+    }
+    values {
+        /// IDs of the other members whose streams the node stores if they name its member as a reader, or * for all
+        /// [default: none]
+        owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
+        /// Interval between endorsements of a trigger's coverage. A breach is endorsed at once [default: 10m; 1s with
+        /// --dev]
+        endorse_interval: Period ["private.endorse-interval", "PERVADE_PRIVATE_ENDORSE_INTERVAL", "DURATION"] = Period::seconds(if dev { 1 } else { 600 });
+        /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
+        /// owner's endorsement before it claims a silence [default: 5m]
+        challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);
+        /// Longest pause before a failed fetch or transaction is retried [default: 30s]
+        retry_interval: Period ["private.retry-interval", "PERVADE_PRIVATE_RETRY_INTERVAL", "DURATION"] = Period::seconds(30);
+        /// Gas that the node may spend per hour and other member on endorsements, and again on its other transactions
+        /// [default: 200000000]
+        gas_budget: u64 ["private.gas-budget", "PERVADE_PRIVATE_GAS_BUDGET", "GAS"] = 200_000_000;
+    }
+    optional {
+        /// Keystore (version 3) of an account of the node's member, with which the node endorses, challenges and
+        /// erases. Without it, the node only reads. With --dev, defaults to the validator's account
+        key: PathBuf ["private.key", "PERVADE_PRIVATE_KEY", "FILE"];
+        /// ID of the member that the node acts for. The member must list the node's key [default: the member of
+        /// --private.key]
+        member: u32 ["private.member", "PERVADE_PRIVATE_MEMBER", "ID"];
+        /// File whose first line is the password for --private.key. If unset, the node prompts for it
+        password: PathBuf ["private.password", "PERVADE_PRIVATE_PASSWORD", "FILE"];
+    }
+}
+
+section! {
     /// The peer-to-peer network. Only chains with validators use it, and `--dev` does not.
     NetworkOptions => NetworkSettings (dev)
     switches {
@@ -303,7 +338,10 @@ section! {
         /// Balance of each funded account in ether with --dev [default: 10000]
         balance: u64 ["dev.balance", "PERVADE_DEV_BALANCE", "ETHER"] = 10_000;
     }
-    optional {}
+    optional {
+        /// Protocol version with which the chain of --dev starts [default: that of the data directory, or the latest]
+        protocol_version: u16 ["dev.protocol-version", "PERVADE_DEV_PROTOCOL_VERSION", "VERSION"];
+    }
 }
 
 section! {

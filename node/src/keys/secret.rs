@@ -107,7 +107,7 @@ mod tests {
         let read = |text: &str| read_api_keys(secret_file(text, 0o600).path());
         let keys = read("# shop\n0123456789abcdef read\n\n  wallet_of-the-fleet\tread, send,debug  \n").unwrap();
         let keys: Vec<_> = keys.iter().map(|key| (key.secret.as_str(), key.roles)).collect();
-        assert_eq!(keys, [("0123456789abcdef", "read".parse().unwrap()), ("wallet_of-the-fleet", Roles::ALL)]);
+        assert_eq!(keys, [("0123456789abcdef", "read".parse().unwrap()), ("wallet_of-the-fleet", Roles::IMPLIED)]);
         for (text, reason) in [
             ("0123456789abcde read", "line 1: a key must have at least 16"),
             ("0123456789abcdef/ read", "line 1: a key may only contain"),

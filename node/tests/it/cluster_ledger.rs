@@ -32,7 +32,7 @@ fn propose(cluster: &mut ClusterLedger, network: &DevNetwork, timestamp: u64) ->
     let attributes = ProposalAttributes {
         timestamp,
         proposer: network.validator.address(),
-        supported_version: ProtocolVersion::V1,
+        supported_version: ProtocolVersion::LATEST,
         time_max: Duration::from_secs(10),
     };
     cluster.propose(&attributes, &mut FixedSource(vec![candidate].into_iter())).unwrap()

@@ -59,7 +59,8 @@ fn vote(network: &DevNetwork) -> ProposalTransaction {
 fn consensus_learns_whose_version_a_block_announces() {
     let (network, dir) = (test_network(), tempfile::tempdir().unwrap());
     let mut cluster = ClusterLedger::new(ledger(&network, dir.path()));
-    for (supported, author) in [(ProtocolVersion::V1, None), (ProtocolVersion::TEST, Some(network.validator.address()))]
+    for (supported, author) in
+        [(ProtocolVersion::LATEST, None), (ProtocolVersion::TEST, Some(network.validator.address()))]
     {
         let block =
             cluster.propose(&attributes(&network, supported), &mut FixedSource(Vec::new().into_iter())).unwrap();
@@ -97,7 +98,8 @@ fn old_build_rejects_transactions_after_the_activation_and_data_of_the_new_versi
 
     produce(Vec::new());
     assert!(open_old().unwrap().protocol_status().unwrap().upgrade_required);
-    assert!(admit(&old_spec).unwrap_err().starts_with("upgrade required: block 3 uses protocol version 2"));
+    let expected = format!("upgrade required: block 3 uses protocol version {}", ProtocolVersion::TEST);
+    assert!(admit(&old_spec).unwrap_err().starts_with(&expected));
     assert_eq!(admit(new.spec()), Ok(()));
 
     produce(Vec::new());

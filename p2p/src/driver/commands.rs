@@ -37,6 +37,10 @@ impl Driver {
                 self.swarm.behaviour_mut().gate.admission = admission;
                 self.enforce_admission();
             }
+            Command::SetPartners { peers } => {
+                self.swarm.behaviour_mut().gate.set_partners(peers);
+                self.dial(Instant::now());
+            }
             Command::Shutdown { reply } => return Some(reply),
         }
         None

@@ -248,12 +248,17 @@ impl Driver {
         }
     }
 
-    /// Dials the peers that are due: all trusted peers, and others while outbound slots are free.
+    /// Dials the peers that are due: all trusted peers and partners, and others while outbound slots are free.
     pub(super) fn dial(&mut self, now: Instant) {
         let free_slots = self.swarm.behaviour().gate.free_outbound_slots();
         let (peers, gate) = (&self.peers, &self.swarm.behaviour().gate);
         let skip = |peer: &PeerId| peers.contains_key(peer) || gate.is_banned(peer, now) || !gate.accepts(peer);
-        for (peer, addresses) in self.book.due(now, free_slots.min(limits::CONNECTIONS_PENDING_OUT_MAX), skip) {
+        let mut due = Vec::new();
+        if gate.partners().iter().any(|peer| !skip(peer)) {
+            due = self.book.due(now, limits::PARTNER_PEERS_MAX, |peer| skip(peer) || !gate.partners().contains(peer));
+        }
+        due.extend(self.book.due(now, free_slots.min(limits::CONNECTIONS_PENDING_OUT_MAX), skip));
+        for (peer, addresses) in due {
             self.resolve_trusted(&peer);
             let mut dial =
                 DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
@@ -277,10 +282,12 @@ impl Driver {
         }
     }
 
-    /// Requests addresses from a random peer if outbound slots are free.
+    /// Requests addresses from a random peer if outbound slots are free or a partner is not connected.
     pub(super) fn discover(&mut self, now: Instant) {
         let recent = self.last_discovery.is_some_and(|last| now.saturating_duration_since(last) < DISCOVERY_INTERVAL);
-        if !self.config.discovery || recent || self.swarm.behaviour().gate.free_outbound_slots() == 0 {
+        let gate = &self.swarm.behaviour().gate;
+        let has_partners = gate.partners().iter().all(|peer| self.peers.contains_key(peer));
+        if !self.config.discovery || recent || (gate.free_outbound_slots() == 0 && has_partners) {
             return;
         }
         // A peer that has not completed its side of the handshake would drop the request, and the round would be lost.

@@ -280,6 +280,7 @@ impl Driver {
             ProtocolsEvent::Sync(event) => self.on_request_event(Protocol::Sync, event),
             ProtocolsEvent::Content(event) => self.on_request_event(Protocol::Content, event),
             ProtocolsEvent::Snapshot(event) => self.on_request_event(Protocol::Snapshot, event),
+            ProtocolsEvent::Private(event) => self.on_request_event(Protocol::Private, event),
             ProtocolsEvent::Identify(event) => self.on_identify_event(event),
             ProtocolsEvent::Ping(event) => self.on_ping_event(event),
             ProtocolsEvent::Gate(event) => match event {},

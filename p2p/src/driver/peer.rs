@@ -5,7 +5,7 @@ use crate::{
     event::Direction,
     limits,
     rate::RateLimiter,
-    request::{CONTENT, PEERS, SNAPSHOT, STATUS, SYNC, WireProtocol},
+    request::{CONTENT, PEERS, PRIVATE, SNAPSHOT, STATUS, SYNC, WireProtocol},
     topic::Topic,
 };
 use libp2p::{Multiaddr, core::ConnectedPoint, swarm::ConnectionId};
@@ -42,7 +42,7 @@ pub(super) struct ConnectedPeer {
     /// The number of requests in flight to the peer.
     pub(super) requests_out: usize,
     gossip: [RateLimiter; Topic::ALL.len()],
-    requests: [(WireProtocol, RateLimiter); 5],
+    requests: [(WireProtocol, RateLimiter); 6],
 }
 
 impl ConnectedPeer {
@@ -62,7 +62,7 @@ impl ConnectedPeer {
             topics: BTreeSet::new(),
             requests_out: 0,
             gossip: Topic::ALL.map(|_| RateLimiter::new(gossip.saturating_mul(60), gossip.saturating_mul(2), now)),
-            requests: [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT].map(rate),
+            requests: [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT, PRIVATE].map(rate),
         }
     }
 
@@ -103,7 +103,7 @@ mod tests {
     fn limits_request_and_gossip_bursts() {
         let now = Instant::now();
         let mut peer = ConnectedPeer::new(now);
-        for protocol in [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT] {
+        for protocol in [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT, PRIVATE] {
             for _ in 0..protocol.burst_max {
                 assert!(peer.admit_request(protocol, now));
             }

@@ -1,4 +1,4 @@
-//! Handles inbound and outbound sync, content and snapshot requests.
+//! Handles inbound and outbound sync, content, snapshot and private requests.
 use super::Driver;
 use crate::{
     RequestError, event::InboundRequest, handle::Responder, limits, metrics::count_request, reputation::Offense,

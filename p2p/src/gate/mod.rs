@@ -85,6 +85,8 @@ pub(crate) struct Gate {
     pub(crate) trusted: TrustedPeers,
     pub(crate) admission: Admission,
     pub(crate) members: MemberPeers,
+    /// The peers with which this node exchanges private data. They need no slot.
+    partners: BTreeSet<PeerId>,
     /// The [`network`] from which each accepted peer of a closed network last connected.
     last_seen: BTreeMap<PeerId, IpAddr>,
     banned: BTreeMap<PeerId, Instant>,
@@ -104,6 +106,7 @@ impl Gate {
             trusted: TrustedPeers::default(),
             admission: config.admission.clone(),
             members: config.members.clone(),
+            partners: BTreeSet::new(),
             last_seen: BTreeMap::new(),
             banned: BTreeMap::new(),
             banned_addresses: BTreeMap::new(),
@@ -122,6 +125,20 @@ impl Gate {
 
     pub(crate) fn is_trusted(&self, peer: &PeerId) -> bool {
         self.trusted.contains(peer)
+    }
+
+    /// Replaces the partners with the first [`limits::PARTNER_PEERS_MAX`] of `peers`.
+    pub(crate) fn set_partners(&mut self, peers: Vec<PeerId>) {
+        self.partners = peers.into_iter().take(limits::PARTNER_PEERS_MAX).collect();
+    }
+
+    pub(crate) fn partners(&self) -> &BTreeSet<PeerId> {
+        &self.partners
+    }
+
+    /// Returns whether a peer's connections count against the limits for untrusted peers.
+    fn needs_slot(&self, peer: &PeerId) -> bool {
+        !self.is_trusted(peer) && !self.partners.contains(peer)
     }
 
     /// Returns whether a peer may be part of this node's network.
@@ -187,7 +204,7 @@ impl Gate {
 
     /// Returns the number of outbound connections to untrusted peers.
     pub(crate) fn outbound_untrusted(&self) -> usize {
-        self.connections.values().filter(|conn| !conn.inbound && !self.is_trusted(&conn.peer)).count()
+        self.connections.values().filter(|conn| !conn.inbound && self.needs_slot(&conn.peer)).count()
     }
 
     /// Returns the number of free outbound slots for untrusted peers.
@@ -257,10 +274,10 @@ impl Gate {
         if self.connections.values().filter(|conn| conn.peer == peer).count() >= limits::CONNECTIONS_PER_PEER_MAX {
             return Err(ConnectionRejection::Peer);
         }
-        if self.is_trusted(&peer) {
+        if !self.needs_slot(&peer) {
             return Ok(());
         }
-        let untrusted = || self.connections.values().filter(|conn| !self.is_trusted(&conn.peer));
+        let untrusted = || self.connections.values().filter(|conn| self.needs_slot(&conn.peer));
         let network = address.map(network);
         if inbound
             && untrusted().filter(|conn| conn.address.map(self::network) == network).count() >= self.per_address_max

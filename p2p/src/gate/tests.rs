@@ -53,6 +53,21 @@ fn admits_trusted_peer_when_slots_are_full() {
 }
 
 #[test]
+fn admits_limited_number_of_partners_when_slots_are_full() {
+    let mut gate = gate(3, 8);
+    for inbound in [true, false] {
+        while connect(&mut gate, PeerId::random(), ip(1), inbound).is_ok() {}
+    }
+    let peers: Vec<_> = (0..=limits::PARTNER_PEERS_MAX).map(|_| PeerId::random()).collect();
+    gate.set_partners(peers.clone());
+    for (index, peer) in peers.iter().enumerate() {
+        assert_eq!(connect(&mut gate, *peer, ip(1), index % 2 == 0).is_ok(), index < limits::PARTNER_PEERS_MAX);
+    }
+    gate.admission = Admission::Closed(BTreeSet::new());
+    assert_eq!(connect(&mut gate, peers[0], ip(1), true), Err(ConnectionRejection::Closed));
+}
+
+#[test]
 fn closed_network_admits_only_trusted_and_allowed_peers() {
     let (mut gate, [trusted, allowed, outsider]) = (gate(10, 10), [(); 3].map(|()| PeerId::random()));
     gate.trust(trusted, &tcp(1));

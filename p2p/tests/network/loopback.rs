@@ -178,7 +178,7 @@ async fn enforces_request_and_response_size_limits() {
         }
     });
     let peer = a.handle.peers().await.unwrap()[0].peer;
-    for protocol in [Protocol::Sync, Protocol::Content, Protocol::Snapshot] {
+    for protocol in [Protocol::Sync, Protocol::Content, Protocol::Snapshot, Protocol::Private] {
         let send = |data: &[u8]| a.handle.request(peer, protocol, Bytes::copy_from_slice(data));
         assert_eq!(send(b"echo").await.unwrap()[..], *b"echo");
         assert_eq!(send(b"largest").await.unwrap().len(), protocol.response_bytes_max());

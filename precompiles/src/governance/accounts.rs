@@ -83,6 +83,16 @@ pub fn member_of(frame: &mut Frame<'_>, account: Address) -> Result<Option<u32>>
     Ok(Account::load(frame, account)?.member)
 }
 
+/// Returns the member that an account acts for, unless the account is revoked or the member expelled.
+///
+/// A contract acts only for the member whose admin it is. Anyone may be able to call its other contracts.
+pub fn acting_member(frame: &mut Frame<'_>, address: Address) -> Result<Option<u32>> {
+    let (account, number) = (Account::load(frame, address)?, frame.call().block_number);
+    let Some(id) = account.member.filter(|_| !account.is_revoked()) else { return Ok(None) };
+    let standing = members::standing_at(frame, id, number)?.filter(|standing| !standing.is_expelled);
+    Ok(standing.filter(|standing| account.root == address || standing.admin == address).map(|_| id))
+}
+
 /// Returns the key of the gas quota that an account draws on. All accounts and contracts of a member have the same key,
 /// as do an account without a member and its contracts.
 pub(crate) fn quota_key(frame: &mut Frame<'_>, account: Address) -> Result<U256> {

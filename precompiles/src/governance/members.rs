@@ -159,6 +159,12 @@ pub(super) fn named(frame: &mut Frame<'_>, name: &str) -> Result<Option<u32>> {
     Ok(Some(frame.load(GOVERNANCE_ADDRESS, slot)?.saturating_to::<u32>()).filter(|id| *id != 0))
 }
 
+/// Reverts unless a member has been admitted by the current block.
+pub(crate) fn check_member(frame: &mut Frame<'_>, id: u32) -> Result<()> {
+    let standing = standing_at(frame, id, frame.call().block_number)?;
+    standing.map(drop).ok_or_else(|| PrecompileError::custom(&IGovernance::UnknownMember { memberId: id }))
+}
+
 /// Returns a member as of the current block.
 pub(super) fn member(frame: &mut Frame<'_>, id: u32) -> Result<IGovernance::Member> {
     let Some(standing) = standing_at(frame, id, frame.call().block_number)? else {
@@ -169,24 +175,23 @@ pub(super) fn member(frame: &mut Frame<'_>, id: u32) -> Result<IGovernance::Memb
     Ok(IGovernance::Member { id, name, admin, permissions, expelled: is_expelled, accounts, nodes })
 }
 
-/// Returns the nodes of all members that are not expelled. A vote counts as soon as it is enacted, because connections
-/// are not part of consensus.
-pub fn member_nodes(frame: &mut Frame<'_>) -> Result<BTreeSet<NodeId>> {
-    let (mut nodes, chain) = (BTreeSet::new(), frame.call().chain);
+/// Returns the nodes of each member that is not expelled, by its ID. Several members can list the same node. A vote
+/// counts as soon as it is enacted, because connections are not part of consensus.
+pub fn member_nodes(frame: &mut Frame<'_>) -> Result<Vec<(u32, Vec<NodeId>)>> {
+    let (mut members, chain) = (Vec::new(), frame.call().chain);
     for id in 1..=count(frame)? {
         if standing_at(frame, id, LATEST)?.is_none_or(|standing| standing.is_expelled) {
             continue;
         }
         // This runs after every block, so it does not load the accounts.
         let slot = frame.mapping_of(MEMBERS, U256::from(id))?;
-        match chain.members.with_id(id) {
-            Some(member) if frame.load(GOVERNANCE_ADDRESS, slot)?.is_zero() => {
-                nodes.extend(member.nodes.iter().copied())
-            }
-            _ => nodes.extend(load_list(frame, offset(slot, NODE_LIST))?.into_iter().map(NodeId)),
-        }
+        let nodes = match chain.members.with_id(id) {
+            Some(member) if frame.load(GOVERNANCE_ADDRESS, slot)?.is_zero() => member.nodes.clone(),
+            _ => load_list(frame, offset(slot, NODE_LIST))?.into_iter().map(NodeId).collect(),
+        };
+        members.push((id, nodes));
     }
-    Ok(nodes)
+    Ok(members)
 }
 
 /// The arguments of `AdmitMember`.

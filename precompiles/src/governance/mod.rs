@@ -47,8 +47,9 @@ mod upgrades;
 mod validators;
 
 pub(crate) use accounts::quota_key;
-pub use accounts::{is_attributed, member_of, permissions_at, record_creation};
+pub use accounts::{acting_member, is_attributed, member_of, permissions_at, record_creation};
 pub use actions::{fork_time, gateways_at};
+pub(crate) use members::check_member;
 pub use members::member_nodes;
 pub use parameters::settings_at;
 pub(crate) use parameters::{Parameter, value_at};

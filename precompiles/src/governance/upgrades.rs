@@ -5,10 +5,10 @@
 //!                                |         and enough validators are ready
 //!                                '--> CancelUpgrade, or another ScheduleUpgrade, replaces it
 //!
-//! slot 18  uint16 number of activated upgrades, which is the newest version minus 1
+//! slot 18  uint16 the newest version that a vote has activated, minus 1; 0 if there is none
 //! slot 19  mapping(uint16 version => bits 0-63 its first block, 64-127 the time of the block before that)
 //! slot 20  the scheduled upgrade: bits 0-15 version (0 for none), 16-79 time, 80-87 readiness
-//! slot 21  mapping(address validator => uint16 announced version), 0 for version 1 if it never announced one
+//! slot 21  mapping(address validator => uint16 announced version), 0 if it never announced one
 //! ```
 //!
 //! Nothing here depends on the versions that this build supports. Later versions must keep this layout, because an
@@ -44,7 +44,7 @@ pub struct Upgrade {
     pub readiness: Readiness,
 }
 
-/// The start of a protocol version. Both numbers are 0 for version 1.
+/// The start of a protocol version. Both numbers are 0 for the version with which the chain starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActiveVersion {
     /// The version.
@@ -114,12 +114,14 @@ pub fn scheduled_upgrade(frame: &mut Frame<'_>) -> Result<Option<Upgrade>> {
 
 /// Returns the newest activated version, even if it only applies from the next block.
 fn newest_version(frame: &mut Frame<'_>) -> Result<u16> {
-    Ok(frame.load(GOVERNANCE_ADDRESS, UPGRADE_COUNT)?.saturating_to::<u16>().saturating_add(1))
+    let voted = frame.load(GOVERNANCE_ADDRESS, UPGRADE_COUNT)?.saturating_to::<u16>().saturating_add(1);
+    Ok(voted.max(frame.call().chain.protocol_version.get()))
 }
 
 /// Returns the protocol version of block `number`. The state must be that after its parent, or a later one.
 pub fn version_at(frame: &mut Frame<'_>, number: u64) -> Result<ActiveVersion> {
-    for version in (2..=newest_version(frame)?).rev() {
+    let initial = frame.call().chain.protocol_version;
+    for version in (initial.next().get()..=newest_version(frame)?).rev() {
         let slot = frame.mapping_of(ACTIVATIONS, U256::from(version))?;
         let word = frame.load(GOVERNANCE_ADDRESS, slot)?;
         let (first_block, time) = (FIRST_BLOCK.get_u64(word), ACTIVATED_AT.get_u64(word));
@@ -127,13 +129,16 @@ pub fn version_at(frame: &mut Frame<'_>, number: u64) -> Result<ActiveVersion> {
             return Ok(ActiveVersion { version: ProtocolVersion::new(version), first_block, time });
         }
     }
-    Ok(ActiveVersion { version: ProtocolVersion::V1, first_block: 0, time: 0 })
+    Ok(ActiveVersion { version: initial, first_block: 0, time: 0 })
 }
 
-/// Returns the highest version that a validator has last announced. Every node supports version 1.
+/// Returns the highest version that a validator has last announced. Every node supports the chain's first version.
 pub fn announced_version(frame: &mut Frame<'_>, account: Address) -> Result<ProtocolVersion> {
     let slot = frame.mapping_of_account(ANNOUNCED_VERSIONS, account)?;
-    Ok(ProtocolVersion::new(frame.load(GOVERNANCE_ADDRESS, slot)?.saturating_to::<u16>().max(1)))
+    Ok(match frame.load(GOVERNANCE_ADDRESS, slot)?.saturating_to::<u16>() {
+        0 => frame.call().chain.protocol_version,
+        announced => ProtocolVersion::new(announced),
+    })
 }
 
 /// Counts the validators of block `number` that support `version`.

@@ -31,7 +31,7 @@ mod queries;
 mod responses;
 
 pub(crate) use observations::Provenance;
-pub use queries::{StoredMapping, binding, mapping};
+pub use queries::{StoredMapping, binding, mapping, mapping_documents};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 
 use crate::{Access, Frame, Precompile, PrecompileError, slots::Field};

@@ -32,6 +32,17 @@ pub fn mapping(frame: &mut Frame<'_>, id: B256) -> Result<StoredMapping, Precomp
     Ok(StoredMapping { model: found.model, mapping: found.mapping, program_bytes: found.program_bytes })
 }
 
+/// Returns the documents whose hashes are the IDs of a mapping and of its model, or none if it does not exist.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn mapping_documents(frame: &mut Frame<'_>, id: B256) -> Result<Vec<Vec<u8>>, PrecompileError> {
+    let Some(mapping) = super::load_document(frame, super::MAPPINGS, id)? else { return Ok(Vec::new()) };
+    let model = mapping.bytes.first_chunk().map(|model| B256::new(*model)).unwrap_or_default();
+    let model = super::load_document(frame, super::MODELS, model)?;
+    Ok([mapping].into_iter().chain(model).map(|document| document.bytes.to_vec()).collect())
+}
+
 /// Returns the mapping that is bound to a contract's event (by topic 0) or function (by selector), or zero.
 ///
 /// # Errors

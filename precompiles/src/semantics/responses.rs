@@ -17,7 +17,7 @@ use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{DecodedPayload, Error, EventTime, Observation, Property, TimeSource, ValueKind};
+use pervade_semantics::{DecodedPayload, Error, EventTime, Mapping, Observation, Property, TimeSource, ValueKind};
 
 /// A compiled mapping that decodes a thing's payloads.
 #[derive(Clone)]
@@ -35,6 +35,11 @@ impl PayloadDecoder {
     /// Returns the ID of the mapping's model.
     pub(crate) fn model(&self) -> B256 {
         self.0.model
+    }
+
+    /// Returns the compiled mapping, for use off chain.
+    pub(crate) fn compiled(&self) -> &Mapping {
+        &self.0.mapping
     }
 
     /// Decodes a thing's payload, and checks its timestamps against `message_time`.

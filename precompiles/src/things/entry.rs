@@ -6,7 +6,7 @@
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
 //!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
-//!       252 is an instance with grants of its own, 253 has been offline
+//!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream
 //!   +1  bytes key
 //!   +2  string id
 //!   +3  the blob hash of the description
@@ -55,6 +55,7 @@ const OFFLINE: Field = Field::new(250, 1);
 const HAS_TRIGGERS: Field = Field::new(251, 1);
 const HAS_OWN_GRANTS: Field = Field::new(252, 1);
 const HAS_BEEN_OFFLINE: Field = Field::new(253, 1);
+const IS_PRIVATE: Field = Field::new(254, 1);
 const DESCRIPTION_LENGTH: Field = Field::new(0, 32);
 const DESCRIPTION_REVISION: Field = Field::new(32, 64);
 pub(super) const KEY: u64 = 1;
@@ -184,9 +185,14 @@ impl Thing {
         !REGISTERED.get(self.head).is_zero() && (self.kind() != EntryKind::Instance || self.fleet.is_some())
     }
 
-    /// Returns whether the entry has never been registered, or `account` was its last owner.
+    /// Returns whether the entry has never been registered, or was last a public one that `account` owned.
     pub(super) fn is_free_for(&self, account: Address) -> bool {
-        self.generation() == 0 || self.owner() == account
+        self.generation() == 0 || (self.owner() == account && !self.is_private())
+    }
+
+    /// Returns whether this is a private stream, even a retired one.
+    pub(super) fn is_private(&self) -> bool {
+        IS_PRIVATE.is_set(self.head)
     }
 
     pub(super) fn is_owned_by(&self, account: Address) -> bool {
@@ -420,6 +426,10 @@ impl Thing {
 
     pub(super) fn set_has_triggers(&mut self, frame: &mut Frame<'_>, has_triggers: bool) -> Result<()> {
         self.set_head(frame, HAS_TRIGGERS.set_u64(self.head, has_triggers.into()))
+    }
+
+    pub(super) fn set_private(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.set_head(frame, IS_PRIVATE.set_u64(self.head, 1))
     }
 
     pub(super) fn set_has_own_grants(&mut self, frame: &mut Frame<'_>) -> Result<()> {

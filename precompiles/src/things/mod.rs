@@ -32,6 +32,8 @@
 //! 30    mapping(uint64 block => bytes32 hash)                   requests/challenge.rs
 //! 31    mapping(bytes32 derived name => bytes32 name)           names.rs
 //! 32    mapping(address => bytes32[] fleets)                    names.rs
+//! 33    mapping(bytes32 => private Stream)                      private/
+//! 34    bytes32[] private streams                               private/stream.rs
 //! ```
 mod balances;
 mod description;
@@ -45,6 +47,7 @@ mod names;
 mod observations;
 mod presence;
 mod price;
+pub mod private;
 mod queries;
 mod queue;
 mod quotas;
@@ -110,6 +113,7 @@ const ALLOWANCES: U256 = slot(22);
 const BLOCK_HASHES: U256 = slot(30);
 const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
+const PRIVATE_STREAM_LIST: U256 = slot(34);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///
@@ -194,7 +198,7 @@ impl Precompile for Things {
                 Ok(abi::balanceOfReturn { free, reserved })
             }),
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
-            _ => Err(frame.unknown_function()),
+            selector => private::call(frame, selector),
         }
     }
 }

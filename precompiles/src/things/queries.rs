@@ -39,6 +39,8 @@ pub struct ThingRecord {
     pub is_fleet: bool,
     /// Whether the thing's last message was a death certificate.
     pub is_offline: bool,
+    /// Whether this is a private stream. It has no description, and is a single thing even if it stands for a fleet.
+    pub is_private: bool,
 }
 
 /// A request and its current status.
@@ -107,6 +109,7 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
         fleet: entry.fleet(),
         is_fleet: entry.kind() == EntryKind::Fleet,
         is_offline: entry.is_offline(),
+        is_private: entry.is_private(),
     })
 }
 

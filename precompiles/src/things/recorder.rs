@@ -130,10 +130,12 @@ impl<'a> Recorder<'a> {
         Self { inbox, fleets: FleetCache::default(), decoders: BTreeMap::new(), streams: BTreeMap::new() }
     }
 
-    /// Loads a registered single thing or instance.
+    /// Loads a registered single thing or instance that is public.
     pub(super) fn find(&mut self, frame: &mut Frame<'_>, name: B256) -> Checked<Thing> {
         let thing = Thing::find_cached(frame, name, &mut self.fleets)?;
-        thing.ok_or_else(|| RejectionCode::UnknownThing.because(&IThings::UnknownThing { thing: name }))
+        let thing = thing.ok_or_else(|| RejectionCode::UnknownThing.because(&IThings::UnknownThing { thing: name }))?;
+        thing.check_public(name).map_err(|error| RejectionCode::UnknownThing.on_revert(error))?;
+        Ok(thing)
     }
 
     /// Returns [`Thing::stream`].

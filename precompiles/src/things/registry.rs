@@ -6,6 +6,7 @@ use super::{
     IThings, Result, TrustLevel, custom, description,
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
+    private::Stream,
     signatures::{digest_in, key_type, parse_key, signed_by},
     triggers::changes,
 };
@@ -18,7 +19,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use pervade_attestation::PublicKey;
 use pervade_chainspec::params::{PERMISSION_REGISTER, THINGS_ADDRESS};
-use pervade_contracts::{IPrecompile::Limit, Register, fleet};
+use pervade_contracts::{IPrecompile::Limit, IPrivateStreams, Register, fleet};
 
 /// Loads a thing or fleet that the caller owns.
 pub(super) fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
@@ -140,6 +141,7 @@ pub(super) fn check_replacement(frame: &mut Frame<'_>, thing: &Thing, id: &str, 
 
 pub(super) fn update(frame: &mut Frame<'_>, call: IThings::updateCall) -> Result<IThings::updateReturn> {
     let thing = owned_non_instance(frame, call.thing)?;
+    thing.check_public(call.thing)?;
     let id = thing.id(frame)?;
     check_replacement(frame, &thing, &id, &call.description)?;
     let hash = thing.set_description(frame, &call.description)?;
@@ -152,6 +154,7 @@ pub(super) fn rotate_key(frame: &mut Frame<'_>, call: IThings::rotateKeyCall) ->
     let mut thing = Thing::load(frame, call.thing)?;
     thing.check_owner(frame)?;
     thing.check_unlocked(frame)?;
+    thing.check_public(call.thing)?;
     checked_key(frame, call.keyType, &call.key)?;
     thing.set_key_type(frame, call.keyType)?;
     frame.store_bytes(THINGS_ADDRESS, offset(thing.slot, KEY), &call.key)?;
@@ -167,6 +170,9 @@ pub(super) fn retire(frame: &mut Frame<'_>, call: IThings::retireCall) -> Result
     if thing.kind() == EntryKind::Instance {
         thing.settings().check_not_offered(frame)?;
     }
+    if thing.is_private() {
+        Stream::load(frame, call.thing)?.check_not_held(frame)?;
+    }
     thing.release_locks(frame)?;
     if thing.kind() == EntryKind::Fleet {
         OwnerFleets::load(frame, thing.owner())?.remove(frame, call.thing)?;
@@ -177,18 +183,24 @@ pub(super) fn retire(frame: &mut Frame<'_>, call: IThings::retireCall) -> Result
     Ok(IThings::retireReturn {})
 }
 
+/// Checks the gateways of a thing or fleet. A private stream never falls back to the chain's gateways.
+pub(super) fn check_gateways(frame: &Frame<'_>, thing: &Thing, gateways: &[Address]) -> Result<()> {
+    check_limit(Limit::Gateways, gateways.len(), frame.rules().limits.request_gateways_max)?;
+    let mut sorted = gateways.to_vec();
+    sorted.sort_unstable();
+    sorted.dedup();
+    if sorted.len() != gateways.len() {
+        return Err(custom(&IThings::DuplicateGateway {}));
+    }
+    if thing.is_private() && gateways.is_empty() { Err(custom(&IPrivateStreams::GatewayRequired {})) } else { Ok(()) }
+}
+
 pub(super) fn assign_gateways(
     frame: &mut Frame<'_>,
     call: IThings::assignGatewaysCall,
 ) -> Result<IThings::assignGatewaysReturn> {
     let thing = owned_non_instance(frame, call.thing)?;
-    check_limit(Limit::Gateways, call.gateways.len(), frame.rules().limits.request_gateways_max)?;
-    let mut sorted = call.gateways.clone();
-    sorted.sort_unstable();
-    sorted.dedup();
-    if sorted.len() != call.gateways.len() {
-        return Err(custom(&IThings::DuplicateGateway {}));
-    }
+    check_gateways(frame, &thing, &call.gateways)?;
     write_accounts(frame, offset(thing.slot, GATEWAYS), &call.gateways)?;
     frame.emit(THINGS_ADDRESS, &IThings::GatewaysAssigned { thing: call.thing, gateways: call.gateways })?;
     changes::reconfigured(frame, call.thing, &thing)?;
@@ -200,6 +212,7 @@ pub(super) fn set_min_trust_level(
     call: IThings::setMinTrustLevelCall,
 ) -> Result<IThings::setMinTrustLevelReturn> {
     let mut thing = owned_non_instance(frame, call.thing)?;
+    thing.check_public(call.thing)?;
     thing.set_min_trust_level(frame, call.minimum)?;
     frame.emit(THINGS_ADDRESS, &IThings::MinTrustLevelSet { thing: call.thing, minimum: call.minimum })?;
     changes::reconfigured(frame, call.thing, &thing)?;

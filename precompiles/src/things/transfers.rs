@@ -45,6 +45,7 @@ pub(super) fn offer(frame: &mut Frame<'_>, call: IThings::offerTransferCall) -> 
         true => registry::owned(frame, call.thing)?,
         false => registry::owned_non_instance(frame, call.thing)?,
     };
+    thing.check_public(call.thing)?;
     // Each offer has a new number. An owner therefore cannot withdraw an offer, change the instances of a fleet and
     // offer it again just before the recipient's transaction.
     let offer = thing.offer(frame)?.offer.wrapping_add(1);

@@ -97,7 +97,9 @@ fn member(harness: &mut Harness, id: u32) -> IGovernance::Member {
 }
 
 fn nodes(harness: &mut Harness) -> Vec<B256> {
-    harness.as_protocol(GOVERNANCE_ADDRESS, member_nodes).unwrap().into_iter().map(|node| node.0).collect()
+    let members = harness.as_protocol(GOVERNANCE_ADDRESS, member_nodes).unwrap();
+    let nodes: std::collections::BTreeSet<_> = members.into_iter().flat_map(|(_, nodes)| nodes).collect();
+    nodes.into_iter().map(|node| node.0).collect()
 }
 
 fn word(number: usize) -> B256 {

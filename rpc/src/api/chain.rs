@@ -7,6 +7,7 @@ use crate::{
     filters::Filters,
     heavy::Heavy,
     limits::FILTER_IDLE_MAX,
+    private::TombstoneCache,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{U256, hex};
@@ -42,6 +43,7 @@ pub(crate) struct Api {
     pub(crate) heavy: Heavy,
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
+    pub(crate) tombstones: TombstoneCache,
     /// The catalog of things, if the explorer is enabled.
     pub(crate) catalog: Option<CatalogHandle>,
     pub(crate) namespaces: Namespaces,
@@ -76,7 +78,8 @@ impl Api {
         let heavy = Heavy::new(clients.heavy_queue().clone());
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
-        Self { context, limits, clients, heavy, filters, tips, catalog, namespaces, describe }
+        let tombstones = TombstoneCache::default();
+        Self { context, limits, clients, heavy, filters, tips, tombstones, catalog, namespaces, describe }
     }
 
     pub(crate) fn storage(&self) -> &Storage {

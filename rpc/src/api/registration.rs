@@ -1,6 +1,6 @@
 //! Registers methods, each with its cost class.
 use super::chain::{Api, Json};
-use crate::{RpcError, clients::Caller, limits::QUICK_PARAMS_BYTES_MAX, params::Arguments};
+use crate::{RpcError, clients::Caller, limits::QUICK_PARAMS_BYTES_MAX, params::Arguments, roles::has_private_role};
 use jsonrpsee::{
     Extensions, PendingSubscriptionSink, RpcModule,
     server::{IntoSubscriptionCloseResponse, RegisterMethodError},
@@ -35,8 +35,9 @@ impl Inline {
         params: &Params<'_>,
         arguments_max: usize,
         caller: Option<&Caller>,
+        has_private_role: bool,
     ) -> Option<Result<Json, RpcError>> {
-        let arguments = || Arguments::new(params, arguments_max);
+        let arguments = || Arguments::new(params, arguments_max).map(|all| all.with_private_role(has_private_role));
         match self {
             Self::Never => None,
             Self::Always(handler) => {
@@ -127,6 +128,11 @@ impl Module {
     }
 }
 
+/// Splits the parameters of a call that does not run inline.
+fn arguments<'a>(params: &'a Params<'_>, max: usize, extensions: &Extensions) -> Result<Arguments<'a>, RpcError> {
+    Ok(Arguments::new(params, max)?.with_private_role(has_private_role(extensions)))
+}
+
 /// Registers a method that runs immediately, because it only reads the head, memory or single records.
 pub(crate) fn light(
     module: &mut Module,
@@ -136,7 +142,7 @@ pub(crate) fn light(
 ) -> Result<(), RegisterMethodError> {
     module.add(name, arguments_max, Cost::Light, move |served| {
         let method = served.register_method(name, move |params, api, extensions| {
-            handler(api, &Arguments::new(&params, arguments_max)?.by(Caller::from_extensions(extensions)))
+            handler(api, &arguments(&params, arguments_max, extensions)?.by(Caller::from_extensions(extensions)))
         });
         method.map(|_| ())
     })?;
@@ -153,7 +159,7 @@ pub(crate) fn heavy(
 ) -> Result<(), RegisterMethodError> {
     asynchronous(module, name, arguments_max, Cost::Heavy, move |params, api, extensions| async move {
         let (pool, caller) = (api.heavy.clone(), Caller::from_extensions(&extensions));
-        pool.run(caller.as_ref(), move || handler(&api, &Arguments::new(&params, arguments_max)?)).await
+        pool.run(caller.as_ref(), move || handler(&api, &arguments(&params, arguments_max, &extensions)?)).await
     })
 }
 
@@ -181,13 +187,13 @@ pub(crate) fn state(
 ) -> Result<(), RegisterMethodError> {
     asynchronous(module, name, arguments_max, Cost::Past, move |params, api, extensions| async move {
         {
-            let arguments = Arguments::new(&params, arguments_max)?;
+            let arguments = arguments(&params, arguments_max, &extensions)?;
             if arguments.is_head(block_index)? {
                 return handler(&api, &arguments);
             }
         }
         let (pool, caller) = (api.heavy.clone(), Caller::from_extensions(&extensions));
-        pool.run(caller.as_ref(), move || handler(&api, &Arguments::new(&params, arguments_max)?)).await
+        pool.run(caller.as_ref(), move || handler(&api, &arguments(&params, arguments_max, &extensions)?)).await
     })?;
     module.inline(Inline::AtHead { block_index, handler });
     Ok(())

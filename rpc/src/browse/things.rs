@@ -10,6 +10,7 @@ use crate::{
     eth::{LogQuery, matching},
     observations::EntryBuilder,
     params::{Arguments, Number, Number64},
+    private::PrivateView,
 };
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
@@ -41,13 +42,19 @@ const TITLE_CHARS_MAX: usize = 256;
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_resolveThing", 2, resolve_thing)?;
     heavy(module, "pervade_getThings", 1, |api, arguments| {
-        json(&page(api, arguments.optional(0)?.unwrap_or_default())?)
+        let filter: ThingFilter = arguments.optional(0)?.unwrap_or_default();
+        json(&match filter.private_stream {
+            Some(stream) => private_page(api, arguments.has_private_role(), stream, &filter)?,
+            None => page(api, filter)?,
+        })
     })
 }
 
 #[derive(Deserialize, Default)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 struct ThingFilter {
+    /// Lists the devices that the node holds of this private stream, instead of registered things.
+    private_stream: Option<B256>,
     /// Matches the things that this account currently owns.
     owner: Option<Address>,
     /// Matches the things with exactly this ID.
@@ -58,7 +65,8 @@ struct ThingFilter {
     limit: Option<Number64>,
 }
 
-/// Resolves an ID like `IThings.resolve`. Without an owner, the ID must be unique on the whole chain.
+/// Resolves an ID like `IThings.resolve`. Without an owner, the ID must be unique on the whole chain. For a
+/// client with the role `private`, that includes the private devices that the node holds.
 fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let (id, owner): (String, Option<Address>) = (arguments.required(0)?, arguments.optional(1)?);
     if id.len() > Rules::LATEST.limits.thing_id_bytes_max {
@@ -67,7 +75,7 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
             format!("a thing ID has at most {} bytes", Rules::LATEST.limits.thing_id_bytes_max),
         ));
     }
-    let found = match owner {
+    let mut found: Vec<_> = match owner {
         Some(owner) => {
             let view = api.storage().latest_view();
             let names = things::things_with_id(api.spec(), &view, view.number(), owner, &id)?;
@@ -75,6 +83,9 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         }
         None => owners_of(api, &id)?,
     };
+    if let Some(mut private) = PrivateView::if_available(api, arguments.has_private_role()) {
+        found.extend(private.with_id(&id)?.into_iter().filter(|(_, of)| owner.is_none_or(|owner| owner == *of)));
+    }
     let reason = match (found.as_slice(), owner) {
         ([(thing, _)], _) => return json(thing),
         ([], Some(owner)) => format!("account {owner} owns no thing with the ID {id}"),
@@ -105,7 +116,7 @@ fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
 }
 
 fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
-    let ThingFilter { owner, id, text, cursor, limit } = filter;
+    let ThingFilter { owner, id, text, cursor, limit, .. } = filter;
     if text.as_ref().is_some_and(|text| text.len() > Rules::LATEST.limits.thing_id_bytes_max) {
         return Err(RpcError::argument(
             0,
@@ -131,6 +142,15 @@ fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
         },
     };
     Ok(ThingPage { things: page.things, next })
+}
+
+fn private_page(api: &Api, has_private_role: bool, stream: B256, filter: &ThingFilter) -> Result<ThingPage, RpcError> {
+    if filter.owner.is_some() || filter.id.is_some() || filter.text.is_some() {
+        return Err(RpcError::argument(0, "privateStream: it can only be combined with cursor and limit"));
+    }
+    let limit = filter.limit.map_or(THINGS_MAX, |Number64(limit)| limit.clamp(1, THINGS_MAX));
+    let after = filter.cursor.map(|Number(tag)| tag.into());
+    PrivateView::open(api, has_private_role)?.devices(stream, after, limit as usize)
 }
 
 fn state_cursor(ContentCursor(position): ContentCursor) -> U256 {

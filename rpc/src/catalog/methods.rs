@@ -2,6 +2,7 @@
 use super::{
     alarms::{Alarm, AlarmKind},
     map::{self, Bounds, Cluster, Grid},
+    private,
     rows::{self, Counts, Order, Selection, SortKey},
     table::{Catalog, Entry, Status},
     values::{LatestValue, Position, ValueJson},
@@ -14,8 +15,13 @@ use crate::{
 use alloy_primitives::{Address, B256, U64, map::B256Map};
 use jsonrpsee::server::RegisterMethodError;
 use parking_lot::RwLockReadGuard;
+use pervade_storage::ObservationFilter;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
-use std::{collections::BTreeMap, ops::Range, time::SystemTime};
+use std::{
+    collections::BTreeMap,
+    ops::{Deref, Range},
+    time::SystemTime,
+};
 
 /// The maximum number of things, fleets or alarms per page.
 pub(super) const PAGE_MAX: u64 = 1_000;
@@ -90,6 +96,25 @@ impl Query {
         }
     }
 
+    /// Returns the private stream that the query names, if any.
+    fn private(&self, api: &Api, arguments: &Arguments<'_>) -> Result<Option<crate::private::Selection>, RpcError> {
+        let [sources, fleets] = [self.thing, self.fleet].map(Vec::from_iter);
+        let names = ObservationFilter { sources, fleets, ..ObservationFilter::default() };
+        crate::private::Selection::of(api, &names, arguments.has_private_role(), false)
+    }
+
+    /// Returns the shared catalog, or one of the private stream that the query names.
+    fn catalog<'a>(
+        &self,
+        api: &'a Api,
+        arguments: &Arguments<'_>,
+    ) -> Result<Box<dyn Deref<Target = Catalog> + 'a>, RpcError> {
+        Ok(match self.private(api, arguments)?.filter(|_| api.catalog.is_some()) {
+            Some(selection) => Box::new(Box::new(private::build(api, arguments.has_private_role(), &selection)?)),
+            None => Box::new(read(api)?),
+        })
+    }
+
     pub(super) fn range(&self) -> Range<usize> {
         let start = self.offset.map_or(0, |Number64(offset)| usize::try_from(offset).unwrap_or(usize::MAX));
         let limit = self.limit.map_or(PAGE_DEFAULT, |Number64(limit)| limit.min(PAGE_MAX));
@@ -153,7 +178,7 @@ struct ThingsJson<'a> {
 
 fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let query = Query::parse(arguments, &["sort", "descending", "offset", "limit"])?;
-    let (catalog, selection) = (read(api)?, query.selection());
+    let (catalog, selection) = (query.catalog(api, arguments)?, query.selection());
     let order = Order { key: query.sort.clone(), is_descending: query.descending };
     let found = rows::rows(&catalog, &selection, &order, query.range());
     let things = found.entries.into_iter().map(|entry| ThingJson {
@@ -229,6 +254,9 @@ struct AlarmsJson<'a> {
 
 fn alarms(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let query = Query::parse(arguments, &["open", "offset", "limit"])?;
+    if query.private(api, arguments)?.is_some() {
+        return Err(RpcError::argument(0, "private streams have no alarms; read their firings with pervade_getEvents"));
+    }
     let (catalog, selection, range) = (read(api)?, query.selection(), query.range());
     let mut page = AlarmsJson { total: 0, alarms: Vec::new() };
     let is_wanted = |alarm: &&Alarm| query.open.is_none_or(|is_open| is_open == alarm.is_open);
@@ -278,7 +306,7 @@ fn markers(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         columns: query.columns.unwrap_or(CELLS_DEFAULT),
         rows: query.rows.unwrap_or(CELLS_DEFAULT),
     };
-    let catalog = read(api)?;
+    let catalog = query.catalog(api, arguments)?;
     let found = map::markers(&catalog, &query.selection(), grid);
     let clusters = found.clusters.into_iter().map(|Cluster { center, bounds, counts, first }| ClusterJson {
         center,

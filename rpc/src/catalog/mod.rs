@@ -11,6 +11,7 @@ mod alarms;
 mod follower;
 mod map;
 mod methods;
+mod private;
 mod rows;
 mod table;
 #[cfg(test)]

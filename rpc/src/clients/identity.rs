@@ -21,6 +21,7 @@ pub(crate) struct Identity {
     keys: BTreeMap<B256, Grant>,
     tokens: Option<TokenIssuer>,
     requires_key: bool,
+    is_development: bool,
     proxies: Vec<IpAddr>,
 }
 
@@ -65,6 +66,7 @@ impl Identity {
             keys: keys.collect(),
             tokens: config.tokens.clone(),
             requires_key: config.requires_key,
+            is_development: config.is_development,
             proxies: config.proxies.clone(),
         }
     }
@@ -85,7 +87,8 @@ impl Identity {
                 self.keys.get(&keccak256(key)).copied().ok_or(Unauthenticated::UnknownKey)
             }
             (None, _) if self.requires_key => Err(Unauthenticated::MissingKey),
-            _ => Ok(Grant { client: None, roles: Roles::ALL, expiry: None }),
+            _ if self.is_development => Ok(Grant { client: None, roles: Roles::ALL, expiry: None }),
+            _ => Ok(Grant { client: None, roles: Roles::IMPLIED, expiry: None }),
         }
     }
 

@@ -10,7 +10,7 @@ use alloy_eips::{
 };
 use alloy_hardforks::EthereumHardfork;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_chainspec::{ForkCondition, ProtocolVersion};
+use pervade_chainspec::ForkCondition;
 use pervade_evm_ext::{
     precompile_names,
     upgrades::{self, ActiveVersion},
@@ -55,7 +55,8 @@ fn time(at: ForkCondition) -> Option<u64> {
 /// Returns the fork configuration that applies from `time` on. `voted` lists the activated protocol versions.
 fn fork(api: &Api, voted: &[ActiveVersion], time: u64) -> Option<EthForkConfig> {
     let spec = api.spec();
-    let version = voted.iter().rfind(|active| active.time <= time).map_or(ProtocolVersion::V1, |active| active.version);
+    let initial = spec.version_of(spec.genesis_header());
+    let version = voted.iter().rfind(|active| active.time <= time).map_or(initial, |active| active.version);
     let forks = spec.forks_at(u64::MAX, time, true).with_version(version);
     let mut system_contracts = Vec::from(SystemContract::cancun());
     if forks.is_active(EthereumHardfork::Prague) {

@@ -1,14 +1,22 @@
-//! Finds the events that are logs: trigger firings, request results and the logs of contracts.
-use super::missing_block;
-use crate::{RpcError, api::Api, things::decode_enum};
+//! Finds the events that are logs: trigger firings, request results, erasures and the logs of contracts.
+use super::{BYTES_PER_EVENT, missing_block};
+use crate::{
+    RpcError,
+    api::Api,
+    private::{decode_log, latest_state},
+    things::decode_enum,
+};
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{B256, Log, U64};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings::{StatusChanged, Triggered, reportCall};
+use pervade_contracts::{
+    IPrivateStreams::{Committed, Erased},
+    IThings::{StatusChanged, Triggered, reportCall},
+};
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
-    EventDetail, EventFilter, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus,
+    EventDetail, EventFilter, EventId, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus,
 };
 use pervade_storage::{LogFilter, StateView, Storage, StorageError, Transaction};
 use std::time::{Duration, Instant};
@@ -22,23 +30,54 @@ const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// The maximum size of a log's data or a response, in bytes. Larger ones are left out, so that every event fits in a
 /// Kafka record.
 const DATA_BYTES_MAX: usize = 64 * 1024;
-/// The number of bytes of data that count as one more event against a page's limit.
-const BYTES_PER_EVENT: usize = 128;
 /// The JSON names of `IThings.FiringKind`, in declaration order.
-const FIRING_KINDS: [&str; 8] =
-    ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended"];
+const FIRING_KINDS: [&str; 10] = [
+    "triggered",
+    "cleared",
+    "dropped",
+    "skipped",
+    "suspended",
+    "resumed",
+    "reconfigured",
+    "ended",
+    "approved",
+    "disputed",
+];
 
-/// Returns the blocks from `first` to `last` that can have matching logs, and lowers `last` if there are too many.
+/// The log that commits to a batch of a private stream.
+#[derive(Clone, Copy)]
+pub(super) struct Commitment {
+    pub(super) id: EventId,
+    pub(super) transaction_hash: B256,
+    pub(super) stream: B256,
+    pub(super) batch: u64,
+}
+
+/// The logs of a range of blocks, in chain order.
+#[derive(Default)]
+pub(super) struct Logs {
+    /// The matching events, each with its block and its weight against a page's limit.
+    pub(super) events: Vec<(u64, usize, LoggedEvent)>,
+    pub(super) commitments: Vec<Commitment>,
+}
+
+/// Returns the blocks from `first` to `last` that can have matching logs, and lowers `last` if there are too many. With
+/// `is_private`, commitments match too.
 pub(super) fn candidates(
     storage: &Storage,
     filter: &EventFilter,
+    is_private: bool,
     first: u64,
     last: &mut u64,
 ) -> Result<Vec<u64>, StorageError> {
-    let signatures =
-        [(EventKind::Firing, Triggered::SIGNATURE_HASH), (EventKind::Request, StatusChanged::SIGNATURE_HASH)];
+    let signatures = [
+        (EventKind::Firing, Triggered::SIGNATURE_HASH),
+        (EventKind::Request, StatusChanged::SIGNATURE_HASH),
+        (EventKind::Erasure, Erased::SIGNATURE_HASH),
+    ];
     let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
-    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).collect();
+    let commitments = is_private.then_some(Committed::SIGNATURE_HASH);
+    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(commitments).collect();
     let searches = [
         (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
         (!filter.contract.is_empty()).then(|| LogFilter { addresses: filter.contract.clone(), topics: Vec::new() }),
@@ -55,17 +94,17 @@ pub(super) fn candidates(
     Ok(blocks)
 }
 
-/// Returns the events of the candidates up to `last` by block, and lowers `last` if the page is full earlier.
+/// Returns the events of the candidates up to `last`, and lowers `last` if the page is full earlier.
 pub(super) fn read(
     api: &Api,
     filter: &EventFilter,
     candidates: &[u64],
     limit: usize,
     last: &mut u64,
-) -> Result<Vec<(u64, Vec<LoggedEvent>)>, RpcError> {
+) -> Result<Logs, RpcError> {
     let (storage, started) = (api.storage(), Instant::now());
     let reader = LogReader { api, filter, view: storage.latest_view() };
-    let (mut blocks, mut weight) = (Vec::new(), 0);
+    let (mut found, mut total) = (Logs::default(), 0);
     for &number in candidates {
         if number > *last {
             break;
@@ -75,21 +114,28 @@ pub(super) fn read(
         let transactions = block.block.body.transactions.iter().zip(receipts.iter()).zip(0..);
         let logs =
             transactions.flat_map(|((sent, receipt), index)| receipt.logs.iter().map(move |log| (sent, index, log)));
-        let mut events = Vec::new();
         for ((sent, transaction, log), index) in logs.zip(0..) {
+            let transaction_hash = *sent.tx_hash();
             if let Some(Decoded { thing, detail, bytes }) = reader.decode(log, sent)? {
-                weight += 1 + bytes / BYTES_PER_EVENT;
-                events.push(LoggedEvent { transaction, log: index, transaction_hash: *sent.tx_hash(), thing, detail });
+                let weight = 1 + bytes / BYTES_PER_EVENT;
+                total += weight;
+                found.events.push((
+                    number,
+                    weight,
+                    LoggedEvent { transaction, log: index, transaction_hash, thing, detail },
+                ));
+            }
+            // A heartbeat has no batch.
+            if let Some(Committed { stream, batch: batch @ 1.., .. }) = decode_log(log) {
+                let id = EventId::of_log(number, transaction, index);
+                found.commitments.push(Commitment { id, transaction_hash, stream, batch });
             }
         }
-        if !events.is_empty() {
-            blocks.push((number, events));
-        }
-        if weight >= limit || started.elapsed() > READ_TIME_MAX {
+        if total >= limit || started.elapsed() > READ_TIME_MAX {
             *last = number;
         }
     }
-    Ok(blocks)
+    Ok(found)
 }
 
 /// The contents of a matching log.
@@ -120,6 +166,9 @@ impl LogReader<'_> {
         if is(EventKind::Request, StatusChanged::SIGNATURE_HASH) {
             return self.request(&decode_event(log)?, transaction);
         }
+        if is(EventKind::Erasure, Erased::SIGNATURE_HASH) {
+            return Ok(Some(erasure(&decode_event(log)?)));
+        }
         Ok(self.filter.contract.contains(&log.address).then(|| {
             let data = Some(log.data.data.clone()).filter(|data| data.len() <= DATA_BYTES_MAX);
             let bytes = data.as_ref().map_or(0, |data| data.len()) + 32 * log.topics().len();
@@ -131,7 +180,7 @@ impl LogReader<'_> {
     fn firing(&self, event: &Triggered) -> Result<Option<Decoded>, RpcError> {
         let firing = &event.firing;
         let has_subject = self.filter.subject.is_empty() || self.filter.subject.contains(&firing.subject);
-        if !has_subject || !self.accepts_thing(firing.thing)? {
+        if !has_subject || !(self.accepts_thing(firing.thing)? || self.accepts_private_trigger(event)?) {
             return Ok(None);
         }
         let detail = EventDetail::Firing {
@@ -146,6 +195,14 @@ impl LogReader<'_> {
             succeeded: event.succeeded,
         };
         Ok(Some(Decoded { thing: nonzero(firing.thing), detail, bytes: 0 }))
+    }
+
+    /// Returns whether a firing is that of a private trigger on a selected stream. Its thing is the tag of a device.
+    fn accepts_private_trigger(&self, event: &Triggered) -> Result<bool, StorageError> {
+        let Some(trigger) = latest_state(self.api).trigger(event.triggerId)? else { return Ok(false) };
+        let (EventFilter { source, fleet, .. }, stream) = (self.filter, trigger.config.thing);
+        Ok((fleet.is_empty() || fleet.contains(&stream))
+            && (source.is_empty() || source.contains(&stream) || source.contains(&event.firing.thing)))
     }
 
     fn request(&self, event: &StatusChanged, transaction: &Transaction) -> Result<Option<Decoded>, RpcError> {
@@ -192,6 +249,14 @@ impl LogReader<'_> {
         };
         Ok(fleet.is_some_and(|fleet| fleets.contains(&fleet)))
     }
+}
+
+/// Describes an erasure. No filter applies to it, because a sink can hold readings from before its filter was narrowed.
+fn erasure(Erased { stream, tombstone, .. }: &Erased) -> Decoded {
+    let (device, first_day, last_day) = (nonzero(tombstone.device), tombstone.firstDay, tombstone.lastDay);
+    let through_batch = U64::from(tombstone.throughBatch);
+    let detail = EventDetail::Erasure { stream: *stream, device, first_day, last_day, through_batch };
+    Decoded { thing: Some(device.unwrap_or(*stream)), detail, bytes: 0 }
 }
 
 fn decode_event<E: SolEvent>(log: &Log) -> Result<E, RpcError> {

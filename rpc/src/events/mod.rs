@@ -1,5 +1,6 @@
 //! The methods for sinks: the feed of events, the IDs of things, and the reports of a sink's position.
 mod logs;
+mod private;
 mod readings;
 
 use crate::{
@@ -7,6 +8,7 @@ use crate::{
     api::{Api, Json, Module, heavy, json},
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
     params::Arguments,
+    private::PrivateView,
 };
 use alloy_primitives::{B256, U64};
 use alloy_sol_types::SolEvent;
@@ -14,20 +16,29 @@ use jsonrpsee::server::RegisterMethodError;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings::ThingRegistered;
 use pervade_evm_ext::things;
-use pervade_rpc_types::{BlockEvents, EventFilter, EventKind, EventPage, SinkReport};
-use pervade_storage::{LogFilter, ObservationFilter, Storage, StorageError};
+use pervade_rpc_types::{
+    BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, LoggedEvent, SinkReport,
+};
+use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, Storage, StorageError};
+use private::{PrivateEvents, PrivateReading};
 use std::collections::BTreeMap;
 
 /// The number of events after which a page ends with the current block. That is about 1.5 MB of readings.
-const EVENTS_MAX: u64 = 32_768;
+const EVENTS_MAX: usize = 32_768;
+/// The number of public events after which a page ends within a block, if the client accepts that.
+const SPLIT_EVENTS: usize = 2 * EVENTS_MAX;
+/// The number of bytes of data that count as one more event against these limits.
+const BYTES_PER_EVENT: usize = 128;
 /// The maximum number of things in one `pervade_getThingIds` call.
 const THING_IDS_MAX: usize = 1_024;
 /// The maximum number of blocks to read in search of the registration of a retired thing.
 const REGISTRATION_BLOCKS_MAX: usize = 4;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "pervade_getEvents", 1, |api, arguments| json(&page(api, &arguments.required(0)?)?))?;
-    heavy(module, "pervade_getThingIds", 1, thing_ids)?;
+    heavy(module, "pervade_getEvents", 1, |api, arguments| {
+        json(&page(api, &arguments.required(0)?, arguments.has_private_role())?)
+    })?;
+    heavy(module, "pervade_getThingIds", 2, thing_ids)?;
     heavy(module, "pervade_submitSinkStatus", 1, |api, arguments| {
         let report: SinkReport = arguments.required(0)?;
         let sinks = api.context.sinks.as_ref().ok_or(RpcError::NotIndexed)?;
@@ -50,19 +61,27 @@ pub(crate) fn missing_block(storage: &Storage, number: u64) -> StorageError {
     }
 }
 
-fn page(api: &Api, filter: &EventFilter) -> Result<EventPage, RpcError> {
+fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<EventPage, RpcError> {
     let lists = [&filter.source, &filter.fleet, &filter.subject, &filter.property].map(Vec::len);
     if lists.into_iter().chain([filter.contract.len()]).any(|length| length > OBSERVATION_VALUES_MAX) {
         return Err(RpcError::argument(0, format!("each list accepts at most {OBSERVATION_VALUES_MAX} values")));
     }
     let storage = api.storage();
     let head = indexed_head(storage)?;
-    let first = filter.from_block.map_or_else(|| storage.first_indexed_block(), |first| first.to::<u64>().max(1));
-    let mut last = filter.to_block.map_or(head, |last| last.to::<u64>().min(head));
+    let mut view = private::open(api, filter, has_private_role)?;
+    let from = match (filter.from_event, filter.from_block) {
+        (Some(_), Some(_)) => return Err(RpcError::argument(0, "specify at most one of fromBlock and fromEvent")),
+        (Some(from), None) => from,
+        (None, first) => EventId::start_of(first.map_or_else(|| storage.first_indexed_block(), |first| first.to())),
+    };
+    let from = from.max(EventId::start_of(1));
+    let examined = view.as_ref().map_or(head, |view| view.progress.block);
+    let (first, mut last) = (from.block, filter.to_block.map_or(head, |last| last.to()).min(head).min(examined));
     let mut page = EventPage {
         genesis_hash: api.spec().genesis_hash(),
         from_block: U64::from(first),
         next_block: U64::from(first),
+        next_event: from,
         head: U64::from(head),
         ..EventPage::default()
     };
@@ -70,12 +89,11 @@ fn page(api: &Api, filter: &EventFilter) -> Result<EventPage, RpcError> {
     if first > last {
         return Ok(page);
     }
-    let limit = filter.limit.map_or(EVENTS_MAX, |limit| limit.to::<u64>().clamp(1, EVENTS_MAX));
-    let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    let limit = filter.limit.map_or(EVENTS_MAX, |limit| limit.saturating_to::<usize>().clamp(1, EVENTS_MAX));
 
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
-    let candidates = logs::candidates(storage, filter, first, &mut last)?;
-    let mut found = Vec::new();
+    let candidates = logs::candidates(storage, filter, view.is_some(), first, &mut last)?;
+    let mut public = Vec::new();
     if filter.kinds.contains(&EventKind::Reading) {
         let filter = ObservationFilter {
             subjects: filter.subject.clone(),
@@ -88,23 +106,68 @@ fn page(api: &Api, filter: &EventFilter) -> Result<EventPage, RpcError> {
             to_time_ms: filter.to_time_ms.map(|time| time.to()),
         };
         let numbered = storage.numbered_observations(&filter, limit)?;
-        (found, last) = (numbered.found, numbered.last_block);
+        (public, last) = (numbered.found, numbered.last_block);
     }
+    let logs::Logs { events: mut logged, commitments } = logs::read(api, filter, &candidates, limit, &mut last)?;
+    let found = view.as_mut().map(|view| private::read(view, filter, &commitments, from, limit)).transpose()?;
+    let PrivateEvents { readings: private, gaps, end: private_end, waiting_for } = found.unwrap_or_default();
+    logged.extend(gaps.into_iter().map(|(block, gap)| (block, 1, gap)));
+    logged.sort_by_key(|(block, _, log)| (*block, log.log));
+
+    let mut end = private_end.unwrap_or(EventId::start_of(last.saturating_add(1)));
+    let log_id = |block: u64, log: &LoggedEvent| EventId::of_log(block, log.transaction, log.log);
+    if filter.from_event.is_some() || view.is_some() {
+        let readings = public.iter().map(|found| (reading_id(found), 1 + found.record.data.len() / BYTES_PER_EVENT));
+        let weights = readings.chain(logged.iter().map(|(block, weight, log)| (log_id(*block, log), *weight)));
+        end = split(weights.filter(|(id, _)| (from..end).contains(id)).collect(), SPLIT_EVENTS).unwrap_or(end);
+    }
+    let (range, mut packer) = (from..end, readings::ReadingPacker::new(api));
     let mut blocks: BTreeMap<u64, BlockEvents> = BTreeMap::new();
-    for (number, logs) in logs::read(api, filter, &candidates, limit, &mut last)? {
-        blocks.entry(number).or_default().logs = logs;
+    for (block, _, log) in logged.into_iter().filter(|(block, _, log)| range.contains(&log_id(*block, log))) {
+        blocks.entry(block).or_default().logs.push(log);
     }
-    let mut packer = readings::ReadingPacker::new(api);
-    for block in found.chunk_by(|one, other| one.block == other.block).take_while(|block| block[0].block <= last) {
-        let readings = block.iter().map(|found| packer.pack(found, &mut page));
+    public.retain(|found| range.contains(&reading_id(found)));
+    for block in public.chunk_by(|one, other| one.block == other.block) {
+        let readings = block.iter().map(|found| packer.pack(&found.record, found.index, &mut page));
         blocks.entry(block[0].block).or_default().readings = readings.collect::<Result<_, _>>()?;
+    }
+    let private = &private[..private.partition_point(|found| found.id < end)];
+    let mut device_ids = BTreeMap::new();
+    for batch in private.chunk_by(|one, other| (one.id.block, one.id.log) == (other.id.block, other.id.log)) {
+        let mut readings = Vec::with_capacity(batch.len());
+        for PrivateReading { id, device_id, record, .. } in batch {
+            let at = id.private.unwrap_or_default();
+            let packed = packer.pack(record, at.value, &mut page)?;
+            device_ids.entry(packed.source).or_insert_with(|| device_id.to_string());
+            readings.push((at.message, CompactReading { transaction: id.transaction, log: id.log, ..packed }));
+        }
+        let packed = BatchReadings { batch: U64::from(batch[0].batch), day: batch[0].day, readings };
+        blocks.entry(batch[0].id.block).or_default().batches.push(packed);
     }
     for (number, events) in blocks {
         let header = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?;
         page.blocks.push(BlockEvents { number: U64::from(number), timestamp: U64::from(header.timestamp), ..events });
     }
-    page.next_block = U64::from(last.saturating_add(1));
+    page.device_ids = device_ids.into_iter().collect();
+    page.waiting_for = waiting_for.filter(|_| private_end == Some(end));
+    (page.next_block, page.next_event) = (U64::from(end.block), end);
     Ok(page)
+}
+
+const fn reading_id(found: &NumberedObservation) -> EventId {
+    let NumberedObservation { block, index, record } = found;
+    EventId { block: *block, transaction: record.transaction, log: record.log, index: *index, private: None }
+}
+
+/// Returns the first event that follows events with a total weight of at least `limit`.
+fn split(mut weights: Vec<(EventId, usize)>, limit: usize) -> Option<EventId> {
+    weights.sort_by_key(|(id, _)| *id);
+    let mut total = 0;
+    weights.into_iter().find_map(|(id, weight)| {
+        let is_full = total >= limit;
+        total += weight;
+        is_full.then_some(id)
+    })
 }
 
 fn thing_ids(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
@@ -113,8 +176,15 @@ fn thing_ids(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         return Err(RpcError::argument(0, format!("at most {THING_IDS_MAX} things are accepted")));
     }
     let (view, mut registered) = (api.storage().latest_view(), BTreeMap::new());
+    // A client must ask for private IDs, because an erasure does not reach the places where sinks keep these.
+    let is_private = arguments.optional(1)?.unwrap_or(false);
+    let mut private = is_private.then(|| PrivateView::open(api, arguments.has_private_role())).transpose()?;
     let mut ids = Vec::with_capacity(names.len());
     for thing in &names {
+        if let Some(id) = private.as_mut().map(|private| private.id_of(*thing)).transpose()?.flatten() {
+            ids.push(Some(id));
+            continue;
+        }
         if let Some(record) = things::thing(api.spec(), &view, view.number(), *thing)? {
             ids.push(Some(record.id));
             continue;

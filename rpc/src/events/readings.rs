@@ -2,7 +2,7 @@
 use crate::{RpcError, api::Api, observations::EntryBuilder, things::decode_enum};
 use alloy_primitives::{B256, I256, map::B256Map};
 use pervade_rpc_types::{CompactReading, EventPage, ReadingField, ReadingKind, TimeSource, TrustLevel};
-use pervade_storage::{NumberedObservation, ObservationRecord};
+use pervade_storage::ObservationRecord;
 
 /// The positions of the names and fields that a page already lists.
 pub(super) struct ReadingPacker<'a> {
@@ -21,15 +21,15 @@ impl<'a> ReadingPacker<'a> {
     /// Packs an observation, and adds its names and its field to `page` if they are new.
     pub(super) fn pack(
         &mut self,
-        found: &NumberedObservation,
+        record: &ObservationRecord,
+        index: u32,
         page: &mut EventPage,
     ) -> Result<CompactReading, RpcError> {
-        let record = &found.record;
         let field = self.field(record, &mut page.fields)?;
         Ok(CompactReading {
             transaction: record.transaction,
             log: record.log,
-            index: found.index,
+            index,
             source: self.name(record.source, &mut page.names),
             subject: self.name(record.subject, &mut page.names),
             field,

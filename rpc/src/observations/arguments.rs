@@ -5,6 +5,7 @@ use crate::{
     block_id::BlockNumber,
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     params::{Arguments, Data, Number64},
+    private::{PrivateQuery, ScanCursor, Selection},
 };
 use alloy_primitives::B256;
 use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, ObservationQuery};
@@ -28,6 +29,10 @@ pub(super) struct HistoryArguments {
     /// The position of the object among the arguments.
     #[serde(skip)]
     index: usize,
+    #[serde(skip)]
+    has_private_role: bool,
+    /// Whether the client expects private readings, and wants an error instead of an empty page if it cannot have them.
+    private: bool,
     subject: Names,
     source: Names,
     fleet: Names,
@@ -84,27 +89,38 @@ impl<'de> Deserialize<'de> for Names {
     }
 }
 
-/// Parses the optional filter of a subscription.
-pub(crate) fn subscription_filter(arguments: &Arguments<'_>, index: usize) -> Result<ObservationFilter, RpcError> {
-    Ok(HistoryArguments::parse(arguments, index, &[NAMES])?.names())
+/// Parses the optional filter of a subscription, and returns it with its field `private`.
+pub(crate) fn subscription_filter(
+    arguments: &Arguments<'_>,
+    index: usize,
+) -> Result<(ObservationFilter, bool), RpcError> {
+    let parsed = HistoryArguments::parse(arguments, index, &[NAMES])?;
+    Ok((parsed.names(), parsed.private))
 }
 
 impl HistoryArguments {
-    /// Parses the optional object at `index`, which may only have the `accepted` fields.
+    /// Parses the optional object at `index`, which may only have the `accepted` fields and `private`.
     pub(super) fn parse(arguments: &Arguments<'_>, index: usize, accepted: &[&[&str]]) -> Result<Self, RpcError> {
-        let (given, accepted) = (arguments.optional::<BTreeMap<String, IgnoredAny>>(index)?, accepted.concat());
+        let (given, accepted) = (
+            arguments.optional::<BTreeMap<String, IgnoredAny>>(index)?,
+            [&accepted.concat()[..], &["private"]].concat(),
+        );
         if let Some(unknown) = given.iter().flat_map(BTreeMap::keys).find(|field| !accepted.contains(&field.as_str())) {
             let reason = format!("unknown field `{unknown}`, expected one of {}", accepted.join(", "));
             return Err(RpcError::argument(index, reason));
         }
-        Ok(Self { index, ..arguments.optional(index)?.unwrap_or_default() })
+        Ok(Self {
+            index,
+            has_private_role: arguments.has_private_role(),
+            ..arguments.optional(index)?.unwrap_or_default()
+        })
     }
 
     pub(super) fn with_subject(self, subject: B256) -> Self {
         Self { subject: Names(vec![subject]), ..self }
     }
 
-    fn names(&self) -> ObservationFilter {
+    pub(super) fn names(&self) -> ObservationFilter {
         ObservationFilter {
             subjects: self.subject.0.clone(),
             sources: self.source.0.clone(),
@@ -114,8 +130,32 @@ impl HistoryArguments {
         }
     }
 
-    /// Returns the filter, once the index has reached its last block or is close to it.
-    pub(super) fn filter(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
+    /// Returns the private stream and devices that the filter names, or `None` if it is about public readings.
+    pub(super) fn selection(&self, api: &Api) -> Result<Option<Selection>, RpcError> {
+        let (names, has_role) = (self.names(), self.has_private_role);
+        match Selection::of(api, &names, has_role, self.private) {
+            unknown @ (Ok(None) | Err(RpcError::NotReader)) => {
+                Selection::of_erased(api, &names, has_role)?.map_or(unknown, |erased| Ok(Some(erased)))
+            }
+            known => known,
+        }
+    }
+
+    pub(super) fn private_query<'a>(
+        &self,
+        api: &'a Api,
+        selection: &'a Selection,
+    ) -> Result<PrivateQuery<'a>, RpcError> {
+        PrivateQuery::new(api, self.has_private_role, selection, &self.resolve(api)?)
+    }
+
+    pub(super) fn private_cursor(&self) -> Result<Option<ScanCursor>, RpcError> {
+        let invalid = || RpcError::argument(self.index, "invalid cursor");
+        self.cursor.as_ref().map(|Data(bytes)| ScanCursor::from_bytes(bytes).ok_or_else(invalid)).transpose()
+    }
+
+    /// Returns the filter, with its blocks resolved and its ranges checked.
+    fn resolve(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
         let storage = api.storage();
         let head = storage.head().number();
         let resolve = |bound| match bound {
@@ -135,13 +175,20 @@ impl HistoryArguments {
         if from_time_ms.zip(to_time_ms).is_some_and(|(from, to)| from > to) {
             return Err(RpcError::argument(self.index, "fromTimeMs is after toTimeMs"));
         }
+        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, ..self.names() })
+    }
+
+    /// Returns the filter, once the index has reached its last block or is close to it.
+    pub(super) fn filter(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
+        let (storage, filter) = (api.storage(), self.resolve(api)?);
+        let last = filter.to_block.unwrap_or_default();
         // The index lags slightly behind the head. Wait, so that a client that has just seen a block also finds it here.
         storage.wait_until_indexed(last, OBSERVATION_WAIT_MAX);
         let indexed = storage.next_unindexed_block().ok_or(RpcError::NotIndexed)?.saturating_sub(1);
         if last.saturating_sub(indexed) > OBSERVATION_LAG_BLOCKS_MAX {
             return Err(RpcError::IndexBehind { indexed });
         }
-        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, ..self.names() })
+        Ok(filter)
     }
 
     pub(super) fn cursor(&self) -> Result<Option<ObservationCursor>, RpcError> {
@@ -149,8 +196,7 @@ impl HistoryArguments {
         self.cursor.as_ref().map(|Data(bytes)| ObservationCursor::from_bytes(bytes).ok_or_else(invalid)).transpose()
     }
 
-    /// Returns the query for one page of observations.
-    pub(super) fn query(&self, api: &Api) -> Result<ObservationQuery, RpcError> {
+    pub(super) fn order(&self) -> Result<(ObservationOrder, Direction), RpcError> {
         let order = match self.order_by {
             OrderBy::Block => ObservationOrder::Chain,
             OrderBy::Time if self.names().has_time_order() => ObservationOrder::Time,
@@ -162,14 +208,23 @@ impl HistoryArguments {
             Order::OldestFirst => Direction::Forward,
             Order::NewestFirst => Direction::Backward,
         };
-        let limit = self.limit.map_or(OBSERVATIONS_MAX, |Number64(limit)| {
+        Ok((order, direction))
+    }
+
+    pub(super) fn limit(&self) -> usize {
+        self.limit.map_or(OBSERVATIONS_MAX, |Number64(limit)| {
             usize::try_from(limit).unwrap_or(usize::MAX).clamp(1, OBSERVATIONS_MAX)
-        });
+        })
+    }
+
+    /// Returns the query for one page of observations.
+    pub(super) fn query(&self, api: &Api) -> Result<ObservationQuery, RpcError> {
+        let (order, direction) = self.order()?;
         Ok(ObservationQuery {
             order,
             direction,
             cursor: self.cursor()?,
-            ..ObservationQuery::new(self.filter(api)?, limit)
+            ..ObservationQuery::new(self.filter(api)?, self.limit())
         })
     }
 }
@@ -182,7 +237,7 @@ mod tests {
 
     fn parse(filter: Value) -> Result<ObservationFilter, RpcError> {
         let text = json!([filter]).to_string();
-        subscription_filter(&Arguments::new(&Params::new(Some(&text)), 1)?, 0)
+        subscription_filter(&Arguments::new(&Params::new(Some(&text)), 1)?, 0).map(|(filter, _)| filter)
     }
 
     #[test]

@@ -102,31 +102,47 @@ impl EntryBuilder {
         entry
     }
 
-    fn build(
+    /// Builds an entry, and keeps its transaction for the next one.
+    pub(crate) fn build(
         &mut self,
         api: &Api,
         block_number: u64,
         record: &ObservationRecord,
     ) -> Result<ObservationEntry, RpcError> {
-        let iri = self.iri(api, record.mapping_id, record.property)?;
+        let entry = self.without_provenance(api, block_number, record)?;
         let at = TransactionLocation { block_number, index: record.transaction };
         let known = self.last.take().filter(|last| last.at == at);
         let provenance = &*self.last.insert(known.map_or_else(|| Provenance::read(api.storage(), at), Ok)?);
-        let trust_level = TrustLevel::from_abi(record.trust_level).filter(|level| *level != TrustLevel::None);
         Ok(ObservationEntry {
-            block_number: U64::from(block_number),
             block_hash: provenance.block_hash,
             block_timestamp: U64::from(provenance.timestamp),
             transaction_hash: *provenance.transaction.tx_hash(),
             transaction_index: U64::from(record.transaction),
             from: provenance.from,
             to: provenance.transaction.to(),
+            gateway: entry.trust_level.filter(|level| *level == TrustLevel::Gateway).and_then(|_| provenance.gateway()),
+            log: record.log.map(|index| provenance.log(index)).transpose()?,
+            input: matches!(record.origin, ObservationOrigin::Call | ObservationOrigin::Translation)
+                .then(|| provenance.transaction.input().clone()),
+            ..entry
+        })
+    }
+
+    /// Builds the members of an entry that do not need its block.
+    pub(crate) fn without_provenance(
+        &mut self,
+        api: &Api,
+        block_number: u64,
+        record: &ObservationRecord,
+    ) -> Result<ObservationEntry, RpcError> {
+        let iri = self.iri(api, record.mapping_id, record.property)?;
+        Ok(ObservationEntry {
+            block_number: U64::from(block_number),
             origin: ORIGINS.get(record.origin as usize).copied().unwrap_or("unknown").into(),
             source: record.source,
             fleet: record.fleet,
             possible_duplicate: record.possible_duplicate,
-            trust_level,
-            gateway: trust_level.filter(|level| *level == TrustLevel::Gateway).and_then(|_| provenance.gateway()),
+            trust_level: TrustLevel::from_abi(record.trust_level).filter(|level| *level != TrustLevel::None),
             mapping_id: record.mapping_id,
             observation: ObservedValue {
                 subject: record.subject,
@@ -141,9 +157,7 @@ impl EntryBuilder {
                 time_ms: U64::from(record.time_ms),
                 time_source: TimeSource::from_abi(record.time_source).unwrap_or_default(),
             },
-            log: record.log.map(|index| provenance.log(index)).transpose()?,
-            input: matches!(record.origin, ObservationOrigin::Call | ObservationOrigin::Translation)
-                .then(|| provenance.transaction.input().clone()),
+            ..ObservationEntry::default()
         })
     }
 

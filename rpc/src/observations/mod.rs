@@ -37,15 +37,24 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 }
 
 fn observations(api: &Api, arguments: &HistoryArguments) -> Result<Json, RpcError> {
+    if let Some(selection) = arguments.selection(api)? {
+        let query = arguments.private_query(api, &selection)?;
+        return json(&query.observations(arguments.order()?, arguments.private_cursor()?, arguments.limit())?);
+    }
     let query = arguments.query(api)?;
     page(api, &query, &api.storage().observations(&query)?)
 }
 
 fn latest_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let mut query = HistoryArguments::parse(arguments, 0, &[NAMES, RANGE, &["cursor", "limit"]])?.query(api)?;
-    if query.filter.sources.len() != 1 {
+    let arguments = HistoryArguments::parse(arguments, 0, &[NAMES, RANGE, &["cursor", "limit"]])?;
+    if arguments.names().sources.len() != 1 {
         return Err(RpcError::argument(0, "source: exactly one is required"));
     }
+    if let Some(selection) = arguments.selection(api)? {
+        let query = arguments.private_query(api, &selection)?;
+        return json(&query.latest_values(arguments.private_cursor()?, arguments.limit())?);
+    }
+    let mut query = arguments.query(api)?;
     // The latest values are normally among the retained ones, so pruning only matters if there are none.
     let found = match api.storage().latest_observations(&query) {
         Err(pruned @ StorageError::ObservationsPruned { .. }) => {
@@ -66,6 +75,7 @@ fn page(api: &Api, query: &ObservationQuery, found: &pervade_storage::Observatio
         from_block: U64::from(found.searched.first),
         to_block: U64::from(found.searched.last),
         retained: retained(&found.searched),
+        gaps: None,
         observations: EntryBuilder::default().entries(api, &found.found, query.filter.from_block.is_none())?,
         next: found.next.map(|cursor| cursor.to_bytes()),
     })
@@ -75,8 +85,14 @@ fn aggregates(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let arguments =
         HistoryArguments::parse(arguments, 0, &[NAMES, RANGE, &["cursor", "intervalMs", "excludePossibleDuplicates"]])?;
     let interval_ms = arguments.interval_ms.and_then(|Number64(interval_ms)| NonZeroU64::new(interval_ms));
+    let interval_ms =
+        interval_ms.ok_or_else(|| RpcError::argument(0, "intervalMs: a positive quantity is required"))?;
+    if let Some(selection) = arguments.selection(api)? {
+        let (query, cursor) = (arguments.private_query(api, &selection)?, arguments.private_cursor()?);
+        return json(&query.aggregates(interval_ms, arguments.exclude_possible_duplicates, cursor)?);
+    }
     let found = api.storage().aggregate_observations(&AggregateQuery {
-        interval_ms: interval_ms.ok_or_else(|| RpcError::argument(0, "intervalMs: a positive quantity is required"))?,
+        interval_ms,
         excludes_possible_duplicates: arguments.exclude_possible_duplicates,
         cursor: arguments.cursor()?,
         filter: arguments.filter(api)?,
@@ -94,6 +110,7 @@ fn aggregates(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         from_block: U64::from(found.searched.first),
         to_block: U64::from(found.searched.last),
         retained: retained(&found.searched),
+        gaps: None,
         aggregates: aggregates.collect::<Result<_, RpcError>>()?,
         next: found.next.map(|cursor| cursor.to_bytes()),
     })

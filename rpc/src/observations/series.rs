@@ -9,7 +9,7 @@ use crate::{
     params::{Arguments, Number64},
 };
 use pervade_evm_ext::canonical::value_json;
-use pervade_rpc_types::RetainedHistory;
+use pervade_rpc_types::{HistoryGap, RetainedHistory};
 use pervade_storage::{
     Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationFilter, ObservationOrder, ObservationQuery,
     Storage,
@@ -26,6 +26,8 @@ const NUMBER_KIND: u8 = 0;
 #[serde(rename_all = "camelCase")]
 struct SeriesJson {
     retained: Option<RetainedHistory>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gaps: Option<Vec<HistoryGap>>,
     /// Whether the points are all observations in the range rather than a sample.
     is_complete: bool,
     points: Vec<PointJson>,
@@ -36,24 +38,35 @@ struct SeriesJson {
 struct PointJson(u64, Box<RawValue>, u64);
 
 pub(super) fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let arguments = HistoryArguments::parse(arguments, 0, &[&["source", "subject", "property", "points"], RANGE])?;
-    let filter = arguments.filter(api)?;
+    let arguments =
+        HistoryArguments::parse(arguments, 0, &[&["source", "subject", "fleet", "property", "points"], RANGE])?;
+    let filter = arguments.names();
     if [&filter.sources, &filter.subjects, &filter.properties].iter().any(|names| names.len() != 1) {
         return Err(RpcError::argument(0, "exactly one source, subject and property are required"));
     }
     let points = arguments.points.map_or(POINTS_MAX, |Number64(points)| points.clamp(2, POINTS_MAX as u64) as usize);
-    let query = ObservationQuery { order: ObservationOrder::Time, ..ObservationQuery::new(filter, points) };
+    if let Some(selection) = arguments.selection(api)? {
+        let mut query = arguments.private_query(api, &selection)?;
+        let (found, is_complete) = query.series(points)?;
+        return json(&SeriesJson { retained: None, gaps: Some(query.gaps), is_complete, points: to_points(found)? });
+    }
+    let query =
+        ObservationQuery { order: ObservationOrder::Time, ..ObservationQuery::new(arguments.filter(api)?, points) };
     let page = api.storage().observations(&query)?;
     let (retained, is_complete) = (retained(&page.searched), page.next.is_none());
     let found = match page.found.first() {
         Some(oldest) if !is_complete => sample(api.storage(), &query, oldest.record.time_ms)?,
         _ => page.found,
     };
+    json(&SeriesJson { retained, gaps: None, is_complete, points: to_points(found)? })
+}
+
+fn to_points(found: Vec<IndexedObservation>) -> Result<Vec<PointJson>, RpcError> {
     let numbers = found.into_iter().filter(|found| found.record.kind == NUMBER_KIND);
     let points = numbers.map(|IndexedObservation { block, record }| {
         Ok(PointJson(record.time_ms, RawValue::from_string(value_json(&record))?, block))
     });
-    json(&SeriesJson { retained, is_complete, points: points.collect::<Result<_, RpcError>>()? })
+    points.collect()
 }
 
 /// Returns up to `query.limit` observations that are spread evenly from `start_ms` to the newest one.

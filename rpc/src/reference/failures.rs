@@ -39,7 +39,7 @@ pub(super) static GENERAL: [DocumentedError; 4] = [
 ];
 
 /// The errors that only specific methods return.
-pub(super) static FAILURES: [DocumentedError; 23] = [
+pub(super) static FAILURES: [DocumentedError; 27] = [
     failure("block", "The block does not exist.", || RpcError::HeaderNotFound),
     failure("head", "The newest requested block does not exist yet.", || RpcError::BeyondHead {
         requested: 2,
@@ -115,6 +115,15 @@ pub(super) static FAILURES: [DocumentedError; 23] = [
         "The range of blocks or event times includes history that the node has pruned or never had.",
         || StorageError::ObservationsPruned { first: 5_000, first_time_ms: 1_800_000_000_000 }.into(),
     ),
+    failure("private", "The query is about a private stream, and the client lacks the role `private`.", || {
+        RpcError::PrivateRoleRequired
+    }),
+    failure("reader", "The node's member may not read the private stream or device.", || RpcError::NotReader),
+    failure("private-behind", "The private store is still catching up with the chain.", || RpcError::PrivateBehind),
+    failure("batch", "A proof of completeness needs a private batch that the node lacks.", || RpcError::BatchMissing {
+        batch: 7,
+        reason: pervade_rpc_types::GapReason::Disputed,
+    }),
     failure("websocket", "Subscriptions require a WebSocket.", || RpcError::NotificationsUnsupported),
 ];
 

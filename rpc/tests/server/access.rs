@@ -70,6 +70,7 @@ async fn unknown_namespace_is_a_configuration_error() {
         relay: None,
         gateway: None,
         sinks: None,
+        private: None,
         accounts: Vec::new(),
         client_version: String::new(),
         health: Probe::default(),

@@ -101,6 +101,7 @@ impl TestNode {
             relay: None,
             gateway: None,
             sinks: None,
+            private: None,
             accounts: Vec::new(),
             client_version: "Pervade/test".into(),
             health: Default::default(),
@@ -114,11 +115,16 @@ impl TestNode {
 
     /// Mines a block with all executable transactions in the pool.
     pub fn mine(&self) -> ExecutedBlock {
+        self.mine_after(1)
+    }
+
+    /// Mines such a block some seconds after its parent.
+    pub fn mine_after(&self, seconds: u64) -> ExecutedBlock {
         let parent = self.storage.head();
         let attributes = ProposalAttributes {
-            timestamp: parent.header().timestamp + 1,
+            timestamp: parent.header().timestamp + seconds,
             proposer: Address::repeat_byte(0xbb),
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(10),
         };
         let forks = self.spec.forks_at(parent.number() + 1, attributes.timestamp, true);

@@ -102,6 +102,7 @@ async fn replaces_stale_socket_but_not_other_files() {
         relay: None,
         gateway: None,
         sinks: None,
+        private: None,
         accounts: Vec::new(),
         client_version: String::new(),
         health: Default::default(),

@@ -14,6 +14,7 @@ mod http2;
 mod ipc;
 mod limits;
 mod observations;
+mod private;
 mod quick;
 mod reads;
 mod reference;

@@ -1,5 +1,5 @@
 //! The response of `pervade_getAggregates`, and the exact arithmetic that combines its pages.
-use crate::RetainedHistory;
+use crate::{HistoryGap, RetainedHistory};
 use alloc::{
     format,
     string::{String, ToString},
@@ -24,6 +24,9 @@ pub struct AggregatePage {
     pub to_block: U64,
     /// The start of the node's history, or `None` if it has the whole chain.
     pub retained: Option<RetainedHistory>,
+    /// The parts of the range that the node cannot serve. Only the pages of a private stream have this member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<Vec<HistoryGap>>,
     /// The aggregates of the intervals that are not empty, in time order.
     pub aggregates: Vec<Aggregate>,
     /// The cursor of the next page, or `None` on the last page.

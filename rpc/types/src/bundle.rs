@@ -2,12 +2,14 @@
 //! `docs/reference/proof-bundles.md`.
 use crate::{CertifiedHeader, ValidatorChange};
 use alloc::{string::String, vec::Vec};
-use alloy_primitives::{B256, Bytes, U64, keccak256};
+use alloy_primitives::{Address, B256, Bytes, U64, keccak256};
 use pervade_light::ValidatorConfig;
 use serde::{Deserialize, Serialize};
 
 /// The version of the bundle format.
 pub const PROOF_BUNDLE_VERSION: u32 = 1;
+/// The version of the format of bundles that have a [`PrivateProof`].
+pub const PRIVATE_BUNDLE_VERSION: u32 = 2;
 
 /// The argument of `pervade_getProofBundle`. It needs a source, a subject or both.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +29,12 @@ pub struct BundleRequest {
     pub to_block: Option<U64>,
     /// The number of a block that the verifier will use as its checkpoint.
     pub checkpoint: Option<U64>,
+    /// The private fleet of the source. It is needed only if the node has no message of that device.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<B256>,
+    /// For a private source, the `nextBatch` of the previous page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_batch: Option<U64>,
 }
 
 /// The response of `pervade_getProofBundle`.
@@ -36,13 +44,16 @@ pub struct BundlePage {
     pub bundle: ProofBundle,
     /// The `fromBlock` of the next page, or `None` on the last page.
     pub next: Option<U64>,
+    /// For a private source, the `fromBatch` of the next page, or `None` on the last page.
+    #[serde(default, rename = "nextBatch", skip_serializing_if = "Option::is_none")]
+    pub next_batch: Option<U64>,
 }
 
 /// The proofs that a chain contains some readings. A file has one or more bundles, each on a line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ProofBundle {
-    /// The version of the format: [`PROOF_BUNDLE_VERSION`].
+    /// The version of the format: [`PROOF_BUNDLE_VERSION`] or [`PRIVATE_BUNDLE_VERSION`].
     pub version: u32,
     /// The hash of the chain's genesis block.
     pub genesis_hash: B256,
@@ -58,6 +69,79 @@ pub struct ProofBundle {
     pub validator_changes: Vec<ValidatorChange>,
     /// The blocks with readings, in ascending order.
     pub blocks: Vec<BundleBlock>,
+    /// The messages of a private source. Such a bundle has no `labels`, `things` or `blocks`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private: Option<PrivateProof>,
+}
+
+/// The proof of all messages that one device has in consecutive batches of a private stream.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct PrivateProof {
+    /// The stream.
+    pub stream: B256,
+    /// The values from which the device's tag is derived, if these batches have any of its messages.
+    pub device: Option<ProvedDevice>,
+    /// The block whose state records the stream.
+    pub block: CertifiedHeader,
+    /// The trie nodes that prove the stream's record, the headers of the batches and the tombstones, each listed once.
+    pub state: Vec<Bytes>,
+    /// The number of the first batch.
+    pub from_batch: U64,
+    /// The number of the batch after the last one.
+    pub to_batch: U64,
+    /// One entry for each of these batches that overlaps the period, in ascending order.
+    pub batches: Vec<ProvedBatch>,
+    /// The documents whose hashes are the IDs of the messages' mappings and of their models.
+    pub documents: Vec<Bytes>,
+}
+
+/// The values from which the tag of a private device is derived.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProvedDevice {
+    /// The device's ID.
+    pub id: String,
+    /// The salt of the ID.
+    pub salt: B256,
+    /// The owner, if the stream is that of a single thing.
+    pub owner: Option<Address>,
+}
+
+/// The evidence for one device in one batch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub enum ProvedBatch {
+    /// All messages of the device, which may be none.
+    Messages {
+        /// The trie nodes from the batch's root to the device, or to the proof of its absence.
+        proof: Vec<Bytes>,
+        /// The messages, in order.
+        messages: Vec<ProvedMessage>,
+    },
+    /// Any messages of the device have been erased.
+    Erased {
+        /// The index of the tombstone among those of the stream.
+        tombstone: U64,
+    },
+}
+
+/// A private message with the salt of its leaf.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ProvedMessage {
+    /// The salt.
+    pub salt: B256,
+    /// The time of the message, in Unix milliseconds.
+    pub time_ms: U64,
+    /// The mapping that decodes the payload, or zero.
+    pub mapping_id: B256,
+    /// Whether the gateway may have delivered the message before.
+    pub possible_duplicate: bool,
+    /// The payload.
+    pub payload: Bytes,
+    /// Empty, or the rest of the device's signed envelope.
+    pub signature: Bytes,
 }
 
 /// The readings that a bundle is about. The receipts in the bundle can contain others too.

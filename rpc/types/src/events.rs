@@ -1,8 +1,8 @@
 //! The filter and the response of `pervade_getEvents`, the feed from which sinks and exports read.
 //!
-//! A page holds whole blocks, so a block number is a cursor that is valid on every node. What repeats among readings is
+//! A page ends at a position in the chain, so its cursor is valid on every node. What repeats among readings is
 //! listed once per page, and each reading is a short array that refers to those lists.
-use crate::{RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use crate::{EventId, RequestOperation, RequestStatus, TimeSource, TrustLevel};
 use alloc::{
     format,
     string::{String, ToString},
@@ -25,6 +25,8 @@ pub enum EventKind {
     Firing,
     /// A status of a request that has an outcome.
     Request,
+    /// A tombstone of a private stream.
+    Erasure,
 }
 
 /// The argument of `pervade_getEvents`. An event must match one value from each list that applies to its kind and is not
@@ -46,6 +48,12 @@ pub struct EventFilter {
     pub property: Vec<B256>,
     /// The first block, or `None` for the first one that the node retains.
     pub from_block: Option<U64>,
+    /// The first event, instead of the first block. With it, a page can end within a block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_event: Option<EventId>,
+    /// Whether to include the private readings that the node holds. With it, a page can end within a block.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub private: bool,
     /// The last block, or `None` for the head.
     pub to_block: Option<U64>,
     /// The earliest event time of readings, in Unix milliseconds.
@@ -64,12 +72,21 @@ pub struct EventPage {
     pub genesis_hash: B256,
     /// The first block of the range.
     pub from_block: U64,
-    /// The block after the range, at which the next page starts.
+    /// The block in which the next page starts.
     pub next_block: U64,
+    /// The position at which the next page starts.
+    #[serde(default)]
+    pub next_event: EventId,
+    /// The private stream whose batch at that position the node has not received yet, if the page ends for that reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<B256>,
     /// The latest block whose events the node can return.
     pub head: U64,
     /// The sources and subjects to which readings refer.
     pub names: Vec<B256>,
+    /// The IDs of the devices with private readings, each after the index of its tag in [`Self::names`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub device_ids: Vec<(usize, String)>,
     /// The fields to which readings refer.
     pub fields: Vec<ReadingField>,
     /// The blocks in the range that have events, in ascending order.
@@ -86,8 +103,23 @@ pub struct BlockEvents {
     pub timestamp: U64,
     /// The readings, in chain order.
     pub readings: Vec<CompactReading>,
+    /// The private readings, in chain order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub batches: Vec<BatchReadings>,
     /// The other events, in chain order.
     pub logs: Vec<LoggedEvent>,
+}
+
+/// Readings of one batch of a private stream.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchReadings {
+    /// The number of the batch in its stream.
+    pub batch: U64,
+    /// The UTC day of the batch's messages, counted from 1970. Erasures refer to it.
+    pub day: u32,
+    /// The readings, each after the position of its message among those of its device in the batch. Their transaction
+    /// and log are those of the commitment, and their index counts the values of the message.
+    pub readings: Vec<(u8, CompactReading)>,
 }
 
 /// The type of a reading's value (`ISemantics.ValueKind`).
@@ -270,6 +302,30 @@ pub enum EventDetail {
         result_hash: B256,
         /// The response before any mapping, if the transaction is the `report` call that settled the request.
         response: Option<Bytes>,
+    },
+    /// A tombstone of a private stream. The readings that it covers must be deleted.
+    Erasure {
+        /// The stream.
+        stream: B256,
+        /// The tag of the device, or `None` for all devices.
+        device: Option<B256>,
+        /// The first UTC day of the erased messages, counted from 1970.
+        first_day: u32,
+        /// The last such day.
+        last_day: u32,
+        /// The last batch that the tombstone covers.
+        through_batch: U64,
+    },
+    /// The commitment to a batch whose readings are left out, because it was not delivered and is disputed.
+    Gap {
+        /// The stream.
+        stream: B256,
+        /// The number of the batch.
+        batch: U64,
+        /// The time of the batch's first message, in Unix milliseconds.
+        first_time_ms: U64,
+        /// The time of its last message.
+        last_time_ms: U64,
     },
     /// A log of a contract.
     Contract {

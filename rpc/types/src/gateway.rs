@@ -1,10 +1,10 @@
-//! The response of `pervade_gatewayStatus`.
+//! The responses of `pervade_gatewayStatus` and `pervade_getGatewayStreams`.
 use alloc::{
     collections::{BTreeMap, VecDeque},
     string::String,
     vec::Vec,
 };
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256, U64, U256};
 use serde::{Deserialize, Serialize};
 
 /// A snapshot of a gateway's state.
@@ -31,7 +31,7 @@ pub struct GatewayStatus {
     pub messages: usize,
     /// The state of the journal that holds those messages.
     pub journal: JournalStatus,
-    /// The streams in which the gateway publishes unsigned messages.
+    /// The streams in which the gateway publishes unsigned messages, followed by its private streams.
     pub streams: Vec<StreamStatus>,
     /// The number of lookups of changed things, and of first connections of their subscriptions, that are in progress.
     pub lookups: usize,
@@ -59,6 +59,15 @@ impl GatewayStatus {
         let find = |account| self.tenants.iter().find(|tenant| tenant.account == account);
         find(Some(owner)).or_else(|| find(None))
     }
+}
+
+/// The response of `pervade_getGatewayStreams`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GatewayStreams {
+    /// The private streams that name the gateway, oldest first.
+    pub streams: Vec<B256>,
+    /// The cursor of the next page, or `None` on the last page.
+    pub next: Option<U64>,
 }
 
 /// The state of a gateway's journal of device messages that are not on chain yet.

@@ -26,11 +26,15 @@ mod capabilities;
 #[cfg(feature = "serde")]
 mod enums;
 #[cfg(feature = "serde")]
+mod event_id;
+#[cfg(feature = "serde")]
 mod events;
 #[cfg(feature = "serde")]
 mod gateway;
 #[cfg(feature = "serde")]
 mod observations;
+#[cfg(feature = "serde")]
+mod private;
 mod proofs;
 #[cfg(feature = "serde")]
 mod protocol;
@@ -48,21 +52,28 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     bundle::{
-        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, PROOF_BUNDLE_VERSION,
-        ProofBundle, ThingName,
+        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
+        PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch, ProvedDevice,
+        ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
     enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
+    event_id::{BatchPosition, EventId},
     events::{
-        BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent, ReadingField,
-        ReadingKind,
+        BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
+        ReadingField, ReadingKind,
     },
     gateway::{
-        AttemptFailure, GatewayStatus, HoldReason, JournalStatus, MessageRejection, StreamStatus, SubscriptionError,
-        TenantStatus, WaitingDevice,
+        AttemptFailure, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection, StreamStatus,
+        SubscriptionError, TenantStatus, WaitingDevice,
     },
     observations::{
-        HistoryFilter, HistoryStart, ObservationEntry, ObservationPage, ObservedValue, RetainedHistory, SourceLog,
+        GapReason, HistoryFilter, HistoryGap, HistoryStart, ObservationEntry, ObservationPage, ObservedValue,
+        RetainedHistory, SourceLog,
+    },
+    private::{
+        DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBackup, PrivateBatchHeader,
+        PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, RelayedMessages, SignedStreamMessage},

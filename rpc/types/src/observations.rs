@@ -61,6 +61,49 @@ pub struct RetainedHistory {
     pub from_time_ms: U64,
 }
 
+/// A period in which a private stream can have messages that a response lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HistoryGap {
+    /// The reason why the messages are missing.
+    pub reason: GapReason,
+    /// The tag of the device, or `None` if the gap can concern any selected device.
+    pub device: Option<B256>,
+    /// The start of the period, in Unix milliseconds.
+    pub from_time_ms: U64,
+    /// The end of the period, in Unix milliseconds. It is not included.
+    pub to_time_ms: U64,
+}
+
+/// The reason for a [`HistoryGap`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum GapReason {
+    /// The node has not received the batches yet.
+    Fetching,
+    /// The node has not received the batches, and the chain has reported a dispute.
+    Disputed,
+    /// The node's member is not a reader for this period.
+    NotReader,
+    /// The messages have been erased.
+    Erased,
+    /// The search for the latest values has stopped at its limit.
+    NotSearched,
+}
+
+impl GapReason {
+    /// Returns a phrase that describes the missing messages.
+    pub const fn describe(self) -> &'static str {
+        match self {
+            Self::Fetching => "not received yet",
+            Self::Disputed => "not delivered, and disputed",
+            Self::NotReader => "outside the member's time as a reader",
+            Self::Erased => "erased",
+            Self::NotSearched => "not searched",
+        }
+    }
+}
+
 /// The response of `pervade_getObservations`, `pervade_getAssetHistory` and `pervade_getLatestValues`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -71,6 +114,9 @@ pub struct ObservationPage {
     pub to_block: U64,
     /// The start of the node's history, or `None` if it has the whole chain.
     pub retained: Option<RetainedHistory>,
+    /// The parts of the range that the node cannot serve. Only the pages of a private stream have this member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<Vec<HistoryGap>>,
     /// The observations on this page.
     pub observations: Vec<ObservationEntry>,
     /// The cursor of the next page, or `None` on the last page. A page can be empty even if more follow.
@@ -104,6 +150,10 @@ pub struct ObservationEntry {
     pub fleet: Option<B256>,
     /// Whether the gateway could not rule out that the message had already been published.
     pub possible_duplicate: bool,
+    /// Whether the observation is from a private stream. Its block, transaction and log are then those of the
+    /// commitment. If the node lacks that block, the hashes are zero and there is no log.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub private: bool,
     /// The trust level of the observation, if its source is a thing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_level: Option<TrustLevel>,

@@ -50,6 +50,12 @@ pub struct RegisteredThing {
     /// Whether a death certificate has marked the thing as offline.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub offline: bool,
+    /// Whether this is a private stream or one of its devices. Its description is then empty.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub private: bool,
+    /// Whether this is the private stream of a fleet.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub private_fleet: bool,
 }
 
 /// An entry in the response of `pervade_getThings`.

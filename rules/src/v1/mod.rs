@@ -1,4 +1,4 @@
-//! Protocol version 1. It is released, so nothing in this directory may change.
+//! Protocol version 1. It is released, so no value in this directory may change.
 use crate::{AttestationLimits, GasPrices, Limits, MappingLimits, ProtocolVersion, Rules, WorkPrices};
 
 mod functions;
@@ -105,6 +105,16 @@ pub(crate) const RULES: Rules = Rules {
         reason_bytes_max: 256,
         trigger_step_gas_max: 1_000_000,
         trigger_load_gas_max: 42_000,
+        private_messages_max: None,
+        private_gateways_max: None,
+        private_readers_max: None,
+        private_triggers_max: None,
+        private_items_max: None,
+        private_challenges_max: None,
+        private_erasures_max: None,
+        response_seconds_default: None,
+        response_seconds_max: None,
+        dispute_notices_max: None,
     },
     gas: GasPrices {
         warm_access: 100,
@@ -167,6 +177,7 @@ pub(crate) const RULES: Rules = Rules {
         model_word: 40,
         member_name_word: 24,
         enroll_word: 24,
+        trie_node: None,
     },
     work: WorkPrices {
         parse_byte: 12,

@@ -1,6 +1,6 @@
 //! Generates the specification's tables of prices, limits and functions.
 use crate::{assert_file, is_rewriting, path, read};
-use pervade_rules::{Parameter, Rules};
+use pervade_rules::{Functions, Parameter, Rules};
 use std::{collections::BTreeSet, fmt::Write, fs};
 
 const PAGE: &str = "docs/specification/rules.md";
@@ -28,20 +28,46 @@ fn tables(rules: &Rules) -> Result<String, std::fmt::Error> {
         writeln!(text, "| {number} | `{format}` |")?;
     }
     for (name, functions) in PRECOMPILES.iter().zip(rules.functions) {
-        writeln!(text, "\n## Functions of {name}\n\n| Selector | Signature |\n|---|---|")?;
-        let mut added = functions.added.to_vec();
-        added.sort_by_key(|(_, signature)| *signature);
-        for (selector, signature) in added {
-            writeln!(text, "| `{selector:#010x}` | `{signature}` |")?;
+        write!(text, "\n## Functions of {name}\n\n{}", function_table(functions))?;
+    }
+    Ok(text)
+}
+
+fn function_table(functions: &Functions) -> String {
+    let mut added = functions.added.to_vec();
+    added.sort_by_key(|(_, signature)| *signature);
+    let rows = added.iter().map(|(selector, signature)| format!("| `{selector:#010x}` | `{signature}` |\n"));
+    format!("| Selector | Signature |\n|---|---|\n{}", rows.collect::<String>())
+}
+
+/// Lists what a version changes or adds.
+fn differences(before: &Rules, rules: &Rules) -> Result<String, std::fmt::Error> {
+    assert_eq!(before.formats, rules.formats, "the page does not list changed formats yet");
+    let mut text = format!("\n## Version {}\n\nThe digest of these rules is `{}`.", rules.version, rules.digest());
+    writeln!(
+        text,
+        " They differ from version {} as follows.\n\n| Name | Value | Meaning |\n|---|--:|---|",
+        before.version
+    )?;
+    for ((group, old), (_, new)) in before.parameters().into_iter().zip(rules.parameters()) {
+        for Parameter { name, description, value } in new.into_iter().filter(|parameter| !old.contains(parameter)) {
+            writeln!(text, "| `{group}.{name}` | {} | {description} |", with_separators(value))?;
         }
+    }
+    for functions in rules.functions.iter().filter(|functions| !before.functions.contains(functions)) {
+        assert!(functions.removed.is_empty(), "the page does not list removed functions yet");
+        let mut precompiles = PRECOMPILES.iter().zip(Rules::V1.functions);
+        let (name, _) = precompiles.find(|(_, first)| first.precompile == functions.precompile).unwrap();
+        write!(text, "\n{name} has these new functions:\n\n{}", function_table(functions))?;
     }
     Ok(text)
 }
 
 #[test]
-fn the_specification_lists_the_rules_of_version_1() {
+fn the_specification_lists_the_rules_of_every_version() {
     let page = read(PAGE);
-    let expected = [page.split_once(MARKER).expect("the marker").0, MARKER, &tables(Rules::V1).unwrap()].concat();
+    let mut expected = [page.split_once(MARKER).expect("the marker").0, MARKER, &tables(Rules::V1).unwrap()].concat();
+    expected.extend(Rules::RELEASED.windows(2).map(|pair| differences(pair[0], pair[1]).unwrap()));
     if is_rewriting() {
         fs::write(path(PAGE), &expected).unwrap();
     }
@@ -55,7 +81,7 @@ fn the_specification_uses_only_existing_parameters_and_every_price() {
         pages.filter(|page| !page.ends_with("rules.md")).map(|page| fs::read_to_string(page).unwrap()).collect();
     let words = text.split(|character: char| !character.is_ascii_alphanumeric() && !"._".contains(character));
     let words: Vec<_> = words.filter_map(|word| word.trim_end_matches('.').split_once('.')).collect();
-    for (group, parameters) in Rules::V1.parameters() {
+    for (group, parameters) in Rules::LATEST.parameters() {
         let used: BTreeSet<_> =
             words.iter().filter(|word| word.0 == group && word.1 != "md").map(|word| word.1).collect();
         let names: BTreeSet<_> = parameters.iter().map(|parameter| parameter.name).collect();

@@ -4,7 +4,7 @@ import { Device, type Message, type SigningDomain } from './device.js';
 import { type Thing } from './names.js';
 import { type Observation } from './observations.js';
 /** The highest protocol version that this SDK knows. */
-export declare const PROTOCOL_VERSION = 1;
+export declare const PROTOCOL_VERSION = 2;
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export declare const TRANSACTION_GAS_MAX: bigint;
 declare const operationBits: {

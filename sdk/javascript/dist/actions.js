@@ -9,7 +9,7 @@ import { fromHistory } from './observations.js';
 import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf } from './vocabulary.js';
 /** The highest protocol version that this SDK knows. */
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**

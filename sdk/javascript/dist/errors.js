@@ -1,7 +1,7 @@
 /** Turns the revert data of a precompile into an English message. */
 import { decodeErrorResult } from 'viem';
 import { formatError } from './error-format.js';
-import { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
+import { contractDatabaseAbi, governanceAbi, privateStreamsAbi, semanticsAbi, thingsAbi } from './interfaces.js';
 /**
  * Returns the name and message of the precompile error in `data`, or `undefined` if it is not one. `data` can be revert data, the
  * `reason` of a `ValueRejected` event, or the `output` of a `CallbackFailed` or `ActionFailed` event.
@@ -9,7 +9,7 @@ import { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './i
  * The errors that viem throws for a reverted call already contain the node's message in `details`.
  */
 export function explainRevert(data) {
-    const abi = [...thingsAbi, ...contractDatabaseAbi, ...semanticsAbi, ...governanceAbi];
+    const abi = [...thingsAbi, ...privateStreamsAbi, ...contractDatabaseAbi, ...semanticsAbi, ...governanceAbi];
     try {
         return formatError(decodeErrorResult({ abi, data }));
     }

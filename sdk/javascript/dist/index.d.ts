@@ -13,7 +13,7 @@ export type { Aggregate } from './aggregates.js';
 export { Device, messageFromJson, messageToJson, THINGS_ADDRESS, type DeviceOptions, type DeviceRequest, type Message, type SigningDomain, } from './device.js';
 export type { Thing } from './names.js';
 export { explainRevert } from './errors.js';
-export { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
+export { contractDatabaseAbi, governanceAbi, privateStreamsAbi, semanticsAbi, thingsAbi } from './interfaces.js';
 export { ed25519Key, keyTypes, p256Key, secp256k1Key, type Key, type KeyType } from './keys.js';
 export type { Observation, ObservedValue, Position, TimeSource } from './observations.js';
 export { observationsOfLog, OBSERVED_TOPIC, SEMANTICS_ADDRESS, type RawLog } from './observed.js';

@@ -11,6 +11,6 @@
 export { pervadeActions, PROTOCOL_VERSION } from './actions.js';
 export { Device, messageFromJson, messageToJson, THINGS_ADDRESS, } from './device.js';
 export { explainRevert } from './errors.js';
-export { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
+export { contractDatabaseAbi, governanceAbi, privateStreamsAbi, semanticsAbi, thingsAbi } from './interfaces.js';
 export { ed25519Key, keyTypes, p256Key, secp256k1Key } from './keys.js';
 export { observationsOfLog, OBSERVED_TOPIC, SEMANTICS_ADDRESS } from './observed.js';

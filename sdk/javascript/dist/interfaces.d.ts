@@ -2081,6 +2081,1182 @@ export declare const thingsAbi: readonly [{
     readonly stateMutability: "nonpayable";
     readonly type: "function";
 }];
+/** contracts/IPrivateStreams.sol */
+export declare const privateStreamsAbi: readonly [{
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "AlreadyApproved";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "member";
+        readonly type: "uint32";
+    }];
+    readonly name: "AlreadyRaised";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "GatewayRequired";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly name: "expiry";
+        readonly type: "uint64";
+    }];
+    readonly name: "Held";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "InternalError";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fault";
+        readonly type: "uint8";
+    }];
+    readonly name: "InvalidCommitment";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "InvalidDays";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "device";
+        readonly type: "bytes32";
+    }];
+    readonly name: "InvalidDevice";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fault";
+        readonly type: "uint8";
+    }];
+    readonly name: "InvalidFact";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fault";
+        readonly type: "uint8";
+    }];
+    readonly name: "InvalidTerms";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "IsPrivate";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "first";
+        readonly type: "uint256";
+    }, {
+        readonly name: "second";
+        readonly type: "uint256";
+    }];
+    readonly name: "LengthMismatch";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "limit";
+        readonly type: "uint8";
+    }, {
+        readonly name: "maximum";
+        readonly type: "uint256";
+    }];
+    readonly name: "LimitExceeded";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "selector";
+        readonly type: "bytes4";
+    }];
+    readonly name: "MalformedArguments";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "account";
+        readonly type: "address";
+    }];
+    readonly name: "MemberRequired";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "MissingSelector";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "NoValue";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "NotApproved";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "caller";
+        readonly type: "address";
+    }];
+    readonly name: "NotAuthorized";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "member";
+        readonly type: "uint32";
+    }];
+    readonly name: "NotOpen";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "NotPayable";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "NotPrivate";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "NotPrivateTrigger";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "member";
+        readonly type: "uint32";
+    }];
+    readonly name: "NotReader";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "NothingExpired";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "deadline";
+        readonly type: "uint64";
+    }];
+    readonly name: "ResponsePending";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "limit";
+        readonly type: "uint8";
+    }, {
+        readonly name: "own";
+        readonly type: "uint256";
+    }, {
+        readonly name: "taken";
+        readonly type: "uint256";
+    }, {
+        readonly name: "maximum";
+        readonly type: "uint256";
+    }];
+    readonly name: "ShareExceeded";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "TransferFailed";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "UnknownBatch";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "erasure";
+        readonly type: "uint64";
+    }];
+    readonly name: "UnknownErasure";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "selector";
+        readonly type: "bytes4";
+    }];
+    readonly name: "UnknownFunction";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "WriteInDelegateCall";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "WriteInStaticCall";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "expected";
+        readonly type: "uint64";
+    }];
+    readonly name: "WrongSequence";
+    readonly type: "error";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly components: readonly [{
+            readonly name: "device";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "counterparty";
+            readonly type: "uint32";
+        }, {
+            readonly name: "expiry";
+            readonly type: "uint64";
+        }, {
+            readonly name: "responseSeconds";
+            readonly type: "uint32";
+        }];
+        readonly indexed: false;
+        readonly name: "terms";
+        readonly type: "tuple";
+    }];
+    readonly name: "ApprovalRequested";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "ChallengeWithdrawn";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "deadline";
+        readonly type: "uint64";
+    }];
+    readonly name: "Challenged";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "gateway";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "sequence";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "root";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "count";
+        readonly type: "uint32";
+    }];
+    readonly name: "Committed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "definitionHash";
+        readonly type: "bytes32";
+    }];
+    readonly name: "DefinitionUpdated";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "leaf";
+        readonly type: "bytes32";
+    }];
+    readonly name: "Disclosed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "DisputeDeclared";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }];
+    readonly name: "Endorsed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "erasure";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "index";
+        readonly type: "uint64";
+    }, {
+        readonly components: readonly [{
+            readonly name: "device";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "firstDay";
+            readonly type: "uint32";
+        }, {
+            readonly name: "lastDay";
+            readonly type: "uint32";
+        }, {
+            readonly name: "throughBatch";
+            readonly type: "uint64";
+        }, {
+            readonly name: "time";
+            readonly type: "uint64";
+        }];
+        readonly indexed: false;
+        readonly name: "tombstone";
+        readonly type: "tuple";
+    }];
+    readonly name: "Erased";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "erasure";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "device";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "firstDay";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "lastDay";
+        readonly type: "uint32";
+    }];
+    readonly name: "ErasureRequested";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "owner";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "isFleet";
+        readonly type: "bool";
+    }, {
+        readonly indexed: false;
+        readonly name: "definitionHash";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "gateways";
+        readonly type: "address[]";
+    }];
+    readonly name: "PrivateStreamRegistered";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "device";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "fromTime";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "toTime";
+        readonly type: "uint64";
+    }];
+    readonly name: "ReaderSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "retentionDays";
+        readonly type: "uint32";
+    }];
+    readonly name: "RetentionSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "time";
+        readonly type: "uint64";
+    }, {
+        readonly indexed: false;
+        readonly name: "deadline";
+        readonly type: "uint64";
+    }];
+    readonly name: "SilenceClaimed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "time";
+        readonly type: "uint64";
+    }];
+    readonly name: "SilenceConcluded";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "SilenceRefuted";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: true;
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly name: "TriggerApproved";
+    readonly type: "event";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "approveTrigger";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "batchOf";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "number";
+            readonly type: "uint64";
+        }, {
+            readonly name: "root";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "gateway";
+            readonly type: "address";
+        }, {
+            readonly name: "sequence";
+            readonly type: "uint64";
+        }, {
+            readonly name: "count";
+            readonly type: "uint32";
+        }, {
+            readonly name: "firstMs";
+            readonly type: "uint64";
+        }, {
+            readonly name: "lastMs";
+            readonly type: "uint64";
+        }, {
+            readonly name: "blockNumber";
+            readonly type: "uint64";
+        }, {
+            readonly name: "blockTime";
+            readonly type: "uint64";
+        }];
+        readonly name: "";
+        readonly type: "tuple";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "batch";
+        readonly type: "uint64";
+    }, {
+        readonly name: "device";
+        readonly type: "bytes32";
+    }];
+    readonly name: "challenge";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly name: "time";
+        readonly type: "uint64";
+    }];
+    readonly name: "claimSilence";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "sequence";
+        readonly type: "uint64";
+    }, {
+        readonly name: "root";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "count";
+        readonly type: "uint32";
+    }, {
+        readonly name: "firstMs";
+        readonly type: "uint64";
+    }, {
+        readonly name: "lastMs";
+        readonly type: "uint64";
+    }];
+    readonly name: "commit";
+    readonly outputs: readonly [{
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "erasure";
+        readonly type: "uint64";
+    }];
+    readonly name: "completeErasure";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly name: "member";
+        readonly type: "uint32";
+    }];
+    readonly name: "concludeSilence";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "kind";
+            readonly type: "uint8";
+        }, {
+            readonly name: "thing";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "otherThing";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "subject";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "model";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "property";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "mappingId";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "minTrustLevel";
+            readonly type: "uint8";
+        }, {
+            readonly name: "startTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "endTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "comparison";
+            readonly type: "uint8";
+        }, {
+            readonly name: "threshold";
+            readonly type: "int256";
+        }, {
+            readonly name: "exponent";
+            readonly type: "int8";
+        }, {
+            readonly name: "hysteresis";
+            readonly type: "uint256";
+        }, {
+            readonly name: "minReadings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "duration";
+            readonly type: "uint64";
+        }, {
+            readonly name: "interval";
+            readonly type: "uint64";
+        }, {
+            readonly name: "radiusMeters";
+            readonly type: "uint32";
+        }, {
+            readonly name: "area";
+            readonly type: "int256[]";
+        }, {
+            readonly name: "maxFirings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxPending";
+            readonly type: "uint32";
+        }, {
+            readonly name: "action";
+            readonly type: "bytes4";
+        }, {
+            readonly name: "actionGas";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxFeePerGas";
+            readonly type: "uint128";
+        }];
+        readonly name: "trigger";
+        readonly type: "tuple";
+    }, {
+        readonly components: readonly [{
+            readonly name: "device";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "counterparty";
+            readonly type: "uint32";
+        }, {
+            readonly name: "expiry";
+            readonly type: "uint64";
+        }, {
+            readonly name: "responseSeconds";
+            readonly type: "uint32";
+        }];
+        readonly name: "terms";
+        readonly type: "tuple";
+    }];
+    readonly name: "createPrivateTrigger";
+    readonly outputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly stateMutability: "payable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "declareDispute";
+    readonly outputs: readonly [{
+        readonly name: "isComplete";
+        readonly type: "bool";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly components: readonly [{
+            readonly name: "batch";
+            readonly type: "uint64";
+        }, {
+            readonly components: readonly [{
+                readonly name: "timeMs";
+                readonly type: "uint64";
+            }, {
+                readonly name: "mappingId";
+                readonly type: "bytes32";
+            }, {
+                readonly name: "possibleDuplicate";
+                readonly type: "bool";
+            }, {
+                readonly name: "payload";
+                readonly type: "bytes";
+            }, {
+                readonly name: "signature";
+                readonly type: "bytes";
+            }];
+            readonly name: "message";
+            readonly type: "tuple";
+        }, {
+            readonly name: "salt";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "leaves";
+            readonly type: "bytes32[]";
+        }, {
+            readonly name: "proof";
+            readonly type: "bytes[]";
+        }, {
+            readonly name: "readingTimeMs";
+            readonly type: "uint64";
+        }];
+        readonly name: "disclosures";
+        readonly type: "tuple[]";
+    }];
+    readonly name: "disclose";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly components: readonly [{
+            readonly name: "timeMs";
+            readonly type: "uint64";
+        }, {
+            readonly name: "beyond";
+            readonly type: "bool";
+        }];
+        readonly name: "marks";
+        readonly type: "tuple[]";
+    }, {
+        readonly components: readonly [{
+            readonly name: "index";
+            readonly type: "uint32";
+        }, {
+            readonly name: "bits";
+            readonly type: "uint256";
+        }];
+        readonly name: "slots";
+        readonly type: "tuple[]";
+    }];
+    readonly name: "endorse";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "device";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "firstDay";
+        readonly type: "uint32";
+    }, {
+        readonly name: "lastDay";
+        readonly type: "uint32";
+    }];
+    readonly name: "erase";
+    readonly outputs: readonly [{
+        readonly name: "erasure";
+        readonly type: "uint64";
+    }, {
+        readonly name: "isComplete";
+        readonly type: "bool";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly name: "expire";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly name: "privateStreamOf";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "owner";
+            readonly type: "address";
+        }, {
+            readonly name: "member";
+            readonly type: "uint32";
+        }, {
+            readonly name: "isFleet";
+            readonly type: "bool";
+        }, {
+            readonly name: "isRetired";
+            readonly type: "bool";
+        }, {
+            readonly name: "definitionHash";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "batches";
+            readonly type: "uint64";
+        }, {
+            readonly name: "lastCommitTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "maxDelaySeconds";
+            readonly type: "uint64";
+        }, {
+            readonly name: "retentionDays";
+            readonly type: "uint32";
+        }, {
+            readonly name: "tombstones";
+            readonly type: "uint64";
+        }, {
+            readonly name: "revision";
+            readonly type: "uint64";
+        }];
+        readonly name: "";
+        readonly type: "tuple";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "privateTriggerOf";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "device";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "counterparty";
+            readonly type: "uint32";
+        }, {
+            readonly name: "expiry";
+            readonly type: "uint64";
+        }, {
+            readonly name: "responseSeconds";
+            readonly type: "uint32";
+        }];
+        readonly name: "terms";
+        readonly type: "tuple";
+    }, {
+        readonly name: "approvedAt";
+        readonly type: "uint64";
+    }, {
+        readonly name: "changes";
+        readonly type: "uint64";
+    }, {
+        readonly name: "disputedBatch";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly name: "device";
+        readonly type: "bytes32";
+    }];
+    readonly name: "readerOf";
+    readonly outputs: readonly [{
+        readonly name: "fromTime";
+        readonly type: "uint64";
+    }, {
+        readonly name: "toTime";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly name: "batch";
+        readonly type: "uint64";
+    }, {
+        readonly name: "proof";
+        readonly type: "bytes[]";
+    }];
+    readonly name: "refuteSilence";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "blindedId";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "isFleet";
+        readonly type: "bool";
+    }, {
+        readonly name: "definitionHash";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "gateways";
+        readonly type: "address[]";
+    }];
+    readonly name: "registerPrivate";
+    readonly outputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "gateway";
+        readonly type: "address";
+    }];
+    readonly name: "sequenceOf";
+    readonly outputs: readonly [{
+        readonly name: "sequence";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "member";
+        readonly type: "uint32";
+    }, {
+        readonly name: "device";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "fromTime";
+        readonly type: "uint64";
+    }, {
+        readonly name: "toTime";
+        readonly type: "uint64";
+    }];
+    readonly name: "setReader";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "retentionDays";
+        readonly type: "uint32";
+    }];
+    readonly name: "setRetention";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "index";
+        readonly type: "uint64";
+    }];
+    readonly name: "tombstoneOf";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "device";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "firstDay";
+            readonly type: "uint32";
+        }, {
+            readonly name: "lastDay";
+            readonly type: "uint32";
+        }, {
+            readonly name: "throughBatch";
+            readonly type: "uint64";
+        }, {
+            readonly name: "time";
+            readonly type: "uint64";
+        }];
+        readonly name: "";
+        readonly type: "tuple";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "definitionHash";
+        readonly type: "bytes32";
+    }];
+    readonly name: "updateDefinition";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "stream";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "batch";
+        readonly type: "uint64";
+    }];
+    readonly name: "withdrawChallenge";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}];
 /** contracts/IContractDatabase.sol */
 export declare const contractDatabaseAbi: readonly [{
     readonly inputs: readonly [{

@@ -82,6 +82,11 @@ class Pervade(Module):
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IThings"])
 
     @cached_property
+    def private_streams(self) -> Contract:
+        """The functions of the Things precompile for private streams. They exist from protocol version 2."""
+        return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IPrivateStreams"])
+
+    @cached_property
     def database(self) -> Contract:
         return self.w3.eth.contract(DATABASE_ADDRESS, abi=INTERFACES["IContractDatabase"])
 

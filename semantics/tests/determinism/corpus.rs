@@ -39,6 +39,15 @@ fn assert_pinned(file: &str, actual: &str) {
     );
 }
 
+/// A version that fails this test needs a corpus of its own.
+#[test]
+fn later_versions_decode_like_version_1() {
+    for rules in Rules::RELEASED {
+        let decoding = |rules: &Rules| (rules.formats, rules.work, rules.mapping);
+        assert_eq!(decoding(rules), decoding(RULES), "version {}", rules.version);
+    }
+}
+
 #[test]
 fn random_mappings_and_payloads_keep_their_results() {
     let (model, mut random) = (model(), Random(1));

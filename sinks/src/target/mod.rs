@@ -29,6 +29,11 @@ pub(crate) trait Target: Send {
     /// Returns the number of events at which a batch should end, or `None` for the node's limit.
     fn batch_events_max(&self) -> Option<u64>;
 
+    /// Returns whether the target is known to have private readings, whose erasures it needs whatever the settings are.
+    fn has_private_readings(&self) -> bool {
+        false
+    }
+
     /// Delivers a batch that starts at the cursor, and then moves the cursor to its end. If the cursor ends up
     /// elsewhere, the caller must continue from there. After an error, the connection must be dropped.
     async fn deliver(&mut self, batch: &Batch) -> Result<(), SinkError>;

@@ -5,7 +5,7 @@ use pervade_tests::{
     cluster::{ThroughputOptions, throughput},
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
-    fleet_cost::{self, FleetCostOptions, SoakOptions},
+    fleet_cost::{self, CapacityOptions, FleetCostOptions, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
     load::{CompareOptions, compare},
     speed::{self, ScalingOptions, SpeedOptions},
@@ -44,6 +44,8 @@ enum Command {
     Fleet(FleetCostOptions),
     /// Run a large fleet, and check backlog, base fee, memory, state growth and the speed of aggregate queries
     FleetSoak(SoakOptions),
+    /// Check that one gateway and one validator sustain a large private fleet without losing a message
+    FleetPrivate(CapacityOptions),
 }
 
 fn main() -> eyre::Result<()> {
@@ -61,6 +63,7 @@ fn main() -> eyre::Result<()> {
         Command::Gas(options) => measure_gas(&options),
         Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
         Command::Fleet(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::measure(&options)),
+        Command::FleetPrivate(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::capacity(&options)),
         Command::FleetSoak(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::soak(&options)),
     }
 }

@@ -42,7 +42,23 @@ impl LocalCluster {
     /// # Errors
     /// Returns an error if a file cannot be written or no ports are free.
     pub fn create(dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
-        Self::create_on(dir, validators, block_period_ms, Vec::new(), free_port_range(validators)?)
+        Self::create_with(dir, validators, block_period_ms, |_| {})
+    }
+
+    /// Like [`Self::create`], but `adjust` can change the plan first.
+    ///
+    /// # Errors
+    /// See [`Self::create`].
+    pub fn create_with(
+        dir: &Path,
+        validators: usize,
+        block_period_ms: u64,
+        adjust: impl FnOnce(&mut TestnetPlan),
+    ) -> eyre::Result<Self> {
+        let mut plan = plan(validators, block_period_ms, Vec::new(), free_port_range(validators)?);
+        adjust(&mut plan);
+        Testnet::create(dir, &plan, SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
+        Self::open(dir, &plan)
     }
 
     pub(super) fn create_on(
@@ -223,7 +239,7 @@ impl LocalCluster {
     /// # Errors
     /// See [`Self::start`].
     pub async fn start_with(&mut self, indices: &[usize], arguments: &[&str]) -> eyre::Result<()> {
-        self.launch(indices, arguments, None).await
+        self.launch(indices, Some(arguments), None).await
     }
 
     /// Starts all validators with extra arguments. The first one serves HTTP and WebSocket on `ports`.
@@ -232,7 +248,15 @@ impl LocalCluster {
     /// See [`Self::start`].
     pub async fn start_all_at(&mut self, ports: [u16; 2], arguments: &[&str]) -> eyre::Result<()> {
         let all: Vec<_> = (0..self.len()).collect();
-        self.launch(&all, arguments, Some(ports)).await
+        self.launch(&all, Some(arguments), Some(ports)).await
+    }
+
+    /// Starts all validators, each with the arguments that [`Self::set_arguments`] gave it.
+    ///
+    /// # Errors
+    /// See [`Self::start`].
+    pub async fn start_all_as_set(&mut self) -> eyre::Result<()> {
+        self.launch(&Vec::from_iter(0..self.len()), None, None).await
     }
 
     /// Starts the validators concurrently, because one without a sign state does not serve requests until its peers
@@ -240,12 +264,14 @@ impl LocalCluster {
     async fn launch(
         &mut self,
         indices: &[usize],
-        arguments: &[&str],
+        arguments: Option<&[&str]>,
         ports_of_first: Option<[u16; 2]>,
     ) -> eyre::Result<()> {
         let mut starting = JoinSet::new();
         for &index in indices {
-            self.set_arguments(index, arguments);
+            if let Some(arguments) = arguments {
+                self.set_arguments(index, arguments);
+            }
             let options = self.all_options(index);
             let ports = ports_of_first.filter(|_| index == 0);
             starting.spawn(async move {
@@ -389,6 +415,7 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         empty_block_period_ms: 2_000,
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
+        protocol_version: pervade_chainspec::ProtocolVersion::LATEST,
         balance_ether: 10_000,
         public_accounts: true,
         member_accounts: false,

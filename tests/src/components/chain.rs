@@ -3,7 +3,9 @@ use alloy_consensus::{BlockBody, Header, SignableTransaction, TxEip1559, crypto:
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use eyre::Context;
-use pervade_chainspec::{BaseFeeRule, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig};
+use pervade_chainspec::{
+    BaseFeeRule, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig, params::SYSTEM_ACCOUNT,
+};
 use pervade_evm_ext::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateUpdate, Storage, StorageOptions, Transaction};
 use std::{path::Path, sync::Arc, time::Duration};
@@ -122,10 +124,10 @@ impl BenchChain {
         let count = transactions.len();
         let timestamp = self.storage.head().header().timestamp + 1;
         let proposal = self.propose_at(timestamp, transactions)?;
+        let included = proposal.executed.block.senders.iter().filter(|sender| **sender != SYSTEM_ACCOUNT).count();
         eyre::ensure!(
-            proposal.executed.block.senders.len() == count,
-            "only {} of {count} transactions were included; first rejection: {:?}",
-            proposal.executed.block.senders.len(),
+            included == count,
+            "only {included} of {count} transactions were included; first rejection: {:?}",
             proposal.rejected.first()
         );
         let mut before = 0;

@@ -164,6 +164,7 @@ fn plan(scenario: Scenario) -> eyre::Result<TestnetPlan> {
         empty_block_period_ms: 1_000,
         gas_limit: GAS_LIMIT,
         base_fee: BaseFeeRule::Dynamic { minimum: BASE_FEE_MIN },
+        protocol_version: pervade_chainspec::ProtocolVersion::LATEST,
         balance_ether: 1_000_000_000,
         public_accounts: true,
         member_accounts: false,

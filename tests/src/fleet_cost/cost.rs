@@ -1,7 +1,7 @@
 //! Measures the cost per message of one binary under one load.
 use super::{
     datadir::DataDirectory,
-    network::{Clock, Network, Process, Release, quantity},
+    network::{Clock, Network, Process, Release, VALIDATORS, quantity},
     readings::{Readings, publish},
 };
 use crate::load::usage_of;
@@ -21,16 +21,27 @@ pub(super) struct Load {
     pub(super) rate: usize,
     pub(super) seconds: usize,
     pub(super) block_period_ms: u64,
+    /// The longest time between blocks, unless it is the default.
+    pub(super) empty_block_period_ms: Option<u64>,
+    pub(super) validators: u16,
+    /// Whether the fleet is a private stream of the first validator's member.
+    pub(super) is_private: bool,
 }
 
 impl Load {
+    /// Returns the load of a public fleet on four validators.
+    pub(super) fn public(gateways: u16, devices: usize, rate: usize, seconds: usize, block_period_ms: u64) -> Self {
+        let (empty_block_period_ms, validators) = (None, VALIDATORS);
+        Self { gateways, devices, rate, seconds, block_period_ms, empty_block_period_ms, validators, is_private: false }
+    }
+
     pub(super) fn messages(self) -> usize {
         self.rate * self.seconds
     }
 }
 
 /// The cost of one message. Figures that do not apply are `None`.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Cost {
     /// The mean CPU time of a validator, in microseconds.
     pub(super) cpu_us: Option<f64>,
@@ -66,9 +77,9 @@ impl Counters {
         };
         Ok(Self {
             head: network.head().await?,
-            cpu_s: mean(&network.nodes, |pid| Ok(usage_of(pid)?.cpu_s))?,
+            cpu_s: mean(network.measured_nodes(), |pid| Ok(usage_of(pid)?.cpu_s))?,
             gateway_cpu_s: mean(&network.gateways, |pid| Ok(usage_of(pid)?.cpu_s))?,
-            written_bytes: mean(&network.nodes, written_bytes)?,
+            written_bytes: mean(network.measured_nodes(), written_bytes)?,
             peer_bytes: network.peer_bytes()?,
             timeouts: network.timeouts().await?,
         })

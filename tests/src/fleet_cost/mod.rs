@@ -5,15 +5,18 @@
 //! ```
 //!
 //! [`measure`] prints the cost per message next to an older binary and PostgreSQL, and [`soak`] checks that a large
-//! fleet runs steadily. Both drive `pervade` processes from outside, and fail if they miss a target.
+//! fleet runs steadily. [`capacity()`] does so for a private fleet on one validator. All drive `pervade` processes from outside, and fail if they miss a target.
+mod capacity;
 mod cost;
 mod datadir;
 mod network;
 mod postgres;
+mod private;
 mod readings;
 mod soak;
 mod table;
 
+pub use capacity::{CapacityOptions, capacity};
 pub use soak::{SoakOptions, soak};
 
 use crate::harness::pervade_binary;
@@ -48,6 +51,15 @@ pub struct FleetCostOptions {
     /// Do not measure PostgreSQL
     #[arg(long)]
     no_postgres: bool,
+    /// Number of devices of the private stream
+    #[arg(long, default_value_t = 100_000)]
+    private_devices: usize,
+    /// Messages per second of the private stream
+    #[arg(long, default_value_t = 1_667)]
+    private_rate: usize,
+    /// Measure only the private stream, and the baseline with one gateway
+    #[arg(long)]
+    only_private: bool,
 }
 
 /// Measures and prints the cost per message.
@@ -58,7 +70,17 @@ pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
     let current = Release::of(&pervade_binary()?)?;
     let baseline = options.baseline.as_deref().map(Release::of).transpose()?;
     let FleetCostOptions { devices, seconds, block_period_ms, .. } = *options;
-    let load = |gateways, rate| Load { gateways, devices, rate, seconds, block_period_ms };
+    let load = |gateways, rate| Load::public(gateways, devices, rate, seconds, block_period_ms);
+    let private = Load { devices: options.private_devices, is_private: true, ..load(1, options.private_rate) };
+    if options.only_private {
+        let baseline = match &baseline {
+            Some(baseline) => Some(cost::measure(baseline, load(1, options.rate)).await?),
+            None => None,
+        };
+        let table = private::measure(&current, private, baseline).await?;
+        println!("{table}");
+        return fail_on(&table.missed_targets());
+    }
     let compare = async |load: Load| -> eyre::Result<Comparison> {
         let current = cost::measure(&current, load).await?;
         let baseline = match &baseline {
@@ -73,8 +95,10 @@ pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
         single: compare(single).await?,
         quorum: compare(load(4, options.quorum_rate.unwrap_or(options.rate))).await?,
     };
-    println!("{table}");
-    fail_on(&table.missed_targets())
+    println!("{table}\n");
+    let private = private::measure(&current, private, table.single.baseline.clone()).await?;
+    println!("{private}");
+    fail_on(&[table.missed_targets(), private.missed_targets()].concat())
 }
 
 fn fail_on(missed: &[String]) -> eyre::Result<()> {

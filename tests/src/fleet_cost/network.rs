@@ -1,11 +1,12 @@
-//! Starts a broker, four validators and gateways, and enrolls a fleet, using only the command line.
+//! Starts a broker, validators and gateways, and enrolls a fleet, using only the command line.
 use super::cost::Load;
 use crate::{
     gateway::{Mosquitto, allow, gateway_key, write_gateway},
-    harness::{Rpc, free_port_range, parse_quantity},
+    harness::{Rpc, dev_account, free_port_range, parse_quantity},
 };
 use alloy_primitives::keccak256;
 use eyre::{Context, ContextCompat, bail, ensure};
+use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE};
 use serde_json::{Value, json};
 use std::{
     fs::{self, File},
@@ -16,6 +17,8 @@ use std::{
 use tempfile::TempDir;
 
 pub(super) const VALIDATORS: u16 = 4;
+/// The validator whose member reads a private stream. The first one's member owns it.
+pub(super) const READER: u16 = 1;
 pub(super) const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
 const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
 const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
@@ -26,6 +29,8 @@ const ENROLLED_AT_ONCE: usize = 5_000;
 const POLL: Duration = Duration::from_millis(500);
 /// The maximum time to wait for a start or for a backlog.
 const WAIT_MAX: Duration = Duration::from_secs(900);
+/// The same for a private stream, which never has a long backlog.
+const PRIVATE_WAIT_MAX: Duration = Duration::from_secs(120);
 /// The time without a gateway transaction after which a load counts as finished.
 const QUIET: Duration = Duration::from_secs(3);
 
@@ -139,21 +144,26 @@ pub(super) struct Network {
     /// The first of the ports: one per validator for each of peers, RPC, node metrics and gateway metrics.
     port: u16,
     block_period: Duration,
+    is_private: bool,
     pub(super) directory: TempDir,
 }
 
 impl Network {
     /// Starts a network with default settings. More than one gateway makes a quorum.
     pub(super) async fn start(release: &Release, load: Load, clock: Clock) -> eyre::Result<Self> {
-        let Load { gateways, devices, block_period_ms, .. } = load;
+        let Load { gateways, devices, block_period_ms, validators, is_private, .. } = load;
         let directory = tempfile::Builder::new().prefix("pervade-fleet-").tempdir()?;
         let port = free_port_range(usize::from(4 * VALIDATORS))?;
-        let init = format!(
+        let mut init = format!(
             "testnet init --dir . --port {port} --http.port {} --block-period-ms {block_period_ms}",
             port + VALIDATORS
         );
+        if is_private {
+            init += &format!(" --validators {validators}");
+        }
+        init.extend(load.empty_block_period_ms.map(|period| format!(" --empty-block-period-ms {period}")));
         output(release.command(directory.path()).args(init.split(' ')))?;
-        let (broker, rpc) = (Mosquitto::start(directory.path())?, Rpc::new(url(port + 2 * VALIDATORS - 1)));
+        let (broker, rpc) = (Mosquitto::start(directory.path())?, Rpc::new(url(port + VALIDATORS + validators - 1)));
         let block_period = Duration::from_millis(block_period_ms);
         let mut network = Self {
             release: release.clone(),
@@ -163,10 +173,17 @@ impl Network {
             rpc,
             port,
             block_period,
+            is_private,
             directory,
         };
-        network.nodes = (0..VALIDATORS).map(|index| network.spawn_node(index)).collect::<Result<_, _>>()?;
+        network.nodes = (0..validators).map(|index| network.spawn_node(index)).collect::<Result<_, _>>()?;
         network.wait("the first block", async |network| Ok(network.head().await? > 0)).await?;
+        if is_private {
+            let is_synced = async |network: &Self| {
+                Ok(network.private_rpc(0)?.call("pervade_privateStatus", json!([])).await?["isSynced"] == true)
+            };
+            network.wait("the owner's private store", is_synced).await?;
+        }
         network.enroll(gateways, devices, clock)?;
         network.gateways = (0..gateways).map(|index| network.spawn_gateway(index)).collect::<Result<_, _>>()?;
         let subscribed = async |network: &Self| Ok(!network.gateway_counts("subscriptions").await?.contains(&0));
@@ -180,6 +197,18 @@ impl Network {
         self.directory.path().join(format!("node{index}"))
     }
 
+    /// Returns a client of a validator that has the role `private`.
+    pub(super) fn private_rpc(&self, index: u16) -> eyre::Result<Rpc> {
+        let keys = fs::read_to_string(self.node_directory(index).join(API_KEYS_FILE))?;
+        let key = keys.split_whitespace().next().wrap_err("no API key")?;
+        Ok(Rpc::new(format!("{}/{key}", url(self.port + VALIDATORS + index))))
+    }
+
+    /// Returns the validators whose cost counts. Those of a private stream's owner and reader do not.
+    pub(super) fn measured_nodes(&self) -> &[Process] {
+        if self.is_private { &self.nodes[usize::from(READER) + 1..] } else { &self.nodes }
+    }
+
     pub(super) fn spawn_node(&self, index: u16) -> eyre::Result<Process> {
         let directory = self.node_directory(index);
         let arguments = format!("node --config node.toml --metrics 127.0.0.1:{}", self.port + 2 * VALIDATORS + index);
@@ -188,10 +217,17 @@ impl Network {
 
     fn spawn_gateway(&self, index: u16) -> eyre::Result<Process> {
         let directory = self.directory.path().join(format!("gateway{index}"));
-        write_gateway(&directory, index.into(), &self.release.gateway_config(self.broker.port))?;
+        let (mut config, mut rpc) =
+            (self.release.gateway_config(self.broker.port), url(self.port + VALIDATORS + index));
+        if self.is_private {
+            // The owner is not a development account. Heartbeats would only disturb the network without messages.
+            config =
+                config.replace(&dev_account(0).address().to_string(), "*") + "[private]\nheartbeat_seconds = 3600\n";
+            rpc = self.private_rpc(0)?.url().to_owned();
+        }
+        write_gateway(&directory, index.into(), &config)?;
         let arguments = format!(
-            "gateway --rpc {} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password{}",
-            url(self.port + VALIDATORS + index),
+            "gateway --rpc {rpc} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password{}",
             self.port + 3 * VALIDATORS + index,
             if self.release.has_journal { " --journal-dir journal" } else { "" },
         );
@@ -212,9 +248,10 @@ impl Network {
         }
         fs::write(directory.join("air.mapping.json"), mapping.to_string())?;
 
+        let rpc = if self.is_private { self.private_rpc(0)?.url().to_owned() } else { self.rpc.url().to_owned() };
         let fleet = |action| {
             let mut command = self.release.command(directory);
-            command.args(["fleet", action, FLEET, "--rpc", self.rpc.url()]);
+            command.args(["fleet", action, FLEET, "--rpc", &rpc]);
             command
         };
         let mut add = fleet("add");
@@ -225,6 +262,17 @@ impl Network {
         }
         for index in 0..gateways {
             add.args(["--gateway", &gateway_key(index.into()).address().to_string()]);
+        }
+        if self.is_private {
+            let owner = self.node_directory(0);
+            add.arg("--key")
+                .arg(owner.join(AGENT_KEYSTORE_FILE))
+                .arg("--password")
+                .arg(owner.join(AGENT_PASSWORD_FILE));
+            if self.nodes.len() > READER.into() {
+                add.args(["--reader", &format!("member{READER}")]);
+            }
+            return output(add.arg("--private")).map(drop);
         }
         if self.release.has_journal {
             // Its gateways enroll each device with its first message, which is much faster than the command.
@@ -247,10 +295,28 @@ impl Network {
             if matches!(outcome, Ok(true)) {
                 return Ok(());
             }
-            self.nodes.iter_mut().chain(&mut self.gateways).try_for_each(Process::check)?;
-            ensure!(started.elapsed() < WAIT_MAX, "timed out waiting for {what}: {outcome:?}");
+            self.check()?;
+            let limit = if self.is_private { PRIVATE_WAIT_MAX } else { WAIT_MAX };
+            ensure!(started.elapsed() < limit, "timed out waiting for {what}: {outcome:?}\n{}", self.diagnosis().await);
             tokio::time::sleep(POLL).await;
         }
+    }
+
+    /// Returns an error with its log if a process has exited.
+    pub(super) fn check(&mut self) -> eyre::Result<()> {
+        self.nodes.iter_mut().chain(&mut self.gateways).try_for_each(Process::check)
+    }
+
+    /// Returns the status of the first gateway, and the last warnings of all processes.
+    pub(super) async fn diagnosis(&self) -> String {
+        let mut text =
+            format!("gateway status: {}", get(self.port + 3 * VALIDATORS, "status").await.unwrap_or_default());
+        for Process { log, .. } in self.nodes.iter().chain(&self.gateways) {
+            let lines = fs::read_to_string(log).unwrap_or_default();
+            let warnings = lines.lines().rev().filter(|line| line.contains("WARN") || line.contains("ERROR"));
+            text.extend(warnings.take(5).map(|line| format!("\n{}: {line}", log.display())));
+        }
+        text
     }
 
     /// Waits until the gateways hold no messages and have stopped sending transactions.
@@ -271,7 +337,7 @@ impl Network {
     }
 
     /// Returns a counter from the status of each gateway.
-    async fn gateway_counts(&self, name: &str) -> eyre::Result<Vec<u64>> {
+    pub(super) async fn gateway_counts(&self, name: &str) -> eyre::Result<Vec<u64>> {
         let mut counts = Vec::new();
         for port in (self.port + 3 * VALIDATORS..).take(self.gateways.len()) {
             let status: Value = serde_json::from_str(&get(port, "status").await?)?;
@@ -327,6 +393,6 @@ fn url(port: u16) -> String {
 }
 
 async fn get(port: u16, path: &str) -> eyre::Result<String> {
-    let client = reqwest::Client::builder().no_proxy().build()?;
+    let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(30)).build()?;
     Ok(client.get(format!("{}/{path}", url(port))).send().await?.text().await?)
 }

@@ -57,7 +57,7 @@ pub struct SoakOptions {
 impl SoakOptions {
     fn load(&self) -> Load {
         let Self { devices, rate, minutes, .. } = *self;
-        Load { gateways: 1, devices, rate, seconds: minutes * 60, block_period_ms: BLOCK_PERIOD_MS_DEFAULT }
+        Load::public(1, devices, rate, minutes * 60, BLOCK_PERIOD_MS_DEFAULT)
     }
 
     /// Returns the number of readings to aggregate.

@@ -15,6 +15,7 @@ mod fleets;
 mod freight;
 mod governance;
 mod ingest;
+mod private;
 mod search;
 mod semantics;
 mod size;
@@ -184,7 +185,7 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     println!("{}\n", print_loops(&reference));
     let (mut rows, mut failures) = (Vec::new(), 0);
     let mut search = ArgumentSearch::new(options.seed, Duration::from_secs(options.search_seconds))?;
-    for cases in [database::cases, semantics::cases, things::cases, ingest::cases, governance::cases] {
+    for cases in [database::cases, semantics::cases, things::cases, ingest::cases, private::cases, governance::cases] {
         for case in cases(&mut bench)? {
             if case.function.contains(&options.only) {
                 match run(&mut bench, &reference, &mut search, case) {

@@ -11,7 +11,7 @@ use eyre::OptionExt;
 use pervade_chainspec::params::{
     CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS, TRANSACTION_GAS_MAX,
 };
-use pervade_contracts::{IContractDatabase, IGovernance, ISemantics, IThings};
+use pervade_contracts::{IContractDatabase, IGovernance, IPrivateStreams, ISemantics, IThings};
 use pervade_evm_ext::{AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, call};
 use rand::{
     Rng, SeedableRng,
@@ -66,6 +66,7 @@ impl ArgumentSearch {
     pub(super) fn new(seed: u64, time: Duration) -> eyre::Result<Self> {
         let interfaces = [
             (THINGS_ADDRESS, IThings::IThingsCalls::SIGNATURES),
+            (THINGS_ADDRESS, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::IContractDatabaseCalls::SIGNATURES),
             (SEMANTICS_ADDRESS, ISemantics::ISemanticsCalls::SIGNATURES),
             (GOVERNANCE_ADDRESS, IGovernance::IGovernanceCalls::SIGNATURES),

@@ -19,8 +19,9 @@ fn check(file: &Path) -> pervade_tests::harness::ExitedCommand {
 }
 
 /// Returns whether to mutate the value at `path`. Only one account of `alloc` is mutated, because all are parsed alike.
+/// A member's name is not, because one of the wrong strings is a valid name.
 fn is_wanted(path: &str, first_account: &str) -> bool {
-    !path.starts_with("/alloc/") || path.starts_with(&format!("/alloc/{first_account}/"))
+    !path.ends_with("/name") && (!path.starts_with("/alloc/") || path.starts_with(&format!("/alloc/{first_account}/")))
 }
 
 #[tokio::test]
@@ -96,6 +97,8 @@ fn invalid_values(valid: &Value) -> Vec<(&'static str, &'static str, Value, &'st
     vec![
         ("no validators", "/config/pervade/validators", json!([]), "validators"),
         ("a validator twice", "/config/pervade/validators", json!([validator, validator]), "validators"),
+        ("a name with a space", "/config/pervade/members/0/name", json!("a b"), "name"),
+        ("a number as a name", "/config/pervade/members/0/name", json!(1), "name"),
         ("power zero", "/config/pervade/validators/0/power", json!(0), "power"),
         (
             "a key of 32 bytes",

@@ -3,6 +3,7 @@ mod delivery;
 mod devices;
 mod flaws;
 mod permissions;
+mod private;
 mod signed_responses;
 mod streams;
 mod tenants;

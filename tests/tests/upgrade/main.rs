@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use std::{fs, path::Path, time::Duration};
 
 /// The arguments that make a node or signer behave like the old build.
-const OLD: [&str; 2] = ["--max-protocol-version", "1"];
+const OLD: [&str; 2] = ["--max-protocol-version", "2"];
 /// The validator that has a remote signer.
 const WITH_SIGNER: usize = 3;
 const WAIT: Duration = Duration::from_secs(120);
@@ -53,10 +53,10 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
     let text = pervade(&["status", "--rpc", cluster.node(0).rpc.url()])?;
     ensure!(text.contains("power 3 of 4 is ready"), "{text}");
     let unready = format!("{:#x}", cluster.signer(WITH_SIGNER)?.address());
-    ensure!(text.lines().any(|line| line.contains(&unready) && line.contains("NOT READY for version 2")), "{text}");
+    ensure!(text.lines().any(|line| line.contains(&unready) && line.contains("NOT READY for version 3")), "{text}");
     wait_until("the warning", async || Ok(fifth.log().contains("scheduled a protocol version that this build")))
         .await?;
-    ensure!(metrics(&fifth).await?.contains("pervade_protocol_scheduled_version 2\n"));
+    ensure!(metrics(&fifth).await?.contains("pervade_protocol_scheduled_version 3\n"));
 
     drop(signer);
     let _signer = Signer::start(&signer_dir, &SIGNER_WITH_KEYSTORE, &[])?;
@@ -111,7 +111,7 @@ fn as_old(options: &NodeOptions) -> NodeOptions {
 
 /// Proposes the upgrade and votes for it, as the operators do.
 fn vote(cluster: &LocalCluster) -> eyre::Result<()> {
-    for (index, command) in ["propose upgrade 2 --in 1s", "vote 1", "vote 1"].into_iter().enumerate() {
+    for (index, command) in ["propose upgrade 3 --in 1s", "vote 1", "vote 1"].into_iter().enumerate() {
         let file = |name| cluster.node_dir(index).join(name).display().to_string();
         let (key, password) = (file("validator.json"), file("password.txt"));
         let account = ["--rpc", cluster.node(index).rpc.url(), "--key", &key, "--password", &password];
@@ -155,7 +155,7 @@ async fn check_outdated(node: &RunningNode, last: u64, load: &Load) -> eyre::Res
 
 /// Checks that the headers, calls and fork ID change after block `last_old`.
 async fn check_rules_changed(node: &RunningNode, last_old: u64) -> eyre::Result<()> {
-    for (number, upgrades) in [(last_old, "0x0000"), (last_old + 1, "0x0001")] {
+    for (number, upgrades) in [(last_old, "0x0001"), (last_old + 1, "0x0002")] {
         ensure!(block(node, number).await?["nonce"].as_str().is_some_and(|nonce| nonce.starts_with(upgrades)));
         // `CLZ` exists from Osaka on.
         let called = node.rpc.call("eth_call", json!([{ "data": "0x5f1e" }, format!("{number:#x}")])).await;

@@ -10,7 +10,7 @@ mod display;
 mod gateway;
 
 use super::testnet::{NetworkArgs, unix_time};
-use crate::testnet::{FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore};
+use crate::testnet::{API_KEYS_FILE, FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore};
 use alloy_primitives::hex;
 use child::Validator;
 use clap::Args;
@@ -151,13 +151,9 @@ fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
     }
     let _ = writeln!(text, "\nMnemonic:  {MNEMONIC}\n\nMembers (name, account, keystore for --key):");
     for member in testnet.spec.pervade().into_iter().flat_map(|pervade| pervade.members.iter()) {
-        if let Some(account) = member.accounts.first() {
-            let _ = writeln!(
-                text,
-                "  {:<12}  {account}  {}",
-                member.name,
-                member_keystore(&args.dir, &member.name).display()
-            );
+        let keystore = member_keystore(&args.dir, &member.name);
+        if let Some(account) = member.accounts.first().filter(|_| keystore.exists()) {
+            let _ = writeln!(text, "  {:<12}  {account}  {}", member.name, keystore.display());
         }
     }
     let _ = writeln!(text, "\nValidators (HTTP and WebSocket URL, account, log file):");
@@ -165,5 +161,7 @@ fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
         let (account, log) = (validator.account, validator.dir.join(child::LOG_FILE));
         let _ = writeln!(text, "  http://127.0.0.1:{port}  {account}  {}", log.display());
     }
+    let keys = args.dir.join("nodeN").join(API_KEYS_FILE);
+    let _ = writeln!(text, "\nTo read a member's private streams, append /KEY from {} to its URL.", keys.display());
     Ok(text)
 }

@@ -17,7 +17,7 @@ pub struct AllowanceArgs {
     #[arg(value_name = "GATEWAY")]
     pub gateway: Address,
     /// New allowance, such as 10ether; 0 revokes it. Without an amount, show the current allowance
-    #[arg(value_name = "AMOUNT", value_parser = allowance)]
+    #[arg(value_name = "AMOUNT", value_parser = parse)]
     pub amount: Option<u128>,
     /// Amount to add to your balance in the Things precompile, from which gateways are paid [default: as much as the
     /// balance lacks to cover the allowance]
@@ -28,8 +28,28 @@ pub struct AllowanceArgs {
     pub account: AccountArgs,
 }
 
-fn allowance(text: &str) -> Result<u128, &'static str> {
+/// Parses the amount of an allowance.
+pub(in crate::commands) fn parse(text: &str) -> Result<u128, &'static str> {
     amount(text)?.try_into().map_err(|_| "an allowance must be below 2^128 wei")
+}
+
+/// Gives each gateway an allowance, and deposits as much as the owner's balance lacks to cover all of them.
+///
+/// # Errors
+/// Returns an error if the chain rejects a transaction.
+pub(in crate::commands) async fn grant_each(
+    owner: &Account,
+    gateways: &[Address],
+    value: u128,
+) -> Result<(), NodeError> {
+    let balance = owner.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: owner.address() }).await?.free;
+    let mut lacking = U256::from(value).saturating_mul(U256::from(gateways.len())).saturating_sub(balance);
+    for &gateway in gateways {
+        let input = IThings::setAllowanceCall { gateway, value }.abi_encode();
+        owner.transact(THINGS_ADDRESS, std::mem::take(&mut lacking), input.into()).await?;
+    }
+    print_field("allowance", &format!("{} for each gateway", format_wei(value)));
+    Ok(())
 }
 
 pub(super) async fn run(args: &AllowanceArgs) -> Result<(), NodeError> {

@@ -1,5 +1,5 @@
 //! `pervade gateway`: runs a standalone gateway against any node, or tests the connection to a device.
-mod allowance;
+pub(super) mod allowance;
 mod probe;
 
 pub use allowance::AllowanceArgs;

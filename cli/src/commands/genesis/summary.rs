@@ -62,6 +62,7 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         false => names.join(", "),
     };
     vec![
+        ("protocol", format!("starts with version {}", pervade.protocol_version)),
         ("validators", format!("{}, power {power}", pervade.validators.len())),
         ("validator set", validator_set_hash(&pervade.validators).to_string()),
         ("members", members),
@@ -71,7 +72,7 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         ("fees go to", beneficiary),
         (
             "system gas",
-            format!("{} ({} %)", pervade.system_gas(pervade_chainspec::Rules::V1), pervade.system_gas_share_percent),
+            format!("{} ({} %)", pervade.system_gas(pervade.initial_rules()), pervade.system_gas_share_percent),
         ),
         ("permissions", permissions.to_owned()),
     ]

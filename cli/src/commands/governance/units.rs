@@ -104,7 +104,7 @@ pub(crate) fn format_wei(wei: u128) -> String {
 }
 
 /// Formats a rounded duration such as `6 days`, `12 minutes` or `40 s`, in the largest unit that fits at least twice.
-pub(super) fn format_duration(seconds: u64) -> String {
+pub(crate) fn format_duration(seconds: u64) -> String {
     let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
     let unit = units.iter().find(|(length_s, _)| seconds >= 2 * length_s);
     unit.map_or_else(

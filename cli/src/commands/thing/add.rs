@@ -7,9 +7,13 @@ use super::{
     grant, names,
     plant::{self, PlantArgs},
     print_field,
+    private::{PrivateArgs, Registration},
     webhook::{self, WebhookArgs},
 };
-use crate::account::{Account, AccountArgs};
+use crate::{
+    account::{Account, AccountArgs},
+    commands::gateway::allowance,
+};
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -80,6 +84,13 @@ pub struct AddArgs {
     /// Contract that may read and watch the thing; can be repeated
     #[arg(long = "grant", value_name = "CONTRACT")]
     pub grants: Vec<Address>,
+    /// Amount that each gateway may charge you for the gas of your messages, such as 10ether. It is deposited now, and
+    /// replaces the gateway's allowance for all of your things [default: unchanged]
+    #[arg(long, value_name = "AMOUNT", value_parser = allowance::parse)]
+    pub allowance: Option<u128>,
+    /// Whether the thing is private, and who may read it.
+    #[command(flatten)]
+    pub private: PrivateArgs,
     /// The connection check.
     #[command(flatten)]
     pub check: CheckArgs,
@@ -152,8 +163,11 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
         Some(proposal) => {
             let account = Account::open(&args.account).await?;
             print_field("account", &account.address().to_string());
-            check::probe(&account, &proposal.draft(), &gateways(&account, args).await?, &args.check).await?;
-            let thing = register(&account, &args.id, proposal.define(&account, args).await?).await?;
+            let private = Registration::prepare(&account, args, &proposal.draft()).await?;
+            let gateways = gateways(&account, args).await?;
+            check::probe(&account, &proposal.draft(), &gateways, &args.check).await?;
+            let description = proposal.define(&account, args).await?;
+            let thing = register(&account, &args.id, description, private, &gateways).await?;
             (account, thing)
         }
         None => describe_and_register(args).await?,
@@ -173,6 +187,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let draft = describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
     let account = Account::open(&args.account).await?;
     print_field("account", &account.address().to_string());
+    let private = Registration::prepare(&account, args, &draft).await?;
     let gateways = gateways(&account, args).await?;
     check::probe(&account, &draft, &gateways, &args.check).await?;
     let mapping = match (&args.mapping, args.webhook.server()) {
@@ -184,8 +199,8 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     };
     let description = describe(args, mapping)?;
     let thing = match args.webhook.webhook {
-        Some(_) => register_webhook(&account, args, &description, &gateways).await?,
-        None => register(&account, &args.id, description).await?,
+        Some(_) => register_webhook(&account, args, &description, private, &gateways).await?,
+        None => register(&account, &args.id, description, private, &gateways).await?,
     };
     Ok((account, thing))
 }
@@ -195,11 +210,17 @@ async fn register_webhook(
     account: &Account,
     args: &AddArgs,
     description: &str,
+    private: Option<Registration>,
     gateways: &[Address],
 ) -> Result<B256, NodeError> {
-    let (known, property) = (find(account, &args.id).await?.filter(|_| !args.webhook.new_secret), args.property()?);
-    let secrets = webhook::secrets(gateways, known.as_ref().map(|known| known.description.as_str()), property);
-    let thing = register(account, &args.id, webhook::with_secrets(description, property, &secrets)).await?;
+    let known = match &private {
+        Some(private) => private.description(),
+        None => find(account, &args.id).await?.map(|known| known.description),
+    };
+    let (known, property) = (known.filter(|_| !args.webhook.new_secret), args.property()?);
+    let secrets = webhook::secrets(gateways, known.as_deref(), property);
+    let description = webhook::with_secrets(description, property, &secrets);
+    let thing = register(account, &args.id, description, private, gateways).await?;
     webhook::print(account, thing, &webhook::url(&args.id, args.device_field().is_some()), &secrets).await;
     Ok(thing)
 }
@@ -211,10 +232,32 @@ async fn gateways(account: &Account, args: &AddArgs) -> Result<Vec<Address>, Nod
     }
 }
 
-/// Sets the thing's minimum trust level, gateways and grants, and waits for the embedded gateway to subscribe.
+/// Sets the thing's minimum trust level, gateways, allowance and grants, and waits for the embedded gateway to subscribe.
 pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
     let gateways = gateways(account, args).await?;
-    let (minimum, description) = match args.min_trust {
+    if let Some(value) = args.allowance {
+        allowance::grant_each(account, &gateways, value).await?;
+    }
+    // A private stream is registered together with its gateways.
+    if !args.private.private {
+        assign_gateways(account, thing, args.min_trust, &gateways).await?;
+    }
+    let all: Vec<_> = gateways.iter().map(Address::to_string).collect();
+    print_field("gateways", &all.join(", "));
+    for consumer in &args.grants {
+        let operations = Operation::Read.bit() | Operation::Watch.bit();
+        grant(account, thing, *consumer, operations, u64::MAX).await?;
+    }
+    check::confirm(account, thing, &gateways, &args.check).await
+}
+
+async fn assign_gateways(
+    account: &Account,
+    thing: B256,
+    min_trust: TrustLevel,
+    gateways: &[Address],
+) -> Result<(), NodeError> {
+    let (minimum, description) = match min_trust {
         TrustLevel::Gateway => (IThings::TrustLevel::Gateway, "gateway: one gateway's attestation is enough"),
         TrustLevel::Quorum => (IThings::TrustLevel::Quorum, "quorum: more than two thirds of the gateways must attest"),
     };
@@ -222,14 +265,7 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
     // would otherwise be rejected.
     account.send(THINGS_ADDRESS, &IThings::setMinTrustLevelCall { thing, minimum }).await?;
     print_field("min trust", description);
-    let all: Vec<_> = gateways.iter().map(Address::to_string).collect();
-    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways: gateways.clone() }).await?;
-    print_field("gateways", &all.join(", "));
-    for consumer in &args.grants {
-        let operations = Operation::Read.bit() | Operation::Watch.bit();
-        grant(account, thing, *consumer, operations, u64::MAX).await?;
-    }
-    check::confirm(account, thing, &gateways, &args.check).await
+    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways: gateways.to_vec() }).await.map(drop)
 }
 
 fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> {
@@ -265,8 +301,14 @@ async fn find(account: &Account, id: &str) -> Result<Option<RegisteredThing>, No
     }
 }
 
-/// Registers a keyless thing in the account's namespace, or updates its description.
-async fn register(account: &Account, id: &str, description: String) -> Result<B256, NodeError> {
+/// Registers a keyless thing or a private stream in the account's namespace, or updates its description.
+async fn register(
+    account: &Account,
+    id: &str,
+    description: String,
+    private: Option<Registration>,
+    gateways: &[Address],
+) -> Result<B256, NodeError> {
     if description.len() > Rules::LATEST.limits.description_bytes_max {
         let reason = format!(
             "has {} bytes, but the limit is {description_bytes_max}",
@@ -274,6 +316,9 @@ async fn register(account: &Account, id: &str, description: String) -> Result<B2
             description_bytes_max = Rules::LATEST.limits.description_bytes_max
         );
         return Err(NodeError::Setting { setting: "description", reason });
+    }
+    if let Some(private) = private {
+        return private.register(account, id, description, gateways).await;
     }
     let known = find(account, id).await?;
     let label = if names::is_fleet(id) { "fleet" } else { "thing" };
@@ -323,7 +368,7 @@ pub(in crate::commands) async fn register_station(
         will: None,
         name_levels: None,
     };
-    let thing = register(account, id, description::from_source(id, &source, None)).await?;
+    let thing = register(account, id, description::from_source(id, &source, None), None, &[]).await?;
     let gateways = match gateway {
         Some(gateway) => vec![gateway],
         None => embedded_gateway(account).await?,

@@ -39,8 +39,8 @@ pub struct FleetArgs {
     #[command(flatten)]
     pub thing: AddArgs,
     /// Number of new devices that gateways may enroll on their first message. Others wait for `pervade fleet enroll`
-    /// [default: unchanged, initially 0]
-    #[arg(long, value_name = "COUNT")]
+    /// [default: unchanged, initially 0]. A private fleet accepts all devices without enrollment
+    #[arg(long, value_name = "COUNT", conflicts_with = "private")]
     pub admit: Option<u32>,
     /// Only enroll devices whose IDs start with this prefix
     #[arg(long, value_name = "PREFIX", requires = "admit")]
@@ -112,7 +112,9 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
         let prefix = args.admit_prefix.clone().unwrap_or_default();
         account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet, quota, prefix }).await?;
     }
-    show_quota(&account.node, fleet).await?;
+    if !args.thing.private.private {
+        show_quota(&account.node, fleet).await?;
+    }
     add::connect(&account, fleet, &args.thing).await?;
     if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() && args.thing.device_field.is_none() {
         print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
@@ -123,7 +125,13 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
 
 async fn find(account: &Account, id: &str) -> Result<RegisteredThing, NodeError> {
     let name = names::find(&account.node, id, Some(account.address())).await?;
-    let known = names::get(&account.node, name).await?.filter(|known| names::is_fleet(&known.id));
+    let known = names::get(&account.node, name).await?.filter(names::has_devices);
+    if known.as_ref().is_some_and(|known| known.private) {
+        return Err(NodeError::Argument {
+            name: "FLEET",
+            reason: "a private fleet accepts all devices without enrollment".into(),
+        });
+    }
     known.ok_or_else(|| account.node.error(format!("no fleet is registered as {id}")))
 }
 
@@ -204,8 +212,14 @@ fn parse(device: &str, variables: &[&str]) -> BTreeMap<String, String> {
 async fn show(args: &NameArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
     let name = show::show(args).await?;
+    if names::get(&node, name).await?.is_some_and(|fleet| fleet.private) {
+        for device in names::private_devices(&node, name).await? {
+            print_field("device", &format!("{}  {}", device.thing, device.id));
+        }
+        return Ok(());
+    }
     show_quota(&node, name).await?;
-    for device in names::registered(&node, "").await?.iter().filter(|thing| thing.fleet == Some(name)) {
+    for device in names::registered(&node).await?.iter().filter(|thing| thing.fleet == Some(name)) {
         print_field("device", &format!("{}  {}", device.thing, device.id));
     }
     for device in waiting(&node, name).await? {

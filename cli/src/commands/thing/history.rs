@@ -8,8 +8,9 @@ use pervade_client::{
     rpc::{HistoryOrder, PossibleDuplicates},
 };
 use pervade_node::NodeError;
-use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart};
+use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage};
 use pervade_semantics::{parse_rfc3339, write_rfc3339};
+use serde_json::json;
 use std::{
     io::{self, Write as _},
     num::NonZeroU64,
@@ -77,7 +78,7 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
             if args.exclude_possible_duplicates { PossibleDuplicates::Exclude } else { PossibleDuplicates::Include };
         let aggregates = client.aggregates(&filter, interval_ms, duplicates).await;
         print(aggregates.map_err(|error| failed(&node, &error))?.iter().map(aggregate_line));
-        return Ok(());
+        return warn_of_gaps(&node, &filter).await;
     }
     let is_fleet = !filter.fleet.is_empty();
     let (order, mut cursor) = (if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time }, None);
@@ -91,9 +92,19 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
         }));
         cursor = page.next;
         if cursor.is_none() || !is_open {
+            page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
             return Ok(());
         }
     }
+}
+
+/// Prints the periods for which the node cannot serve a private stream's readings, which a summary would hide.
+async fn warn_of_gaps(node: &Remote, filter: &HistoryFilter) -> Result<(), NodeError> {
+    let mut query = json!(filter);
+    query["limit"] = json!(U64::from(1));
+    let page: ObservationPage = node.call_within("pervade_getObservations", json!([query]), PAGE_TIMEOUT).await?;
+    page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
+    Ok(())
 }
 
 /// Prints lines, and returns whether the output is still open. A reader such as `head` closes it early.
@@ -103,8 +114,8 @@ fn print(mut lines: impl Iterator<Item = String>) -> bool {
 }
 
 async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, NodeError> {
-    let thing = names::find(node, &args.name.thing, None).await?;
-    let is_fleet = names::get(node, thing).await?.is_some_and(|registered| names::is_fleet(&registered.id));
+    let thing = names::find(node, &args.name.thing, args.name.owner).await?;
+    let is_fleet = names::get(node, thing).await?.is_some_and(|registered| names::has_devices(&registered));
     let (source, fleet): (Vec<B256>, _) = if is_fleet { (Vec::new(), vec![thing]) } else { (vec![thing], Vec::new()) };
     let property = args.property.iter().map(keccak256).collect();
     let from_block = if args.retained { HistoryStart::Earliest } else { HistoryStart::default() };
@@ -150,7 +161,7 @@ pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a duration after now, a date, a time or a number into Unix seconds.
-pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_expiry(text: &str) -> Result<u64, String> {
     if let Ok(ahead_ms) = parse_duration(text) {
         return Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_add(ahead_ms.get() / 1_000));
     }
@@ -160,7 +171,6 @@ pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn parses_times_and_durations() {

@@ -7,7 +7,7 @@ use pervade_contracts::IThings;
 use pervade_node::NodeError;
 use pervade_rpc_types::{RegisteredThing, ThingPage, ThingSummary};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The number of blocks per log query.
@@ -15,14 +15,14 @@ const LOG_BLOCKS_MAX: u64 = 100_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Log {
-    pub(super) topics: Vec<B256>,
+pub(in crate::commands) struct Log {
+    pub(in crate::commands) topics: Vec<B256>,
     pub(super) data: Bytes,
     pub(super) transaction_hash: B256,
 }
 
 /// Returns whether a URI has a placeholder and therefore identifies a fleet.
-pub(super) fn is_fleet(id: &str) -> bool {
+pub(in crate::commands) fn is_fleet(id: &str) -> bool {
     pervade_contracts::fleet::split_placeholder(id).is_some()
 }
 
@@ -31,26 +31,63 @@ pub(super) async fn get(node: &Remote, thing: B256) -> Result<Option<RegisteredT
     node.call("pervade_getThing", json!([thing])).await
 }
 
+/// Returns whether a registered thing is a public or private fleet.
+pub(super) fn has_devices(thing: &RegisteredThing) -> bool {
+    thing.private_fleet || is_fleet(&thing.id)
+}
+
+/// Returns the ID of a thing, a private stream or a private device, if the node shows it to this client.
+pub(in crate::commands) async fn id_of(node: &Remote, thing: B256) -> Result<Option<String>, NodeError> {
+    let ids: Vec<Option<String>> = node.call("pervade_getThingIds", json!([[thing], true])).await?;
+    Ok(ids.into_iter().flatten().next())
+}
+
+/// Parses a 0x-prefixed on-chain identifier or tag.
+pub(in crate::commands) fn parse_identifier(name: &str) -> Option<B256> {
+    name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok())
+}
+
 /// Resolves a URI or an on-chain ID to a thing. Without an owner, the URI must be unique on the chain.
 pub(super) async fn find(node: &Remote, name: &str, owner: Option<Address>) -> Result<B256, NodeError> {
-    match name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok()) {
+    match parse_identifier(name) {
         Some(thing) => Ok(thing),
         None => node.call("pervade_resolveThing", json!([name, owner])).await,
     }
 }
 
-/// Returns all registered things whose URI contains `text`, sorted by URI.
-pub(super) async fn registered(node: &Remote, text: &str) -> Result<Vec<ThingSummary>, NodeError> {
-    let (mut things, mut cursor) = (Vec::<ThingSummary>::new(), None);
+/// Returns all public things, sorted by URI.
+pub(super) async fn registered(node: &Remote) -> Result<Vec<ThingSummary>, NodeError> {
+    listed(node, json!({})).await
+}
+
+/// Returns the devices of a private stream whose messages the node has, sorted by URI.
+pub(super) async fn private_devices(node: &Remote, stream: B256) -> Result<Vec<ThingSummary>, NodeError> {
+    listed(node, json!({ "privateStream": stream })).await
+}
+
+async fn listed(node: &Remote, mut filter: Value) -> Result<Vec<ThingSummary>, NodeError> {
+    let mut things = Vec::<ThingSummary>::new();
     loop {
-        let page: ThingPage = node.call("pervade_getThings", json!([{ "text": text, "cursor": cursor }])).await?;
+        let page: ThingPage = node.call("pervade_getThings", json!([filter])).await?;
         things.extend(page.things);
         if page.next.is_none() {
             things.sort_by(|a, b| a.id.cmp(&b.id));
             return Ok(things);
         }
-        cursor = page.next;
+        filter["cursor"] = json!(page.next);
     }
+}
+
+/// Returns the logs of the Things precompile that match `topics`, from all blocks that the node has.
+pub(in crate::commands) async fn logs(node: &Remote, topics: &Value) -> Result<Vec<Log>, NodeError> {
+    let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
+    let mut logs = Vec::new();
+    for from in (node.oldest_log_block().await?..=head).step_by(usize::try_from(LOG_BLOCKS_MAX).unwrap_or(usize::MAX)) {
+        let to = from.saturating_add(LOG_BLOCKS_MAX - 1).min(head);
+        let filter = json!({ "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS, "topics": topics });
+        logs.extend(node.call::<Vec<Log>>("eth_getLogs", json!([filter])).await?);
+    }
+    Ok(logs)
 }
 
 /// Reconstructs a thing's grants from the node's logs, as the operation bits and expiry of each account.
@@ -59,30 +96,21 @@ pub(super) async fn grants(
     thing: B256,
     fleet: Option<B256>,
 ) -> Result<BTreeMap<Address, (u8, u64)>, NodeError> {
-    let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
     let mut grants = BTreeMap::new();
     let kinds = [
         IThings::Granted::SIGNATURE_HASH,
         IThings::ThingRegistered::SIGNATURE_HASH,
         IThings::ThingTransferred::SIGNATURE_HASH,
     ];
-    for from in (node.oldest_log_block().await?..=head).step_by(usize::try_from(LOG_BLOCKS_MAX).unwrap_or(usize::MAX)) {
-        let to = from.saturating_add(LOG_BLOCKS_MAX - 1).min(head);
-        let filter = json!({
-            "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
-            "topics": [kinds, Vec::from_iter(fleet.into_iter().chain([thing]))],
-        });
-        let logs: Vec<Log> = node.call("eth_getLogs", json!([filter])).await?;
-        for log in logs {
-            let (Some(kind), Some(consumer)) = (log.topics.first(), log.topics.get(2)) else { continue };
-            // A new generation of the thing or of its fleet starts without grants.
-            if *kind != IThings::Granted::SIGNATURE_HASH {
-                grants.clear();
-            } else if log.topics.get(1) == Some(&thing)
-                && let Ok(grant) = IThings::Granted::abi_decode_data(&log.data)
-            {
-                grants.insert(Address::from_word(*consumer), grant);
-            }
+    for log in logs(node, &json!([kinds, Vec::from_iter(fleet.into_iter().chain([thing]))])).await? {
+        let (Some(kind), Some(consumer)) = (log.topics.first(), log.topics.get(2)) else { continue };
+        // A new generation of the thing or of its fleet starts without grants.
+        if *kind != IThings::Granted::SIGNATURE_HASH {
+            grants.clear();
+        } else if log.topics.get(1) == Some(&thing)
+            && let Ok(grant) = IThings::Granted::abi_decode_data(&log.data)
+        {
+            grants.insert(Address::from_word(*consumer), grant);
         }
     }
     grants.retain(|_, (operations, _)| *operations != 0);

@@ -1,6 +1,6 @@
 //! `pervade thing list` and `pervade thing show`.
 use super::{NameArgs, Operation, names, node, print_field, watch};
-use crate::remote::Remote;
+use crate::{commands::private::node_status, remote::Remote};
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
 use pervade_gateway::Thing as Description;
@@ -29,9 +29,18 @@ pub struct ListArgs {
 }
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
-    let things = names::registered(&Remote::new(&args.rpc), "").await?;
-    for thing in things.iter().filter(|thing| args.owner.is_none_or(|owner| thing.owner == owner)) {
+    let node = Remote::new(&args.rpc);
+    let is_selected = |owner| args.owner.is_none_or(|selected| owner == selected);
+    for thing in names::registered(&node).await?.iter().filter(|thing| is_selected(thing.owner)) {
         println!("{}  {}  {}", thing.thing, thing.owner, thing.id);
+    }
+    // The request fails for a client without the role `private`, which gets only the public things.
+    for stream in node_status(&node).await.unwrap_or_default().streams.iter().map(|status| status.stream) {
+        let Some(thing) = names::get(&node, stream).await?.filter(|thing| is_selected(thing.owner)) else { continue };
+        println!("{stream}  {}  {}  private", thing.owner, names::id_of(&node, stream).await?.unwrap_or(thing.id));
+        for device in names::private_devices(&node, stream).await?.iter().filter(|device| device.thing != stream) {
+            println!("{}  {}  {}  private", device.thing, device.owner, device.id);
+        }
     }
     Ok(())
 }
@@ -41,17 +50,25 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     let name = names::find(&node, &args.thing, args.owner).await?;
     let unknown = || node.error(format!("no thing is registered as {name}"));
     let thing = names::get(&node, name).await?.ok_or_else(unknown)?;
-    print_field("id", &thing.id);
+    // A client without the role `private` gets only the blinded ID.
+    let private_id = if thing.private { names::id_of(&node, name).await.unwrap_or_default() } else { None };
+    print_field("id", private_id.as_ref().unwrap_or(&thing.id));
     print_field("thing", &thing.thing.to_string());
     if let Some(fleet) = thing.fleet {
         print_field("fleet", &fleet.to_string());
+    }
+    if thing.private {
+        print_field(
+            "private",
+            "only the owner's member and the readers get its messages; see `pervade private status`",
+        );
     }
     if thing.offline {
         print_field("offline", "its latest values are stale");
     }
     print_field("owner", &format!("{}, generation {}", thing.owner, thing.generation.to::<u64>()));
     print_field("key", thing.key_type.as_str());
-    print_field("min trust", describe_trust_level(thing.trust_level.as_str()));
+    print_field("min trust", describe_trust_level(if thing.private { "gateway" } else { thing.trust_level.as_str() }));
     for gateway in &thing.gateways {
         print_field("gateway", &gateway.to_string());
     }

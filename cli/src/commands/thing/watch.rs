@@ -7,7 +7,9 @@ use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{ISemantics, IThings};
 use pervade_gateway::{MAPPING_TERM, Tenants, Thing};
 use pervade_node::NodeError;
-use pervade_rpc_types::{GatewayStatus, KeyType, MessageRejection, ObservationEntry, ObservationPage, TimeSource};
+use pervade_rpc_types::{
+    GapReason, GatewayStatus, HistoryGap, KeyType, MessageRejection, ObservationEntry, ObservationPage, TimeSource,
+};
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
@@ -29,7 +31,7 @@ pub(super) struct GatewayProblems {
     subscription_errors: BTreeMap<String, String>,
     /// The URIs of a fleet's devices that are not enrolled.
     waiting: BTreeSet<String>,
-    /// The reason why the gateway does not serve the thing's owner, or holds it back.
+    /// The reason why the gateway does not serve the thing's owner, or holds back the owner or its private stream.
     tenant: Option<String>,
 }
 
@@ -39,13 +41,15 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
     let thing = names::find(&node, &args.thing, args.owner).await?;
     let mut next: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to::<u64>().saturating_add(1);
     let registered = names::get(&node, thing).await?;
-    let is_fleet = registered.as_ref().is_some_and(|registered| names::is_fleet(&registered.id));
+    let is_fleet = registered.as_ref().is_some_and(names::has_devices);
+    let is_private = registered.as_ref().is_some_and(|registered| registered.private);
     let mut instances = BTreeMap::new();
     let mut known =
         GatewayProblems { rejections: gateway_problems(&node, thing).await?.rejections, ..GatewayProblems::default() };
     println!("watching {thing} for new messages:");
     if let Some(registered) = registered
         && registered.key_type == KeyType::None
+        && !is_private
         && let Some(advice) = advice(&registered.description)
     {
         println!("{advice}");
@@ -60,6 +64,10 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
         if head < next {
             continue;
         }
+        if is_private {
+            next = print_private(&node, thing, is_fleet, next, head).await?;
+            continue;
+        }
         let things = match is_fleet {
             true => active_instances(&node, thing, next, head, &mut instances).await?,
             false => vec![(thing, String::new())],
@@ -69,6 +77,40 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
         }
         next = head.saturating_add(1);
     }
+}
+
+/// Prints the readings of a private thing or fleet in a block range, and returns the next block to print. They reach a
+/// reader's node after their block, so this prints nothing until the node has all of them or has disputed the rest.
+async fn print_private(node: &Remote, thing: B256, is_fleet: bool, from: u64, to: u64) -> Result<u64, NodeError> {
+    let field = if is_fleet { "fleet" } else { "source" };
+    let mut filter = json!({ field: thing, "fromBlock": U64::from(from), "toBlock": U64::from(to) });
+    let mut labels = BTreeMap::new();
+    loop {
+        let page: ObservationPage = node.call("pervade_getObservations", json!([filter])).await?;
+        let gaps = page.gaps.unwrap_or_default();
+        if filter["cursor"].is_null() {
+            if gaps.iter().any(|gap| gap.reason == GapReason::Fetching) {
+                return Ok(from);
+            }
+            gaps.iter().filter(|gap| gap.reason == GapReason::Disputed).for_each(|gap| println!("{}", gap_line(gap)));
+        }
+        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_mul(1_000);
+        for entry in &page.observations {
+            if is_fleet && let Entry::Vacant(label) = labels.entry(entry.source) {
+                label
+                    .insert(names::id_of(node, entry.source).await?.unwrap_or_else(|| entry.source.to_string()) + "  ");
+            }
+            println!("{}{}", labels.get(&entry.source).map_or("", String::as_str), line(entry, now_ms));
+        }
+        let Some(cursor) = page.next else { return Ok(from.max(page.to_block.to::<u64>().saturating_add(1))) };
+        (filter["cursor"], filter["toBlock"]) = (json!(cursor), json!(page.to_block));
+    }
+}
+
+/// Describes a period for which the node cannot serve a private stream's readings.
+pub(super) fn gap_line(gap: &HistoryGap) -> String {
+    let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time_ms| write_rfc3339(time_ms.to()));
+    format!("gap: readings from {from} to {to} are {}", gap.reason.describe())
 }
 
 /// Returns the output lines for a thing's observations, rejections and presence changes in a block range.
@@ -151,8 +193,9 @@ pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<Gatew
     if let Some(registered) = registered
         && registered.gateways.contains(&status.account)
     {
+        let stream = status.streams.iter().filter(|stream| stream.id == source).map(|stream| &stream.problem);
         problems.tenant = match status.tenant_of(registered.owner) {
-            Some(tenant) => Some(tenant.problem.clone()).filter(|problem| !problem.is_empty()),
+            Some(tenant) => stream.chain([&tenant.problem]).find(|problem| !problem.is_empty()).cloned(),
             // A thing with subscriptions already has this reason as a subscription error.
             None => problems.subscription_errors.is_empty().then(|| Tenants::not_a_tenant(registered.owner).reason),
         };

@@ -51,7 +51,7 @@ pub(super) fn expel(name: &str) -> Change {
     Change { action: Action::ExpelMember, arguments: (name,).abi_encode_params() }
 }
 
-fn schedule_upgrade(version: u16, time: u64, readiness: Readiness) -> Change {
+pub(super) fn schedule_upgrade(version: u16, time: u64, readiness: Readiness) -> Change {
     Change { action: Action::ScheduleUpgrade, arguments: (version, time, readiness as u16).abi_encode_params() }
 }
 

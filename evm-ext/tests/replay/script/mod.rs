@@ -10,6 +10,7 @@ mod grammars;
 mod mappings;
 mod messages;
 mod permissions;
+mod private;
 mod proofs;
 mod readings;
 mod registry;
@@ -52,9 +53,20 @@ pub(crate) static PERMISSIONED: Network = Network {
     segments: &[Segment { name: "01-permissions", script: permissions::record }],
 };
 
-pub(crate) static NETWORKS: [&Network; 2] = [&OPEN, &PERMISSIONED];
+/// A network that starts with version 1 and activates version 2.
+pub(crate) static UPGRADED: Network = Network {
+    name: "upgraded",
+    genesis: private::genesis,
+    segments: &[
+        Segment { name: "01-upgrade", script: private::record_upgrade },
+        Segment { name: "02-private-streams", script: private::record_streams },
+        Segment { name: "03-private-triggers", script: private::record_facts },
+    ],
+};
 
-/// The time of both genesis blocks. It is later than all timestamps in the bundled examples.
+pub(crate) static NETWORKS: [&Network; 3] = [&OPEN, &PERMISSIONED, &UPGRADED];
+
+/// The time of all genesis blocks. It is later than all timestamps in the bundled examples.
 const START: u64 = 1_900_000_000;
 
 /// The caller of a precompile: an account, or a contract through which the account sends its calls.

@@ -1,5 +1,5 @@
 //! A simulated disk that fails, fills up and loses or tears unsynced writes.
-use crate::journal::{JournalError, medium::Medium};
+use crate::journal::{JournalError, keyring::KeyBytes, medium::Medium};
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use redb::{BackendError, Database, StorageBackend};
@@ -21,6 +21,8 @@ pub(super) struct DiskState {
     /// Whether there is no space for the reserve.
     pub(super) is_full: bool,
     pub(super) syncs: u64,
+    /// The slots of the keyring.
+    pub(super) keys: Vec<KeyBytes>,
     rng: StdRng,
 }
 
@@ -50,7 +52,9 @@ pub(super) struct Disk(pub(super) Arc<Mutex<DiskState>>);
 impl Disk {
     pub(super) fn new(seed: u64) -> Self {
         let (cached, unsynced, rng) = (Vec::new(), Vec::new(), StdRng::seed_from_u64(seed));
-        let state = DiskState { cached, unsynced, fails_in: None, is_broken: false, is_full: false, syncs: 0, rng };
+        let keys = Vec::new();
+        let state =
+            DiskState { cached, unsynced, fails_in: None, is_broken: false, is_full: false, syncs: 0, keys, rng };
         Self(Arc::new(Mutex::new(state)))
     }
 }
@@ -109,4 +113,21 @@ impl Medium for Disk {
     }
 
     fn release(&mut self) {}
+
+    fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {
+        Ok(self.0.lock().keys.concat())
+    }
+
+    fn write_keys(&mut self, keys: &[(u32, KeyBytes)]) -> Result<(), JournalError> {
+        let state = &mut *self.0.lock();
+        let result = state.operate();
+        for (slot, key) in keys {
+            // A write that fails may still reach the disk.
+            if result.is_ok() || state.rng.random() {
+                state.keys.resize(state.keys.len().max(*slot as usize + 1), KeyBytes::default());
+                state.keys[*slot as usize] = *key;
+            }
+        }
+        Ok(result?)
+    }
 }

@@ -1,10 +1,12 @@
 //! Tests of the journal, and helpers for the tests of its users.
 mod disk;
+mod private;
 
 use super::{feeds::LATEST_VALUES_MAX, *};
 use alloy_primitives::hex;
 use disk::Disk;
 use futures_util::FutureExt;
+use pervade_private::DeviceMessage;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{
     collections::BTreeSet,
@@ -27,10 +29,61 @@ impl Journal {
         self.last_number()
     }
 
+    /// Appends messages of a private stream, and waits until they are durable.
+    pub(crate) async fn push_private(&self, stream: B256, messages: impl IntoIterator<Item = DeviceMessage>) {
+        for message in messages {
+            let append = Append { entry: None, feed: None, on_synced: Box::new(|| {}) };
+            self.append_private(Tenant::Anyone, PrivateEntry { stream, message }, append).await;
+        }
+        self.flush().await;
+    }
+
+    /// Returns all messages of a private stream, including those that are still being committed.
+    pub(crate) async fn all_private(&self, stream: B256) -> Vec<DeviceMessage> {
+        self.flush().await;
+        let read = move |transaction: &mut Transaction<'_>| {
+            let mut messages = Vec::new();
+            transaction.read_private(stream, transaction.private_numbers(stream)?.start, |message| {
+                messages.push(message);
+                std::ops::ControlFlow::Continue(())
+            })?;
+            Ok(messages)
+        };
+        self.transact(read).await.unwrap()
+    }
+
     /// Returns all entries, including those that are still being committed.
     pub(crate) async fn all(&self) -> Vec<Entry> {
         self.flush().await;
         self.transact(|transaction| transaction.entries(ALL)).await.unwrap()
+    }
+}
+
+/// A simulated disk for the crash tests of the journal's users.
+pub(crate) struct CrashingDisk(Disk);
+
+impl CrashingDisk {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(Disk::new(seed))
+    }
+
+    /// Cuts the power under a running journal, if there is one, and opens it again.
+    pub(crate) fn restart(&self, journal: Option<Journal>) -> Journal {
+        self.0.0.lock().is_broken = true;
+        drop(journal);
+        self.0.0.lock().is_broken = false;
+        self.fail_in(None);
+        open(&self.0, u64::MAX)
+    }
+
+    /// Lets a write or sync fail after this many others.
+    pub(crate) fn fail_in(&self, operations: Option<u32>) {
+        self.0.0.lock().fails_in = operations;
+    }
+
+    /// Returns the keys that have not been destroyed.
+    pub(crate) fn keys(&self) -> Vec<[u8; 32]> {
+        self.0.0.lock().keys.iter().copied().filter(|key| *key != [0; 32]).collect()
     }
 }
 
@@ -155,6 +208,38 @@ async fn full_tenant_waits_for_space_without_blocking_others() {
     assert!((&mut waiting).now_or_never().is_none());
     journal.remove(vec![1]).await.unwrap();
     assert_eq!(waiting.await, 5);
+}
+
+#[tokio::test]
+async fn full_share_takes_one_batch_of_each_subscription_with_a_quorum() {
+    let entry = |feed| Entry { feed, ..Entry::default() };
+    let append = |feed| Append { entry: Some(entry(feed)), feed: None, on_synced: Box::new(|| {}) };
+    let (disk, share) = (Disk::new(0), 3 * SPARE_ENTRIES);
+    let reopen = || open(&disk, share * entry::charged_bytes(&entry(1).encode()));
+    let fill = async |journal: &Journal, feed| {
+        let mut total = 0;
+        // A message counts twice while it is being committed, so only an idle journal is known to be full.
+        loop {
+            let appended = || journal.append_for_quorum(Tenant::Anyone, append(feed)).now_or_never();
+            match std::iter::from_fn(appended).count() as u64 {
+                0 => return total,
+                count => total += count,
+            }
+            journal.flush().await;
+        }
+    };
+    let journal = reopen();
+    assert_eq!(fill(&journal, 1).await, share);
+    assert!(journal.append(Tenant::Anyone, append(2)).now_or_never().is_none());
+    assert_eq!(fill(&journal, 2).await, SPARE_ENTRIES);
+
+    drop(journal);
+    let journal = reopen();
+    assert_eq!(fill(&journal, 2).await, 0);
+    journal.remove(vec![share + 1]).await.unwrap();
+    assert_eq!((fill(&journal, 1).await, fill(&journal, 2).await), (0, 1));
+    // The spare space ends at half of the share.
+    assert_eq!(fill(&journal, 3).await, SPARE_ENTRIES / 2);
 }
 
 #[tokio::test]

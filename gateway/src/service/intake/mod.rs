@@ -5,26 +5,33 @@
 //!                  └──no──► counted and acknowledged   └──yes──► acknowledged
 //! ```
 mod gaps;
+mod latest;
 mod redelivery;
 
 use super::{
     envelope,
     limits::{FUTURE_MAX, JOURNAL_RETRY},
     message_cache::{CachedMessage, MessageCache},
+    private::{PrivateFeed, unwrap_envelope},
     rejections::Origin,
     status::{StatusBoard, count_messages},
     subscriptions::Feed,
 };
 use crate::{
-    Delivery, InboundMessage, Presence, StreamPosition,
+    Delivery, InboundMessage, MessageId, Presence, StreamPosition,
     identity::fingerprint,
-    journal::{Append, Entry, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, LatestValue, Transaction},
+    journal::{
+        Append, Entry, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, LatestValue, PrivateEntry,
+        Transaction,
+    },
 };
 use alloy_primitives::{B256, Bytes};
 use gaps::Gaps;
+use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
-use redelivery::{Delivered, Redeliveries, Verdict};
+use pervade_private::{DeviceMessage, Message};
+use redelivery::{Decision, Delivered, Redeliveries, Verdict};
 use std::sync::{Arc, atomic::Ordering};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
@@ -32,6 +39,16 @@ pub(crate) const ONLINE_PAYLOAD: &[u8] = b"pervade:online";
 
 /// The rejection reason for a message whose timestamp is too far in the future.
 const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; check the device's clock";
+
+/// The rejection reason for a message of a private fleet whose device is unknown.
+const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
+
+/// A message in the form in which the journal keeps it.
+#[allow(clippy::large_enum_variant, reason = "it only passes through the stack")]
+enum Converted {
+    Public(Entry),
+    Private(DeviceMessage),
+}
 
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
@@ -46,6 +63,8 @@ pub(super) struct Intake {
     feed: Arc<Feed>,
     to: Destinations,
     redeliveries: Redeliveries,
+    /// The last values, if the source is a private stream.
+    latest: LatestValues,
     gaps: Gaps,
     /// A token of which each message holds a clone until it is durable.
     unsynced: Arc<()>,
@@ -55,10 +74,12 @@ impl Intake {
     /// Continues after the subscription's last journaled message. Waits while the journal fails.
     pub(super) async fn open(feed: Arc<Feed>, to: Destinations) -> Self {
         let id = feed.key;
-        let state = read(&to.journal, move |transaction| transaction.feed(id)).await.unwrap_or_default();
+        let mut state = read(&to.journal, move |transaction| transaction.feed(id)).await.unwrap_or_default();
+        state.is_private = feed.private.is_some();
+        let latest = LatestValues::new(state.endpoint != 0);
         let gaps = Gaps::new(state.complete_until_ms, to.journal.now_ms());
         feed.complete_until_ms.store(state.complete_until_ms, Ordering::Relaxed);
-        Self { feed, to, redeliveries: Redeliveries::new(state), gaps, unsynced: Arc::default() }
+        Self { feed, to, redeliveries: Redeliveries::new(state), latest, gaps, unsynced: Arc::default() }
     }
 
     /// Prepares for a new subscription and returns the position at which a stream resumes.
@@ -102,8 +123,13 @@ impl Intake {
         let now_ms = self.to.journal.now_ms();
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
-        let mut entry = match self.entry(&message, arrived_ms) {
-            Ok(entry) => entry,
+        let converted = match &self.feed.private {
+            Some(private) => self.private_entry(private, &message, arrived_ms),
+            None => self.entry(&message, arrived_ms).map(|entry| Some(Converted::Public(entry))),
+        };
+        let converted = match converted {
+            Ok(Some(converted)) => converted,
+            Ok(None) => return message.ack_handle.accept(),
             Err(reason) => {
                 self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
                 return message.ack_handle.accept();
@@ -111,10 +137,11 @@ impl Intake {
         };
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
         let topic = fingerprint(values.chain([[u8::from(message.presence.is_some())].as_slice()]));
+        let is_retained = message.delivery == Delivery::Retained;
         let delivered = Delivered {
             identity: message.identity,
-            digest: fingerprint([topic.to_be_bytes().as_slice(), &entry.payload[..]]),
-            is_retained: entry.is_retained,
+            digest: fingerprint([topic.to_be_bytes().as_slice(), self.content(&message).0]),
+            is_retained,
             follows_loss: message.loss.is_some(),
             arrived_ms,
         };
@@ -125,15 +152,17 @@ impl Intake {
             let id = self.feed.key;
             self.redeliveries.load(&read(&self.to.journal, move |transaction| transaction.receipts(id)).await);
         }
-        let decision = self.redeliveries.decide(&delivered);
+        let Decision { mut verdict, receipt, repetition } = self.redeliveries.decide(&delivered);
+        let mut latest = repetition.map(|repetition| LatestValue { topic, digest: delivered.digest, repetition });
+        if let Some(latest) = latest.take_if(|_| self.feed.private.is_some()) {
+            verdict = self.latest.replace(latest);
+        }
         if self.to.journal.is_full(self.feed.tenant) {
             self.gaps.on_interruption(now_ms);
         }
         let earliest_ms = self.gaps.on_message(arrived_ms, now_ms);
-        entry.earliest_ms = if entry.is_retained { 0 } else { earliest_ms };
-        entry.is_possible_duplicate = decision.verdict == Verdict::Uncertain;
         count_messages(
-            match decision.verdict {
+            match verdict {
                 Verdict::New => "received",
                 Verdict::Uncertain => "possible-duplicate",
                 Verdict::Duplicate => "duplicate",
@@ -142,16 +171,71 @@ impl Intake {
         );
         let state = &mut self.redeliveries.state;
         (state.arrived_at_ms, state.complete_until_ms) = (arrived_ms, self.gaps.complete_until_ms());
-        let latest = decision.repetition.map(|repetition| LatestValue { topic, digest: delivered.digest, repetition });
-        let update = FeedUpdate { id: self.feed.key, state: *state, receipt: decision.receipt, latest };
+        let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
         let (feed, unsynced, ack_handle) = (self.feed.clone(), self.unsynced.clone(), message.ack_handle);
         let on_synced = Box::new(move || {
             ack_handle.accept();
             feed.complete_until_ms.store(update.state.complete_until_ms, Ordering::Relaxed);
             drop(unsynced);
         });
-        let entry = (decision.verdict != Verdict::Duplicate).then_some(entry);
-        self.to.journal.append(self.feed.tenant, Append { entry, feed: Some(update), on_synced }).await;
+        let (append, tenant) = (Append { entry: None, feed: Some(update), on_synced }, self.feed.tenant);
+        let is_possible_duplicate = verdict == Verdict::Uncertain;
+        match converted {
+            _ if verdict == Verdict::Duplicate => self.to.journal.append(tenant, append).await,
+            Converted::Public(entry) => {
+                let earliest_ms = if is_retained { 0 } else { earliest_ms };
+                let entry = Some(Entry { earliest_ms, is_possible_duplicate, ..entry });
+                let append = Append { entry, ..append };
+                match self.feed.needs_quorum.load(Ordering::Relaxed) {
+                    true => {
+                        self.feed.is_waiting.store(true, Ordering::Relaxed);
+                        self.to.journal.append_for_quorum(tenant, append).await;
+                        self.feed.is_waiting.store(false, Ordering::Relaxed);
+                    }
+                    false => self.to.journal.append(tenant, append).await,
+                }
+            }
+            Converted::Private(mut message) => {
+                message.message.possible_duplicate = is_possible_duplicate;
+                let entry = PrivateEntry { stream: self.feed.source, message };
+                self.to.journal.append_private(tenant, entry, append).await;
+            }
+        }
+    }
+
+    /// Returns the payload and the mapping of a message.
+    fn content<'m>(&self, message: &'m InboundMessage) -> (&'m [u8], B256) {
+        match message.presence {
+            Some(Presence::Offline) => (&[], OFFLINE_MAPPING),
+            Some(Presence::Online) => (ONLINE_PAYLOAD, B256::ZERO),
+            None => (&message.body, self.feed.mapping),
+        }
+    }
+
+    /// Converts a message of a private stream, unless another gateway commits it. It is not cached, because a private
+    /// stream has no read requests.
+    ///
+    /// # Errors
+    /// Returns the reason why no batch can hold the message. The reason quotes nothing.
+    fn private_entry(
+        &self,
+        private: &PrivateFeed,
+        message: &InboundMessage,
+        time_ms: u64,
+    ) -> Result<Option<Converted>, String> {
+        let feed = &self.feed;
+        let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
+        let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
+        // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
+        let is_offset = matches!(message.identity.id, MessageId::Offset(_));
+        if (is_offset || !message.identity.connection.is_exclusive) && !private.is_responsible(&device_id) {
+            count_messages("other-gateway", 1);
+            return Ok(None);
+        }
+        let (payload, mapping) = self.content(message);
+        let message = Message { time_ms, mapping, payload: Bytes::copy_from_slice(payload), ..Message::default() };
+        let message = unwrap_envelope(message).map_err(|reason| rejected("rejected", reason))?;
+        Ok(Some(Converted::Private(DeviceMessage { device_id, message })))
     }
 
     /// Converts a message into an entry and caches it for reads.
@@ -160,20 +244,11 @@ impl Intake {
     /// Returns the reason why the chain would never accept the message.
     fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<Entry, String> {
         let feed = &self.feed;
-        let rejected = |outcome, reason: String| {
-            count_messages(outcome, 1);
-            reason
-        };
         let id = feed.is_fleet.then(|| fleet::instance_id(&feed.id, &message.variables)).transpose();
         let id = id.map_err(|reason| {
             rejected("rejected", format!("the topic does not identify a device of the fleet: {reason}"))
         })?;
-        let (payload, mapping) = match message.presence {
-            Some(Presence::Offline) => (Bytes::new(), OFFLINE_MAPPING),
-            Some(Presence::Online) => (Bytes::from_static(ONLINE_PAYLOAD), B256::ZERO),
-            // Copy the body, because a slice would keep the connection's whole buffer alive.
-            None => (Bytes::copy_from_slice(&message.body), feed.mapping),
-        };
+        let (payload, mapping) = self.content(message);
         let entry = Entry {
             tenant: feed.tenant,
             owner: feed.owner,
@@ -182,7 +257,8 @@ impl Intake {
             thing: id.as_ref().map_or(feed.source, |id| fleet::instance_name(feed.source, id)),
             device: id.map(|id| FleetDevice { id, variables: message.variables.clone() }),
             mapping,
-            payload,
+            // Copy the body, because a slice would keep the connection's whole buffer alive.
+            payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
             ..Entry::default()
@@ -211,6 +287,12 @@ impl Intake {
             Err(_) => Ok(entry),
         }
     }
+}
+
+/// Counts a rejected message and returns the reason.
+fn rejected(outcome: &'static str, reason: String) -> String {
+    count_messages(outcome, 1);
+    reason
 }
 
 /// Reads from the journal once all appended messages are durable, retrying while it fails.

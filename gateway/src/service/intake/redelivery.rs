@@ -61,6 +61,8 @@ struct History {
     run: Vec<u64>,
     /// The first position in `anonymous` at which `run` can have started.
     run_start: usize,
+    /// Whether some of the receipts have expired, which only those of a private stream do.
+    is_incomplete: bool,
 }
 
 impl History {
@@ -168,7 +170,8 @@ impl Redeliveries {
     /// Provides the stored receipts. They are kept in memory only while the connection redelivers.
     pub(super) fn load(&mut self, receipts: &[Receipt]) {
         if let Some(connection) = &mut self.connection {
-            connection.history = Some(History::new(receipts));
+            let is_incomplete = self.state.is_private && (receipts.len() as u64) < self.state.needed_receipts();
+            connection.history = Some(History { is_incomplete, ..History::new(receipts) });
         }
     }
 
@@ -217,6 +220,9 @@ impl Redeliveries {
         };
         if verdict == Verdict::Duplicate {
             return Decision { verdict, receipt: None, repetition: None };
+        }
+        if is_redelivered && connection.history.as_ref().is_some_and(|history| history.is_incomplete) {
+            verdict = Verdict::Uncertain;
         }
         if message.is_retained && connection.is_known {
             // A session that the broker has kept delivers every QoS 1 message, so a retained one is a second copy.

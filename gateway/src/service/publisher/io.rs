@@ -20,6 +20,8 @@ pub(crate) struct Input {
     pub(crate) unenrolled: Arc<BTreeSet<B256>>,
     /// The subscribed sources, each with the time before which all of its messages have been admitted.
     pub(crate) progress: Option<BTreeMap<B256, u64>>,
+    /// The sources that have a message waiting for space in the journal.
+    pub(crate) waiting: BTreeSet<B256>,
     /// The point at which to continue, if the node has pruned the blocks after the cursor.
     pub(crate) gap: Option<Start>,
     /// The new cursor.

@@ -13,7 +13,7 @@ use super::{
     lanes::{Lane, Lanes},
     limits::{
         ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, GRACE_MS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE,
-        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
+        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS, WAITING_MS_MAX,
     },
     matching::{ChainEntry, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
     store::{Result, Store, decode, next_of_source, read, write},
@@ -94,6 +94,8 @@ pub(super) struct Ledger {
     pub(super) backlog_at_ms: u64,
     /// The number of journal entries that were found on chain since this was last reset.
     pub(super) settled: usize,
+    /// The sources that have a message waiting for space in the journal.
+    pub(super) waiting: BTreeSet<B256>,
     sources: BTreeMap<B256, SourceState>,
     changed: BTreeSet<B256>,
     reception: BTreeMap<B256, Reception>,
@@ -124,6 +126,7 @@ impl Ledger {
             now_ms,
             backlog_at_ms: now_ms,
             settled: 0,
+            waiting: BTreeSet::new(),
             sources,
             changed: BTreeSet::new(),
             reception: BTreeMap::new(),
@@ -221,7 +224,8 @@ impl Ledger {
     pub(super) fn is_awaited(&self, entry: &ChainEntry) -> bool {
         let unknown = Reception { complete_until_ms: 0, advanced_at_ms: self.started_at_ms };
         let reception = self.reception.get(&entry.source).unwrap_or(&unknown);
-        let is_delivering = self.now_ms.saturating_sub(reception.advanced_at_ms) < ABSENT_AFTER_MS;
+        let patience_ms = if self.waiting.contains(&entry.source) { WAITING_MS_MAX } else { ABSENT_AFTER_MS };
+        let is_delivering = self.now_ms.saturating_sub(reception.advanced_at_ms) < patience_ms;
         self.now_ms < entry.time_ms.saturating_add(GRACE_MS)
             || (is_delivering && reception.complete_until_ms <= entry.time_ms)
     }

@@ -30,6 +30,9 @@ pub(super) const RENEGES_MAX: u32 = 3;
 /// The time after which a silent gateway or source counts as absent. It is several turns, because a signer is also
 /// silent during a turn that the proposer does not know of.
 pub(super) const ABSENT_AFTER_MS: u64 = 10_000;
+/// The same for a source whose next message waits for space in the journal. An objection to its messages can cost them
+/// their order, but without a limit, gateways with full journals could wait for each other forever.
+pub(super) const WAITING_MS_MAX: u64 = 60_000;
 /// The possible delay of a message at which the gateway announces that it is receiving a backlog.
 pub(super) const BACKLOG_MS: u64 = 2 * 60 * 1_000;
 /// The first delay before unconfirmed messages are proposed again. It doubles each time.

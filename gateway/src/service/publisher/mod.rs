@@ -173,6 +173,7 @@ impl Publisher {
         if let Some(progress) = &input.progress {
             self.ledger.set_progress(progress);
         }
+        self.ledger.waiting.clone_from(&input.waiting);
         if let Some(start) = input.gap {
             self.ledger.skip_to(start);
             self.streams.values_mut().for_each(StreamState::reset);

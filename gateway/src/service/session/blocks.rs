@@ -15,7 +15,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::{IThings, explain_revert};
+use pervade_contracts::{IPrivateStreams, IThings, explain_revert};
 use std::{collections::BTreeSet, time::Instant};
 
 /// The rejection code for a payload that the mapping cannot decode.
@@ -38,7 +38,7 @@ impl Session {
                 state.fleets.forget();
                 self.streams.invalidate(|_| true);
                 state.mailbox.requeue_all(Instant::now());
-                state.subscriptions.scan_all(self.chain.clone());
+                state.subscriptions.scan_all(self.chain.clone(), state.private.ids());
             }
             Err(error) => return Err(error),
         }
@@ -53,7 +53,7 @@ impl Session {
                     state.mailbox.of(tenant).requeue(&numbers, Instant::now())
                 }
                 TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
-                TransactionPurpose::Report | TransactionPurpose::Custody => {}
+                TransactionPurpose::Report | TransactionPurpose::Custody | TransactionPurpose::Commit { .. } => {}
             }
         }
         for Replacement { replaced, replacement } in self.transactions.take_replacements() {
@@ -83,6 +83,8 @@ impl Session {
             IThings::KeyRotated::SIGNATURE_HASH,
             IThings::GatewaysAssigned::SIGNATURE_HASH,
             IThings::ThingRetired::SIGNATURE_HASH,
+            IPrivateStreams::PrivateStreamRegistered::SIGNATURE_HASH,
+            IPrivateStreams::DefinitionUpdated::SIGNATURE_HASH,
         ];
         let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
         for log in self.chain.logs(from, to, &kinds).await? {

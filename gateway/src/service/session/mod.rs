@@ -3,6 +3,7 @@
 mod blocks;
 mod fleets;
 mod messages;
+mod private;
 mod sending;
 mod signatures;
 mod streams;
@@ -23,6 +24,7 @@ use super::{
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
     ownership::Ownership,
+    private::PrivateStreams,
     publisher::BatchId,
     response::{GatewayResponse, ResponseBody},
     status::{AttemptFailure, StatusBoard, count_attempt},
@@ -46,7 +48,7 @@ use std::{
     time::{Duration, Instant},
 };
 use streams::Streams;
-use tokio::task::JoinSet;
+use tokio::{sync::oneshot, task::JoinSet};
 
 /// The maximum number of requests per `pervade_getResponses` call.
 const RESPONSES_PAGE: usize = 256;
@@ -60,6 +62,10 @@ enum TransactionPurpose {
     Publish(Tenant, Vec<u64>),
     /// A batch of unsigned messages.
     Ingest(BatchId),
+    /// A commitment of a private stream, whose task waits until this is dropped.
+    Commit {
+        _pending: oneshot::Sender<()>,
+    },
 }
 
 /// A finished attempt.
@@ -83,6 +89,7 @@ pub(super) struct ServiceState {
     mailbox: Mailboxes,
     message_cache: Arc<Mutex<MessageCache>>,
     fleets: Fleets,
+    private: PrivateStreams,
     funds: FundsMonitor,
     ownership: Ownership,
     usage: Usage,
@@ -111,6 +118,7 @@ impl ServiceState {
             mailbox: Mailboxes::default(),
             message_cache,
             fleets: Fleets::default(),
+            private: PrivateStreams::new(),
             funds: FundsMonitor::default(),
         }
     }
@@ -121,6 +129,8 @@ pub(super) struct Session {
     chain: Chain,
     key: PrivateKeySigner,
     transactions: Transactions<TransactionPurpose>,
+    /// The first nonce of this session.
+    first_nonce: u64,
     status: StatusBoard,
     diagnoser: Diagnoser,
     head: ChainHead,
@@ -155,6 +165,7 @@ impl Session {
             diagnoser: Diagnoser::start(chain.clone(), status.clone()),
             chain,
             key,
+            first_nonce: transactions.next_nonce(),
             transactions,
             status,
             head,
@@ -166,13 +177,14 @@ impl Session {
             keys: KeyCache::default(),
             streams: Streams::default(),
         };
+        session.open_private(state);
         // A new journal must follow the chain from before its first message.
         unless_disk_failed(session.open_publisher(state).await)?;
         session.list_requests(state).await?;
         // Blocks since the previous session are skipped, so query the current state instead.
         state.mailbox.requeue_all(now);
         state.fleets.forget();
-        state.subscriptions.scan_all(session.chain.clone());
+        state.subscriptions.scan_all(session.chain.clone(), state.private.ids());
         session.status.update(|status| {
             status.problem.clear();
             status.head = session.processed_block;
@@ -191,7 +203,7 @@ impl Session {
 
     /// Waits for an event and then runs one iteration of the service loop.
     pub(super) async fn step(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let mut ended = Vec::new();
+        let (mut ended, mut commit) = (Vec::new(), None);
         let is_healthy = state.journal.summary().failure.is_none();
         let delay = match self.transactions.waiting() {
             _ if is_healthy && state.signed.has_work() => Duration::ZERO,
@@ -203,15 +215,16 @@ impl Session {
             () = tokio::time::sleep(delay.min(self.streams.delay())) => {}
             Some(done) = state.running.join_next() => ended.push(done),
             () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
-            Some((id, thing)) = state.looked_up.recv() => state.subscriptions.set(id, thing),
+            Some((id, lookup)) = state.looked_up.recv() => state.on_looked_up(id, lookup),
+            Some(request) = state.private.commits.recv(), if self.has_commit_capacity() => commit = Some(request),
         }
         // Wait briefly, so that a burst of events is handled in one iteration.
         tokio::time::sleep(LOOP_INTERVAL_MIN).await;
         while let Some(done) = state.running.try_join_next() {
             ended.push(done);
         }
-        while let Ok((id, thing)) = state.looked_up.try_recv() {
-            state.subscriptions.set(id, thing);
+        while let Ok((id, lookup)) = state.looked_up.try_recv() {
+            state.on_looked_up(id, lookup);
         }
         state.usage.renew(Instant::now());
         self.check_allowances(state).await?;
@@ -229,6 +242,7 @@ impl Session {
             }
             self.process_blocks(state).await?;
         }
+        self.drive_private(state, commit).await?;
         self.collect_responses(state).await?;
         self.run_jobs(state).await?;
         self.publish(state, if self.transactions.waiting() > 0 { LINGER } else { Duration::ZERO }).await?;
@@ -399,8 +413,12 @@ impl Session {
     fn update_status(&self, state: &ServiceState) {
         self.status.set_tenants(state.tenant_statuses());
         self.status.set_journal(&state.journal);
+        // A lookup delivers its result before it stops being counted.
+        let lookups = state.private.lookups().saturating_add(state.subscriptions.lookups());
+        let private = state.private.statuses(&state.journal, self.transactions.constraint(&self.head).as_ref());
         self.status.update(|status| {
-            status.lookups = state.subscriptions.lookups();
+            status.lookups = lookups;
+            status.streams = self.streams.statuses.iter().cloned().chain(private).collect();
             status.head = self.processed_block;
             status.open_requests = state.jobs.len();
             status.attempts = state.running.len();

@@ -7,7 +7,7 @@ use crate::{
         status::count_report, transactions::Call, usage::Reservation,
     },
 };
-use alloy_primitives::U256;
+use alloy_primitives::{B256, U256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_contracts::{Custody, IThings, digest};
@@ -95,26 +95,26 @@ impl Session {
             return Ok(false);
         }
         match self.send(state, call, purpose, label).await {
-            Ok(()) => Ok(true),
+            Ok(_) => Ok(true),
             Err(error) => self.not_sent(state, error, label).map(|()| false),
         }
     }
 
-    /// Sends a transaction and reserves its gas in the tenant's budget.
+    /// Sends a transaction and reserves its gas in the tenant's budget. Returns its hash.
     pub(super) async fn send(
         &mut self,
         state: &mut ServiceState,
         call: Call,
         purpose: TransactionPurpose,
         label: TransactionLabel,
-    ) -> Result<(), GatewayError> {
+    ) -> Result<B256, GatewayError> {
         let hash = self.transactions.send(&self.chain, &self.head, call, purpose).await?;
         tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
         count_report("sent");
         let gas = self.transactions.gas_limit_of(hash).unwrap_or_default();
         state.usage.reserve(hash, Reservation { tenant: label.tenant, gas });
         state.funds.clear_shortage(&self.status);
-        Ok(())
+        Ok(hash)
     }
 
     /// Logs and counts a transaction that the node rejected. Any other error is returned.

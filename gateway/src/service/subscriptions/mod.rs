@@ -7,13 +7,16 @@ use super::{
     intake::Destinations,
     limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
     ownership::{OwnedThing, Ownership},
+    private::PrivateFeed,
     status::{StatusBoard, SubscriptionError},
 };
 use crate::{
-    Assignment, Bindings, DescriptionOrigin, GatewayError, Operation, Principal, Tenant, Thing, journal::FeedId,
+    Assignment, Bindings, DescriptionOrigin, Failure, GatewayError, Operation, Principal, Tenant, Thing,
+    journal::FeedId,
 };
 use alloy_primitives::{Address, B256, keccak256};
 use pervade_contracts::fleet;
+use pervade_rpc_types::TrustLevel;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -45,8 +48,28 @@ pub(crate) struct Feed {
     pub(crate) cache_version: Option<u64>,
     /// Whether the source's trust level currently allows gateway attestations.
     pub(crate) accepts_unsigned: AtomicBool,
+    /// Whether the source's trust level currently requires a quorum of gateways.
+    pub(crate) needs_quorum: AtomicBool,
+    /// Whether a message that needs a quorum is waiting for space in the journal.
+    pub(crate) is_waiting: AtomicBool,
     /// The time before which every message of the source has been journaled or will never arrive, in Unix milliseconds.
     pub(crate) complete_until_ms: AtomicU64,
+    /// The settings of the source, if it is a private stream.
+    pub(crate) private: Option<Arc<PrivateFeed>>,
+    /// The name of the subscription in the status and the log. For a private stream, it is only a number.
+    pub(crate) label: String,
+}
+
+/// The result of looking up a thing.
+pub(crate) enum Lookup {
+    /// The thing is not a private stream of this gateway. `None` means that it is not registered.
+    Public(Option<OwnedThing>),
+    /// The thing is a private stream that names this gateway. It has this principal, or is not served for this reason.
+    Private(Result<Principal, Failure>),
+    /// The task of a private stream has put the ID and the description of its definition into the thing.
+    Defined(OwnedThing, Arc<PrivateFeed>),
+    /// The task of a private stream has found that it no longer names this gateway.
+    Undefined,
 }
 
 /// A running subscription. Dropping it stops its task.
@@ -73,6 +96,7 @@ struct SubscribedThing {
     version: u64,
     registered: RegisteredThing,
     principal: Principal,
+    private: Option<Arc<PrivateFeed>>,
     /// One task for each event or property, in the order of [`Thing::subscribed`].
     tasks: Vec<RunningFeed>,
     /// Whether all subscriptions fit within the limit.
@@ -85,7 +109,7 @@ pub(crate) struct SubscriptionManager {
     bindings: Arc<Bindings>,
     things: BTreeMap<B256, SubscribedThing>,
     destinations: Destinations,
-    looked_up: mpsc::Sender<(B256, Option<OwnedThing>)>,
+    looked_up: mpsc::Sender<(B256, Lookup)>,
     status: StatusBoard,
     /// The background task that looks up all things.
     scan: Option<AbortHandle>,
@@ -98,7 +122,7 @@ pub(crate) struct SubscriptionManager {
 }
 
 /// The channel through which lookup tasks deliver things to the service.
-pub(crate) type LookedUp = mpsc::Receiver<(B256, Option<OwnedThing>)>;
+pub(crate) type LookedUp = mpsc::Receiver<(B256, Lookup)>;
 
 impl SubscriptionManager {
     pub(crate) fn new(
@@ -123,14 +147,26 @@ impl SubscriptionManager {
         (subscriptions, found)
     }
 
-    /// Returns, for each subscribed thing or fleet, the time before which all of its messages have been journaled or
+    /// Returns the channel through which other tasks deliver their lookups.
+    pub(crate) fn lookup_sender(&self) -> mpsc::Sender<(B256, Lookup)> {
+        self.looked_up.clone()
+    }
+
+    /// Returns, for each subscribed public thing or fleet, the time before which all of its messages have been journaled or
     /// will never arrive. It is in Unix milliseconds, and 0 while it is unknown.
     pub(crate) fn progress(&self) -> BTreeMap<B256, u64> {
         let complete_until_ms = |subscribed: &SubscribedThing| {
             let feeds = subscribed.tasks.iter().map(|running| running.feed.complete_until_ms.load(Ordering::Relaxed));
             feeds.min().unwrap_or_default()
         };
-        self.things.iter().map(|(id, subscribed)| (*id, complete_until_ms(subscribed))).collect()
+        let public = self.things.iter().filter(|(_, subscribed)| subscribed.private.is_none());
+        public.map(|(id, subscribed)| (*id, complete_until_ms(subscribed))).collect()
+    }
+
+    /// Returns the things and fleets that have a message waiting for space in the journal.
+    pub(crate) fn waiting(&self) -> BTreeSet<B256> {
+        let feeds = self.things.values().flat_map(|subscribed| &subscribed.tasks).map(|running| &running.feed);
+        feeds.filter(|feed| feed.is_waiting.load(Ordering::Relaxed)).map(|feed| feed.source).collect()
     }
 
     /// Returns the number of active subscriptions.
@@ -159,16 +195,18 @@ impl SubscriptionManager {
         self.things.get(&thing).map(|subscribed| subscribed.registered.gateways.as_slice()).unwrap_or_default()
     }
 
-    /// Looks up all registered things in the background, canceling any earlier scan. Subscribed things are looked up
-    /// too, because they may have been retired.
-    pub(crate) fn scan_all(&mut self, chain: Chain) {
-        let (found, ownership) = (self.looked_up.clone(), self.ownership.clone());
-        let mut things: Vec<_> = self.things.keys().copied().collect();
+    /// Looks up all registered things in the background, canceling any earlier scan. Subscribed things and the
+    /// `known` private streams are looked up too, because they may have been retired.
+    pub(crate) fn scan_all(&mut self, chain: Chain, known: Vec<B256>) {
+        let (own, found, ownership) = (self.own, self.looked_up.clone(), self.ownership.clone());
+        let mut first: BTreeSet<_> = self.things.keys().copied().chain(known).collect();
         let (mut cursor, mut has_more) = (None, true);
         let scan = tokio::spawn(async move {
+            first.extend(private_streams(&chain, own).await);
+            let mut things = Vec::from_iter(first);
             loop {
                 for thing in things {
-                    look_up(&chain, &ownership, thing, &found).await;
+                    look_up(&chain, &ownership, own, thing, &found).await;
                 }
                 if !has_more {
                     return;
@@ -194,16 +232,26 @@ impl SubscriptionManager {
             return;
         }
         let (found, ownership, token) = (self.looked_up.clone(), self.ownership.clone(), self.in_progress.clone());
+        let own = self.own;
         tokio::spawn(async move {
             let _token = token;
             for thing in things {
-                look_up(&chain, &ownership, thing, &found).await;
+                look_up(&chain, &ownership, own, thing, &found).await;
             }
         });
     }
 
     /// Starts, updates or stops a thing's subscriptions to match its current registration.
     pub(crate) fn set(&mut self, id: B256, thing: Option<OwnedThing>) {
+        self.update(id, thing, None);
+    }
+
+    /// Starts or updates the subscriptions of a private stream. `thing` has the ID and description of its definition.
+    pub(crate) fn set_private(&mut self, id: B256, thing: OwnedThing, private: Arc<PrivateFeed>) {
+        self.update(id, Some(thing), Some(private));
+    }
+
+    fn update(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
         let is_subscribed = |thing: &RegisteredThing| {
             let has_subscriptions =
                 || Thing::parse(thing.description.as_bytes()).is_ok_and(|thing| !thing.subscribable().is_empty());
@@ -218,7 +266,9 @@ impl SubscriptionManager {
             Err(failure) => return self.reject(id, &registered, &failure),
         };
         let is_same = |subscribed: &SubscribedThing| {
-            subscribed.registered.description == registered.description && subscribed.principal == principal
+            subscribed.registered.description == registered.description
+                && subscribed.principal == principal
+                && subscribed.private == private
         };
         if self.things.get(&id).is_some_and(is_same) {
             if let Some(subscribed) = self.things.get_mut(&id) {
@@ -229,6 +279,7 @@ impl SubscriptionManager {
                         .feed
                         .accepts_unsigned
                         .store(registered.trust_level.accepts_attestations(), Ordering::Relaxed);
+                    running.feed.needs_quorum.store(registered.trust_level == TrustLevel::Quorum, Ordering::Relaxed);
                 }
             }
         } else {
@@ -240,6 +291,7 @@ impl SubscriptionManager {
                     version: self.last_version,
                     registered,
                     principal,
+                    private,
                     tasks: Vec::new(),
                     is_complete: false,
                 },
@@ -271,29 +323,38 @@ impl SubscriptionManager {
         let Ok(thing) = Thing::parse(subscribed.registered.description.as_bytes()) else { return (tasks, true) };
         let tenant = subscribed.principal.tenant;
         let free = self.free_subscriptions(tenant);
-        for (operation, affordance) in thing.subscribable().into_iter().skip(subscribed.tasks.len()) {
+        let private = subscribed.private.as_ref();
+        for (index, (operation, affordance)) in
+            thing.subscribable().into_iter().enumerate().skip(subscribed.tasks.len())
+        {
+            let label = if private.is_some() { format!("#{}", index + 1) } else { affordance.clone() };
             if tasks.len() >= free {
-                self.postpone(id, affordance, tenant);
+                self.postpone(id, label, tenant);
                 return (tasks, false);
             }
-            self.status.clear_subscription_errors(id, Some(&affordance));
+            self.status.clear_subscription_errors(id, Some(&label));
             let cache_version = operation == Operation::ObserveProperty && thing.is_read_via_subscription(&affordance);
             // Include the thing ID, because a description does not need to have an `id`. Include the tenant, so that a
             // new owner does not inherit the previous one's session and queued messages.
-            let gateway = format!("{} {id} {tenant}", self.own);
+            let salt = private.map(|private| format!(" {}", private.salt)).unwrap_or_default();
+            let gateway = format!("{} {id} {tenant}{salt}", self.own);
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
             let feed = Arc::new(Feed {
                 key: FeedId(name.first_chunk().copied().unwrap_or_default()),
                 source: id,
                 id: subscribed.registered.id.clone(),
-                is_fleet: thing.is_model(),
+                is_fleet: private.map_or(thing.is_model(), |private| private.is_fleet),
                 tenant,
                 owner: subscribed.principal.owner,
                 affordance: affordance.as_str().into(),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
+                needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
+                is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
+                private: private.cloned(),
+                label,
             });
             let subscription_task = SubscriptionTask {
                 feed: feed.clone(),
@@ -315,11 +376,38 @@ impl SubscriptionManager {
 }
 
 /// Looks up a thing with retries and sends the result to the service.
-async fn look_up(chain: &Chain, ownership: &Ownership, thing: B256, found: &mpsc::Sender<(B256, Option<OwnedThing>)>) {
-    match with_retries(&LOOKUP_RETRY_DELAYS, || ownership.thing(chain, thing)).await {
+async fn look_up(
+    chain: &Chain,
+    ownership: &Ownership,
+    own: Address,
+    thing: B256,
+    found: &mpsc::Sender<(B256, Lookup)>,
+) {
+    let classify = |thing: Option<OwnedThing>| match thing {
+        Some(owned) if owned.registered.private && owned.registered.gateways.contains(&own) => {
+            Lookup::Private(owned.principal)
+        }
+        other => Lookup::Public(other),
+    };
+    match with_retries(&LOOKUP_RETRY_DELAYS, || ownership.thing(chain, thing)).await.map(classify) {
         // Sending fails only if the service has stopped.
-        Ok(registered) => drop(found.send((thing, registered)).await),
+        Ok(lookup) => drop(found.send((thing, lookup)).await),
         Err(error) => tracing::warn!(%error, %thing, "failed to look up thing"),
+    }
+}
+
+/// Lists the private streams that name the gateway `own`.
+async fn private_streams(chain: &Chain, own: Address) -> Vec<B256> {
+    let (mut streams, mut cursor) = (Vec::new(), None);
+    loop {
+        let page = with_retries(&LOOKUP_RETRY_DELAYS, || chain.private_streams(own, cursor)).await;
+        let page =
+            page.inspect_err(|error| tracing::warn!(%error, "failed to list private streams")).unwrap_or_default();
+        streams.extend(page.streams);
+        cursor = page.next;
+        if cursor.is_none() {
+            return streams;
+        }
     }
 }
 

@@ -27,7 +27,8 @@ impl SubscriptionManager {
         running.saturating_add(self.looked_up.max_capacity().saturating_sub(self.looked_up.capacity()))
     }
 
-    fn share(&self, tenant: Tenant) -> usize {
+    /// Returns a tenant's share of the subscriptions.
+    pub(crate) fn share(&self, tenant: Tenant) -> usize {
         self.bindings.tenants().limits().get(&tenant).map_or(0, |limits| limits.subscriptions)
     }
 
@@ -59,8 +60,17 @@ impl SubscriptionManager {
         }
     }
 
+    /// Lists the reason why the gateway does not serve a private stream.
+    pub(crate) fn reject_private(&self, thing: B256, failure: &Failure) {
+        self.status.set_subscription_error(SubscriptionError {
+            thing,
+            affordance: String::new(),
+            reason: failure.to_string(),
+        });
+    }
+
     /// Reports that a subscription has to wait because its tenant's share is used up.
-    pub(super) fn postpone(&self, thing: B256, affordance: String, tenant: Tenant) {
+    pub(crate) fn postpone(&self, thing: B256, affordance: String, tenant: Tenant) {
         let share = self.share(tenant);
         tracing::warn!(%thing, %tenant, share, "subscription limit reached");
         let reason = format!(

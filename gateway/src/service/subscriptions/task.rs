@@ -89,8 +89,9 @@ impl SubscriptionTask {
                     self.clear_error(throttle);
                     intake.receive(message).await;
                 }
-                Err(Failure { message: Some(message), reason, .. }) => {
+                Err(Failure { message: Some(message), reason, code, .. }) => {
                     count_messages("rejected", 1);
+                    let reason = self.conceal(code, reason);
                     self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
                 }
                 Err(failure) => {
@@ -109,15 +110,35 @@ impl SubscriptionTask {
 
     fn clear_error(&self, throttle: &mut LogThrottle) {
         if std::mem::take(throttle).logged.is_some() {
-            self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.affordance));
+            self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.label));
         }
     }
 
+    /// Returns the reason for a failure as the status and the log may show it. The details of a private stream can name
+    /// its broker, topics, devices or values, so they are only logged at the level `debug`.
+    fn conceal(&self, code: FailureCode, reason: String) -> String {
+        if self.feed.private.is_none() {
+            return reason;
+        }
+        tracing::debug!(stream = %self.feed.source, reason, "private subscription failed");
+        let cause = match code {
+            FailureCode::Timeout => "the source does not respond",
+            FailureCode::Unreachable => "the source is unreachable",
+            FailureCode::RejectedByThing => "the source rejects the gateway's login or subscription",
+            FailureCode::Malformed => "the description or a message is invalid",
+            FailureCode::TooLarge => "a message is too large",
+            FailureCode::NotAllowed => "the gateway's allow list does not cover the source, or a credential is missing",
+            FailureCode::UnsupportedForm => "the gateway supports none of the forms",
+        };
+        format!("{cause}; the stream is private, so only `pervade gateway try` and the debug log show details")
+    }
+
     fn warn(&self, failure: &Failure, throttle: &mut LogThrottle) {
+        let failure = &Failure::new(failure.code, self.conceal(failure.code, failure.reason.clone()));
         throttle.is_outage =
             matches!(failure.code, FailureCode::Unreachable | FailureCode::Timeout | FailureCode::RejectedByThing);
         if throttle.is_new(&failure.to_string(), Instant::now()) {
-            let (thing, affordance) = (self.feed.source, &*self.feed.affordance);
+            let (thing, affordance) = (self.feed.source, self.feed.label.as_str());
             tracing::warn!(%thing, affordance, %failure, "subscription failed");
             self.to.status.set_subscription_error(SubscriptionError {
                 thing,

@@ -89,11 +89,11 @@ async fn tenant_cannot_take_the_subscriptions_of_another() {
 async fn new_scan_cancels_previous_one() {
     let chain = Chain::open(Arc::new(HangingNode)).await.unwrap();
     let (mut subscriptions, _events) = subscriptions();
-    subscriptions.scan_all(chain.clone());
+    subscriptions.scan_all(chain.clone(), Vec::new());
     let first = subscriptions.scan.clone().unwrap();
     tokio::task::yield_now().await;
     assert!(!first.is_finished());
-    subscriptions.scan_all(chain);
+    subscriptions.scan_all(chain, Vec::new());
     while !first.is_finished() {
         tokio::task::yield_now().await;
     }

@@ -75,7 +75,7 @@ pub fn extend(ledger: &Ledger, network: &DevNetwork, last: u64) {
         let attributes = ProposalAttributes {
             timestamp: head.header().timestamp + 1,
             proposer: network.validator.address(),
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(10),
         };
         let proposal = ledger.propose(&attributes, &mut FixedSource(vec![candidate].into_iter())).unwrap();

@@ -73,6 +73,7 @@ fn create(
         }
         _ => {
             let thing = Thing::load(frame, arguments.thing)?;
+            thing.check_public(arguments.thing)?;
             if !thing.allows(frame, requester, arguments.operation as u8)? {
                 return Err(not_authorized(requester));
             }

@@ -3,6 +3,7 @@ use super::{
     changes,
     definition::{self, DEPOSIT_CALLS},
     list::{Member, TriggerList, Watched},
+    private,
     record::{Trigger, Watch},
     step, timers,
 };
@@ -32,27 +33,44 @@ fn check_fee_cap(frame: &Frame<'_>, config: &IThings::Trigger) -> Result<()> {
     Ok(())
 }
 
-pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::createTriggerCall) -> Result<U256> {
-    let (owner, config) = (frame.call().caller, call.trigger);
+/// Checks that the caller may create this trigger, credits the value sent, and returns the trigger's ID.
+pub(super) fn admit(frame: &mut Frame<'_>, config: &IThings::Trigger) -> Result<U256> {
+    let owner = frame.call().caller;
     if !frame.has_code(owner)? {
         return Err(custom(&IThings::CallerIsNotContract {}));
     }
     balances::fund(frame, owner, frame.call().value)?;
     quotas::check_permission(frame, owner)?;
-    definition::check(&config, frame.rules())?;
-    check_fee_cap(frame, &config)?;
+    definition::check(config, frame.rules())?;
+    check_fee_cap(frame, config)?;
     let id = frame.load(THINGS_ADDRESS, TRIGGER_COUNT)?.saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, TRIGGER_COUNT, id)?;
+    Ok(id)
+}
+
+/// Reserves the deposit of an admitted trigger, and stores its definition.
+pub(super) fn store(frame: &mut Frame<'_>, id: U256, config: IThings::Trigger, watches: Vec<Watch>) -> Result<Trigger> {
+    let owner = frame.call().caller;
+    balances::reserve(frame, owner, definition::deposit(&config, DEPOSIT_CALLS))?;
+    frame.emit(THINGS_ADDRESS, &IThings::TriggerCreated { triggerId: id, thing: config.thing, owner })?;
+    Trigger::create(frame, id, config, watches)
+}
+
+pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::createTriggerCall) -> Result<U256> {
+    let (owner, config) = (frame.call().caller, call.trigger);
+    let id = admit(frame, &config)?;
     let names = definition::things(&config);
     let (mut watches, mut is_on_fleet) = (Vec::new(), false);
     for name in &names {
         let mut thing = if names.len() == 1 { Thing::load_any(frame, *name)? } else { Thing::load(frame, *name)? };
+        // The only public messages of a private stream are its commitments, which have no mapping and no readings.
+        if !definition::matches_messages(&config) || !config.mappingId.is_zero() {
+            thing.check_public(*name)?;
+        }
         is_on_fleet = thing.kind() == EntryKind::Fleet;
         watches.push(watch(frame, *name, &mut thing, Member { id, owner })?);
     }
-    balances::reserve(frame, owner, definition::deposit(&config, DEPOSIT_CALLS))?;
-    frame.emit(THINGS_ADDRESS, &IThings::TriggerCreated { triggerId: id, thing: config.thing, owner })?;
-    let mut trigger = Trigger::create(frame, id, config, watches)?;
+    let mut trigger = store(frame, id, config, watches)?;
     trigger.marks.skipped_seen = trigger.list_counters(frame)?.skipped;
     timers::start(frame, &mut trigger, is_on_fleet)?;
     trigger.save(frame)?;
@@ -95,6 +113,9 @@ pub(in crate::things) fn delete_trigger(
 }
 
 fn check_thing_owner_may_delete(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<()> {
+    if trigger.is_private {
+        return private::check_owner_may_delete(frame, trigger.id);
+    }
     let caller = frame.call().caller;
     let mut owned = trigger.things(frame)?.unwrap_or_default();
     owned.retain(|thing| thing.owner() == caller);
@@ -176,5 +197,9 @@ pub(in crate::things) fn exposure_of(
     if trigger.config.kind != TriggerKind::Exposure {
         return Err(custom(&IThings::NotExposure { triggerId: trigger.id }));
     }
-    step::exposure(frame, &trigger, call.thing, call.subject, call.fromTime..call.toTime)
+    let subject = match trigger.is_private && call.subject.is_zero() {
+        true => private::trigger(frame, trigger.id)?.subject(),
+        false => call.subject,
+    };
+    step::exposure(frame, &trigger, call.thing, subject, call.fromTime..call.toTime)
 }

@@ -8,7 +8,7 @@ use crate::{
 };
 use alloy_primitives::{B256, I256};
 use pervade_contracts::OFFLINE_MAPPING;
-use pervade_semantics::{Observation, TimeSource, ValueKind};
+use pervade_semantics::ValueKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A message, or the result of a request, that a thing's triggers are to evaluate.
@@ -39,19 +39,10 @@ impl Inbox {
         if lists_of(&header).next().is_none() {
             return;
         }
-        let reading = |observation: &Observation| Reading {
-            subject: observation.subject,
-            property: observation.property,
-            kind: observation.kind,
-            value: observation.number,
-            exponent: observation.exponent,
-            time_ms: observation.time_ms,
-            has_own_time: observation.time_source == TimeSource::Payload,
-        };
         self.0.push(Message {
             header,
             model: decoded.map(|decoded| decoded.decoder.model()).unwrap_or_default(),
-            readings: decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(reading).collect(),
+            readings: decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(Reading::from).collect(),
         });
     }
 

@@ -36,6 +36,7 @@ const IS_SCHEDULED: Field = Field::new(168, 1);
 const AWAITS_FIRST_READING: Field = Field::new(169, 1);
 const IS_RECONFIGURED: Field = Field::new(170, 1);
 const DEPOSIT: Field = Field::new(171, 2);
+const IS_PRIVATE: Field = Field::new(173, 1);
 const PLACES: [Field; 2] = [Field::new(176, 8), Field::new(184, 8)];
 const PLANNED: Field = Field::new(192, 16);
 // The outbox word.
@@ -78,6 +79,8 @@ pub(in crate::things) struct Trigger {
     pub(super) planned: u64,
     /// Whether a `Silence` trigger on a single thing has not had any reading yet.
     pub(super) awaits_first_reading: bool,
+    /// Whether the trigger evaluates the facts of a private device. It then watches no thing.
+    pub(super) is_private: bool,
     pub(super) marks: Marks,
     slot: U256,
     stored: [U256; 3],
@@ -205,9 +208,15 @@ impl Trigger {
         offset(self.slot, SHARED_STATE)
     }
 
+    /// Returns the slot at an offset of the layout.
+    pub(super) fn slot(&self, index: u64) -> U256 {
+        offset(self.slot, index)
+    }
+
     fn decode(id: U256, slot: U256, (config, first, second): Definition, stored: [U256; 3]) -> Self {
         let [head, outbox, marks] = stored;
-        let things = definition::things(&config).into_iter().zip([first, second]);
+        let is_private = IS_PRIVATE.is_set(head);
+        let things = definition::things(&config).into_iter().filter(|_| !is_private).zip([first, second]);
         let watches =
             things.zip(PLACES.into_iter().zip(REVISIONS)).map(|((name, generation), (place, revision))| Watch {
                 thing: Watched { name, generation },
@@ -241,6 +250,7 @@ impl Trigger {
             is_scheduled: IS_SCHEDULED.is_set(head),
             planned: PLANNED.get_u64(head),
             awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
+            is_private,
             marks: Marks {
                 is_reconfigured: IS_RECONFIGURED.is_set(head),
                 skipped: SKIPPED.get_u64(marks),
@@ -265,6 +275,7 @@ impl Trigger {
             (AWAITS_FIRST_READING, self.awaits_first_reading.into()),
             (IS_RECONFIGURED, self.marks.is_reconfigured.into()),
             (DEPOSIT, self.deposit_calls),
+            (IS_PRIVATE, self.is_private.into()),
             (PLANNED, self.planned),
         ]);
         let outbox = pack([

@@ -15,6 +15,7 @@ use crate::{
         Result,
         entry::Thing,
         grants::WATCH_BIT,
+        private::Stream,
     },
 };
 use alloy_primitives::{B256, I256, U256};
@@ -67,7 +68,8 @@ impl Trigger {
         }
     }
 
-    fn push_notice(&mut self, frame: &mut Frame<'_>, kind: FiringKind, value: u64) -> Result<()> {
+    /// Queues a notice, even if the queue is full.
+    pub(super) fn push_notice(&mut self, frame: &mut Frame<'_>, kind: FiringKind, value: u64) -> Result<()> {
         let notice = self.notice(frame, kind, value);
         self.push(frame, &notice)
     }
@@ -210,6 +212,9 @@ impl Trigger {
         self.reopen_queue(frame)?;
         (self.status, self.is_log_pending) = (TriggerStatus::Ended, false);
         self.push_deferred_notices(frame)?;
+        if self.is_private {
+            Stream::load(frame, self.config.thing)?.release_hold(frame, self.id)?;
+        }
         for watch in &self.watches {
             if TriggerList::load(frame, watch.thing)?.remove(frame, watch.place)? {
                 let mut thing = Thing::at(frame, watch.thing.name)?;

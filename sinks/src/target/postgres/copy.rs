@@ -13,6 +13,9 @@ pub(super) const TRAILER: &[u8] = &[0xff, 0xff];
 /// The time from 1970 to 2000, where PostgreSQL's timestamps start, in milliseconds.
 const EPOCH_MS: i64 = 946_684_800_000;
 const COLUMNS: i16 = 11;
+/// The number of further columns of a private reading.
+const PRIVATE_COLUMNS: i16 = 3;
+const EPOCH_DAYS: i64 = EPOCH_MS / 86_400_000;
 const NULL: i32 = -1;
 const NEGATIVE: u16 = 0x4000;
 
@@ -24,13 +27,14 @@ pub(super) fn storable(text: &str) -> String {
 /// Appends a row of `reading_values`.
 pub(super) fn push_row(rows: &mut BytesMut, event: &Event, reading: &Reading, series: i64) {
     let field = &reading.field;
-    rows.put_i16(COLUMNS);
+    let private = reading.batch.zip(event.id.private);
+    rows.put_i16(COLUMNS + if private.is_some() { PRIVATE_COLUMNS } else { 0 });
     push(rows, &((event.time_ms.min(TIME_MS_MAX).cast_signed() - EPOCH_MS) * 1_000).to_be_bytes());
     push(rows, &series.to_be_bytes());
     push(rows, &event.id.block.to_be_bytes());
     push(rows, &event.id.transaction.to_be_bytes());
     push(rows, &(event.id.log_index() as i32).to_be_bytes());
-    push(rows, &event.id.index.to_be_bytes());
+    push(rows, &private.map_or(event.id.index, |(_, at)| at.value).to_be_bytes());
     push(rows, &(field.trust_level as i16).to_be_bytes());
     push(rows, &(field.time_source as i16).to_be_bytes());
     push(rows, &[field.possible_duplicate.into()]);
@@ -48,6 +52,11 @@ pub(super) fn push_row(rows: &mut BytesMut, event: &Event, reading: &Reading, se
             rows.put_i32(NULL);
             push(rows, storable(&reading.text).as_bytes());
         }
+    }
+    if let Some((batch, at)) = private {
+        push(rows, &batch.number.to_be_bytes());
+        push(rows, &((i64::from(batch.day) - EPOCH_DAYS) as i32).to_be_bytes());
+        push(rows, &i16::from(at.message).to_be_bytes());
     }
 }
 

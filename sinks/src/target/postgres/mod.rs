@@ -9,7 +9,7 @@ use super::{Target, other_chain, password, tls, within};
 use crate::{
     Batch, Event, EventId, SinkConfig, SinkError,
     error::with_causes,
-    event::{Body, Reading, Source},
+    event::{Body, Reading, RecordKind, Source},
 };
 use alloy_primitives::{B256, map::HashMap};
 use async_trait::async_trait;
@@ -52,6 +52,8 @@ pub(super) struct PostgresTarget {
     genesis_hash: B256,
     cursor: Option<EventId>,
     series: HashMap<SeriesKey, i64>,
+    /// Whether the schema had the tables for private streams when the connection was opened.
+    has_private: bool,
 }
 
 /// The thing, subject, mapping and property that identify a series.
@@ -114,8 +116,17 @@ impl PostgresAddress {
         schema::prepare(&transaction, &self.schema, &genesis_hash.to_string()).await?;
         let schema = format!("\"{}\"", self.schema);
         let cursor = read_cursor(&transaction, &schema, genesis_hash, "").await?;
+        let has_private = schema::has_private(&transaction, &schema).await.map_err(explain)?;
         transaction.commit().await.map_err(explain)?;
-        Ok(PostgresTarget { client, _connection: task, schema, genesis_hash, cursor, series: HashMap::default() })
+        Ok(PostgresTarget {
+            client,
+            _connection: task,
+            schema,
+            genesis_hash,
+            cursor,
+            series: HashMap::default(),
+            has_private,
+        })
     }
 }
 
@@ -149,6 +160,10 @@ impl Target for PostgresTarget {
         None
     }
 
+    fn has_private_readings(&self) -> bool {
+        self.has_private
+    }
+
     async fn deliver(&mut self, batch: &Batch) -> Result<(), SinkError> {
         self.cursor = within(TRANSACTION_TIME_MAX, self.store(batch)).await?;
         Ok(())
@@ -167,17 +182,37 @@ impl PostgresTarget {
         if stored < self.cursor || stored >= Some(batch.next) {
             return transaction.rollback().await.map(|()| stored).map_err(explain);
         }
+        // Another instance may have applied an erasure, which deletes series.
+        if stored > self.cursor {
+            series.clear();
+        }
         let events = &batch.events[batch.events.partition_point(|event| Some(event.id) < stored)..];
-        let readings: Vec<_> = events.iter().filter_map(ReadingRow::of).collect();
-        if !readings.is_empty() {
-            add_series(&transaction, schema, series, &readings).await.map_err(explain)?;
-            copy_readings(&transaction, schema, series, &readings).await.map_err(explain)?;
+        let is_private = |event: &Event| {
+            event.id.private.is_some() || matches!(event.body, Body::Record(RecordKind::Erasure | RecordKind::Gap, _))
+        };
+        if events.iter().any(is_private) {
+            schema::add_private(&transaction, schema).await.map_err(explain)?;
+        }
+        let (private, public): (Vec<_>, _) =
+            events.iter().filter_map(ReadingRow::of).partition(|row| is_private(row.event));
+        for (table, readings) in [(schema::READING_VALUES, public), (schema::PRIVATE_READING_VALUES, private)] {
+            if !readings.is_empty() {
+                add_series(&transaction, schema, series, &readings).await.map_err(explain)?;
+                copy_readings(&transaction, &table.with_columns(schema), series, &readings).await.map_err(explain)?;
+            }
         }
         for (kind, table) in schema::RECORD_TABLES {
             let has_kind = |event: &&Event| matches!(event.body, Body::Record(found, _) if found == kind);
             let records: Vec<_> = events.iter().filter(has_kind).map(Event::data).collect();
             if !records.is_empty() {
                 transaction.execute(&table.insert_json(schema), &[&to_jsonb(records)]).await.map_err(explain)?;
+            }
+        }
+        // An erasure covers no reading that follows it, so it can be applied after all of them.
+        for erasure in events.iter().filter(|event| matches!(event.body, Body::Record(RecordKind::Erasure, _))) {
+            series.clear();
+            for statement in schema::erase(schema) {
+                transaction.execute(&statement, &[&erasure.id.to_string()]).await.map_err(explain)?;
             }
         }
         let update = format!("UPDATE {schema}.sink SET next_event = $1, updated_at = now()");
@@ -253,11 +288,11 @@ async fn add_series(
 
 async fn copy_readings(
     transaction: &Transaction<'_>,
-    schema: &str,
+    table: &str,
     series: &HashMap<SeriesKey, i64>,
     readings: &[ReadingRow<'_>],
 ) -> Result<(), tokio_postgres::Error> {
-    let statement = format!("COPY {} FROM STDIN (FORMAT binary)", schema::READING_VALUES.with_columns(schema));
+    let statement = format!("COPY {table} FROM STDIN (FORMAT binary)");
     let mut input = pin!(transaction.copy_in::<_, Bytes>(&statement).await?);
     let mut rows = BytesMut::from(copy::HEADER);
     for row in readings {

@@ -55,22 +55,23 @@ const SERIES: Table = Table {
     ]],
 };
 /// The order of these columns is that of `copy::push_row`.
-pub(super) const READING_VALUES: Table = Table {
-    name: "reading_values",
-    columns: &[&[
-        required("time", TIME),
-        required("series_id", "bigint"),
-        required("block_number", "bigint"),
-        required("transaction_index", "integer"),
-        required("log_index", "integer"),
-        required("value_index", "integer"),
-        required("trust_level", "smallint"),
-        required("time_source", "smallint"),
-        required("possible_duplicate", "boolean"),
-        optional("value", "numeric"),
-        optional("text_value", "text"),
-    ]],
-};
+const READING: &[Column] = &[
+    required("time", TIME),
+    required("series_id", "bigint"),
+    required("block_number", "bigint"),
+    required("transaction_index", "integer"),
+    required("log_index", "integer"),
+    required("value_index", "integer"),
+    required("trust_level", "smallint"),
+    required("time_source", "smallint"),
+    required("possible_duplicate", "boolean"),
+    optional("value", "numeric"),
+    optional("text_value", "text"),
+];
+pub(super) const READING_VALUES: Table = Table { name: "reading_values", columns: &[READING] };
+/// The columns that [`add_private`] adds to `reading_values`.
+const BATCH: &[Column] = &[optional("batch", "bigint"), optional("day", "date"), optional("message_index", "smallint")];
+pub(super) const PRIVATE_READING_VALUES: Table = Table { name: "reading_values", columns: &[READING, BATCH] };
 const RECORD: &[Column] = &[
     Column { name: "id", kind: "text", constraint: "COLLATE \"C\" PRIMARY KEY" },
     required("time", TIME),
@@ -126,20 +127,53 @@ const CONTRACT_EVENTS: Table = Table {
         ],
     ],
 };
+const ERASURES: Table = Table {
+    name: "erasures",
+    columns: &[
+        RECORD,
+        &[
+            required("stream", "text"),
+            optional("device", "text"),
+            required("first_day", "date"),
+            required("last_day", "date"),
+            required("through_batch", "bigint"),
+        ],
+    ],
+};
+const GAPS: Table = Table {
+    name: "gaps",
+    columns: &[
+        RECORD,
+        &[
+            required("stream", "text"),
+            required("batch", "bigint"),
+            required("first_time", TIME),
+            required("last_time", TIME),
+        ],
+    ],
+};
 const TABLES: [Table; 6] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, CONTRACT_EVENTS];
 /// The table of each kind of record.
-pub(super) const RECORD_TABLES: [(RecordKind, Table); 3] =
-    [(RecordKind::Firing, FIRINGS), (RecordKind::Request, REQUESTS), (RecordKind::Contract, CONTRACT_EVENTS)];
+pub(super) const RECORD_TABLES: [(RecordKind, Table); 5] = [
+    (RecordKind::Firing, FIRINGS),
+    (RecordKind::Request, REQUESTS),
+    (RecordKind::Contract, CONTRACT_EVENTS),
+    (RecordKind::Erasure, ERASURES),
+    (RecordKind::Gap, GAPS),
+];
 
-/// The indexes and the view. `reading_values` has no unique index and no foreign key, which would slow down inserts.
-const INDEXES_AND_VIEW: &str = "
+/// The indexes. `reading_values` has no unique index and no foreign key, which would slow down inserts.
+const INDEXES: &str = "
     CREATE UNIQUE INDEX ON {schema}.series (thing, subject, mapping_id, property_id);
     CREATE INDEX ON {schema}.series (thing_id);
     CREATE INDEX ON {schema}.reading_values (series_id, time);
     CREATE INDEX ON {schema}.firings (time);
     CREATE INDEX ON {schema}.requests (time);
     CREATE INDEX ON {schema}.contract_events (time);
-    CREATE VIEW {schema}.readings AS
+";
+/// The view. `{index}` is the end of a reading's ID.
+const VIEW: &str = "
+    CREATE OR REPLACE VIEW {schema}.readings AS
     SELECT v.time, s.thing_id, s.property, v.value, s.unit, v.text_value,
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 1)::numeric END AS latitude,
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 2)::numeric END AS longitude,
@@ -147,11 +181,18 @@ const INDEXES_AND_VIEW: &str = "
         (ARRAY['payload', 'message', 'fallback'])[v.time_source + 1] AS time_source,
         v.possible_duplicate, s.kind, s.thing, s.fleet, s.subject, s.mapping_id, v.series_id, v.block_number,
         concat_ws('-', to_char(v.block_number, 'FM000000000000'), to_char(v.transaction_index, 'FM9999000000'),
-            to_char(v.log_index + 1, 'FM9990000000'), to_char(v.value_index, 'FM9999900000')) COLLATE \"C\" AS id
+            to_char(v.log_index + 1, 'FM9990000000'), {index}) COLLATE \"C\" AS id
     FROM {schema}.reading_values v JOIN {schema}.series s ON s.id = v.series_id;
 ";
+const PUBLIC_INDEX: &str = "to_char(v.value_index, 'FM9999900000')";
+const PRIVATE_PREFIX: &str = "'00000-' || substr(s.thing, 3) || '-' || to_char(v.message_index, 'FM000')";
 
 impl Table {
+    fn create(&self, schema: &str) -> String {
+        let columns = self.list(|column| format!("{} {} {}", column.name, column.kind, column.constraint));
+        format!("CREATE TABLE {schema}.{} ({columns});", self.name)
+    }
+
     fn columns(&self) -> impl Iterator<Item = &'static Column> + use<> {
         self.columns.iter().copied().flatten()
     }
@@ -197,11 +238,8 @@ pub(super) async fn prepare(transaction: &Transaction<'_>, name: &str, genesis_h
     if !found.keys().any(|(table, _)| *table == SINK.name) {
         // `IF NOT EXISTS` would need the permission to create schemas even if this one exists.
         let mut script = if rows.is_empty() { format!("CREATE SCHEMA {schema};") } else { String::new() };
-        for table in TABLES {
-            let columns = table.list(|column| format!("{} {} {}", column.name, column.kind, column.constraint));
-            script += &format!("CREATE TABLE {schema}.{} ({columns});", table.name);
-        }
-        script += &INDEXES_AND_VIEW.replace("{schema}", &schema);
+        script.extend(TABLES.iter().map(|table| table.create(&schema)));
+        script += &[INDEXES, VIEW].concat().replace("{schema}", &schema).replace("{index}", PUBLIC_INDEX);
         script += &format!("INSERT INTO {schema}.sink VALUES ({VERSION}, '{genesis_hash}', NULL, now())");
         return transaction.batch_execute(&script).await.map_err(explain);
     }
@@ -219,4 +257,45 @@ pub(super) async fn prepare(transaction: &Transaction<'_>, name: &str, genesis_h
         }
     }
     Ok(())
+}
+
+/// Returns whether [`add_private`] has been applied.
+pub(super) async fn has_private(transaction: &Transaction<'_>, schema: &str) -> Result<bool, tokio_postgres::Error> {
+    let marker = format!("{schema}.{}", ERASURES.name);
+    transaction.query_one("SELECT to_regclass($1::text) IS NOT NULL", &[&marker]).await?.try_get(0)
+}
+
+/// Adds the columns and tables for private streams, unless they exist. The caller must hold the lock on the cursor.
+///
+/// Only a schema that receives private events gets them, so that other sinks need no permission to change their tables.
+pub(super) async fn add_private(transaction: &Transaction<'_>, schema: &str) -> Result<(), tokio_postgres::Error> {
+    if has_private(transaction, schema).await? {
+        return Ok(());
+    }
+    let columns: Vec<_> = BATCH.iter().map(|column| format!("ADD COLUMN {} {}", column.name, column.kind)).collect();
+    let script = [
+        format!("ALTER TABLE {schema}.{} {};", READING_VALUES.name, columns.join(", ")),
+        format!("CREATE INDEX ON {schema}.series (fleet);"),
+        ERASURES.create(schema),
+        GAPS.create(schema),
+        // The prefix is null for a public reading, and `concat_ws` skips nulls.
+        VIEW.replace("{schema}", schema).replace("{index}", &format!("{PRIVATE_PREFIX}, {PUBLIC_INDEX}")),
+    ];
+    transaction.batch_execute(&script.concat()).await
+}
+
+/// Returns the statements that apply the erasure whose ID is their parameter, in order. They delete its readings, and
+/// then the series that have none left, which hold the IDs of the devices.
+pub(super) fn erase(schema: &str) -> [String; 2] {
+    let covers = "e.id = $1 AND (s.fleet = e.stream OR s.thing = e.stream) AND s.thing = coalesce(e.device, s.thing)";
+    [
+        format!(
+            "DELETE FROM {schema}.reading_values v USING {schema}.series s, {schema}.erasures e WHERE {covers} \
+             AND v.series_id = s.id AND v.day BETWEEN e.first_day AND e.last_day AND v.batch <= e.through_batch"
+        ),
+        format!(
+            "DELETE FROM {schema}.series s USING {schema}.erasures e WHERE {covers} \
+             AND NOT EXISTS (SELECT FROM {schema}.reading_values v WHERE v.series_id = s.id)"
+        ),
+    ]
 }

@@ -13,7 +13,7 @@ mod tap;
 use super::{Load, LocalCluster, Namespaces, StepsReport, progress::Progress, steps::WAIT};
 use crate::harness::{SIGNER_NEW_KEY, SIGNER_WITH_KEYSTORE, Signer, take_key};
 use eyre::{bail, ensure};
-use pervade_cli::testnet::CONFIG_FILE;
+use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE};
 use pervade_consensus::ChainIdentity;
 use serde_json::json;
 use std::{
@@ -106,6 +106,9 @@ fn prepare(dir: &Path, namespaces: &Namespaces, tasks: &mut JoinSet<()>) -> eyre
     // A tiny transaction pool makes the second twin propose different blocks than the first.
     let settings = fs::read_to_string(first.join(CONFIG_FILE))? + "\n[txpool]\nglobalslots = 3\n";
     fs::write(second.join(CONFIG_FILE), settings)?;
+    for file in [AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE] {
+        fs::copy(first.join(file), second.join(file))?;
+    }
     namespaces.cut(TWINS[0], TWINS[1])?;
     let spec = cluster.spec()?;
     let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };

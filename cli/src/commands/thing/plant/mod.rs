@@ -6,6 +6,7 @@ mod opcua;
 use super::{
     AddArgs,
     definitions::{define, define_text},
+    private::GENERATED_MODEL,
 };
 use crate::account::Account;
 use clap::Args;
@@ -85,7 +86,10 @@ pub(super) async fn propose(args: &AddArgs) -> Result<Option<Proposal>, NodeErro
     let properties = description["properties"].as_object().cloned().unwrap_or_default();
     let decoders = match args.mapping {
         Some(_) => BTreeMap::new(),
-        None => models::decoders(&args.id, &properties, &chosen, args.model.as_deref())?,
+        None => {
+            let namespace = if args.private.private { GENERATED_MODEL } else { &args.id };
+            models::decoders(namespace, &properties, &chosen, args.model.as_deref())?
+        }
     };
     Ok(Some(Proposal { description, decoders }))
 }

@@ -1,5 +1,6 @@
 //! Tests of the intake with a real journal, and with Mosquitto.
 mod model;
+mod private;
 
 use super::*;
 use crate::{

@@ -42,7 +42,8 @@ impl Gateway {
     }
 
     fn receive(&mut self, id: MessageId, is_redelivered: bool, digest: u64) -> Verdict {
-        let connection = ConnectionId { number: self.connection, endpoint: 1, is_resumed: self.connection > 0 };
+        let connection =
+            ConnectionId { number: self.connection, endpoint: 1, is_resumed: self.connection > 0, is_exclusive: false };
         let identity = Identity { connection, id, is_redelivered };
         let message = Delivered { identity, digest, is_retained: false, follows_loss: false, arrived_ms: self.now_ms };
         self.redeliveries.connect(&message);

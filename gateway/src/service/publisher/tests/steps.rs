@@ -3,7 +3,11 @@ use super::store::MemoryStore;
 use crate::{
     Tenant,
     journal::Entry,
-    service::publisher::{Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start},
+    service::publisher::{
+        Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start,
+        limits::{ABSENT_AFTER_MS, WAITING_MS_MAX},
+        matching::ChainEntry,
+    },
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, keccak256};
 use pervade_contracts::{
@@ -82,6 +86,30 @@ fn late_flagged_entry_of_a_quorum_does_not_settle_the_next_message_of_a_backlog(
     let input = Input { block: 2, batches, ..input(&store, &publisher, NOW_MS) };
     publisher.step(&mut store, &input).unwrap();
     assert!(store.entries.keys().eq([&2]));
+}
+
+#[test]
+fn signer_waits_longer_for_a_source_that_its_journal_holds_up() {
+    let (mut store, source) = (MemoryStore::default(), B256::repeat_byte(1));
+    let mut publisher = open(&mut store);
+    let proposed = batch::Entry {
+        device: Device::Thing(source),
+        mapping: B256::ZERO,
+        time_ms: 50_000,
+        delay_seconds: 0,
+        possible_duplicate: false,
+        payload: Bytes::new(),
+    };
+    let mut is_awaited = |after_ms, is_waiting: bool| {
+        let (progress, waiting) = (Some([(source, 1)].into()), is_waiting.then_some(source).into_iter().collect());
+        let input = Input { progress, waiting, ..input(&store, &publisher, NOW_MS + after_ms) };
+        publisher.step(&mut store, &input).unwrap();
+        publisher.ledger.is_awaited(&ChainEntry::new(&proposed, true))
+    };
+    assert!(is_awaited(0, false));
+    assert!(!is_awaited(ABSENT_AFTER_MS, false));
+    assert!(is_awaited(WAITING_MS_MAX - 1, true));
+    assert!(!is_awaited(WAITING_MS_MAX, true));
 }
 
 #[test]

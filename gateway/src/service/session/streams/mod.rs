@@ -18,7 +18,7 @@ use crate::{
 use alloy_primitives::{Address, B256, U64};
 use blocks::BlockReader;
 use pervade_contracts::batch::Stream;
-use pervade_rpc_types::HoldReason;
+use pervade_rpc_types::{HoldReason, StreamStatus};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -55,6 +55,8 @@ pub(super) struct Streams {
     unconfirmed: u64,
     stepped_at: Option<Instant>,
     logged_at: BTreeMap<HoldReason, Instant>,
+    /// The status of each stream after the last step.
+    pub(super) statuses: Vec<StreamStatus>,
 }
 
 impl Streams {
@@ -129,7 +131,8 @@ impl Session {
             return Ok(());
         }
         self.streams.stepped_at = Some(Instant::now());
-        let input = Input { progress: self.take_progress(state, publisher.admitted()), ..input };
+        let progress = self.take_progress(state, publisher.admitted());
+        let input = Input { progress, waiting: state.subscriptions.waiting(), ..input };
         let (mut publisher, input, output) = state
             .journal
             .transact(move |transaction| {

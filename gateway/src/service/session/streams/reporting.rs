@@ -56,9 +56,11 @@ impl Session {
                  delete the journal if the chain was reset"
             );
         }
+        let private = state.private.statuses(&state.journal, capacity.constraint.as_ref());
         for reason in HoldReason::ALL {
-            let held = || streams.iter().filter(|stream| stream.held_back == Some(reason));
-            let messages: u64 = held().map(|stream| stream.messages).sum();
+            let is_held = |stream: &&StreamStatus| stream.held_back == Some(reason);
+            let held = || streams.iter().filter(is_held);
+            let messages: u64 = held().chain(private.iter().filter(is_held)).map(|stream| stream.messages).sum();
             gauge!("pervade_gateway_messages_held_back", "reason" => reason.as_str()).set(messages as f64);
             if let Some(StreamStatus { id, problem, .. }) = held().next()
                 && self.streams.logged_at.get(&reason).is_none_or(|last| last.elapsed() >= HELD_BACK_LOG_INTERVAL)
@@ -83,6 +85,6 @@ impl Session {
         }
         self.streams.unconfirmed = unconfirmed;
         self.streams.has_messages = streams.iter().any(|stream| stream.messages > stream.unconfirmed);
-        self.status.update(|status| status.streams = streams);
+        self.streams.statuses = streams;
     }
 }

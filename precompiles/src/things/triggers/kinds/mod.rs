@@ -20,7 +20,7 @@ pub(super) use track::Track;
 
 use super::to_ms;
 use alloy_primitives::{B256, I256};
-use pervade_semantics::ValueKind;
+use pervade_semantics::{Observation, TimeSource, ValueKind};
 
 /// A value that triggers evaluate.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +35,20 @@ pub(crate) struct Reading {
     pub(super) time_ms: u64,
     /// Whether the time comes from the payload instead of the message.
     pub(super) has_own_time: bool,
+}
+
+impl From<&Observation> for Reading {
+    fn from(observation: &Observation) -> Self {
+        Self {
+            subject: observation.subject,
+            property: observation.property,
+            kind: observation.kind,
+            value: observation.number,
+            exponent: observation.exponent,
+            time_ms: observation.time_ms,
+            has_own_time: observation.time_source == TimeSource::Payload,
+        }
+    }
 }
 
 /// Returns whether two times in milliseconds are at most `max_gap` seconds apart. Zero means no limit.

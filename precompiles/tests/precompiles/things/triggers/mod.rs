@@ -6,6 +6,7 @@ mod delivery;
 mod fleets;
 mod kinds;
 mod limits;
+mod private;
 mod quotas;
 
 use super::{

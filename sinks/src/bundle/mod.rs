@@ -8,6 +8,11 @@
 //!
 //! Every reading is decoded from a proved receipt, and every name is checked against its hash. The selection is the only
 //! part of a bundle that is not proved. It decides which of the proved readings are returned.
+mod private;
+mod state;
+
+pub use private::Completeness;
+
 use alloy_consensus::{Header, ReceiptEnvelope};
 use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, keccak256, map::B256Map};
@@ -15,7 +20,8 @@ use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
 use pervade_contracts::ISemantics::Observed;
 use pervade_rpc_types::{
-    BundleReceipt, BundleSelection, PROOF_BUNDLE_VERSION, ProofBundle, ReadingKind, TimeSource, TrustLevel,
+    BundleReceipt, BundleSelection, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, ProofBundle, ReadingKind, TimeSource,
+    TrustLevel,
 };
 use std::{iter::Peekable, slice};
 
@@ -23,7 +29,7 @@ use std::{iter::Peekable, slice};
 #[derive(Debug, thiserror::Error)]
 pub enum BundleError {
     /// The format is newer than this release.
-    #[error("the bundle has version {0}, and this release verifies version {PROOF_BUNDLE_VERSION}")]
+    #[error("the bundle has version {0}, and this release verifies versions up to {PRIVATE_BUNDLE_VERSION}")]
     Version(u32),
     /// The bundle names another chain than the genesis file.
     #[error("the bundle is from the chain with genesis {found}, but the genesis file has {expected}")]
@@ -105,6 +111,8 @@ pub struct BundleVerifier {
     /// The last verified block. Blocks must ascend, so that no reading is counted twice.
     last_block: u64,
     names: B256Map<String>,
+    /// The progress through the batches, if the bundles are those of a private device.
+    audit: Option<private::Audit>,
 }
 
 /// The state of the verification of one bundle's headers.
@@ -122,7 +130,7 @@ impl BundleVerifier {
     /// Creates a verifier that trusts the block with the hash `checkpoint`, or else the genesis block. Blocks after a
     /// checkpoint need the genesis too, because certificates are signed for one chain.
     pub fn new(genesis: Option<GenesisAnchor>, checkpoint: Option<B256>) -> Self {
-        Self { genesis, checkpoint, selection: None, last_block: 0, names: B256Map::default() }
+        Self { genesis, checkpoint, selection: None, last_block: 0, names: B256Map::default(), audit: None }
     }
 
     /// Returns the selection of the bundles so far.
@@ -140,8 +148,13 @@ impl BundleVerifier {
     /// # Errors
     /// Returns an error if any part that the readings depend on is invalid.
     pub fn verify(&mut self, bundle: &ProofBundle) -> Result<Vec<ProvedReading>, BundleError> {
-        if bundle.version != PROOF_BUNDLE_VERSION {
+        if !(PROOF_BUNDLE_VERSION..=PRIVATE_BUNDLE_VERSION).contains(&bundle.version) {
             return Err(BundleError::Version(bundle.version));
+        }
+        let is_private = bundle.private.is_some();
+        let has_other_kind = self.selection.is_some() && self.audit.is_some() != is_private;
+        if has_other_kind || is_private != (bundle.version == PRIVATE_BUNDLE_VERSION) {
+            return Err(BundleError::Inconsistent("the file mixes the formats for public and private readings"));
         }
         if let Some(expected) = self.genesis.as_ref().map(|genesis| genesis.chain.genesis_hash)
             && expected != bundle.genesis_hash
@@ -152,6 +165,14 @@ impl BundleVerifier {
             return Err(BundleError::Inconsistent("the bundles in the file have different selections"));
         }
         let (mut chain, mut readings) = (self.anchor(bundle)?, Vec::new());
+        if let Some(proof) = &bundle.private {
+            if !(bundle.blocks.is_empty() && bundle.labels.is_empty() && bundle.things.is_empty()) {
+                return Err(BundleError::Inconsistent("a private bundle has blocks, labels or things"));
+            }
+            let header = chain.verify(&proof.block, self.last_block.saturating_sub(1))?;
+            self.last_block = header.number;
+            return private::verify(proof, &header, &bundle.selection, &mut self.audit, &mut self.names);
+        }
         for block in &bundle.blocks {
             let header = chain.verify(&block.block, self.last_block)?;
             self.last_block = header.number;
@@ -179,6 +200,14 @@ impl BundleVerifier {
         }
         self.names.extend(names);
         Ok(readings)
+    }
+
+    /// Returns what the bundles so far prove about completeness, or `None` if they have public readings.
+    ///
+    /// # Errors
+    /// Returns an error if they end before the last batch that can overlap the period.
+    pub fn completeness(&self) -> Result<Option<Completeness>, BundleError> {
+        self.audit.as_ref().map(private::Audit::finish).transpose()
     }
 
     fn anchor<'a>(&self, bundle: &'a ProofBundle) -> Result<HeaderChain<'a>, BundleError> {

@@ -1,0 +1,125 @@
+//! `pervade private erase` and `pervade private retention`.
+use super::{access::Stream, confirm, format_time, now, print_field};
+use crate::{
+    account::{Account, AccountArgs},
+    commands::thing::parse_time,
+};
+use alloy_primitives::U256;
+use alloy_sol_types::{SolCall, SolEvent};
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IPrivateStreams,
+    private::{DAY_SECONDS, day_of},
+};
+use pervade_node::NodeError;
+use serde_json::json;
+
+/// Arguments of `pervade private erase`.
+#[derive(Debug, Args)]
+pub struct EraseArgs {
+    /// ID of the private thing or fleet, or its 0x-prefixed on-chain identifier
+    #[arg(value_name = "STREAM")]
+    pub stream: String,
+    /// Full ID or tag of one device of the fleet [default: the whole stream]
+    #[arg(long, value_name = "DEVICE")]
+    pub device: Option<String>,
+    /// First UTC day to erase: a date, or a duration before now such as 30d [default: the stream's first day]
+    #[arg(long, value_name = "DAY", value_parser = parse_day)]
+    pub first_day: Option<u32>,
+    /// Last UTC day to erase, which is included [default: today]
+    #[arg(long, value_name = "DAY", value_parser = parse_day)]
+    pub last_day: Option<u32>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The stream's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade private retention`.
+#[derive(Debug, Args)]
+pub struct RetentionArgs {
+    /// ID of the private thing or fleet, or its 0x-prefixed on-chain identifier
+    #[arg(value_name = "STREAM")]
+    pub stream: String,
+    /// Number of whole UTC days after its own day for which a reading is kept; 0 for no limit
+    #[arg(value_name = "DAYS")]
+    pub days: u32,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The stream's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+fn parse_day(text: &str) -> Result<u32, String> {
+    parse_time(text).map(|time_ms| day_of(time_ms / 1_000))
+}
+
+fn format_day(day: u32) -> String {
+    format_time(u64::from(day) * DAY_SECONDS).split(' ').next().unwrap_or_default().to_owned()
+}
+
+/// Describes the UTC days from `first` through `last`.
+pub(super) fn describe_days(first: u32, last: u32) -> String {
+    let first = if first == 0 { "the start".to_owned() } else { format_day(first) };
+    format!("from {first} through {} UTC", format_day(last))
+}
+
+pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let stream = Stream::find(&account.node, &args.stream).await?;
+    let call = IPrivateStreams::eraseCall {
+        stream: stream.identifier,
+        device: stream.device(&account.node, args.device.as_deref()).await?,
+        firstDay: args.first_day.unwrap_or(0),
+        lastDay: args.last_day.unwrap_or_else(|| day_of(now())),
+    };
+    account.view(THINGS_ADDRESS, &call).await?;
+    let scope = args.device.as_deref().unwrap_or("the whole stream");
+    print_field("erases", &format!("the readings of {scope}, {}", describe_days(call.firstDay, call.lastDay)));
+    print_field("keeps", "backups, exports, disclosed readings, and copies that a reader has made");
+    confirm("Erase them? This cannot be undone.", args.yes)?;
+    let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    let erased = json!(IPrivateStreams::Erased::SIGNATURE_HASH);
+    match receipt["logs"].as_array().into_iter().flatten().any(|log| log["topics"][0] == erased) {
+        true => {
+            print_field("erased", "each node removes them when it reaches this block; see `pervade private status`")
+        }
+        false => {
+            print_field("pending", "until the open triggers on these readings end; see `pervade private triggers`")
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let stream = Stream::find(&account.node, &args.stream).await?;
+    let call = IPrivateStreams::setRetentionCall { stream: stream.identifier, retentionDays: args.days };
+    account.view(THINGS_ADDRESS, &call).await?;
+    let current = stream.on_chain.retentionDays;
+    if args.days != 0 && (current == 0 || args.days < current) {
+        let first_kept = format_day(day_of(now()).saturating_sub(args.days));
+        print_field("erases", &format!("the readings before {first_kept} UTC, and one more day every day"));
+        confirm("Erase them? This cannot be undone.", args.yes)?;
+    }
+    account.send(THINGS_ADDRESS, &call).await?;
+    print_field("retention", &if args.days == 0 { "no limit".to_owned() } else { format!("{} days", args.days) });
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn days_are_utc_days() {
+        let (first, last) = (parse_day("2026-03-01").unwrap(), parse_day("2026-03-03T00:30:00+01:00").unwrap());
+        assert_eq!(describe_days(first, last), "from 2026-03-01 through 2026-03-02 UTC");
+        assert_eq!(describe_days(0, first), "from the start through 2026-03-01 UTC");
+    }
+}

@@ -1,0 +1,73 @@
+//! `pervade private status`.
+use super::{
+    access::{Members, check_chain, describe_device, node_status, stream_on_chain},
+    erasure::describe_days,
+    format_time, print_field, readers,
+};
+use crate::remote::Remote;
+use pervade_node::NodeError;
+use pervade_rpc_types::PrivateStreamStatus;
+
+pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
+    check_chain(node).await?;
+    let (status, members) = (node_status(node).await?, Members::read(node).await?);
+    match status.member {
+        Some(member) => print_field("member", &members.name(member)),
+        None => print_field("member", "none; set --private.key, and list the node with `pervade member add-node`"),
+    }
+    match status.account {
+        Some(account) => print_field("account", &account.to_string()),
+        None => print_field("account", "none, so this node cannot endorse or challenge; set --private.key"),
+    }
+    if !status.is_synced {
+        print_field("warning", "the node is catching up, and serves no private data until it has");
+    }
+    if let Some(problem) = &status.agent_problem {
+        print_field("problem", problem);
+    }
+    if status.streams.is_empty() {
+        print_field("streams", "none");
+    }
+    for stream in &status.streams {
+        println!();
+        print_stream(node, stream, &members).await?;
+    }
+    Ok(())
+}
+
+async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Members) -> Result<(), NodeError> {
+    let Some(stream) = stream_on_chain(node, status.stream).await? else { return Ok(()) };
+    print_field("stream", format!("{}  {}", status.stream, status.id.as_deref().unwrap_or_default()).trim_end());
+    let retired = if stream.isRetired { ", retired" } else { "" };
+    print_field("owner", &format!("{} of {}{retired}", stream.owner, members.name(stream.member)));
+    if status.is_owner && !status.has_definition {
+        print_field("problem", "this node has no definition; start another node of the owner, or restore a backup");
+    }
+    print_field("batches", &describe_batches(status));
+    if stream.lastCommitTime != 0 {
+        print_field("committed", &format!("most recently at {}", format_time(stream.lastCommitTime)));
+    }
+    readers::print_readers(node, status, members).await?;
+    if !status.open_triggers.is_empty() {
+        let ids: Vec<_> = status.open_triggers.iter().map(ToString::to_string).collect();
+        print_field("triggers", &format!("{} open; see `pervade private triggers`", ids.join(", ")));
+    }
+    if stream.retentionDays != 0 {
+        print_field("retention", &format!("{} days", stream.retentionDays));
+    }
+    if stream.tombstones != 0 {
+        print_field("erasures", &format!("{} of {} applied on this node", status.erased, stream.tombstones));
+    }
+    for erasure in &status.pending_erasures {
+        let (device, days) =
+            (describe_device(node, erasure.device).await?, describe_days(erasure.first_day, erasure.last_day));
+        print_field("pending", &format!("erasure {} of {device}, {days}", erasure.erasure));
+    }
+    Ok(())
+}
+
+fn describe_batches(status: &PrivateStreamStatus) -> String {
+    let problems = [(status.missing, "missing"), (status.challenged, "challenged"), (status.disputed, "disputed")];
+    let problems = problems.iter().filter(|(count, _)| *count != 0).map(|(count, label)| format!(", {count} {label}"));
+    format!("{} on chain, {} on this node{}", status.batches, status.held, problems.collect::<String>())
+}

@@ -1,0 +1,139 @@
+//! Describes the terms of a private trigger in words.
+use crate::commands::governance::format_duration;
+use alloy_primitives::{I256, Sign, hex};
+use pervade_contracts::IThings::{Comparison, Trigger, TriggerKind};
+
+/// The decimal exponent of a packed coordinate.
+const DEGREES_EXPONENT: i8 = -7;
+
+/// The property that a trigger evaluates.
+pub(super) struct Quantity {
+    pub(super) name: String,
+    pub(super) unit: String,
+}
+
+/// Describes when a trigger fires. All numbers are exact, because the owner's approval depends on them.
+pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
+    let amount = |number| format!("{} {}", decimal(number, trigger.exponent), quantity.unit).trim_end().to_owned();
+    let beyond = || format!("{} is {} {}", quantity.name, comparison(trigger.comparison), amount(trigger.threshold));
+    let mut text = match trigger.kind {
+        TriggerKind::Threshold => format!("when {}", beyond()),
+        TriggerKind::Exposure if trigger.duration == 0 => {
+            format!("never, but counts the slots of {} s in which {}", trigger.interval, beyond())
+        }
+        TriggerKind::Exposure => {
+            format!("when {} for a total of {} s, in slots of {} s", beyond(), trigger.duration, trigger.interval)
+        }
+        TriggerKind::Geofence => {
+            let points: Vec<_> = trigger.area.iter().map(|point| position(*point)).collect();
+            match trigger.radiusMeters {
+                0 => format!("when the device enters or leaves the polygon {}", points.join(", ")),
+                radius => {
+                    format!("when the device enters or leaves the circle of {radius} m around {}", points.join(", "))
+                }
+            }
+        }
+        TriggerKind::Silence => format!("when no message of the device is committed for {} s", trigger.duration),
+        other => format!("as a trigger of the kind {other:?}"),
+    };
+    match trigger.kind {
+        _ if trigger.hysteresis.is_zero() => {}
+        TriggerKind::Geofence => text += &format!(", with a hysteresis of {} m", trigger.hysteresis),
+        _ => text += &format!(", with a hysteresis of {}", amount(I256::from_raw(trigger.hysteresis))),
+    }
+    if !trigger.subject.is_zero() {
+        text += &format!(", for the subject {}", trigger.subject);
+    }
+    printable(text.as_bytes())
+}
+
+/// Describes what the facts of a trigger make public.
+pub(super) fn revealed(trigger: &Trigger) -> String {
+    match trigger.kind {
+        TriggerKind::Exposure => {
+            format!(
+                "whether each slot of {} has a reading, and one beyond the limit",
+                format_duration(trigger.interval)
+            )
+        }
+        TriggerKind::Geofence => "the times at which the device enters and leaves the area".to_owned(),
+        TriggerKind::Silence => "the times at which the device falls silent and reports again".to_owned(),
+        _ => "the times at which the value crosses the limit".to_owned(),
+    }
+}
+
+/// Formats bytes as text if they are text, and otherwise in hex. Control characters could forge lines of the output.
+pub(super) fn printable(bytes: &[u8]) -> String {
+    let escape = |it: char| if it.is_control() { it.escape_default().to_string() } else { it.to_string() };
+    str::from_utf8(bytes).map_or_else(|_| hex::encode_prefixed(bytes), |text| text.chars().map(escape).collect())
+}
+
+fn comparison(comparison: Comparison) -> &'static str {
+    match comparison {
+        Comparison::Less => "below",
+        Comparison::LessOrEqual => "at most",
+        Comparison::Equal => "exactly",
+        Comparison::NotEqual => "other than",
+        Comparison::GreaterOrEqual => "at least",
+        Comparison::Greater => "above",
+        Comparison::__Invalid => "compared with",
+    }
+}
+
+/// Formats `number * 10^exponent`.
+fn decimal(number: I256, exponent: i8) -> String {
+    let (sign, magnitude) = number.into_sign_and_abs();
+    let (sign, places) = (if sign == Sign::Negative { "-" } else { "" }, usize::from(exponent.unsigned_abs()));
+    if exponent >= 0 {
+        return format!("{sign}{magnitude}{}", "0".repeat(if magnitude.is_zero() { 0 } else { places }));
+    }
+    let digits = format!("{:0>width$}", magnitude.to_string(), width = places + 1);
+    let (integer, fraction) = digits.split_at(digits.len() - places);
+    format!("{sign}{integer}.{fraction}").trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+/// Formats a position that is packed as in `ISemantics`, as its latitude and longitude.
+fn position(packed: I256) -> String {
+    let [latitude, longitude] =
+        [packed.asr(128), (packed << 128_usize).asr(128)].map(|it| decimal(it, DEGREES_EXPONENT));
+    format!("({latitude}, {longitude})")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::U256;
+
+    fn number(value: i128) -> I256 {
+        I256::try_from(value).unwrap()
+    }
+
+    #[test]
+    fn formats_exact_decimals() {
+        let cases = [(800, -2), (-5, -2), (0, -2), (1_000, -1), (12, 2), (0, 2)];
+        assert_eq!(
+            cases.map(|(value, exponent)| decimal(number(value), exponent)),
+            ["8", "-0.05", "0", "100", "1200", "0"]
+        );
+    }
+
+    #[test]
+    fn states_the_limit_and_the_area() {
+        let empty = Trigger::new(TriggerKind::Silence, [1; 4], 1, 1);
+        let quantity = Quantity { name: "urn:t\n".into(), unit: "Cel".into() };
+        let threshold = Trigger {
+            kind: TriggerKind::Threshold,
+            comparison: Comparison::Greater,
+            threshold: number(85),
+            exponent: -1,
+            hysteresis: U256::from(5),
+            ..empty.clone()
+        };
+        assert_eq!(condition(&threshold, &quantity), "when urn:t\\n is above 8.5 Cel, with a hysteresis of 0.5 Cel");
+        let center = I256::from_be_bytes::<32>(
+            [(-335_000_000_i128).to_be_bytes(), (-706_000_001_i128).to_be_bytes()].concat().try_into().unwrap(),
+        );
+        let geofence = Trigger { kind: TriggerKind::Geofence, area: vec![center], radiusMeters: 200, ..empty };
+        assert!(condition(&geofence, &quantity).ends_with("the circle of 200 m around (-33.5, -70.6000001)"));
+    }
+}

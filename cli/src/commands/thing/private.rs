@@ -1,0 +1,320 @@
+//! `--private`: registers a thing or fleet as a private stream.
+//!
+//! The ID and the description go to one place only: a node of the owner's member, over a confidential connection. No
+//! transaction or `eth_call` contains them. Models and mappings are public, so they are checked for both.
+use super::{AddArgs, add::TrustLevel, names, print_field};
+use crate::{
+    account::Account,
+    commands::{
+        mapping::load,
+        private::{Members, check_chain, node_status, now, set_reader, stream_on_chain},
+    },
+    remote::Remote,
+};
+use alloy_primitives::{Address, B256};
+use clap::Args;
+use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
+use pervade_node::NodeError;
+use pervade_private::Definition;
+use pervade_rpc_types::PrivateDefinition;
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, path::Path};
+
+/// The IRI of the models that are generated for a private controller. Those of a public one are named after its ID.
+pub(super) const GENERATED_MODEL: &str = "urn:pervade:controller";
+
+/// The arguments that make a thing or fleet private.
+#[derive(Debug, Args)]
+pub struct PrivateArgs {
+    /// Keep the ID, the description and all messages off chain, on the nodes of your member and of the readers. The
+    /// mapping and its model stay public. Needs an API key with the role `private`
+    #[arg(long)]
+    pub private: bool,
+    /// Member that may read the private stream from now on; can be repeated. See also `pervade private reader`
+    #[arg(long = "reader", value_name = "MEMBER", requires = "private")]
+    pub readers: Vec<String>,
+    /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
+    #[arg(long, requires = "private")]
+    pub allow_plain_http: bool,
+}
+
+/// A private stream that has passed all checks and is about to be registered or updated.
+pub(super) struct Registration {
+    /// The definition whose secret to keep.
+    known: Option<Known>,
+    /// The IDs and names of the readers to add.
+    readers: Vec<(u32, String)>,
+}
+
+/// A definition on the node, with its stream's entry unless an earlier command ended before the registration.
+struct Known {
+    definition: Definition,
+    on_chain: Option<PrivateStream>,
+}
+
+impl Registration {
+    /// Checks everything that can be checked without a transaction. Returns `None` for a public thing.
+    ///
+    /// # Errors
+    /// Returns an error if the chain, the account or the node is unsuitable, or if the command would publish something
+    /// that is meant to be private.
+    pub(super) async fn prepare(account: &Account, args: &AddArgs, draft: &str) -> Result<Option<Self>, NodeError> {
+        if !args.private.private {
+            return check_not_private(account, &args.id).await.map(|()| None);
+        }
+        if args.min_trust == TrustLevel::Quorum {
+            return Err(invalid("min-trust", "a private stream supports only the trust level `gateway`"));
+        }
+        check_public_documents(args, draft)?;
+        let members = Members::read(&account.node).await?;
+        check_node(account, args, &members).await?;
+        let readers = args.private.readers.iter().map(|name| Ok((members.id(name)?, name.clone())));
+        let readers = readers.collect::<Result<_, NodeError>>()?;
+        if names::get(&account.node, thing_name(account.address(), &args.id)).await?.is_some() {
+            let reason = "you have a public thing with this ID, which would keep publishing the messages. Retire it \
+                          with `pervade thing remove`. Its ID, description and past readings stay public";
+            return Err(invalid("private", reason));
+        }
+        Ok(Some(Self { known: find(account, &args.id).await?, readers }))
+    }
+
+    /// Returns the description that is registered now.
+    pub(super) fn description(&self) -> Option<String> {
+        self.known.as_ref().filter(|known| known.on_chain.is_some()).map(|known| known.definition.description.clone())
+    }
+
+    /// Stores the definition on the node, then registers or updates the stream and adds the readers.
+    ///
+    /// # Errors
+    /// Returns an error if the node rejects the definition or the chain rejects a transaction.
+    pub(super) async fn register(
+        self,
+        account: &Account,
+        id: &str,
+        description: String,
+        gateways: &[Address],
+    ) -> Result<B256, NodeError> {
+        let (definition, on_chain) = match self.known {
+            Some(Known { mut definition, on_chain }) => {
+                definition.description = description;
+                (definition, on_chain)
+            }
+            None => (Definition::generate(account.address(), id.to_owned(), description, names::is_fleet(id)), None),
+        };
+        let stream = definition.stream();
+        // A stream whose secret no node has could never be used, so the node must have it first.
+        let stored = PrivateDefinition { stream, definition: definition.encode().into() };
+        account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
+        match &on_chain {
+            Some(on_chain) => update(account, &definition, on_chain, gateways).await?,
+            None => {
+                let register = IPrivateStreams::registerPrivateCall {
+                    blindedId: definition.blinded_id(),
+                    isFleet: definition.is_fleet,
+                    definitionHash: definition.hash(),
+                    gateways: gateways.to_vec(),
+                };
+                account.send(THINGS_ADDRESS, &register).await?;
+            }
+        }
+        let remark = if on_chain.is_some() { ", already registered" } else { "" };
+        print_field(if definition.is_fleet { "fleet" } else { "thing" }, &format!("{stream}  {id}, private{remark}"));
+        // A reader that joins later does not get the readings so far.
+        let start = if on_chain.is_some_and(|on_chain| on_chain.batches > 0) { now() } else { 0 };
+        for (member, name) in self.readers {
+            let extend =
+                |span: std::ops::Range<u64>| Ok(if span.contains(&now()) { span.start } else { start }..u64::MAX);
+            set_reader(account, stream, member, B256::ZERO, extend).await?;
+            print_field("reader", &name);
+        }
+        Ok(stream)
+    }
+}
+
+async fn update(
+    account: &Account,
+    definition: &Definition,
+    on_chain: &PrivateStream,
+    gateways: &[Address],
+) -> Result<(), NodeError> {
+    let (stream, hash) = (definition.stream(), definition.hash());
+    if on_chain.definitionHash != hash {
+        account.send(THINGS_ADDRESS, &IPrivateStreams::updateDefinitionCall { stream, definitionHash: hash }).await?;
+    }
+    let assigned = names::get(&account.node, stream).await?.map(|thing| BTreeSet::from_iter(thing.gateways));
+    if assigned != Some(gateways.iter().copied().collect()) {
+        account
+            .send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: stream, gateways: gateways.to_vec() })
+            .await?;
+    }
+    Ok(())
+}
+
+fn invalid(setting: &'static str, reason: impl Into<String>) -> NodeError {
+    NodeError::Setting { setting, reason: reason.into() }
+}
+
+/// Checks that the node may receive the definition. None of these requests contains anything private.
+async fn check_node(account: &Account, args: &AddArgs, members: &Members) -> Result<(), NodeError> {
+    let (node, owner) = (&account.node, account.address());
+    if !node.is_confidential() && !args.private.allow_plain_http {
+        let reason = "plain HTTP to another host would expose the stream's secret and your API key. Use https://, or \
+                      pass --allow-plain-http if a VPN or tunnel encrypts the connection";
+        return Err(invalid("rpc", reason));
+    }
+    check_chain(node).await?;
+    let member = account.view(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account: owner }).await?;
+    if !member.active {
+        let reason = format!(
+            "the owner of a private stream must act for a member, but {owner} does not. Run `pervade member consent` \
+             with this key, and have the member's admin run `pervade member add-account`"
+        );
+        return Err(invalid("key", reason));
+    }
+    let status = node_status(node).await?;
+    if status.member != Some(member.memberId) {
+        let own = members.name(member.memberId);
+        let reason = match status.member.map(|member| members.name(member)) {
+            Some(other) => {
+                format!("this node belongs to {other}, and must not get a secret of {own}. Use your own node")
+            }
+            None => format!(
+                "this node acts for no member. If it belongs to {own}, start it with --private.key, and list it with \
+                 `pervade member add-node`"
+            ),
+        };
+        return Err(invalid("rpc", reason));
+    }
+    if !status.is_synced {
+        return Err(node.error("the node is catching up with the chain; try again later".into()));
+    }
+    // Without its definition, an existing stream with this ID would go unnoticed and be registered a second time.
+    for stream in status.streams.iter().filter(|stream| stream.is_owner && !stream.has_definition).map(|it| it.stream) {
+        if stream_on_chain(node, stream).await?.is_some_and(|known| known.owner == owner && !known.isRetired) {
+            return Err(node.error(format!(
+                "the node has not received the definition of your stream {stream} yet. Try again later, or retire that \
+                 stream with `pervade thing remove` if its definition is lost"
+            )));
+        }
+    }
+    Ok(())
+}
+
+async fn definitions(node: &Remote, id: &str) -> Result<Vec<PrivateDefinition>, NodeError> {
+    node.call("pervade_findPrivateDefinitions", json!([id])).await
+}
+
+/// Returns the account's current definition with this ID, or else one that it has stored but never registered.
+async fn find(account: &Account, id: &str) -> Result<Option<Known>, NodeError> {
+    let mut unregistered = None;
+    for stored in definitions(&account.node, id).await? {
+        let definition =
+            Definition::decode(&stored.definition).map_err(|error| account.node.error(error.to_string()))?;
+        if definition.owner != account.address() {
+            continue;
+        }
+        match stream_on_chain(&account.node, definition.stream()).await? {
+            None => unregistered = Some(Known { definition, on_chain: None }),
+            Some(on_chain) if on_chain.isRetired || on_chain.definitionHash != definition.hash() => {}
+            on_chain => return Ok(Some(Known { definition, on_chain })),
+        }
+    }
+    Ok(unregistered)
+}
+
+/// Stops a repeated command that lacks `--private` from publishing a private stream's ID, description and messages.
+async fn check_not_private(account: &Account, id: &str) -> Result<(), NodeError> {
+    // Only a client with the role `private` can find out, and only from a node that has the definition.
+    for stored in definitions(&account.node, id).await.unwrap_or_default() {
+        if stream_on_chain(&account.node, stored.stream).await?.is_some_and(|stream| !stream.isRetired) {
+            let reason = "is required, because this ID belongs to a private stream. To make it public, retire the \
+                          stream first with `pervade thing remove`";
+            return Err(invalid("private", reason));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the mapping and the model, which go on chain, do not contain the ID or an address.
+fn check_public_documents(args: &AddArgs, draft: &str) -> Result<(), NodeError> {
+    let mut names = BTreeSet::from([args.id.clone()]);
+    collect_addresses(&serde_json::from_str(draft).unwrap_or_default(), &mut names);
+    let check = |file: &Path, text: &str| match names.iter().find(|name| text.contains(*name)) {
+        Some(name) => {
+            let reason = format!("mappings and models are public, but this one contains {name}; rename one of them");
+            Err(NodeError::Mapping { file: file.to_owned(), reason })
+        }
+        None => Ok(()),
+    };
+    match (&args.mapping, &args.model) {
+        (Some(file), model) => {
+            let (mapping, program) = load(file, model.as_deref())?;
+            let mut iris = mapping.model().properties().iter().map(|property| property.iri.as_str());
+            iris.try_for_each(|iri| check(file, iri))?;
+            check(file, mapping.model().iri())?;
+            check(file, &String::from_utf8_lossy(&program))
+        }
+        (None, Some(file)) => check(file, &std::fs::read_to_string(file).map_err(NodeError::file("read", file))?),
+        (None, None) => Ok(()),
+    }
+}
+
+/// Collects the host names and topics of a description. Those that are a single word are omitted, because a mapping can
+/// contain a word such as `temperature` without referring to them.
+fn collect_addresses(value: &Value, names: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| collect_addresses(item, names)),
+        Value::Object(members) => {
+            for (term, value) in members {
+                let ("href" | "base" | "mqv:filter" | "mqv:topic", Some(address)) = (term.as_str(), value.as_str())
+                else {
+                    collect_addresses(value, names);
+                    continue;
+                };
+                let (authority, path) = match address.split_once("://") {
+                    Some((_, rest)) => rest.split_once('/').unwrap_or((rest, "")),
+                    None => ("", address),
+                };
+                let host = authority.split(':').next().unwrap_or_default();
+                names.extend(host.contains('.').then(|| host.to_owned()));
+                names.extend(path.trim_matches('/').contains('/').then(|| path.to_owned()));
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        cli::{Cli, Command},
+        commands::thing::ThingCommand,
+    };
+    use clap::Parser;
+
+    fn check(model: &str, note: &str) -> Result<(), String> {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, property) = (dir.path().join("a.mapping.json"), "urn:example:temperature");
+        let rule = json!({ "property": property, "value": format!("$['{note}']") });
+        std::fs::write(&file, json!({ "model": model, "format": "Json", "observations": [rule] }).to_string()).unwrap();
+        let document = json!({ "iri": model, "properties": [{ "iri": property }] });
+        std::fs::write(dir.path().join("model.json"), document.to_string()).unwrap();
+        let line = "pervade thing add urn:example:van --private --mqtt mqtt://b/t --mapping".split(' ');
+        let Command::Thing(ThingCommand::Add(args)) = Cli::parse_from(line.chain(file.to_str())).command else {
+            panic!()
+        };
+        let forms = json!([{ "href": "mqtt://mq.example:1883/depot/van" }, { "href": "mqtt://broker/temperature" }]);
+        let draft = json!({ "properties": { "state": { "forms": forms } } }).to_string();
+        check_public_documents(&args, &draft).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_mapping_or_model_may_not_contain_the_id_host_or_topic() {
+        check("urn:example:model", "temperature").unwrap();
+        assert!(check("urn:example:van#model", "t").unwrap_err().contains("contains urn:example:van;"));
+        assert!(check("https://mq.example/model", "t").unwrap_err().contains("contains mq.example;"));
+        assert!(check("urn:example:model", "depot/van").unwrap_err().contains("contains depot/van;"));
+    }
+}

@@ -1,0 +1,172 @@
+//! The storage slots of a private stream that clients prove with `eth_getProof`. They belong to the Things precompile.
+//!
+//! ```text
+//! Stream at keccak256(stream . 33):
+//!   +0  Counters
+//!   +3  batch n at keccak256(slot) + 2 (n - 1): its root, then its StoredBatch
+//!   +4  tombstone i at keccak256(slot) + 2 i: its device, then its other fields
+//!   +5  the gateway with index i at keccak256(slot) + i
+//! ```
+//!
+//! Each word lists its fields from the lowest bit.
+use super::{BatchHeader, Tombstone};
+use alloy_primitives::{Address, B256, U256, keccak256};
+
+/// The slot of the mapping of streams.
+pub const STREAMS: U256 = U256::from_limbs([33, 0, 0, 0]);
+/// The offset of a stream's batches.
+pub const BATCHES: u64 = 3;
+/// The offset of a stream's tombstones.
+pub const TOMBSTONES: u64 = 4;
+/// The offset of the gateways that have committed to a stream.
+pub const GATEWAYS: u64 = 5;
+
+const COUNTERS_BITS: [usize; 7] = [40, 40, 40, 40, 24, 32, 32];
+const BATCH_BITS: [usize; 7] = [24, 46, 22, 36, 40, 64, 24];
+const TOMBSTONE_BITS: [usize; 4] = [32, 32, 64, 64];
+
+fn mask(bits: usize) -> U256 {
+    !U256::MAX.wrapping_shl(bits)
+}
+
+/// Packs numbers into a word, given the width of each in bits.
+pub fn pack<const N: usize>(widths: [usize; N], values: [u64; N]) -> U256 {
+    let add = |word: U256, (bits, value): (usize, u64)| word.wrapping_shl(bits) | (U256::from(value) & mask(bits));
+    widths.into_iter().zip(values).rev().fold(U256::ZERO, add)
+}
+
+/// Reverses [`pack`].
+pub fn unpack<const N: usize>(widths: [usize; N], mut word: U256) -> [u64; N] {
+    widths.map(|bits| {
+        let value = (word & mask(bits)).saturating_to();
+        word = word.wrapping_shr(bits);
+        value
+    })
+}
+
+/// Converts a field of at most 32 bits that [`unpack`] returned.
+pub fn narrow(value: u64) -> u32 {
+    u32::try_from(value).unwrap_or(u32::MAX)
+}
+
+/// Returns the slot of a stream's [`Counters`].
+pub fn counters_slot(stream: B256) -> U256 {
+    keccak256([stream, STREAMS.into()].concat()).into()
+}
+
+fn element(stream: B256, array: u64, position: u64) -> U256 {
+    let first: U256 = keccak256(B256::from(counters_slot(stream).wrapping_add(U256::from(array)))).into();
+    first.wrapping_add(U256::from(position))
+}
+
+/// Returns the slots of a batch's root and of its [`StoredBatch`]. Batches are numbered from 1.
+pub fn batch_slots(stream: B256, number: u64) -> [U256; 2] {
+    let root = element(stream, BATCHES, number.saturating_sub(1).saturating_mul(2));
+    [root, root.wrapping_add(U256::ONE)]
+}
+
+/// Returns the slots of a tombstone, whose values are the argument of [`Tombstone::from_words`].
+pub fn tombstone_slots(stream: B256, index: u64) -> [U256; 2] {
+    let device = element(stream, TOMBSTONES, index.saturating_mul(2));
+    [device, device.wrapping_add(U256::ONE)]
+}
+
+/// Returns the slot of the address for a [`StoredBatch::gateway_index`].
+pub fn gateway_slot(stream: B256, index: u64) -> U256 {
+    element(stream, GATEWAYS, index)
+}
+
+/// The word of a stream that each commitment changes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// The number of batches.
+    pub batches: u64,
+    /// The block time of the last batch or heartbeat.
+    pub last_commit_time: u64,
+    /// The longest time in seconds from the first message of a batch to its block time.
+    pub max_delay_seconds: u64,
+    /// The number of tombstones.
+    pub tombstones: u64,
+    /// The number of gateways that have committed a batch.
+    pub gateways: u64,
+    /// The first day that may have batches which the retention period has not erased.
+    pub retained_from_day: u32,
+    /// The day after the last such day. There is none if this equals `retained_from_day`.
+    pub retained_to_day: u32,
+}
+
+impl Counters {
+    /// Decodes the word.
+    pub fn from_word(word: U256) -> Self {
+        let [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to] =
+            unpack(COUNTERS_BITS, word);
+        let (retained_from_day, retained_to_day) = (narrow(from), narrow(to));
+        Self { batches, last_commit_time, max_delay_seconds, tombstones, gateways, retained_from_day, retained_to_day }
+    }
+
+    /// Encodes the word.
+    pub fn word(self) -> U256 {
+        let Self { batches, last_commit_time, max_delay_seconds, tombstones, gateways, .. } = self;
+        let (from, to) = (self.retained_from_day.into(), self.retained_to_day.into());
+        pack(COUNTERS_BITS, [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to])
+    }
+}
+
+/// The second word of a batch. Its fields mean the same as those of [`BatchHeader`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct StoredBatch {
+    pub count: u32,
+    pub first_ms: u64,
+    pub last_ms: u64,
+    pub block_time: u64,
+    pub block_number: u64,
+    pub sequence: u64,
+    /// The argument of [`gateway_slot`].
+    pub gateway_index: u64,
+}
+
+impl StoredBatch {
+    /// Decodes the word.
+    pub fn from_word(word: U256) -> Self {
+        let [count, first_ms, span_ms, block_time, block_number, sequence, gateway_index] = unpack(BATCH_BITS, word);
+        let (count, last_ms) = (narrow(count), first_ms.saturating_add(span_ms));
+        Self { count, first_ms, last_ms, block_time, block_number, sequence, gateway_index }
+    }
+
+    /// Encodes the word.
+    pub fn word(self) -> U256 {
+        let Self { count, first_ms, last_ms, block_time, block_number, sequence, gateway_index } = self;
+        let span_ms = last_ms.saturating_sub(first_ms);
+        pack(BATCH_BITS, [count.into(), first_ms, span_ms, block_time, block_number, sequence, gateway_index])
+    }
+
+    /// Returns the header, given the parts that are stored elsewhere.
+    pub const fn header(self, number: u64, root: B256, gateway: Address) -> BatchHeader {
+        BatchHeader {
+            number,
+            root,
+            gateway,
+            sequence: self.sequence,
+            count: self.count,
+            firstMs: self.first_ms,
+            lastMs: self.last_ms,
+            blockNumber: self.block_number,
+            blockTime: self.block_time,
+        }
+    }
+}
+
+impl Tombstone {
+    /// Decodes the values of the [`tombstone_slots`].
+    pub fn from_words([device, word]: [U256; 2]) -> Self {
+        let [first, last, through, time] = unpack(TOMBSTONE_BITS, word);
+        Self { device: device.into(), firstDay: narrow(first), lastDay: narrow(last), throughBatch: through, time }
+    }
+
+    /// Encodes the values of the [`tombstone_slots`].
+    pub fn words(&self) -> [U256; 2] {
+        let fields = [self.firstDay.into(), self.lastDay.into(), self.throughBatch, self.time];
+        [self.device.into(), pack(TOMBSTONE_BITS, fields)]
+    }
+}

@@ -1,0 +1,174 @@
+//! The hashes and proofs of private streams. `docs/reference/private-streams.md` specifies them.
+//!
+//! ```text
+//! secret, ID ──► device salt ──► blinded ID ──► stream        (a single thing, or a fleet)
+//!                            └─► tag ──► trie key ──┐          (an instance of a fleet)
+//! salt, message ──► leaf ──► device value ──────────┴──► root
+//! ```
+pub mod layout;
+mod period;
+#[cfg(test)]
+mod tests;
+mod trie;
+
+pub use crate::IPrivateStreams::{
+    BatchHeader, Disclosure, Mark, PrivateMessage, PrivateStream, SlotWord, Terms, Tombstone,
+};
+pub use period::Period;
+pub use trie::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, proofs, root, verify};
+
+use alloc::{format, string::String};
+use alloy_primitives::{Address, B256, Keccak256};
+
+/// The start of the on-chain ID of every private stream.
+pub const ID_PREFIX: &str = "urn:pervade:private:";
+/// The maximum number of messages of one device in a batch. A disclosure lists all of their leaves.
+pub const DEVICE_MESSAGES_MAX: usize = 256;
+/// The length of an hour in milliseconds. The messages of a batch lie within one UTC hour.
+pub const HOUR_MS: u64 = 3_600_000;
+/// The length of a day in seconds. A UTC day is the unit of erasure.
+pub const DAY_SECONDS: u64 = 86_400;
+
+// Each hash that serves as an identifier has a prefix of its own, so an owner cannot make it equal another identifier.
+const SALT_DOMAIN: &[u8] = b"pervade.salt";
+const ID_DOMAIN: &[u8] = b"pervade.id";
+const TAG_DOMAIN: &[u8] = b"pervade.tag";
+const DEFINITION_DOMAIN: &[u8] = b"pervade.definition";
+
+fn hash(parts: &[&[u8]]) -> B256 {
+    let mut hasher = Keccak256::new();
+    parts.iter().for_each(|part| hasher.update(part));
+    hasher.finalize()
+}
+
+fn length(bytes: &[u8]) -> [u8; 4] {
+    u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes()
+}
+
+/// Returns the salt that hides an ID. It reveals nothing about the secret or about the salts of other IDs.
+pub fn device_salt(secret: B256, id: &str) -> B256 {
+    hash(&[SALT_DOMAIN, secret.as_slice(), id.as_bytes()])
+}
+
+/// Returns the blinded form of a single thing's ID or of a fleet's ID template, given its [`device_salt`].
+pub fn blinded_id(salt: B256, id: &str) -> B256 {
+    hash(&[ID_DOMAIN, salt.as_slice(), id.as_bytes()])
+}
+
+/// Returns the ID under which the registry lists a private stream.
+pub fn on_chain_id(blinded_id: B256) -> String {
+    format!("{ID_PREFIX}{blinded_id:x}")
+}
+
+/// Returns the identifier that a private stream gets when `owner` registers it. It is also the tag of a single thing.
+pub fn stream_name(owner: Address, blinded_id: B256) -> B256 {
+    crate::thing_name(owner, &on_chain_id(blinded_id))
+}
+
+/// Returns the tag of an instance of a private fleet, given its [`device_salt`].
+pub fn instance_tag(stream: B256, salt: B256, id: &str) -> B256 {
+    hash(&[TAG_DOMAIN, stream.as_slice(), salt.as_slice(), id.as_bytes()])
+}
+
+/// Returns the hash of a definition. `id` is the ID or ID template, and `document` the description or model.
+pub fn definition_hash(secret: B256, id: &str, document: &[u8]) -> B256 {
+    hash(&[DEFINITION_DOMAIN, secret.as_slice(), &length(id.as_bytes()), id.as_bytes(), document])
+}
+
+/// A borrowed [`PrivateMessage`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MessageRef<'a> {
+    /// The time of the message in Unix milliseconds.
+    pub time_ms: u64,
+    /// The mapping that decodes the payload, or zero.
+    pub mapping: B256,
+    /// Whether the gateway may have delivered the message before.
+    pub possible_duplicate: bool,
+    /// The payload.
+    pub payload: &'a [u8],
+    /// Empty, or the rest of the device's signed envelope.
+    pub signature: &'a [u8],
+}
+
+impl<'a> From<&'a PrivateMessage> for MessageRef<'a> {
+    fn from(message: &'a PrivateMessage) -> Self {
+        Self {
+            time_ms: message.timeMs,
+            mapping: message.mappingId,
+            possible_duplicate: message.possibleDuplicate,
+            payload: &message.payload,
+            signature: &message.signature,
+        }
+    }
+}
+
+impl From<MessageRef<'_>> for PrivateMessage {
+    fn from(message: MessageRef<'_>) -> Self {
+        Self {
+            timeMs: message.time_ms,
+            mappingId: message.mapping,
+            possibleDuplicate: message.possible_duplicate,
+            payload: message.payload.to_vec().into(),
+            signature: message.signature.to_vec().into(),
+        }
+    }
+}
+
+/// Returns the leaf of a message. `salt` must be secret, and unique to the message.
+pub fn leaf(salt: B256, message: MessageRef<'_>) -> B256 {
+    hash(&[
+        salt.as_slice(),
+        &message.time_ms.to_be_bytes(),
+        message.mapping.as_slice(),
+        &[message.possible_duplicate.into()],
+        &length(message.payload),
+        message.payload,
+        message.signature,
+    ])
+}
+
+/// Returns the trie value of a device, given the leaves of all of its messages in a batch, in order.
+pub fn device_value(leaves: &[B256]) -> B256 {
+    let mut hasher = Keccak256::new();
+    leaves.iter().for_each(|leaf| hasher.update(leaf));
+    hasher.finalize()
+}
+
+/// Returns the trie key of a device in a gateway's batch. It differs in each batch, so proofs cannot be linked.
+pub fn trie_key(tag: B256, gateway: Address, sequence: u64) -> B256 {
+    hash(&[tag.as_slice(), gateway.as_slice(), &sequence.to_be_bytes()])
+}
+
+/// Returns the UTC day of a time in Unix seconds.
+pub fn day_of(time: u64) -> u32 {
+    u32::try_from(time / DAY_SECONDS).unwrap_or(u32::MAX)
+}
+
+impl BatchHeader {
+    /// Returns the UTC day of the batch's messages.
+    pub fn day(&self) -> u32 {
+        day_of(self.firstMs / 1_000)
+    }
+
+    /// Returns whether the batch's time span overlaps the Unix seconds from `from_time` up to but excluding `to_time`.
+    pub const fn overlaps(&self, from_time: u64, to_time: u64) -> bool {
+        from_time < to_time && from_time <= self.lastMs / 1_000 && self.firstMs / 1_000 < to_time
+    }
+
+    /// Returns the [`trie_key`] of a device in this batch.
+    pub fn key_of(&self, tag: B256) -> B256 {
+        trie_key(tag, self.gateway, self.sequence)
+    }
+}
+
+impl Tombstone {
+    /// Returns whether the tombstone erases the messages of its device, or of all devices, in a batch.
+    pub fn applies_to(&self, batch: &BatchHeader) -> bool {
+        batch.number <= self.throughBatch && (self.firstDay..=self.lastDay).contains(&batch.day())
+    }
+
+    /// Returns whether the tombstone erases the messages of this device in a batch.
+    pub fn erases(&self, batch: &BatchHeader, tag: B256) -> bool {
+        self.applies_to(batch) && (self.device.is_zero() || self.device == tag)
+    }
+}

@@ -1,0 +1,121 @@
+//! The Merkle Patricia trie of a batch, whose keys and values have 32 bytes.
+use alloc::vec::Vec;
+use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_rlp::Decodable;
+use alloy_trie::{EMPTY_ROOT_HASH, HashBuilder, Nibbles, nodes::TrieNode, proof::ProofRetainer};
+use core::fmt;
+
+/// The maximum number of nodes in a proof: a branch for each nibble of the key, and a leaf.
+pub const PROOF_NODES_MAX: usize = 65;
+/// The maximum size in bytes of a node, which is that of a branch with 16 children.
+pub const PROOF_NODE_BYTES_MAX: usize = 532;
+
+/// The reason why a proof shows neither a value nor its absence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProofError {
+    /// The nodes are not exactly those on the path from the root to the key.
+    WrongNodes,
+    /// The root commits to a node that no trie with keys and values of 32 bytes contains.
+    MalformedTrie,
+}
+
+impl fmt::Display for ProofError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::WrongNodes => "the proof does not lead from the root to the key",
+            Self::MalformedTrie => "the root commits to a malformed trie",
+        })
+    }
+}
+
+impl core::error::Error for ProofError {}
+
+/// Adds the entries in the order of their keys. Of several values for one key, the smallest counts.
+fn build(mut builder: HashBuilder, entries: impl IntoIterator<Item = (B256, B256)>) -> HashBuilder {
+    let mut entries: Vec<_> = entries.into_iter().collect();
+    entries.sort_unstable();
+    entries.dedup_by_key(|(key, _)| *key);
+    for (key, value) in entries {
+        builder.add_leaf(Nibbles::unpack(key), value.as_slice());
+    }
+    builder
+}
+
+/// Returns the root of the trie with these keys and values, which may be in any order. The keys must be distinct.
+pub fn root(entries: impl IntoIterator<Item = (B256, B256)>) -> B256 {
+    build(HashBuilder::default(), entries).root()
+}
+
+/// Returns the [`root`], and for each of `keys` the proof of its value or of its absence.
+pub fn proofs(entries: impl IntoIterator<Item = (B256, B256)>, keys: &[B256]) -> (B256, Vec<Vec<Bytes>>) {
+    let paths: Vec<_> = keys.iter().map(Nibbles::unpack).collect();
+    let mut builder = build(HashBuilder::default().with_proof_retainer(ProofRetainer::new(paths.clone())), entries);
+    let root = builder.root();
+    let nodes = builder.take_proof_nodes();
+    let proof = |path: &Nibbles| match root == EMPTY_ROOT_HASH {
+        true => Vec::new(),
+        false => (0..=path.len()).filter_map(|length| nodes.get(&path.slice(..length)).cloned()).collect(),
+    };
+    (root, paths.iter().map(proof).collect())
+}
+
+/// Returns the value that a proof shows for a key, or `None` if it shows that the trie does not have the key.
+///
+/// A root and a key have at most one valid proof, however the trie was built. The owner of a stream chooses the root,
+/// so this cannot use `alloy_trie::proof::verify_proof`, which can panic on a malformed trie.
+///
+/// # Errors
+/// Returns an error if the proof shows neither.
+pub fn verify(root: B256, key: B256, proof: &[Bytes]) -> Result<Option<B256>, ProofError> {
+    let mut path = Nibbles::unpack(key);
+    let mut step = if root == EMPTY_ROOT_HASH { Step::End(None) } else { Step::Child(root) };
+    for node in proof {
+        if step != Step::Child(keccak256(node)) {
+            return Err(ProofError::WrongNodes);
+        }
+        step = follow(node, &mut path).ok_or(ProofError::MalformedTrie)?;
+    }
+    match step {
+        Step::End(value) => Ok(value),
+        Step::Child(_) => Err(ProofError::WrongNodes),
+    }
+}
+
+/// The result of following a key through one node.
+#[derive(PartialEq)]
+enum Step {
+    Child(B256),
+    End(Option<B256>),
+}
+
+/// Follows `path` through a node, and removes the nibbles that the node consumes. Returns `None` for a malformed node.
+///
+/// A value has 32 bytes, so no node is short enough to be embedded in its parent.
+fn follow(node: &[u8], path: &mut Nibbles) -> Option<Step> {
+    if node.len() > PROOF_NODE_BYTES_MAX {
+        return None;
+    }
+    match TrieNode::decode(&mut &*node).ok()? {
+        TrieNode::Branch(branch) => {
+            let nibble = path.first()?;
+            *path = path.slice(1..);
+            if !branch.state_mask.is_bit_set(nibble) {
+                return Some(Step::End(None));
+            }
+            let position = (0..nibble).filter(|earlier| branch.state_mask.is_bit_set(*earlier)).count();
+            branch.stack.get(position)?.as_hash().map(Step::Child)
+        }
+        TrieNode::Extension(extension) if (1..path.len()).contains(&extension.key.len()) => {
+            if !path.starts_with(&extension.key) {
+                return Some(Step::End(None));
+            }
+            *path = path.slice(extension.key.len()..);
+            extension.child.as_hash().map(Step::Child)
+        }
+        TrieNode::Leaf(leaf) if leaf.key.len() == path.len() => {
+            let value = B256::try_from(leaf.value.as_slice()).ok()?;
+            Some(Step::End((leaf.key == *path).then_some(value)))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {IPrivateStreams} from "../IPrivateStreams.sol";
+import {IThings} from "../IThings.sol";
+import {MockMessage} from "./MockTriggerRules.sol";
+import {MockTriggers} from "./MockTriggers.sol";
+
+/// @title The private triggers of the Things mock
+/// @notice The mock has no members, readers, batches or proofs. The test approves a trigger, establishes its facts and declares
+/// disputes directly, from any account. `endBlock` delivers the firings, and ends the triggers that have expired.
+abstract contract MockPrivateStreams is MockTriggers {
+    struct Agreement {
+        IPrivateStreams.Terms terms;
+        uint64 approvedAt;
+        uint64 changes;
+        uint64 disputedBatch;
+        IPrivateStreams.Mark[] marks;       // Sorted by time. Of two marks with the same time, the one that is back is first.
+    }
+
+    mapping(uint256 triggerId => Agreement) private _agreements;
+
+    // Functions for the contract under test.
+
+    function createPrivateTrigger(IThings.Trigger memory trigger, IPrivateStreams.Terms memory terms) external payable returns (uint256 triggerId) {
+        if (trigger.startTime == 0) trigger.startTime = uint64(block.timestamp);
+        if (terms.device == 0) terms.device = trigger.thing;
+        _validateTerms(trigger, terms);
+        Record storage record = _create(trigger, terms.expiry);
+        _agreements[triggerId = record.id].terms = terms;
+        emit IPrivateStreams.ApprovalRequested(triggerId, trigger.thing, terms);
+    }
+
+    function privateTriggerOf(uint256 triggerId) external view returns (IPrivateStreams.Terms memory, uint64, uint64, uint64) {
+        _private(triggerId);
+        Agreement storage agreement = _agreements[triggerId];
+        return (agreement.terms, agreement.approvedAt, agreement.changes, agreement.disputedBatch);
+    }
+
+    // Functions for the test.
+
+    /// @notice Approves a trigger on behalf of the stream's owner.
+    function approveTrigger(uint256 triggerId) external {
+        Record storage record = _unexpired(triggerId);
+        if (_agreements[triggerId].approvedAt != 0) revert IPrivateStreams.AlreadyApproved(triggerId);
+        _agreements[triggerId].approvedAt = uint64(block.timestamp);
+        _notify(record, IThings.FiringKind.Approved, 0);
+        emit IPrivateStreams.TriggerApproved(triggerId, record.config.thing);
+    }
+
+    /// @notice Establishes that the slots of an Exposure trigger from `fromTime` up to but excluding `toTime` have readings,
+    /// and that the condition held in them if `exposed` is true.
+    function establishSlots(uint256 triggerId, uint64 fromTime, uint64 toTime, bool exposed) external {
+        Record storage record = _approved(triggerId);
+        IThings.Trigger storage t = record.config;
+        _requireFact(t.kind == IThings.TriggerKind.Exposure, IPrivateStreams.FactFault.WrongKind);
+        _requireFact(fromTime >= t.startTime && toTime <= t.endTime, IPrivateStreams.FactFault.OutsidePeriod);
+        IThings.Firing memory firing = _firing(triggerId, 0);
+        Track storage track = _states[triggerId].tracks[firing.thing][firing.subject];
+        for (uint256 slot = (fromTime - t.startTime) / t.interval; t.startTime + slot * t.interval < toTime; slot++) {
+            track.covered[slot] = true;
+            if (!exposed || track.exposed[slot]) continue;
+            track.exposed[slot] = true;
+            track.exposedSeconds += t.interval;
+            if (track.exposedSeconds < t.duration || track.exposedSeconds - t.interval >= t.duration) continue;
+            (firing.value, firing.timeMs) = (int256(uint256(track.exposedSeconds)), uint64(t.startTime + slot * t.interval) * 1000);
+            _fire(record, firing);
+        }
+    }
+
+    /// @notice Establishes that the device of a Threshold, Geofence or Silence trigger was beyond the limit, inside the area or
+    /// silent at this time, or that it was back.
+    function establishMark(uint256 triggerId, uint64 timeMs, bool beyond) external {
+        Record storage record = _approved(triggerId);
+        IThings.Trigger storage t = record.config;
+        _requireFact(t.kind != IThings.TriggerKind.Exposure, IPrivateStreams.FactFault.WrongKind);
+        uint64 endTime = t.endTime == 0 ? record.expiry : t.endTime;
+        _requireFact(timeMs >= t.startTime * 1000 && timeMs < endTime * 1000, IPrivateStreams.FactFault.OutsidePeriod);
+        Agreement storage agreement = _agreements[triggerId];
+        IPrivateStreams.Mark[] storage marks = agreement.marks;
+        uint256 index = _insert(marks, IPrivateStreams.Mark(timeMs, beyond));
+        bool late = index + 1 < marks.length;
+        // A mark between two others adds two changes of side or none.
+        if ((index != 0 && marks[index - 1].beyond) == beyond || (late && marks[index + 1].beyond == beyond)) return;
+        _changeSide(record, marks[index], late);
+        if (late) _changeSide(record, marks[index + 1], late);
+    }
+
+    /// @notice Reports a dispute about a batch to a trigger, unless it already had one.
+    function reportDispute(uint256 triggerId, uint64 batch) external {
+        Record storage record = _approved(triggerId);
+        if (batch == 0) revert IPrivateStreams.UnknownBatch(batch);
+        if (_agreements[triggerId].disputedBatch != 0) return;
+        _agreements[triggerId].disputedBatch = batch;
+        _notify(record, IThings.FiringKind.Disputed, batch);
+    }
+
+    /// @notice Evaluates a commitment or heartbeat, which the ordinary triggers on a stream see as a message without readings.
+    function receiveCommitment(bytes32 stream) external {
+        MockMessage memory message;
+        (message.thing, message.trustLevel, message.timeMs) = (stream, IThings.TrustLevel.Gateway, uint64(block.timestamp) * 1000);
+        receiveMessage(message);
+    }
+
+    function _requireNotHeld(Record storage record) internal view override {
+        if (_agreements[record.id].approvedAt != 0) revert IPrivateStreams.Held(record.id, record.expiry);
+    }
+
+    function _validateTerms(IThings.Trigger memory t, IPrivateStreams.Terms memory terms) private view {
+        if (t.kind == IThings.TriggerKind.Silence) {
+            _requireTerms((t.mappingId | t.property | t.subject) == 0, IPrivateStreams.TermsFault.SilenceFilter);
+        } else {
+            _requireTerms(
+                t.kind == IThings.TriggerKind.Threshold || t.kind == IThings.TriggerKind.Exposure || t.kind == IThings.TriggerKind.Geofence,
+                IPrivateStreams.TermsFault.UnsupportedKind
+            );
+            _requireTerms(t.mappingId != 0, IPrivateStreams.TermsFault.InvalidMapping);
+        }
+        _requireTerms(t.minTrustLevel <= IThings.TrustLevel.Gateway, IPrivateStreams.TermsFault.TrustLevelTooHigh);
+        _requireTerms(
+            terms.expiry > block.timestamp && terms.expiry > t.startTime && terms.expiry >= t.endTime && terms.expiry < 1 << 37,
+            IPrivateStreams.TermsFault.InvalidExpiry
+        );
+        _requireTerms(terms.responseSeconds != 0, IPrivateStreams.TermsFault.MissingResponseTime);
+    }
+
+    function _changeSide(Record storage record, IPrivateStreams.Mark storage mark, bool late) private {
+        _agreements[record.id].changes++;
+        if (!mark.beyond && record.config.kind == IThings.TriggerKind.Threshold) return;
+        IThings.Firing memory firing = _firing(record.id, mark.timeMs);
+        (firing.kind, firing.late) = (mark.beyond ? IThings.FiringKind.Triggered : IThings.FiringKind.Cleared, late);
+        _fire(record, firing);
+    }
+
+    /// @dev Adds a mark, and returns its index.
+    function _insert(IPrivateStreams.Mark[] storage marks, IPrivateStreams.Mark memory mark) private returns (uint256 index) {
+        marks.push(mark);
+        for (index = marks.length - 1; index > 0 && _order(marks[index - 1]) > _order(mark); index--) marks[index] = marks[index - 1];
+        marks[index] = mark;
+    }
+
+    function _order(IPrivateStreams.Mark memory mark) private pure returns (uint256) {
+        return uint256(mark.timeMs) * 2 + (mark.beyond ? 1 : 0);
+    }
+
+    function _firing(uint256 triggerId, uint64 timeMs) private view returns (IThings.Firing memory firing) {
+        (bytes32 device, bytes32 subject) = (_agreements[triggerId].terms.device, _existing(triggerId).config.subject);
+        (firing.thing, firing.subject, firing.timeMs) = (device, subject == 0 ? device : subject, timeMs);
+    }
+
+    function _private(uint256 triggerId) private view returns (Record storage record) {
+        record = _existing(triggerId);
+        if (record.expiry == 0) revert IPrivateStreams.NotPrivateTrigger(triggerId);
+    }
+
+    function _unexpired(uint256 triggerId) private view returns (Record storage record) {
+        record = _private(triggerId);
+        if (record.status == IThings.TriggerStatus.Ended || block.timestamp >= record.expiry) revert IThings.TriggerEnded(triggerId);
+    }
+
+    function _approved(uint256 triggerId) private view returns (Record storage record) {
+        record = _unexpired(triggerId);
+        if (_agreements[triggerId].approvedAt == 0) revert IPrivateStreams.NotApproved(triggerId);
+    }
+
+    function _requireTerms(bool holds, IPrivateStreams.TermsFault fault) private pure {
+        if (!holds) revert IPrivateStreams.InvalidTerms(fault);
+    }
+
+    function _requireFact(bool holds, IPrivateStreams.FactFault fault) private pure {
+        if (!holds) revert IPrivateStreams.InvalidFact(fault);
+    }
+}

@@ -1,0 +1,158 @@
+//! Queries of private streams. They only read what is on chain, which includes no private data.
+use crate::{
+    precompiles::{StepBlock, protocol_step},
+    state::BlockState,
+};
+use alloy_primitives::{Address, B256, U256};
+use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
+use pervade_contracts::private::{BatchHeader, PrivateStream, Tombstone};
+use pervade_precompiles::{Frame, PrecompileError, things::private};
+use pervade_storage::{StateReader, StorageError};
+
+// Types that the queries take and return.
+pub use pervade_precompiles::things::private::{
+    Challenge, Claim, Decoder, Endorsement, Fact, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source,
+    Unproven, scope,
+};
+
+/// The private streams in the state after one block.
+///
+/// Every method returns an error only if the state cannot be read. An unknown stream or trigger yields `None` or an
+/// empty result, and so does every stream before protocol version 2.
+pub struct PrivateState<'a, S> {
+    spec: &'a ChainSpec,
+    state: BlockState<S>,
+    number: u64,
+    time: u64,
+}
+
+#[allow(clippy::missing_errors_doc, reason = "the type's documentation covers all methods")]
+impl<'a, S: StateReader> PrivateState<'a, S> {
+    /// Wraps the state after the block with this number and timestamp.
+    pub fn new(spec: &'a ChainSpec, state: S, number: u64, time: u64) -> Self {
+        Self { spec, state: BlockState::new(state), number, time }
+    }
+
+    fn find<T>(
+        &mut self,
+        read: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
+    ) -> Result<Option<T>, StorageError> {
+        if self.spec.pervade().is_none() {
+            return Ok(None);
+        }
+        let block = StepBlock { timestamp: self.time, ..StepBlock::at(self.number) };
+        Ok(protocol_step(self.spec, &mut self.state, THINGS_ADDRESS, block, |frame| match read(frame) {
+            Err(PrecompileError::Revert(_)) => Ok(None),
+            found => found.map(Some),
+        })?)
+    }
+
+    fn read<T: Default>(
+        &mut self,
+        read: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
+    ) -> Result<T, StorageError> {
+        Ok(self.find(read)?.unwrap_or_default())
+    }
+
+    /// Returns the streams in the order of their registration, without the first `skip`. Retired streams stay listed.
+    pub fn streams(&mut self, skip: u64) -> Result<Vec<B256>, StorageError> {
+        self.read(|frame| private::streams(frame, skip))
+    }
+
+    /// Returns a stream, even if it is retired.
+    pub fn stream(&mut self, stream: B256) -> Result<Option<PrivateStream>, StorageError> {
+        self.find(|frame| private::stream(frame, stream))
+    }
+
+    /// Returns the current gateways of a stream.
+    pub fn gateways(&mut self, stream: B256) -> Result<Vec<Address>, StorageError> {
+        self.read(|frame| private::gateways(frame, stream))
+    }
+
+    /// Returns the header of a batch. Batches are numbered from 1.
+    pub fn batch(&mut self, stream: B256, number: u64) -> Result<Option<BatchHeader>, StorageError> {
+        self.find(|frame| private::batch(frame, stream, number))
+    }
+
+    /// Returns the sequence number of a gateway's last batch, or zero.
+    pub fn sequence(&mut self, stream: B256, gateway: Address) -> Result<u64, StorageError> {
+        self.read(|frame| private::sequence(frame, stream, gateway))
+    }
+
+    /// Returns the readers of a stream, for use with [`scope`].
+    pub fn readers(&mut self, stream: B256) -> Result<Vec<Reader>, StorageError> {
+        self.read(|frame| private::readers(frame, stream))
+    }
+
+    /// Returns the member that an account acts for when it endorses, claims or challenges.
+    pub fn acting_member(&mut self, account: Address) -> Result<Option<u32>, StorageError> {
+        self.read(|frame| pervade_precompiles::governance::acting_member(frame, account))
+    }
+
+    /// Returns a private trigger, whether or not it is open.
+    pub fn trigger(&mut self, id: U256) -> Result<Option<PrivateTrigger>, StorageError> {
+        self.find(|frame| private::trigger(frame, id))
+    }
+
+    /// Returns the triggers of a stream that are approved and have neither ended nor expired.
+    pub fn open_triggers(&mut self, stream: B256) -> Result<Vec<PrivateTrigger>, StorageError> {
+        self.read(|frame| private::open_triggers(frame, stream))
+    }
+
+    /// Returns the arguments of the next `endorse` call of a member, which are empty if it has nothing to add.
+    ///
+    /// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
+    pub fn to_endorse(
+        &mut self,
+        judge: &Judge,
+        member: u32,
+        complete_before: u64,
+    ) -> Result<Endorsement, StorageError> {
+        self.read(|frame| private::to_endorse(frame, judge, member, complete_before))
+    }
+
+    /// Returns the fewest facts, oldest first, that the chain lacks to reach the judge's outcome.
+    pub fn unproven(&mut self, judge: &Judge, complete_before: u64) -> Result<Vec<Unproven>, StorageError> {
+        self.read(|frame| private::unproven(frame, judge, complete_before))
+    }
+
+    /// Returns the open claims of silence of a trigger.
+    pub fn claims(&mut self, trigger: U256) -> Result<Vec<Claim>, StorageError> {
+        self.read(|frame| private::claims(frame, trigger))
+    }
+
+    /// Returns the open challenges of a stream.
+    pub fn challenges(&mut self, stream: B256) -> Result<Vec<Challenge>, StorageError> {
+        self.read(|frame| private::challenges(frame, stream))
+    }
+
+    /// Returns whether a member's challenge of a batch has ever become a dispute.
+    pub fn is_disputed(&mut self, stream: B256, member: u32, batch: u64) -> Result<bool, StorageError> {
+        self.read(|frame| private::is_disputed(frame, stream, member, batch))
+    }
+
+    /// Returns the erasures that have not taken effect yet.
+    pub fn pending_erasures(&mut self, stream: B256) -> Result<Vec<PendingErasure>, StorageError> {
+        self.read(|frame| private::pending_erasures(frame, stream))
+    }
+
+    /// Returns whether `expire` would erase anything.
+    pub fn can_expire(&mut self, stream: B256) -> Result<bool, StorageError> {
+        self.read(|frame| private::can_expire(frame, stream))
+    }
+
+    /// Returns the tombstones of a stream, oldest first, without the first `skip`. They never change.
+    pub fn tombstones(&mut self, stream: B256, skip: u64) -> Result<Vec<Tombstone>, StorageError> {
+        self.read(|frame| private::tombstones(frame, stream, skip))
+    }
+
+    /// Returns the documents whose hashes are the IDs of a mapping and of its model.
+    pub fn mapping_documents(&mut self, mapping: B256) -> Result<Vec<Vec<u8>>, StorageError> {
+        self.read(|frame| pervade_precompiles::semantics::mapping_documents(frame, mapping))
+    }
+
+    /// Returns the decoder of a mapping, or `None` if the mapping is not defined. It can be kept and shared.
+    pub fn decoder(&mut self, mapping: B256) -> Result<Option<Decoder>, StorageError> {
+        self.find(|frame| Decoder::load(frame, mapping))
+    }
+}

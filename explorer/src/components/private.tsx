@@ -1,0 +1,64 @@
+/** Private streams: the form for an API key, the list of the node's streams, and the notice of missing readings. */
+import { count, dateTime } from "../format";
+import { useLive, useQuery } from "../live";
+import { link } from "../router";
+import { NodeError, ROLE_REQUIRED, apiKey, call, readsPrivate, setApiKey } from "../rpc";
+import type { Hex, HistoryGap } from "../types";
+import { useAction } from "./action";
+import { Panel } from "./layout";
+import { Thing } from "./names";
+
+const REFRESH_MS = 5_000;
+/** The number of streams and of gaps that are listed. */
+const LISTED_MAX = 50;
+const REASONS = { fetching: "not received yet", disputed: "not delivered, and disputed", notReader: "not shared with this member", erased: "erased", notSearched: "" };
+
+export const needsKey = (error?: Error): boolean => error instanceof NodeError && error.code === ROLE_REQUIRED;
+
+export function KeyForm() {
+  const { isRunning, run, outcome } = useAction();
+  const submit = (event: Event) => {
+    event.preventDefault();
+    const key = String(new FormData(event.currentTarget as HTMLFormElement).get("key")).trim();
+    run(async () => {
+      if (!(await readsPrivate(key))) throw new Error("This key does not have the roles read and private.");
+      setApiKey(key);
+    });
+  };
+  return (
+    <Panel title="Private streams">
+      <form class="actions" onSubmit={submit}>
+        <label>API key or token <input type="password" name="key" required autocomplete="off" /></label>
+        <button type="submit" disabled={isRunning}>Show private readings</button>
+        {outcome}
+      </form>
+    </Panel>
+  );
+}
+
+/** Lists the streams that the node's member owns or may read. */
+export function PrivateStreams() {
+  const hasStreams = (useLive().status?.protocol.version ?? 0) >= 2;
+  const { value, error } = useQuery("private streams", () => call<{ streams: { stream: Hex; id: string | null; missing: number }[] }>("pervade_privateStatus"), false, REFRESH_MS);
+  if (hasStreams && needsKey(error)) return <KeyForm />;
+  if (!value || (value.streams.length === 0 && !apiKey())) return null;
+  return (
+    <Panel title="Private streams" more={apiKey() && <button type="button" class="small" onClick={() => setApiKey(null)}>Forget key</button>}>
+      <ul class="rows">
+        {value.streams.slice(0, LISTED_MAX).map(({ stream, id, missing }) => (
+          <li key={stream}>
+            {id ? <a href={link("thing", stream)}>{id}</a> : <Thing id={stream} />}
+            {missing > 0 && <small>Missing batches: {count(missing)}</small>}
+          </li>
+        ))}
+      </ul>
+      {value.streams.length > LISTED_MAX && <p class="note">Search by ID for the other streams.</p>}
+    </Panel>
+  );
+}
+
+/** Warns of the periods in which a view lacks private readings. */
+export function Gaps({ gaps = [] }: { gaps?: HistoryGap[] }) {
+  const listed = gaps.filter(({ reason }) => REASONS[reason]).slice(0, LISTED_MAX);
+  return <>{listed.map(({ reason, fromTimeMs, toTimeMs }) => <p key={reason + fromTimeMs} class="notice">Readings {Number(fromTimeMs) > 0 && `from ${dateTime(Number(fromTimeMs))} `}until {dateTime(Number(toTimeMs))} are {REASONS[reason]}.</p>)}</>;
+}

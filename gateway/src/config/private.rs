@@ -1,0 +1,72 @@
+//! The `[private]` section of the configuration.
+use super::invalid_field;
+use crate::{
+    GatewayError,
+    service::limits::{PRIVATE_COMMIT_INTERVAL, PRIVATE_HEARTBEAT_INTERVAL, PRIVATE_INTERVAL_MAX, PRIVATE_TICK},
+};
+use serde::Deserialize;
+use std::time::Duration;
+
+/// The way in which the gateways of a private stream divide its devices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Split {
+    /// Each gateway receives all messages, and commits those of the devices that a hash assigns to it.
+    Hash,
+    /// Each gateway receives different messages, and commits all of them.
+    None,
+}
+
+/// The settings for all private streams.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct PrivateSettings {
+    commit_ms: u64,
+    heartbeat_seconds: u64,
+    pub(crate) split: Split,
+}
+
+impl Default for PrivateSettings {
+    fn default() -> Self {
+        let commit_ms = PRIVATE_COMMIT_INTERVAL.as_millis() as u64;
+        Self { commit_ms, heartbeat_seconds: PRIVATE_HEARTBEAT_INTERVAL.as_secs(), split: Split::Hash }
+    }
+}
+
+impl PrivateSettings {
+    pub(super) fn check(self) -> Result<Self, GatewayError> {
+        if !(PRIVATE_TICK..=PRIVATE_INTERVAL_MAX).contains(&self.commit_interval()) {
+            let problem = "must be between 100 and 86,400,000 milliseconds";
+            return Err(invalid_field("private.commit_ms".to_owned(), self.commit_ms, problem));
+        }
+        if !(1..=PRIVATE_INTERVAL_MAX.as_secs()).contains(&self.heartbeat_seconds) {
+            let problem = "must be between 1 and 86,400 seconds";
+            return Err(invalid_field("private.heartbeat_seconds".to_owned(), self.heartbeat_seconds, problem));
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn commit_interval(self) -> Duration {
+        Duration::from_millis(self.commit_ms)
+    }
+
+    pub(crate) fn heartbeat_interval(self) -> Duration {
+        Duration::from_secs(self.heartbeat_seconds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_intervals_at_their_limits() {
+        for (field, [lowest, highest]) in [("commit_ms", [100, 86_400_000]), ("heartbeat_seconds", [1, 86_400])] {
+            let check = |value: u64| toml::from_str::<PrivateSettings>(&format!("{field} = {value}")).unwrap().check();
+            assert!(check(lowest).is_ok() && check(highest).is_ok());
+            for value in [lowest - 1, highest + 1] {
+                assert!(check(value).unwrap_err().to_string().contains(&format!("private.{field}")));
+            }
+        }
+    }
+}

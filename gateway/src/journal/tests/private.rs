@@ -1,0 +1,79 @@
+//! Tests of the encrypted queues and their keys.
+use super::*;
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use pervade_private::{Message, encode_messages};
+
+const STREAM: B256 = B256::repeat_byte(5);
+
+fn message(time_ms: u64) -> DeviceMessage {
+    DeviceMessage {
+        device_id: "d".to_owned(),
+        message: Message { time_ms, payload: b"on".into(), ..Message::default() },
+    }
+}
+
+async fn remove(journal: &Journal, until: u64) {
+    journal.transact(move |transaction| transaction.remove_private(STREAM, until)).await.unwrap();
+}
+
+#[tokio::test]
+async fn destroys_each_key_with_its_last_message() {
+    let disk = CrashingDisk::new(0);
+    let journal = disk.restart(None);
+    journal.push_private(STREAM, [1, 2].map(message)).await;
+    journal.transact(|transaction| transaction.rotate_private_key(STREAM, 2)).await.unwrap();
+    journal.push_private(STREAM, [message(3)]).await;
+    let keys = disk.keys();
+    remove(&journal, 1).await;
+    assert_eq!((keys.len(), disk.keys()), (2, keys.clone()));
+    remove(&journal, 2).await;
+    let journal = disk.restart(Some(journal));
+    assert_eq!((disk.keys(), journal.all_private(STREAM).await), (vec![keys[1]], vec![message(3)]));
+    let summary = journal.summary();
+    assert_eq!((summary.oldest_ms, summary.backlogs[&Tenant::Anyone].entries), (Some(3), 1));
+    remove(&journal, 3).await;
+    let summary = journal.summary();
+    assert!(disk.keys().is_empty() && summary.backlogs.is_empty() && summary.oldest_ms.is_none());
+    assert!(journal.private_streams().is_empty());
+}
+
+#[tokio::test]
+async fn destroys_keys_that_a_crash_has_left_behind() {
+    let disk = CrashingDisk::new(0);
+    disk.restart(None).push_private(STREAM, [message(1)]).await;
+    let used = disk.keys();
+    disk.0.0.lock().keys.push([9; 32]);
+    disk.restart(None);
+    assert_eq!(disk.keys(), used);
+}
+
+#[tokio::test]
+async fn times_of_a_stream_never_decrease() {
+    let journal = Journal::in_memory();
+    journal.push_private(STREAM, [5, 3].map(message)).await;
+    journal.push_private(STREAM, [4, 6].map(message)).await;
+    assert_eq!(journal.all_private(STREAM).await, [5, 5, 5, 6].map(message));
+}
+
+#[tokio::test]
+async fn private_format_is_stable() {
+    let disk = CrashingDisk::new(0);
+    let journal = disk.restart(None);
+    journal.push_private(STREAM, [message(7)]).await;
+    let dump = |transaction: &mut Transaction<'_>| {
+        Ok([Table("sealed_queues"), Table("sealed_chunks")].map(|table| transaction.rows(table, &[], None, 2).unwrap()))
+    };
+    let [queues, chunks] = journal.transact(dump).await.unwrap();
+    let (queue, chunk, name) = (&queues[0], &chunks[0], format!("00{}", "05".repeat(32)));
+    assert_eq!([&queue.key, &queue.value].map(hex::encode), [name.clone(), "10011807220028013007".to_owned()]);
+    let (header, sealed) = chunk.value.split_at(6);
+    assert_eq!(
+        [&chunk.key[..], header].map(hex::encode),
+        [format!("{name}0000000000000001"), "080110072225".to_owned()]
+    );
+    let (sealed, nonce) = sealed.split_last_chunk().unwrap();
+    let (key, mut sealed) =
+        (LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &disk.keys()[0]).unwrap()), sealed.to_vec());
+    let items = key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(&chunk.key), &mut sealed).unwrap();
+    assert_eq!([&*items, &encode_messages(&[message(7)])[..]].map(hex::encode), ["01010164000e026f6e"; 2]);
+}

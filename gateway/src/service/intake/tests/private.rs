@@ -1,0 +1,154 @@
+//! Tests of the intake of private streams.
+use super::*;
+use crate::{config::Split, service::limits::PRIVATE_TOPICS_MAX};
+use alloy_primitives::{hex, keccak256};
+use pervade_private::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
+
+const STREAM: B256 = B256::repeat_byte(5);
+const OWN: Address = Address::repeat_byte(1);
+const MAPPING: B256 = B256::repeat_byte(6);
+
+async fn fleet_intake(journal: &Journal, own: Address, gateways: &[Address]) -> Intake {
+    let private = Some(Arc::new(PrivateFeed::new(own, gateways, Split::Hash, B256::ZERO, true)));
+    let id = "urn:{{NAME}}".to_owned();
+    let feed = Feed { source: STREAM, id, is_fleet: true, mapping: MAPPING, private, ..Feed::default() };
+    let to = Destinations { journal: journal.clone(), cache: Arc::default(), status: StatusBoard::default() };
+    Intake::open(Arc::new(feed), to).await
+}
+
+fn from(window: &mut AckWindow, device: &str, body: &str, identity: Identity) -> InboundMessage {
+    let (topic, variables) = (format!("topic/{device}"), vec![("NAME".to_owned(), device.to_owned())]);
+    InboundMessage { topic, variables, identity, ..window.put(body.to_owned().into(), None) }
+}
+
+fn packet(connection: u64, id: u16, is_redelivered: bool) -> Identity {
+    let connection = ConnectionId { number: connection, endpoint: 1, is_resumed: true, is_exclusive: false };
+    Identity { connection, id: MessageId::Packet { id, is_continued: false }, is_redelivered }
+}
+
+/// Returns the journal's payloads. A flagged one ends with a question mark.
+async fn private_payloads(journal: &Journal) -> String {
+    let show = |DeviceMessage { message, .. }: &DeviceMessage| {
+        String::from_utf8_lossy(&message.payload).into_owned() + if message.possible_duplicate { "?" } else { "" }
+    };
+    journal.all_private(STREAM).await.iter().map(show).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
+    let (directory, mut window) = (tempfile::tempdir().unwrap(), AckWindow::new());
+    let journal = Journal::open(directory.path(), 1, OWN).unwrap();
+    let mut intake = fleet_intake(&journal, OWN, &[OWN]).await;
+    let (device, body) = ("marked-device", "marked-payload");
+    let at_most_once = Identity { id: MessageId::AtMostOnce, ..packet(1, 0, false) };
+    for identity in [packet(1, 7, false), at_most_once] {
+        intake.receive(from(&mut window, device, body, identity)).await;
+    }
+    intake.receive(from(&mut window, "marked-device/..", body, packet(1, 8, false))).await;
+    intake.receive(from(&mut window, device, &body.repeat(2_000), packet(1, 9, false))).await;
+    // The same search finds a public message.
+    journal.push(Entry { payload: b"public-payload".into(), ..Entry::default() }).await;
+    assert_eq!(private_payloads(&journal).await, "marked-payload marked-payload");
+
+    let files = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
+    let files: Vec<u8> =
+        files.filter(|file| !file.ends_with("reserve")).flat_map(|file| std::fs::read(file).unwrap()).collect();
+    let has = |marker: &[u8]| files.windows(marker.len()).any(|part| part == marker);
+    let topic = fingerprint([device.as_bytes(), &[0]]).to_be_bytes();
+    let digest = fingerprint([&topic[..], body.as_bytes()]).to_be_bytes();
+    let receipts = journal.transact(|transaction| transaction.receipts(Default::default())).await.unwrap();
+    assert!(has(b"public-payload") && receipts[0].digest.to_be_bytes() == digest);
+    assert!(!has(b"marked") && !has(&topic) && !has(&digest) && !has(keccak256(body).as_slice()));
+    let status = intake.to.status.get();
+    assert!(status.rejections.len() == 2 && !format!("{status:?}").contains("marked"), "{status:?}");
+    let thing = fleet::instance_name(STREAM, "urn:marked-device");
+    assert!(intake.to.cache.lock().get(&(thing, "".into())).is_none());
+
+    let erase = |transaction: &mut Transaction<'_>| {
+        transaction.remove_private(STREAM, 2)?;
+        transaction.expire_private_receipts(u64::MAX)
+    };
+    journal.transact(erase).await.unwrap();
+    assert_eq!(std::fs::read(directory.path().join("keys")).unwrap(), [0; 64]);
+}
+
+#[tokio::test]
+async fn drops_redeliveries_after_a_commit_and_flags_them_once_receipts_have_expired() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    let mut deliver = async |connection, messages: &[(u16, &str, bool)]| {
+        let mut intake = fleet_intake(&journal, OWN, &[OWN]).await;
+        for (id, body, is_redelivered) in messages {
+            intake.receive(from(&mut window, "d", body, packet(connection, *id, *is_redelivered))).await;
+            assert!(window.settled().await.accepted);
+        }
+    };
+    deliver(1, &[(5, "a", false), (6, "b", false)]).await;
+    journal.transact(|transaction| transaction.remove_private(STREAM, 2)).await.unwrap();
+    deliver(2, &[(6, "b", true), (7, "c", true)]).await;
+    assert_eq!(private_payloads(&journal).await, "c");
+    journal.transact(|transaction| transaction.expire_private_receipts(u64::MAX)).await.unwrap();
+    deliver(3, &[(7, "c", true), (8, "d", false)]).await;
+    assert_eq!(private_payloads(&journal).await, "c c? d");
+}
+
+#[tokio::test]
+async fn flags_a_current_value_whose_topic_was_forgotten() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    let identity = Identity { id: MessageId::None, ..packet(1, 0, false) };
+    let mut current = |device: u32| {
+        let message = from(&mut window, &device.to_string(), "a", identity);
+        InboundMessage { delivery: Delivery::Retained, ..message }
+    };
+    let mut intake = fleet_intake(&journal, OWN, &[OWN]).await;
+    for device in (0..PRIVATE_TOPICS_MAX).chain([0, PRIVATE_TOPICS_MAX, 1]) {
+        intake.receive(current(device)).await;
+    }
+    fleet_intake(&journal, OWN, &[OWN]).await.receive(current(0)).await;
+    assert_eq!(private_payloads(&journal).await, "a ".repeat(PRIVATE_TOPICS_MAX as usize + 1) + "a? a?");
+}
+
+#[tokio::test]
+async fn gateways_divide_the_devices_unless_each_has_its_own_messages() {
+    let devices_of = async |own, gateways: &[Address], is_exclusive| {
+        let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+        let mut intake = fleet_intake(&journal, own, gateways).await;
+        for id in 1..=90 {
+            let mut identity = packet(1, id, false);
+            identity.connection.is_exclusive = is_exclusive;
+            intake.receive(from(&mut window, &id.to_string(), "a", identity)).await;
+        }
+        for _ in 1..=90 {
+            assert!(window.settled().await.accepted);
+        }
+        journal.all_private(STREAM).await.into_iter().map(|message| message.device_id).collect::<Vec<_>>()
+    };
+    let (gateways, mut all) = ([1, 2, 3].map(Address::repeat_byte), Vec::new());
+    for own in gateways {
+        let devices = devices_of(own, &gateways, false).await;
+        assert!((15..45).contains(&devices.len()), "{devices:?}");
+        if own != gateways[2] {
+            let later = devices_of(own, &gateways[..2], false).await;
+            assert!(devices.iter().all(|device| later.contains(device)), "a device moved between remaining gateways");
+        }
+        all.extend(devices);
+    }
+    let mut everything = devices_of(OWN, &gateways, true).await;
+    all.sort();
+    everything.sort();
+    assert_eq!((all.len(), all), (90, everything));
+}
+
+#[test]
+fn unwraps_envelopes_within_the_limits_of_a_batch() {
+    let unwrap =
+        |payload: Vec<u8>| unwrap_envelope(Message { mapping: MAPPING, payload: payload.into(), ..Message::default() });
+    let signed = |bytes: usize| {
+        let signature = "ab".repeat(bytes);
+        format!(r#"{{"sequence": 7, "observedAtMs": 9, "payload": "0x2a", "signature": "0x{signature}"}}"#).into_bytes()
+    };
+    let (message, zero) = (unwrap(signed(1)).unwrap(), "00".repeat(32));
+    assert_eq!((message.mapping, &message.payload[..]), (MAPPING, &b"*"[..]));
+    assert_eq!(hex::encode(message.signature), format!("{zero}00000000000000070000000000000009{zero}ab"));
+    assert!(unwrap(signed(SIGNATURE_BYTES_MAX - 80)).is_ok() && unwrap(signed(SIGNATURE_BYTES_MAX - 79)).is_err());
+    assert!(unwrap(vec![b'a'; PAYLOAD_BYTES_MAX]).is_ok() && unwrap(vec![b'a'; PAYLOAD_BYTES_MAX + 1]).is_err());
+}

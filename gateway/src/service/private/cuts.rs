@@ -1,0 +1,153 @@
+//! Cuts the journaled messages of a stream into batches, and removes those that the chain has committed.
+//!
+//! A cut is stored before its batch leaves the gateway and is never changed, so a sequence number always stands for the
+//! same messages.
+use crate::{
+    journal::{JournalError, Table, Transaction},
+    service::limits::PRIVATE_BATCH_BYTES_MAX,
+};
+use alloy_primitives::B256;
+use pervade_private::{BATCH_MESSAGES_MAX, DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS};
+use prost::Message;
+use std::{cmp::Ordering, collections::HashMap, ops::ControlFlow};
+
+/// The [`Cuts`] by stream.
+const CUTS: Table = Table("private_cuts");
+/// The most that the encoding of a batch adds to the size of a message: flags, time, mapping and three lengths.
+pub(super) const MESSAGE_OVERHEAD_BYTES: usize = 52;
+
+/// The progress of a stream.
+#[derive(Message)]
+struct Cuts {
+    /// The sequence number of the last batch that is known to be on chain.
+    #[prost(uint64, tag = "1")]
+    sequence: u64,
+    /// For each of the following sequence numbers, the number of the first message after its batch.
+    #[prost(uint64, repeated, tag = "2")]
+    ends: Vec<u64>,
+    /// The number of the first message that cannot have been committed from another copy of the journal.
+    #[prost(uint64, tag = "3")]
+    certain_from: u64,
+}
+
+/// The messages of one sequence number.
+pub(super) struct Batch {
+    pub(super) messages: Vec<DeviceMessage>,
+    /// Whether the journal has later messages.
+    pub(super) has_more: bool,
+}
+
+/// The result of [`settle`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Settlement {
+    /// The journal has no record of the stream.
+    Unknown,
+    /// The node is behind, because the journal has already seen this later sequence number on chain.
+    Behind(u64),
+    /// This number of messages has left the journal.
+    Removed(u64),
+}
+
+/// Starts the record of a stream. `sequence` must come from a node that is known to be synced.
+pub(super) fn start(transaction: &mut Transaction<'_>, stream: B256, sequence: u64) -> Result<(), JournalError> {
+    store(transaction, stream, &Cuts { sequence, ..Cuts::default() })
+}
+
+/// Removes the messages of the batches up to `sequence`, which the chain has committed.
+pub(super) fn settle(
+    transaction: &mut Transaction<'_>,
+    stream: B256,
+    sequence: u64,
+) -> Result<Settlement, JournalError> {
+    let Some(mut cuts) = load(transaction, stream)? else { return Ok(Settlement::Unknown) };
+    let committed = match sequence.cmp(&cuts.sequence) {
+        Ordering::Less => return Ok(Settlement::Behind(cuts.sequence)),
+        Ordering::Equal => return Ok(Settlement::Removed(0)),
+        Ordering::Greater => (sequence - cuts.sequence) as usize,
+    };
+    let numbers = transaction.private_numbers(stream)?;
+    if committed > cuts.ends.len() {
+        tracing::warn!(%stream, sequence, "chain has batches that the journal lacks; marking possible duplicates");
+        cuts.certain_from = numbers.end;
+    }
+    let end = cuts.ends.drain(..committed.min(cuts.ends.len())).next_back().unwrap_or(numbers.start);
+    transaction.remove_private(stream, end)?;
+    store(transaction, stream, &Cuts { sequence, ..cuts })?;
+    Ok(Settlement::Removed(end.saturating_sub(numbers.start)))
+}
+
+/// Returns the batch that has `position` uncommitted ones before it, and cuts it if it is new. Returns `None` if no
+/// message is left for it.
+pub(super) fn batch(
+    transaction: &mut Transaction<'_>,
+    stream: B256,
+    position: usize,
+) -> Result<Option<Batch>, JournalError> {
+    let Some(mut cuts) = load(transaction, stream)? else { return Ok(None) };
+    let numbers = transaction.private_numbers(stream)?;
+    let start = position.checked_sub(1).map_or(Some(&numbers.start), |previous| cuts.ends.get(previous));
+    let Some(start) = start.copied().filter(|start| *start < numbers.end) else { return Ok(None) };
+    let (known_end, mut limits, mut messages) = (cuts.ends.get(position).copied(), Limits::default(), Vec::new());
+    transaction.read_private(stream, start, |mut next| {
+        let number = start + messages.len() as u64;
+        if !known_end.map_or_else(|| limits.admit(&next), |end| number < end) {
+            return ControlFlow::Break(());
+        }
+        next.message.possible_duplicate |= number < cuts.certain_from;
+        messages.push(next);
+        ControlFlow::Continue(())
+    })?;
+    let end = start + messages.len() as u64;
+    if end == start || known_end.is_some_and(|known| known != end) {
+        return Err(JournalError::Corrupt("batch"));
+    }
+    if known_end.is_none() {
+        cuts.ends.push(end);
+        transaction.rotate_private_key(stream, end)?;
+        store(transaction, stream, &cuts)?;
+    }
+    Ok(Some(Batch { messages, has_more: end < numbers.end }))
+}
+
+/// Removes all messages and the record of a stream. Returns the number of messages.
+pub(super) fn discard(transaction: &mut Transaction<'_>, stream: B256) -> Result<u64, JournalError> {
+    let numbers = transaction.private_numbers(stream)?;
+    if !numbers.is_empty() {
+        transaction.remove_private(stream, numbers.end)?;
+    }
+    transaction.delete(CUTS, stream.as_slice())?;
+    Ok(numbers.end.saturating_sub(numbers.start))
+}
+
+fn load(transaction: &Transaction<'_>, stream: B256) -> Result<Option<Cuts>, JournalError> {
+    let decode = |bytes: Vec<u8>| Cuts::decode(bytes.as_slice()).map_err(|_| JournalError::Corrupt("batch"));
+    transaction.get(CUTS, stream.as_slice())?.map(decode).transpose()
+}
+
+fn store(transaction: &mut Transaction<'_>, stream: B256, cuts: &Cuts) -> Result<(), JournalError> {
+    transaction.put(CUTS, stream.as_slice(), &cuts.encode_to_vec())
+}
+
+/// The use that a batch makes of its limits.
+#[derive(Default)]
+struct Limits {
+    messages: usize,
+    bytes: usize,
+    hour: Option<u64>,
+    devices: HashMap<String, usize>,
+}
+
+impl Limits {
+    /// Adds a message, and returns whether the batch is still within its limits.
+    fn admit(&mut self, next: &DeviceMessage) -> bool {
+        let (hour, of_device) =
+            (next.message.time_ms / HOUR_MS, self.devices.entry(next.device_id.clone()).or_default());
+        *of_device += 1;
+        self.messages += 1;
+        self.bytes += next.size() + MESSAGE_OVERHEAD_BYTES;
+        *of_device <= DEVICE_MESSAGES_MAX
+            && self.messages <= BATCH_MESSAGES_MAX
+            && self.bytes <= PRIVATE_BATCH_BYTES_MAX
+            && *self.hour.get_or_insert(hour) == hour
+    }
+}

@@ -1,0 +1,123 @@
+//! Tests of a whole gateway against a scripted node.
+use super::*;
+use crate::{
+    Bindings, GatewayConfig, GatewayError, SystemResolver, Tenant,
+    service::{Gateway, GatewayStatus, NodeRpc, StatusBoard, chain::RegisteredThing},
+};
+use alloy_primitives::{Address, Bytes, U64};
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use parking_lot::Mutex;
+use pervade_contracts::IPrivateStreams::{PrivateStream, privateStreamOfCall, sequenceOfCall};
+use pervade_private::Definition;
+use pervade_rpc_types::{PrivateDefinition, TypedDataDomain};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
+use std::{sync::Arc, time::Duration};
+
+/// A node whose chain has one private stream and makes no blocks.
+struct ScriptedNode {
+    gateways: Vec<Address>,
+    registered: Definition,
+    /// The response to `pervade_getPrivateDefinition`.
+    definition: Mutex<Result<Option<Definition>, &'static str>>,
+    /// The timestamp of the latest block.
+    time: Mutex<u64>,
+}
+
+#[async_trait::async_trait]
+impl NodeRpc for ScriptedNode {
+    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
+        let rejected = |message: &str| GatewayError::Rpc { method, code: -32_000, message: message.to_owned() };
+        let is_call = |selector| params[0]["data"].as_str().unwrap().starts_with(&Bytes::from(selector).to_string());
+        let response = match method {
+            "pervade_signingDomain" => json!(TypedDataDomain::default()),
+            "eth_getBlockByNumber" => json!({ "number": "0x1", "timestamp": U64::from(*self.time.lock()) }),
+            "eth_blockNumber" | "eth_getTransactionCount" | "eth_estimateGas" => json!("0x1"),
+            "eth_sendRawTransaction" => json!(B256::ZERO),
+            "pervade_getRequests" => json!({ "requests": [] }),
+            "pervade_getThings" => json!({ "things": [] }),
+            "pervade_getGatewayStreams" => json!({ "streams": [STREAM] }),
+            "pervade_getThing" => {
+                json!(RegisteredThing { gateways: self.gateways.clone(), private: true, ..Default::default() })
+            }
+            "pervade_getPrivateDefinition" => {
+                let found = self.definition.lock().clone().map_err(rejected)?;
+                json!(found.map(|found| PrivateDefinition { stream: STREAM, definition: found.encode().into() }))
+            }
+            "eth_call" if is_call(sequenceOfCall::SELECTOR) => json!(B256::ZERO),
+            "eth_call" if is_call(privateStreamOfCall::SELECTOR) => {
+                let (owner, definition_hash) = (self.registered.owner, self.registered.hash());
+                let mut words = [B256::ZERO; 16];
+                (words[0], words[1], words[4]) = (owner.into_word(), B256::with_last_byte(7), definition_hash);
+                let stream: PrivateStream = privateStreamOfCall::abi_decode_returns(&words.concat()).unwrap();
+                json!(Bytes::from(privateStreamOfCall::abi_encode_returns(&stream)))
+            }
+            _ => return Err(rejected("unexpected call")),
+        };
+        Ok(to_raw_value(&response).unwrap())
+    }
+
+    async fn wait_for_activity(&self) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+fn definition() -> Definition {
+    let description = r#"{"events": {"marked-event": {"forms": [{"href": "mqtt://marked.test/marked-topic"}]}}}"#;
+    Definition::generate(Address::repeat_byte(1), "urn:marked".to_owned(), description.to_owned(), false)
+}
+
+fn start(is_named: bool, journal: Journal) -> (Arc<ScriptedNode>, StatusBoard) {
+    let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap();
+    let gateways = Vec::from_iter(is_named.then_some(key.address()));
+    let missing = Mutex::new(Err("another member owns the stream"));
+    let node = Arc::new(ScriptedNode { gateways, registered: definition(), definition: missing, time: Mutex::new(1) });
+    let (mut config, status) = (GatewayConfig::default(), StatusBoard::default());
+    config.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone]).unwrap();
+    let bindings = Bindings::new(config, SystemResolver).unwrap();
+    tokio::spawn(Gateway::new(node.clone(), bindings, key, journal, status.clone()).run());
+    (node, status)
+}
+
+async fn until(status: &StatusBoard, condition: impl Fn(&GatewayStatus) -> bool) {
+    let poll = async {
+        while !condition(&status.get()) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    assert!(tokio::time::timeout(Duration::from_secs(60), poll).await.is_ok(), "{:?}", status.get());
+}
+
+async fn until_problem(status: &StatusBoard, text: &str) {
+    until(status, |status| status.streams.iter().any(|stream| stream.id == STREAM && stream.problem.contains(text)))
+        .await;
+}
+
+#[tokio::test]
+async fn subscribes_only_with_the_registered_definition_and_shows_none_of_it() {
+    let (node, status) = start(true, Journal::in_memory());
+    until_problem(&status, "another member owns the stream; connect the gateway to a node of the owner's member 7")
+        .await;
+    *node.definition.lock() = Ok(Some(definition()));
+    until_problem(&status, "does not match the hash on chain").await;
+    assert!(status.get().subscription_errors.is_empty());
+    *node.definition.lock() = Ok(Some(node.registered.clone()));
+    until(&status, |status| !status.subscription_errors.is_empty() && status.transactions == 1).await;
+    let status = status.get();
+    assert!(status.subscription_errors[0].reason.contains("allow list") && !format!("{status:?}").contains("marked"));
+}
+
+#[tokio::test]
+async fn drops_the_messages_of_an_unassigned_stream_only_if_the_node_has_a_later_block() {
+    let journal = Journal::in_memory();
+    journal.push_private(STREAM, [message(0, 5_000, Vec::new())]).await;
+    let (node, status) = start(false, journal.clone());
+    until_problem(&status, "waiting for a later block").await;
+    assert_eq!(journal.all_private(STREAM).await.len(), 1);
+    *node.time.lock() = 8;
+    until(&status, |status| status.streams.is_empty() && status.rejections.len() == 1).await;
+    assert!(journal.all_private(STREAM).await.is_empty());
+}

@@ -1,0 +1,154 @@
+//! A simulated node and chain that fail, lag and crash the gateway, with a checker of the committed batches.
+use crate::service::{
+    limits::PRIVATE_BATCH_BYTES_MAX,
+    private::publisher::{Commit, Ledger, node_hold},
+    publisher::Hold,
+};
+use alloy_primitives::{B256, U64};
+use async_trait::async_trait;
+use pervade_private::{DeviceMessage, encode_messages};
+use pervade_rpc_types::PrivateBatchHeader;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+use tokio::sync::Notify;
+
+/// The number of batches that the gateway's account has committed from an earlier journal.
+const EARLIER: u64 = 3;
+
+pub(super) struct World {
+    pub(super) rng: StdRng,
+    /// The probability of each kind of fault.
+    pub(super) faults: f64,
+    /// The number of steps after which the gateway is killed. Each call has one before and one after its effect.
+    pub(super) crash_in: Option<u32>,
+    pub(super) crashed: Arc<Notify>,
+    /// The sequence number and the messages of every submission, by its root.
+    staged: BTreeMap<B256, (u64, Vec<DeviceMessage>)>,
+    pool: VecDeque<Commit>,
+    has_last_succeeded: bool,
+    /// The lowest sequence number that the node can report.
+    synced_to: u64,
+    pub(super) batches: Vec<Vec<DeviceMessage>>,
+    pub(super) heartbeats: usize,
+    /// The time of the latest block, and that of the next one.
+    pub(super) times_ms: [u64; 2],
+}
+
+impl World {
+    pub(super) fn new(seed: u64, faults: f64) -> Self {
+        Self {
+            rng: StdRng::seed_from_u64(seed),
+            faults,
+            crash_in: None,
+            crashed: Arc::default(),
+            staged: BTreeMap::new(),
+            pool: VecDeque::new(),
+            has_last_succeeded: false,
+            synced_to: 0,
+            batches: Vec::new(),
+            heartbeats: 0,
+            times_ms: [u64::MAX; 2],
+        }
+    }
+
+    fn is_faulty(&mut self) -> bool {
+        self.rng.random_bool(self.faults)
+    }
+
+    fn on_chain(&self) -> u64 {
+        EARLIER + self.batches.len() as u64
+    }
+
+    async fn step(&mut self) -> Result<(), Hold> {
+        if self.crash_in.take_if(|steps| *steps == 0).is_some() {
+            self.crashed.notify_one();
+            std::future::pending::<()>().await;
+        }
+        self.crash_in = self.crash_in.map(|steps| steps - 1);
+        while self.is_faulty() && self.execute_next() {}
+        if self.is_faulty() { Err(node_hold("injected failure")) } else { Ok(()) }
+    }
+
+    /// Includes or drops the oldest pending transaction. Returns `false` if there is none.
+    fn execute_next(&mut self) -> bool {
+        let Some(commit) = self.pool.pop_front() else { return false };
+        self.times_ms[0] = self.times_ms[1];
+        let is_dropped = self.is_faulty();
+        self.has_last_succeeded = match commit {
+            _ if is_dropped => false,
+            Commit::Heartbeat => {
+                self.heartbeats += 1;
+                true
+            }
+            Commit::Batch { sequence, header } => {
+                let (staged_sequence, messages) = self.staged[&header.root].clone();
+                assert_eq!(staged_sequence, sequence);
+                let is_next = sequence == self.on_chain() + 1;
+                self.batches.extend(is_next.then_some(messages));
+                is_next
+            }
+        };
+        true
+    }
+
+    /// Checks that the chain has a prefix of `sent`, and that the journal has at least the rest.
+    pub(super) fn check(&self, sent: &[DeviceMessage], journaled: &[DeviceMessage]) {
+        let committed = self.batches.concat();
+        assert!(sent.starts_with(&committed), "a message was committed twice, changed or out of order");
+        assert!(sent.ends_with(journaled) && committed.len() + journaled.len() >= sent.len(), "a message was lost");
+    }
+}
+
+fn check_limits(messages: &[DeviceMessage]) {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    messages.iter().for_each(|next| *counts.entry(&next.device_id).or_default() += 1);
+    let hour = |next: &DeviceMessage| next.message.time_ms / 3_600_000;
+    assert!(counts.values().all(|count| *count <= 256) && messages.iter().all(|next| hour(next) == hour(&messages[0])));
+    assert!(!messages.is_empty() && encode_messages(messages).len() <= PRIVATE_BATCH_BYTES_MAX);
+}
+
+#[async_trait]
+impl Ledger for World {
+    async fn sequence(&mut self) -> Result<u64, Hold> {
+        self.step().await?;
+        let possible = self.synced_to..=self.on_chain();
+        let is_behind = self.is_faulty() || self.heartbeats == 0;
+        let sequence = if is_behind { self.rng.random_range(possible) } else { self.on_chain() };
+        self.step().await.map(|()| sequence)
+    }
+
+    async fn time_ms(&mut self) -> Result<u64, Hold> {
+        self.step().await.map(|()| self.times_ms[0])
+    }
+
+    async fn stage(&mut self, sequence: u64, messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, Hold> {
+        self.step().await?;
+        check_limits(&messages);
+        let is_changed = |(other, earlier): &(u64, Vec<DeviceMessage>)| *other == sequence && *earlier != messages;
+        assert!(!self.staged.values().any(is_changed), "sequence {sequence} was cut in two ways");
+        let (root, count) = (B256::new(self.rng.random()), messages.len() as u32);
+        self.staged.insert(root, (sequence, messages));
+        self.step().await.map(|()| PrivateBatchHeader { root, count, first_ms: U64::ZERO, last_ms: U64::ZERO })
+    }
+
+    async fn send(&mut self, commit: Commit) -> Result<(), Hold> {
+        self.step().await?;
+        self.pool.push_back(commit);
+        self.step().await
+    }
+
+    async fn finish(&mut self) -> bool {
+        if self.step().await.is_err() {
+            return false;
+        }
+        while self.execute_next() {}
+        if self.has_last_succeeded {
+            // The gateway may later be moved to a node that lacks its own batches, but has the earlier ones.
+            self.synced_to = EARLIER;
+        }
+        self.step().await.is_ok() && self.has_last_succeeded
+    }
+}

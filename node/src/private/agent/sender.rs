@@ -1,0 +1,178 @@
+//! Turns the agent's actions into transactions.
+use super::{
+    budget::Budget,
+    policy::{Action, Subject},
+};
+use crate::{config::PrivateSettings, pacing::unix_seconds};
+use alloy_primitives::{B256, TxKind, U64, U256};
+use metrics::counter;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_client::{
+    Account, Call, ClientError, Fees, PricingPolicy, RpcClient, Secp256k1Key, TransactionSender, rpc::decode_response,
+};
+use pervade_rpc::LocalCalls;
+use pervade_txpool::TxPool;
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+/// The maximum number of transactions in the pool. Others may share the account, and the pool limits each sender.
+const PENDING_MAX: usize = 16;
+/// The pause after the first failure of an action. It doubles with each further one, up to the retry interval.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The margins of a transaction. A call costs much more than estimated if the other party's endorsement comes first,
+/// because it then establishes facts and queues firings.
+const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 2, gas_margin_divisor: 1, gas_margin: 300_000 };
+/// The JSON-RPC error code of a call that reverts.
+const REVERTED: i32 = 3;
+
+/// A transaction in the pool.
+struct Pending {
+    hash: B256,
+    call: Call,
+    nonce: u64,
+    fees: Fees,
+}
+
+/// The attempts to get one call included.
+struct Attempts {
+    /// The input of the call. Another call for the same subject starts without a pause.
+    input: alloy_primitives::Bytes,
+    count: u32,
+    next: Instant,
+    /// The reason for the last failure, unless it was a revert.
+    problem: Option<String>,
+}
+
+/// Signs and submits actions within a gas budget, with a growing pause for those that do not take effect.
+pub(in crate::private) struct Sender {
+    account: Account<Secp256k1Key>,
+    node: LocalNode,
+    pool: TxPool,
+    gas_per_hour: u64,
+    /// The budgets by party, and by whether they are for endorsements. A hostile member can therefore neither disturb
+    /// the dealings with others, nor prevent a challenge with a flood of triggers.
+    budgets: BTreeMap<(u32, bool), Budget>,
+    pause_max: Duration,
+    pending: BTreeMap<Subject, Pending>,
+    attempts: BTreeMap<Subject, Attempts>,
+}
+
+impl Sender {
+    pub(in crate::private) fn new(
+        account: Account<Secp256k1Key>,
+        calls: LocalCalls,
+        pool: TxPool,
+        settings: &PrivateSettings,
+    ) -> Self {
+        Self {
+            account,
+            node: LocalNode(calls),
+            pool,
+            gas_per_hour: settings.gas_budget,
+            budgets: BTreeMap::new(),
+            pause_max: settings.retry_interval.0,
+            pending: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+        }
+    }
+
+    /// Forgets the transactions that have been included, replaced or evicted.
+    pub(in crate::private) fn forget_included(&mut self) {
+        self.pending.retain(|_, pending| self.pool.get(&pending.hash).is_some());
+    }
+
+    /// Sends the actions that are neither in flight nor paused, and returns a problem that the operator must solve.
+    /// `head_time` is the timestamp of the latest block.
+    pub(in crate::private) async fn send(&mut self, actions: Vec<Action>, head_time: u64) -> Option<String> {
+        let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
+        self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
+        let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
+        for action in actions {
+            let now = Instant::now();
+            let attempts = self.attempts.get(&action.subject);
+            if self.pending.len() >= PENDING_MAX {
+                break;
+            } else if self.pending.contains_key(&action.subject) || attempts.is_some_and(|last| now < last.next) {
+                continue;
+            }
+            let count = attempts.map_or(0, |last| last.count);
+            let problem = match self.submit(&action, head_time.max(unix_seconds())).await {
+                Ok(true) => None,
+                Ok(false) => {
+                    Some(format!("the gas budget for member {} is used up; raise --private.gas-budget", action.party))
+                }
+                // The state has changed since the decision, which is normal.
+                Err(ClientError::Rpc { code: REVERTED, message, .. }) if count == 0 => {
+                    tracing::debug!(function = action.function, %message, "call for a private stream would revert");
+                    None
+                }
+                Err(error) => Some(format!("{}: {error}", action.function)),
+            };
+            // A transaction that is included but reverts leaves its action due, so success also starts a pause.
+            let next = now + FIRST_PAUSE.saturating_mul(2u32.saturating_pow(count)).min(self.pause_max);
+            let attempts = Attempts { input: action.input, count: count.saturating_add(1), next, problem };
+            self.attempts.insert(action.subject, attempts);
+        }
+        self.attempts.values().find_map(|attempts| attempts.problem.clone()).or(stuck)
+    }
+
+    /// Submits an action for a block at `time`, or returns `false` if the budget does not allow it.
+    async fn submit(&mut self, action: &Action, time: u64) -> Result<bool, ClientError> {
+        let (sender, from) = (TransactionSender::new(&self.node, PRICING), self.account.address());
+        let mut call =
+            Call { to: TxKind::Call(THINGS_ADDRESS), value: U256::ZERO, input: action.input.clone(), gas_limit: 0 };
+        call.gas_limit = sender.gas_limit(from, &call, Some(time)).await?;
+        // The margins are rarely used, so only the estimate counts.
+        let gas = call.gas_limit.saturating_sub(PRICING.gas_margin) / 2;
+        let (key, now) = ((action.party, matches!(action.subject, Subject::Endorsement { .. })), Instant::now());
+        let budget = self.budgets.entry(key).or_insert_with(|| Budget::new(self.gas_per_hour, now));
+        if !budget.allows(action.priority, gas, now) {
+            return Ok(false);
+        }
+        let fees = sender.suggested_fees().await?;
+        // The nonce is read each time, because the account may have other users.
+        let method = "eth_getTransactionCount";
+        let nonce = self.node.call(method, vec![json!(from), json!("pending")]).await?;
+        let nonce = serde_json::from_value::<U64>(nonce).map_err(|error| transport(method, &error))?.to();
+        let signed = self.account.sign(&call, nonce, fees)?;
+        sender.submit(&signed.raw).await?;
+        budget.spend(action.priority, gas);
+        self.pending.insert(action.subject, Pending { hash: signed.hash, call, nonce, fees });
+        counter!("pervade_private_transactions_total", "function" => action.function).increment(1);
+        tracing::debug!(function = action.function, transaction = %signed.hash, "sent a transaction for a private stream");
+        Ok(true)
+    }
+
+    /// Replaces the transactions that the base fee has overtaken, because they block all later ones.
+    async fn replace_underpriced(&mut self) -> Result<(), ClientError> {
+        let sender = TransactionSender::new(&self.node, PRICING);
+        for pending in self.pending.values_mut().filter(|pending| !self.pool.is_includable(&pending.hash)) {
+            let Fees { max_fee_per_gas, max_priority_fee_per_gas: tip } = sender.suggested_fees().await?;
+            let base_fee = max_fee_per_gas.saturating_sub(tip) / PRICING.base_fee_multiplier;
+            if pending.fees.max_fee_per_gas < base_fee {
+                let fees = PRICING.replacement_fees(pending.fees, base_fee, tip);
+                let signed = self.account.sign(&pending.call, pending.nonce, fees)?;
+                sender.submit(&signed.raw).await?;
+                (pending.hash, pending.fees) = (signed.hash, fees);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An in-process connection to the node.
+struct LocalNode(LocalCalls);
+
+impl RpcClient for LocalNode {
+    async fn call(&self, method: &'static str, params: Vec<Value>) -> Result<Value, ClientError> {
+        let response = self.0.call(method, &params.into()).await.map_err(|error| transport(method, &error))?;
+        serde_json::from_str(decode_response(method, &response)?.get()).map_err(|error| transport(method, &error))
+    }
+}
+
+fn transport(method: &'static str, error: &serde_json::Error) -> ClientError {
+    ClientError::Transport { method, reason: error.to_string() }
+}

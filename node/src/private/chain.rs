@@ -1,0 +1,112 @@
+//! The view of the chain that the follower, the server and the agent work on.
+use super::{PrivateError, Result};
+use alloy_primitives::{Address, B256};
+use pervade_chainspec::{ChainSpec, NodeId, Rules};
+use pervade_contracts::private::{BatchHeader, PrivateStream};
+use pervade_evm_ext::{
+    governance::nodes_by_member,
+    private::{self, PrivateState, Reader},
+};
+use pervade_private::{Definition, Scope, Store};
+use pervade_storage::{StateView, Storage};
+
+/// The number of seconds by which a batch's messages can be ahead of its block, rounded up.
+pub(super) const AHEAD_SECONDS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max.div_ceil(1_000) + 1;
+
+/// The state after the latest block.
+pub(super) struct Head<'a> {
+    pub(super) number: u64,
+    /// The block's timestamp, in Unix seconds.
+    pub(super) time: u64,
+    pub(super) state: PrivateState<'a, StateView>,
+    spec: &'a ChainSpec,
+    storage: &'a Storage,
+    view: StateView,
+}
+
+impl<'a> Head<'a> {
+    pub(super) fn latest(spec: &'a ChainSpec, storage: &'a Storage) -> Result<Self> {
+        let block = storage.head();
+        let (number, time) = (block.number(), block.header().timestamp);
+        let view = storage.view_at(number)?;
+        Ok(Self { number, time, state: PrivateState::new(spec, view.clone(), number, time), spec, storage, view })
+    }
+
+    /// Returns the state after the block that is the latest by now.
+    pub(super) fn refreshed(&self) -> Result<Self> {
+        Self::latest(self.spec, self.storage)
+    }
+
+    pub(super) fn members(&self) -> Result<Members> {
+        Ok(Members(nodes_by_member(self.spec, &self.view)?))
+    }
+
+    /// Returns a batch that is known to exist.
+    pub(super) fn batch(&mut self, stream: B256, number: u64) -> Result<BatchHeader> {
+        let unknown = || PrivateError::Rejected(format!("stream {stream} has no batch {number}"));
+        self.state.batch(stream, number)?.ok_or_else(unknown)
+    }
+}
+
+/// The members that are not expelled, with their nodes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Members(Vec<(u32, Vec<NodeId>)>);
+
+impl Members {
+    pub(super) fn nodes_of(&self, member: u32) -> impl Iterator<Item = NodeId> + '_ {
+        self.0.iter().filter(move |(id, _)| *id == member).flat_map(|(_, nodes)| nodes.iter().copied())
+    }
+
+    /// Returns the members that list a node. A member does not need a node's consent to list it.
+    pub(super) fn listing(&self, node: NodeId) -> Vec<u32> {
+        self.0.iter().filter(|(_, nodes)| nodes.contains(&node)).map(|(id, _)| *id).collect()
+    }
+}
+
+/// The settings from which a node derives the member that it acts for.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Identity {
+    /// The node key, or `None` if the node has no network.
+    pub(super) node: Option<NodeId>,
+    /// The member that the operator has named.
+    pub(super) member: Option<u32>,
+    /// The agent's account.
+    pub(super) account: Option<Address>,
+}
+
+impl Identity {
+    /// Returns the member that the node acts for. The operator must have chosen it, because any member can list the node.
+    pub(super) fn member(&self, head: &mut Head<'_>, members: &Members) -> Result<Option<u32>> {
+        let expected = match (self.member, self.account) {
+            (None, Some(account)) => head.state.acting_member(account)?,
+            (member, _) => member,
+        };
+        let lists_node = |nodes: &Vec<NodeId>| self.node.is_none_or(|node| nodes.contains(&node));
+        Ok(expected.filter(|expected| members.0.iter().any(|(id, nodes)| id == expected && lists_node(nodes))))
+    }
+}
+
+/// Returns the part of a batch that a member may read.
+pub(super) fn scope(stream: &PrivateStream, readers: &[Reader], member: u32, batch: &BatchHeader) -> Option<Scope> {
+    match private::scope(stream, readers, member, batch) {
+        private::Scope::All => Some(Scope::Whole),
+        private::Scope::Devices(devices) => Some(Scope::Devices(devices.into_iter().collect())),
+        private::Scope::None => None,
+    }
+}
+
+/// Returns whether a definition is the one that the stream `id` has registered. The hash alone does not show that,
+/// because any owner can register the hash of another stream's definition.
+pub(super) fn is_registered(definition: &Definition, id: B256, stream: &PrivateStream) -> bool {
+    definition.hash() == stream.definitionHash && definition.stream() == id && definition.is_fleet == stream.isFleet
+}
+
+/// Returns the definition that the stream `id` has registered, if the store has it.
+pub(super) fn registered_definition(store: &Store, id: B256, stream: &PrivateStream) -> Result<Option<Definition>> {
+    Ok(store.definition(stream.definitionHash)?.filter(|definition| is_registered(definition, id, stream)))
+}
+
+/// Converts a device on chain, where zero stands for the whole stream.
+pub(super) fn tag(device: B256) -> Option<B256> {
+    (!device.is_zero()).then_some(device)
+}

@@ -1,0 +1,179 @@
+//! Fetches batches and definitions from peers, and stores those that match the chain.
+use super::{
+    Result,
+    chain::is_registered,
+    wire::{Request, decode_response},
+};
+use alloy_primitives::B256;
+use bytes::Bytes;
+use metrics::counter;
+use parking_lot::Mutex;
+use pervade_chainspec::NodeId;
+use pervade_contracts::private::PrivateStream;
+use pervade_p2p::RequestError;
+use pervade_private::{Commitment, Definition, Error, Scope, Store};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+/// The response time above which a peer counts as faulty, because it ties up one of the few fetches.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The time after which a job sends no further request, so that other streams get their turn. The rest is retried.
+const JOB_TIME_TARGET: Duration = RESPONSE_TIME_MAX;
+
+/// The connections to peers.
+pub(super) trait Transport: Sync {
+    /// Sends a request and blocks until it has a response.
+    fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError>;
+}
+
+/// The data that a [`Job`] fetches.
+#[derive(Debug, Clone)]
+pub(super) enum Wanted {
+    Definition(PrivateStream),
+    Batches { scope: Scope, commitments: Vec<Commitment> },
+}
+
+/// A fetch from the nodes that may have the data.
+#[derive(Debug, Clone)]
+pub(super) struct Job {
+    pub(super) stream: B256,
+    /// The member that owns the stream.
+    pub(super) owner: u32,
+    pub(super) wanted: Wanted,
+    /// The nodes of the owner's member, which are obliged to deliver.
+    pub(super) owner_nodes: Vec<NodeId>,
+    /// The nodes of the readers.
+    pub(super) reader_nodes: Vec<NodeId>,
+}
+
+/// A finished job.
+#[derive(Debug)]
+pub(super) struct Fetched {
+    pub(super) job: Job,
+    /// The numbers of the batches that were stored, or the error of this node's store.
+    pub(super) stored: Result<Vec<u64>>,
+}
+
+/// Runs jobs, and remembers the peers that have misbehaved. It can be shared between threads.
+///
+/// Faults do not lower a peer's network score. Otherwise a private stream could get a validator banned.
+pub(super) struct Fetcher {
+    store: Store,
+    /// The time for which a fault counts.
+    penalty: Duration,
+    faults: Mutex<BTreeMap<NodeId, Instant>>,
+}
+
+impl Fetcher {
+    pub(super) fn new(store: Store, penalty: Duration) -> Self {
+        Self { store, penalty, faults: Mutex::default() }
+    }
+
+    /// Tries each source until everything is stored.
+    pub(super) fn run(&self, job: Job, transport: &impl Transport) -> Fetched {
+        let sources = self.sources(&job);
+        let stored = match &job.wanted {
+            Wanted::Definition(info) => self.definition(job.stream, info, &sources, transport).map(|()| Vec::new()),
+            Wanted::Batches { scope, commitments } => self.batches(job.stream, scope, commitments, &sources, transport),
+        };
+        Fetched { job, stored }
+    }
+
+    /// Returns the nodes to try, in order. After a fault, a node of the owner comes last, and any other is left out.
+    fn sources(&self, job: &Job) -> Vec<NodeId> {
+        let mut faults = self.faults.lock();
+        faults.retain(|_, time| time.elapsed() < self.penalty);
+        let sound = job.owner_nodes.iter().chain(&job.reader_nodes).filter(|node| !faults.contains_key(node));
+        let mut faulty: Vec<_> = job.owner_nodes.iter().filter(|node| faults.contains_key(node)).collect();
+        faulty.sort_by_key(|node| faults.get(node));
+        sound.chain(faulty).copied().collect()
+    }
+
+    fn on_fault(&self, node: NodeId, stream: B256, reason: &dyn std::fmt::Display) {
+        if self.faults.lock().insert(node, Instant::now()).is_none() {
+            tracing::warn!(peer = %node, %stream, %reason, "peer failed to deliver valid private data");
+        }
+    }
+
+    /// Returns the items of a node's response, which are none if the request failed.
+    fn items(&self, node: NodeId, request: &Request, transport: &impl Transport) -> Vec<Option<Bytes>> {
+        let (stream, requested) = match request {
+            Request::Definition { stream } => (*stream, 1),
+            Request::Batches { stream, batches, .. } => (*stream, batches.len()),
+        };
+        let started = Instant::now();
+        let response = transport.request(node, request.encode());
+        if started.elapsed() > RESPONSE_TIME_MAX {
+            self.on_fault(node, stream, &"the response is too slow");
+        }
+        // The node may be offline or busy, or have a version without this protocol.
+        let Ok(response) = response else { return Vec::new() };
+        decode_response(&response, requested).unwrap_or_else(|| {
+            self.on_fault(node, stream, &"the response is malformed");
+            Vec::new()
+        })
+    }
+
+    fn definition(
+        &self,
+        stream: B256,
+        info: &PrivateStream,
+        sources: &[NodeId],
+        transport: &impl Transport,
+    ) -> Result<()> {
+        let started = Instant::now();
+        for node in sources.iter().take_while(|_| started.elapsed() < JOB_TIME_TARGET) {
+            let Some(Some(bytes)) = self.items(*node, &Request::Definition { stream }, transport).pop() else {
+                continue;
+            };
+            // A definition with another hash is no fault, because the peer may be at another block.
+            if let Some(definition) = Definition::decode(&bytes).ok().filter(|found| is_registered(found, stream, info))
+            {
+                self.store.put_definition(&definition)?;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn batches(
+        &self,
+        stream: B256,
+        scope: &Scope,
+        commitments: &[Commitment],
+        sources: &[NodeId],
+        transport: &impl Transport,
+    ) -> Result<Vec<u64>> {
+        let (started, mut lacking, mut stored) = (Instant::now(), commitments.to_vec(), Vec::new());
+        for node in sources {
+            let mut rest = lacking.as_slice();
+            // A response can end early. The node is asked for the rest as long as it delivers.
+            while !rest.is_empty() && started.elapsed() < JOB_TIME_TARGET {
+                let batches = rest.iter().map(|commitment| commitment.number).collect();
+                let items = self.items(*node, &Request::Batches { stream, scope: scope.clone(), batches }, transport);
+                let before = stored.len();
+                for (item, commitment) in items.iter().zip(rest) {
+                    let outcome = match item.as_ref().map(|bytes| self.store.import(stream, commitment, scope, bytes)) {
+                        Some(Ok(_)) => {
+                            stored.push(commitment.number);
+                            "stored"
+                        }
+                        Some(Err(Error::Invalid(reason))) => {
+                            self.on_fault(*node, stream, &reason);
+                            "invalid"
+                        }
+                        None | Some(Err(Error::UnknownErasure { .. })) => "unavailable",
+                        Some(Err(error)) => return Err(error.into()),
+                    };
+                    counter!("pervade_private_fetches_total", "outcome" => outcome).increment(1);
+                }
+                rest = if stored.len() > before { rest.get(items.len()..).unwrap_or_default() } else { &[] };
+            }
+            lacking.retain(|commitment| !stored.contains(&commitment.number));
+        }
+        Ok(stored)
+    }
+}

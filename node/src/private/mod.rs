@@ -1,0 +1,69 @@
+//! The node's part in private streams. `docs/reference/private-node.md` describes it for operators.
+//!
+//! ```text
+//!             ┌─► follower ── promote, erase ──►┌───────┐◄── stage, read ── service ◄── JSON-RPC
+//!             │      └─► fetch ── import ──────►│ store │
+//!   state ────┤            ▼                    └─┬───┬─┘
+//!             │          peers ◄──── server ◄─────┘   │
+//!             └─► agent ◄─────────────────────────────┘
+//!                   └──► transactions: endorse, refute, claim, challenge, erase
+//! ```
+//!
+//! # Invariants
+//!
+//! - The follower, the server and the agent have their own threads, with a low priority. They only read the chain, and
+//!   none of their errors stops the node.
+//! - The store is the only thing that they persist. Everything else is rebuilt from it and from the state.
+//! - Private data is served only after the node has caught up and has applied the stream's tombstones.
+//! - The agent never discloses a message.
+mod agent;
+mod backlog;
+mod chain;
+mod fetch;
+mod follower;
+mod ranges;
+mod server;
+mod service;
+mod start;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+pub(crate) use start::{PrivateSetup, RunningPrivate};
+pub use wire::{Request, decode_response};
+
+use metrics::{describe_counter, describe_gauge};
+use pervade_storage::StorageError;
+
+/// A failure of the node's work on private streams. It contains no private data.
+#[derive(Debug, thiserror::Error)]
+enum PrivateError {
+    #[error("failed to read the state: {0}")]
+    State(#[from] StorageError),
+    #[error(transparent)]
+    Store(#[from] pervade_private::Error),
+    /// The node cannot do what a client or the agent wants. The message names the fix.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+impl PrivateError {
+    /// Returns whether the state that was being read has left the history window. The next attempt reads a newer one.
+    const fn is_outdated(&self) -> bool {
+        matches!(self, Self::State(StorageError::Pruned { .. }))
+    }
+}
+
+type Result<T, E = PrivateError> = std::result::Result<T, E>;
+
+pub(crate) fn describe_metrics() {
+    describe_gauge!("pervade_private_streams", "Private streams that the node's member owns or may read");
+    describe_gauge!("pervade_private_missing_batches", "Batches that the member may read and the node lacks");
+    describe_gauge!("pervade_private_missing_seconds", "Age of the oldest missing batch that is not disputed");
+    describe_gauge!("pervade_private_store_bytes", "Size of the private store");
+    describe_gauge!("pervade_private_failing", "Whether the node cannot update the private store or send transactions");
+    describe_counter!("pervade_private_fetches_total", "Batches requested from a peer, by outcome");
+    describe_counter!("pervade_private_served_bytes_total", "Bytes of private data sent to peers");
+    describe_counter!("pervade_private_transactions_total", "Transactions for private streams, by function");
+}

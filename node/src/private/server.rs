@@ -1,0 +1,82 @@
+//! Responds to the peers' requests for private data.
+use super::{
+    Result,
+    chain::{Head, registered_definition, scope},
+    wire::{LENGTH_BYTES, Request, append_item},
+};
+use alloy_primitives::B256;
+use pervade_chainspec::NodeId;
+use pervade_contracts::private::PrivateStream;
+use pervade_p2p::limits::PRIVATE_RESPONSE_BYTES_MAX;
+use pervade_private::{BATCH_MESSAGES_MAX, Scope, Store};
+
+/// The size at which a response gets no further batches. Larger ones would delay votes on the same connection.
+pub(super) const RESPONSE_BYTES_TARGET: usize = 1 << 20;
+/// The number of committed messages at which a response gets no further batches. It bounds the work per request.
+pub(super) const RESPONSE_MESSAGES_TARGET: u64 = BATCH_MESSAGES_MAX as u64;
+
+/// Returns the response to a request of the node with the authenticated key `peer`. The caller must have caught up
+/// with the chain.
+pub(super) fn respond(head: &mut Head<'_>, store: &Store, peer: NodeId, request: &Request) -> Result<Vec<u8>> {
+    let (Request::Definition { stream: id } | Request::Batches { stream: id, .. }) = *request;
+    let members = head.members()?.listing(peer);
+    // The follower may not have reached this block yet.
+    let stream = head.state.stream(id)?.filter(|stream| store.tombstone_count(id) >= stream.tombstones);
+    match (request, stream) {
+        (Request::Definition { .. }, Some(stream)) if members.contains(&stream.member) => {
+            let definition = registered_definition(store, id, &stream)?;
+            let mut response = Vec::new();
+            append_item(&mut response, definition.map(|definition| definition.encode()).as_deref());
+            Ok(response)
+        }
+        (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {
+            export(head, store, (id, &stream), &members, scope, batches)
+        }
+        _ => Ok(unavailable()),
+    }
+}
+
+/// Returns a response without data.
+pub(super) fn unavailable() -> Vec<u8> {
+    let mut response = Vec::new();
+    append_item(&mut response, None);
+    response
+}
+
+fn export(
+    head: &mut Head<'_>,
+    store: &Store,
+    (id, stream): (B256, &PrivateStream),
+    members: &[u32],
+    requested: &Scope,
+    batches: &[u64],
+) -> Result<Vec<u8>> {
+    let readers = head.state.readers(id)?;
+    let (mut response, mut messages) = (Vec::new(), 0u64);
+    for number in batches {
+        let readable = head.state.batch(id, *number)?.filter(|batch| {
+            let mut scopes = members.iter().filter_map(|member| scope(stream, &readers, *member, batch));
+            scopes.any(|allowed| covers(&allowed, requested))
+        });
+        let item = match readable {
+            Some(batch) => store.export(id, *number, requested)?.inspect(|_| messages += u64::from(batch.count)),
+            None => None,
+        };
+        if response.len() + LENGTH_BYTES + item.as_ref().map_or(0, Vec::len) > PRIVATE_RESPONSE_BYTES_MAX {
+            break;
+        }
+        append_item(&mut response, item.as_deref());
+        if response.len() >= RESPONSE_BYTES_TARGET || messages >= RESPONSE_MESSAGES_TARGET {
+            break;
+        }
+    }
+    Ok(response)
+}
+
+fn covers(allowed: &Scope, requested: &Scope) -> bool {
+    match (allowed, requested) {
+        (Scope::Whole, _) => true,
+        (Scope::Devices(allowed), Scope::Devices(requested)) => requested.is_subset(allowed),
+        (Scope::Devices(_), Scope::Whole) => false,
+    }
+}

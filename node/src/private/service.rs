@@ -1,0 +1,282 @@
+//! The state that the threads for private streams share, and the operations that JSON-RPC clients call.
+use super::{
+    PrivateError, Result,
+    agent::disclosures,
+    chain::{Head, Identity, registered_definition, tag},
+    stream::StreamReport,
+};
+use crate::config::PrivateSettings;
+use alloy_primitives::{B256, U64, U256};
+use metrics::gauge;
+use parking_lot::Mutex;
+use pervade_chainspec::ChainSpec;
+use pervade_client::rpc_types::{
+    PendingPrivateErasure, PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateReader,
+    PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+};
+use pervade_contracts::private::PrivateStream;
+use pervade_private::{Definition, Error, Store, decode_messages};
+use pervade_rpc::{PrivateProgress, PrivateStreams};
+use pervade_storage::Storage;
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+use tokio::sync::watch;
+
+/// The follower's last findings.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Report {
+    pub(super) streams: BTreeMap<B256, StreamReport>,
+    /// Whether the node has caught up with the chain since it started. A stream may still have tombstones to apply.
+    pub(super) has_caught_up: bool,
+    /// The reason why the store cannot be updated.
+    pub(super) problem: Option<String>,
+}
+
+/// The private store of a node, with its view of the chain.
+pub(crate) struct PrivateService {
+    spec: Arc<ChainSpec>,
+    pub(super) storage: Storage,
+    pub(super) store: Store,
+    pub(super) identity: Identity,
+    pub(super) settings: PrivateSettings,
+    pub(super) progress: watch::Sender<Arc<PrivateProgress>>,
+    report: Mutex<Arc<Report>>,
+    agent_problem: Mutex<Option<String>>,
+}
+
+impl PrivateService {
+    pub(super) fn new(
+        spec: Arc<ChainSpec>,
+        storage: Storage,
+        store: Store,
+        identity: Identity,
+        settings: PrivateSettings,
+    ) -> Self {
+        let progress = watch::Sender::new(Arc::default());
+        Self {
+            spec,
+            storage,
+            store,
+            identity,
+            settings,
+            progress,
+            report: Mutex::default(),
+            agent_problem: Mutex::default(),
+        }
+    }
+
+    pub(super) fn head(&self) -> Result<Head<'_>> {
+        Head::latest(&self.spec, &self.storage)
+    }
+
+    pub(super) fn report(&self) -> Arc<Report> {
+        self.report.lock().clone()
+    }
+
+    pub(super) fn is_synced(&self) -> bool {
+        self.progress.borrow().is_synced
+    }
+
+    /// Publishes the result of a step of the follower.
+    pub(super) fn publish(&self, progress: PrivateProgress, report: Report) {
+        *self.report.lock() = Arc::new(report);
+        self.record_failure();
+        if **self.progress.borrow() != progress {
+            self.progress.send_replace(Arc::new(progress));
+        }
+    }
+
+    /// Stops serving private data until the follower publishes again.
+    pub(super) fn suspend(&self, problem: String) {
+        let progress = PrivateProgress { is_synced: false, ..PrivateProgress::clone(&self.progress.borrow()) };
+        self.publish(
+            progress,
+            Report { has_caught_up: false, problem: Some(problem), ..Report::clone(&self.report()) },
+        );
+    }
+
+    /// Records why the agent cannot send a transaction, or that it can.
+    pub(super) fn set_agent_problem(&self, problem: Option<String>) {
+        let before = std::mem::replace(&mut *self.agent_problem.lock(), problem.clone());
+        if let (None, Some(error)) = (before, problem) {
+            tracing::warn!(%error, "failed to send a transaction for a private stream; retrying");
+        }
+        self.record_failure();
+    }
+
+    fn record_failure(&self) {
+        let is_failing = self.report().problem.is_some() || self.agent_problem.lock().is_some();
+        gauge!("pervade_private_failing").set(u8::from(is_failing));
+    }
+
+    fn member(&self, head: &mut Head<'_>) -> Result<u32> {
+        let members = head.members()?;
+        self.identity.member(head, &members)?.ok_or_else(|| {
+            rejected("this node acts for no member; add its node key to one, and set --private.key or --private.member")
+        })
+    }
+
+    fn require_synced(&self) -> Result<()> {
+        self.is_synced().then_some(()).ok_or_else(|| rejected("this node is catching up with the chain; retry later"))
+    }
+
+    /// Returns a stream if it is registered. The node's member must own it.
+    fn owned(&self, head: &mut Head<'_>, id: B256) -> Result<Option<PrivateStream>> {
+        let member = self.member(head)?;
+        match head.state.stream(id)? {
+            Some(stream) if stream.member != member => Err(rejected(format!(
+                "stream {id} belongs to member {}, but this node acts for member {member}; use a node of the owner",
+                stream.member
+            ))),
+            stream => Ok(stream),
+        }
+    }
+
+    fn stream_status(&self, head: &mut Head<'_>, id: B256, report: &StreamReport) -> Result<PrivateStreamStatus> {
+        let (stream, member) = (head.state.stream(id)?.ok_or_else(|| unknown(id))?, self.progress.borrow().member);
+        let is_owner = member == Some(stream.member);
+        let definition = registered_definition(&self.store, id, &stream)?.filter(|_| is_owner);
+        let readers = head.state.readers(id)?.into_iter().map(|reader| PrivateReader {
+            member: reader.member,
+            device: tag(reader.device),
+            from_time: U64::from(reader.from_time),
+            to_time: U64::from(reader.to_time),
+        });
+        let erasures = head.state.pending_erasures(id)?.into_iter().map(|erasure| PendingPrivateErasure {
+            erasure: U64::from(erasure.id),
+            device: tag(erasure.device),
+            first_day: erasure.first_day,
+            last_day: erasure.last_day,
+        });
+        let challenges = head.state.challenges(id)?;
+        Ok(PrivateStreamStatus {
+            stream: id,
+            is_owner,
+            has_definition: definition.is_some(),
+            id: definition.map(|definition| definition.id.clone()),
+            batches: stream.batches,
+            held: self.store.statistics(id).batches,
+            missing: report.missing.len(),
+            challenged: challenges.iter().filter(|challenge| Some(challenge.member) == member).count() as u64,
+            disputed: report.missing.len().saturating_sub(report.awaited.len()),
+            erased: self.store.tombstone_count(id),
+            complete_block: U64::from(report.complete_block),
+            readers: readers.collect(),
+            open_triggers: head.state.open_triggers(id)?.iter().map(|trigger| trigger.id).collect(),
+            pending_erasures: erasures.collect(),
+        })
+    }
+}
+
+fn rejected(reason: impl Into<String>) -> PrivateError {
+    PrivateError::Rejected(reason.into())
+}
+
+fn unknown(stream: B256) -> PrivateError {
+    rejected(format!("{stream} is not a private stream"))
+}
+
+/// Runs an operation for a client, which gets the error as a message.
+fn for_client<T>(operation: impl FnOnce() -> Result<T>) -> Result<T, String> {
+    operation().map_err(|error| error.to_string())
+}
+
+fn encoded(definition: &Definition) -> PrivateDefinition {
+    PrivateDefinition { stream: definition.stream(), definition: definition.encode().into() }
+}
+
+impl PrivateStreams for PrivateService {
+    fn store(&self) -> &Store {
+        &self.store
+    }
+
+    fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>> {
+        self.progress.subscribe()
+    }
+
+    fn status(&self) -> Result<PrivateStatus, String> {
+        for_client(|| {
+            let (progress, report) = (self.progress.borrow().clone(), self.report());
+            let mut head = self.head()?;
+            let streams = report.streams.iter().map(|(id, stream)| self.stream_status(&mut head, *id, stream));
+            let streams = streams.collect::<Result<_>>()?;
+            let agent_problem = match self.identity.account {
+                Some(_) => self.agent_problem.lock().clone(),
+                None => Some("the node has no account, so it only reads; set --private.key".into()),
+            };
+            let (member, is_synced, account) = (progress.member, progress.is_synced, self.identity.account);
+            Ok(PrivateStatus { member, is_synced, account, agent_problem, streams })
+        })
+    }
+
+    fn put_definition(&self, put: &PrivateDefinition) -> Result<B256, String> {
+        for_client(|| {
+            let definition = Definition::decode(&put.definition).map_err(Error::from)?;
+            if definition.stream() != put.stream {
+                return Err(rejected(format!("the definition belongs to stream {}", definition.stream())));
+            }
+            self.owned(&mut self.head()?, put.stream)?;
+            Ok(self.store.put_definition(&definition)?)
+        })
+    }
+
+    fn definition(&self, id: B256) -> Result<Option<PrivateDefinition>, String> {
+        for_client(|| {
+            let Some(stream) = self.owned(&mut self.head()?, id)? else { return Ok(None) };
+            Ok(registered_definition(&self.store, id, &stream)?.as_ref().map(encoded))
+        })
+    }
+
+    fn find_definitions(&self, id: &str) -> Result<Vec<PrivateDefinition>, String> {
+        for_client(|| Ok(self.store.definitions()?.iter().filter(|found| found.id == id).map(encoded).collect()))
+    }
+
+    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateBatchHeader, String> {
+        for_client(|| {
+            let (id, gateway, mut head) = (submission.stream, submission.gateway, self.head()?);
+            let stream = self.owned(&mut head, id)?.filter(|stream| !stream.isRetired).ok_or_else(|| unknown(id))?;
+            if !head.state.gateways(id)?.contains(&gateway) {
+                return Err(rejected(format!("{gateway} is not a gateway of stream {id}; assign it first")));
+            }
+            let missing = || rejected("this node does not have the stream's definition yet; retry later");
+            let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(missing)?;
+            let messages = decode_messages(&submission.messages).map_err(Error::from)?;
+            let header = self.store.stage(&definition, gateway, submission.sequence.to(), messages)?;
+            let (first_ms, last_ms) = (U64::from(header.first_ms), U64::from(header.last_ms));
+            Ok(PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms })
+        })
+    }
+
+    fn tag(&self, id: B256, device_id: &str) -> Result<Option<B256>, String> {
+        for_client(|| {
+            self.require_synced()?;
+            let mut head = self.head()?;
+            let stream = head.state.stream(id)?.ok_or_else(|| unknown(id))?;
+            Ok(match registered_definition(&self.store, id, &stream)? {
+                Some(definition) if definition.is_fleet || definition.id == device_id => {
+                    Some(definition.device(device_id).tag)
+                }
+                Some(_) => None,
+                None => self.store.device_by_id(id, device_id)?.map(|device| device.tag),
+            })
+        })
+    }
+
+    fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String> {
+        for_client(|| {
+            self.require_synced()?;
+            let mut head = self.head()?;
+            let member = self.member(&mut head)?;
+            disclosures(&mut head, &self.store, member, trigger)
+        })
+    }
+
+    fn backup(&self, directory: &Path) -> Result<PrivateBackup, String> {
+        for_client(|| {
+            if !directory.is_absolute() {
+                return Err(rejected("the directory must be an absolute path on the node's host"));
+            }
+            self.store.backup(directory)?;
+            Ok(PrivateBackup { bytes: self.store.streams().iter().map(|id| self.store.statistics(*id).bytes).sum() })
+        })
+    }
+}

@@ -1,0 +1,365 @@
+//! Starts and stops the threads for private streams.
+use super::{
+    agent::{Agent, Sender},
+    chain::Identity,
+    fetch::{Fetched, Fetcher, Transport},
+    follower::Follower,
+    server,
+    service::PrivateService,
+    wire::Request,
+};
+use crate::{
+    NodeError,
+    cluster::{Cluster, LocalView},
+    config::{NodeConfig, PrivateSettings},
+    datadir::DataDir,
+    dev,
+    keys::{read_keystore, read_password},
+    ledger::{Ledger, validators},
+    pacing::unix_seconds,
+    shutdown::Shutdown,
+};
+use bytes::Bytes;
+use metrics::{counter, gauge};
+use parking_lot::Mutex;
+use pervade_chainspec::{ChainSpec, NodeId};
+use pervade_client::{Account, Secp256k1Key};
+use pervade_p2p::{EventQueue, InboundRequest, NetworkEvent, NetworkHandle, PeerId, Protocol, RequestError};
+use pervade_private::Store;
+use pervade_rpc::{ClusterView, LocalCalls};
+use pervade_storage::ExecutedBlock;
+use pervade_txpool::TxPool;
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{Arc, mpsc},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+use tokio::{
+    runtime::Handle,
+    sync::broadcast::{self, error::RecvError},
+};
+
+/// The niceness of the threads, which equals that of the JSON-RPC servers. Consensus gets the CPU first.
+#[cfg(target_os = "linux")]
+const NICENESS: i32 = 10;
+/// The minimum time between two requests to one peer. It keeps the node below the peer's rate limit.
+const REQUEST_SPACING: Duration = Duration::from_millis(25);
+/// The capacity of the follower's queue. A block that finds it full needs no entry.
+const EVENTS_MAX: usize = 16;
+/// The longest time between two rounds of the agent, which has deadlines even if no block arrives.
+const AGENT_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The private store and the agent's key, which are opened before anything else starts.
+pub(crate) struct PrivateSetup {
+    store: Store,
+    settings: PrivateSettings,
+    account: Option<Account<Secp256k1Key>>,
+}
+
+impl PrivateSetup {
+    /// Opens the store and reads the key. Returns `None` if the chain is not a Pervade chain or the store is unusable.
+    ///
+    /// # Errors
+    /// Returns an error if the keystore cannot be opened.
+    pub(crate) fn open(config: &NodeConfig, spec: &ChainSpec, datadir: &DataDir) -> Result<Option<Self>, NodeError> {
+        if spec.pervade().is_none() {
+            return Ok(None);
+        }
+        let mut settings = config.private.clone();
+        let key = match &settings.key {
+            Some(file) => Some(read_keystore(file, &read_password(settings.password.as_deref())?)?),
+            None => config.dev.enabled.then(dev::validator).transpose()?,
+        };
+        let account = key.map(|key| Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())).transpose()?;
+        settings.member = settings.member.or(config.dev.enabled.then_some(dev::MEMBER_ID));
+        match Store::open(&datadir.private()) {
+            Ok(store) => Ok(Some(Self { store, settings, account })),
+            // Private streams must not keep a validator from running.
+            Err(error) => {
+                tracing::error!(%error, "failed to open the private store; running without private streams");
+                gauge!("pervade_private_failing").set(1);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Connects the store to the chain and the network.
+    pub(crate) fn attach(
+        self,
+        ledger: &Ledger,
+        cluster: Option<&Cluster>,
+        heads: &broadcast::Sender<ExecutedBlock>,
+    ) -> AttachedPrivate {
+        let identity = Identity {
+            node: cluster.and_then(|cluster| node_id(cluster.network.peer_id())),
+            member: self.settings.member,
+            account: self.account.as_ref().map(Account::address),
+        };
+        let (spec, storage) = (ledger.spec().clone(), ledger.storage().clone());
+        AttachedPrivate {
+            service: Arc::new(PrivateService::new(spec, storage, self.store, identity, self.settings)),
+            account: self.account,
+            network: cluster.map(|cluster| cluster.network.clone()),
+            sync: SyncState {
+                ledger: ledger.clone(),
+                view: cluster.map(|cluster| cluster.view.clone()),
+                started: (ledger.head().number(), unix_seconds()),
+            },
+            heads: heads.subscribe(),
+        }
+    }
+}
+
+/// The service for private streams before its threads have started.
+pub(crate) struct AttachedPrivate {
+    /// The service for JSON-RPC clients.
+    pub(crate) service: Arc<PrivateService>,
+    account: Option<Account<Secp256k1Key>>,
+    network: Option<NetworkHandle>,
+    sync: SyncState,
+    heads: broadcast::Receiver<ExecutedBlock>,
+}
+
+impl AttachedPrivate {
+    /// Starts the follower, the server if there is a network, and the agent if there is a key.
+    ///
+    /// # Errors
+    /// Returns an error if a thread cannot be spawned.
+    pub(crate) fn start(
+        self,
+        requests: Option<EventQueue>,
+        calls: LocalCalls,
+        pool: TxPool,
+        shutdown: &Shutdown,
+    ) -> Result<RunningPrivate, NodeError> {
+        let shared =
+            Threads { service: self.service, sync: self.sync, runtime: Handle::current(), shutdown: shutdown.clone() };
+        let (events, receiver) = mpsc::sync_channel(EVENTS_MAX);
+        tokio::spawn(announce_heads(self.heads, events.clone(), shutdown.clone()));
+        let network = self.network;
+        let mut threads = vec![shared.spawn("private", move |shared| shared.follow(network, &events, receiver))?];
+        if let Some(requests) = requests {
+            threads.push(shared.spawn("private-server", move |shared| shared.serve(requests))?);
+        }
+        if let Some(account) = self.account {
+            let sender = Sender::new(account, calls, pool, &shared.service.settings);
+            threads.push(shared.spawn("private-agent", move |shared| shared.act(sender))?);
+        }
+        Ok(RunningPrivate { threads })
+    }
+}
+
+/// The running threads for private streams.
+pub(crate) struct RunningPrivate {
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl RunningPrivate {
+    /// Waits for the threads to finish. Call this after triggering the shutdown.
+    pub(crate) async fn join(self) {
+        // Panics have already been logged.
+        let _ = tokio::task::spawn_blocking(|| self.threads.into_iter().for_each(|thread| drop(thread.join()))).await;
+    }
+}
+
+/// The knowledge of whether this node has the network's latest block.
+#[derive(Clone)]
+struct SyncState {
+    ledger: Ledger,
+    view: Option<Arc<LocalView>>,
+    /// The head's number and the time in Unix seconds at startup.
+    started: (u64, u64),
+}
+
+impl SyncState {
+    /// Returns whether the node lacks blocks, or has no peer that would tell it so.
+    fn is_behind(&self) -> bool {
+        let is_cut_off = |view: &LocalView| view.peer_count() == 0 && !self.is_sole_validator(view);
+        self.view.as_deref().is_some_and(|view| view.is_behind() || is_cut_off(view))
+    }
+
+    /// Returns whether there is evidence that the node has the blocks that were decided while it was offline.
+    fn has_caught_up(&self) -> bool {
+        let Some(view) = &self.view else { return true };
+        let (head, (first, started)) = (self.ledger.head(), self.started);
+        view.has_reached_peers()
+            || (head.number() > first && head.header().timestamp > started)
+            || self.is_sole_validator(view)
+    }
+
+    fn is_sole_validator(&self, view: &LocalView) -> bool {
+        let next = self.ledger.head().number().saturating_add(1);
+        view.status().validator.is_some()
+            && validators(self.ledger.spec(), self.ledger.storage(), next).is_ok_and(|set| set.len() == 1)
+    }
+}
+
+/// A reason for the follower to take a step.
+enum Event {
+    Block,
+    Fetched(Box<Fetched>),
+}
+
+async fn announce_heads(
+    mut heads: broadcast::Receiver<ExecutedBlock>,
+    events: mpsc::SyncSender<Event>,
+    shutdown: Shutdown,
+) {
+    let mut is_running = true;
+    while is_running {
+        is_running = tokio::select! {
+            () = shutdown.triggered() => false,
+            head = heads.recv() => !matches!(head, Err(RecvError::Closed)),
+        };
+        // A full queue wakes the follower anyway. It also notices the shutdown in this way.
+        let _ = events.try_send(Event::Block);
+    }
+}
+
+/// The parts that every thread uses.
+#[derive(Clone)]
+struct Threads {
+    service: Arc<PrivateService>,
+    sync: SyncState,
+    runtime: Handle,
+    shutdown: Shutdown,
+}
+
+impl Threads {
+    fn spawn(&self, name: &str, work: impl FnOnce(&Self) + Send + 'static) -> Result<JoinHandle<()>, NodeError> {
+        let shared = self.clone();
+        let spawned = thread::Builder::new().name(name.into()).spawn(move || {
+            // Linux tracks niceness per thread, and new threads inherit it. A failure leaves the priority unchanged.
+            #[cfg(target_os = "linux")]
+            let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS);
+            if catch_unwind(AssertUnwindSafe(|| work(&shared))).is_err() {
+                let problem = "a thread for private streams panicked; restart the node";
+                shared.service.suspend(problem.into());
+                shared.service.set_agent_problem(Some(problem.into()));
+            }
+        });
+        spawned.map_err(|error| NodeError::Stopped { part: "private streams", reason: error.to_string() })
+    }
+
+    /// Waits for a future, or returns `None` on shutdown.
+    fn wait<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+        self.runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = self.shutdown.triggered() => None,
+                output = future => Some(output),
+            }
+        })
+    }
+
+    fn follow(
+        &self,
+        network: Option<NetworkHandle>,
+        events: &mpsc::SyncSender<Event>,
+        receiver: mpsc::Receiver<Event>,
+    ) {
+        let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
+        let peers = &Peers { threads: self, network, turns: Mutex::default() };
+        let (mut follower, mut partners, mut has_caught_up) = (Follower::new(self.service.clone()), Vec::new(), false);
+        // The closure owns the receiver, so that no job waits for the queue once the loop has ended.
+        thread::scope(move |scope| {
+            while !self.shutdown.is_triggered() {
+                let is_behind = self.sync.is_behind();
+                has_caught_up = has_caught_up || (!is_behind && self.sync.has_caught_up());
+                for job in follower.step(has_caught_up && !is_behind, Instant::now()) {
+                    scope.spawn(move || drop(events.send(Event::Fetched(Box::new(fetcher.run(job, peers))))));
+                }
+                if let Some(network) = &peers.network {
+                    let current = follower.partners();
+                    if current != partners {
+                        self.wait(network.set_partners(current.iter().copied().filter_map(peer_id).collect()));
+                        partners = current;
+                    }
+                }
+                for event in receiver.recv_timeout(follower.pause()).into_iter().chain(receiver.try_iter()) {
+                    if let Event::Fetched(fetched) = event {
+                        follower.on_fetched(&fetched, Instant::now());
+                    }
+                }
+            }
+        });
+    }
+
+    fn serve(&self, mut requests: EventQueue) {
+        while let Some(Some(NetworkEvent::Request(InboundRequest { peer, data, responder, .. }))) =
+            self.wait(requests.recv())
+        {
+            let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { continue };
+            let response = match self.service.report().has_caught_up && !self.sync.is_behind() {
+                true => self
+                    .service
+                    .head()
+                    .and_then(|mut head| server::respond(&mut head, &self.service.store, node, &request)),
+                false => Ok(server::unavailable()),
+            };
+            match response {
+                Ok(response) => {
+                    counter!("pervade_private_served_bytes_total").increment(response.len() as u64);
+                    // The peer sees a failure, and retries.
+                    let _ = responder.respond(response.into());
+                }
+                Err(error) => tracing::warn!(%peer, %error, "failed to serve private data"),
+            }
+        }
+    }
+
+    fn act(&self, mut sender: Sender) {
+        let (mut agent, mut progress) = (Agent::new(self.service.clone()), self.service.progress.subscribe());
+        while !self.shutdown.is_triggered() {
+            let is_able = self.service.report().has_caught_up && !self.sync.is_behind();
+            if is_able {
+                // This comes first, so that the state includes the transactions that have left the pool.
+                sender.forget_included();
+                let (actions, problem) = agent.decide(unix_seconds(), Instant::now());
+                let Some(failure) = self.wait(sender.send(actions, self.service.storage.head().header().timestamp))
+                else {
+                    return;
+                };
+                self.service.set_agent_problem(
+                    problem.filter(|error| !error.is_outdated()).map(|error| error.to_string()).or(failure),
+                );
+            }
+            if !(is_able && agent.is_catching_up()) {
+                self.wait(async { tokio::time::timeout(AGENT_PAUSE_MAX, progress.changed()).await });
+            }
+        }
+    }
+}
+
+/// The peer-to-peer network as a blocking transport.
+struct Peers<'a> {
+    threads: &'a Threads,
+    network: Option<NetworkHandle>,
+    /// The earliest time of the next request to each peer that has had one recently.
+    turns: Mutex<BTreeMap<NodeId, Instant>>,
+}
+
+impl Transport for Peers<'_> {
+    fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError> {
+        let (network, peer) = self.network.as_ref().zip(peer_id(node)).ok_or(RequestError::Stopped)?;
+        let now = Instant::now();
+        let turn = {
+            let mut turns = self.turns.lock();
+            turns.retain(|_, turn| *turn > now);
+            let next = turns.entry(node).or_insert(now);
+            std::mem::replace(next, *next + REQUEST_SPACING)
+        };
+        thread::sleep(turn.saturating_duration_since(now));
+        self.threads.wait(network.request(peer, Protocol::Private, request)).unwrap_or(Err(RequestError::Stopped))
+    }
+}
+
+fn node_id(peer: PeerId) -> Option<NodeId> {
+    peer.to_string().parse().ok()
+}
+
+fn peer_id(node: NodeId) -> Option<PeerId> {
+    PeerId::from_bytes(&node.peer_id_bytes()).ok()
+}

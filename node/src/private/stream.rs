@@ -1,0 +1,410 @@
+//! Keeps the store in step with the chain for one stream.
+use super::{
+    Result,
+    backlog::Backlog,
+    chain::{AHEAD_SECONDS_MAX, Head, Members, registered_definition, scope},
+    fetch::{Fetched, Job, Wanted},
+    ranges::Ranges,
+    wire::REQUEST_BATCHES_MAX,
+};
+use alloy_primitives::B256;
+use pervade_chainspec::NodeId;
+use pervade_contracts::private::{BatchHeader, PrivateStream};
+use pervade_evm_ext::private::Reader;
+use pervade_private::{BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::RangeInclusive,
+    time::{Duration, Instant},
+};
+
+/// The maximum number of batches of one stream that are examined in one step, so that a long history delays no other
+/// work.
+const SCAN_BATCHES_MAX: usize = 1_024;
+/// The time after which the remaining tombstones of a stream wait for the next step.
+const ERASURE_TIME_TARGET: Duration = Duration::from_secs(1);
+/// The number of missing batches that are checked for a dispute at once.
+const DISPUTE_CHECKS: usize = 64;
+/// The longest pause between two attempts to fetch a definition. A gateway cannot start without it.
+const DEFINITION_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The parts of the follower that the work on a stream needs.
+pub(super) struct Context<'a, 'h> {
+    pub(super) head: &'a mut Head<'h>,
+    pub(super) store: &'a Store,
+    pub(super) members: &'a Members,
+    /// This node's key.
+    pub(super) node: Option<NodeId>,
+    pub(super) now: Instant,
+}
+
+/// The state of a stream on this node, for the agent and the status.
+#[derive(Debug, Clone)]
+pub(super) struct StreamReport {
+    /// The batches that the member may read and the node lacks.
+    pub(super) missing: Ranges,
+    /// The missing batches without a dispute.
+    pub(super) awaited: Ranges,
+    /// The missing batches that no peer has delivered despite retries.
+    pub(super) failed: Ranges,
+    /// The time since which the node has been able to fetch.
+    pub(super) since: Instant,
+    /// The time at which the node saw the member's grants change.
+    pub(super) granted_at: Instant,
+    /// The last block up to which every batch that the member may read is stored, erased or disputed.
+    pub(super) complete_block: u64,
+    /// The age of the oldest awaited batch, in seconds of chain time.
+    pub(super) missing_seconds: u64,
+}
+
+/// A stream that the node's member owns or may read, or of which the store has data.
+pub(super) struct FollowedStream {
+    id: B256,
+    member: Option<u32>,
+    retry_interval: Duration,
+    /// The stream as of the last update.
+    info: PrivateStream,
+    readers: Vec<Reader>,
+    /// The batches that have not been examined yet. The last range is examined first, from its end.
+    unscanned: Vec<RangeInclusive<u64>>,
+    /// The tombstones that the last step has left for the next one.
+    tombstones: VecDeque<Tombstone>,
+    backlog: Backlog,
+    awaited: Ranges,
+    since: Instant,
+    granted_at: Instant,
+    /// The hash of the last definition that was found in the store.
+    definition: Option<B256>,
+    /// The time of the next attempt to fetch the definition, or `None` during an attempt.
+    definition_due: Option<Instant>,
+    /// Whether the next job takes the newest batches. Alternating keeps a long backlog from delaying new batches.
+    is_newest_next: bool,
+}
+
+impl FollowedStream {
+    pub(super) fn new(
+        id: B256,
+        info: PrivateStream,
+        readers: Vec<Reader>,
+        member: Option<u32>,
+        retry_interval: Duration,
+        now: Instant,
+    ) -> Self {
+        Self {
+            id,
+            member,
+            retry_interval,
+            unscanned: vec![1..=info.batches],
+            info,
+            readers,
+            tombstones: VecDeque::new(),
+            backlog: Backlog::new(retry_interval, now),
+            awaited: Ranges::default(),
+            since: now,
+            granted_at: now,
+            definition: None,
+            definition_due: Some(now),
+            is_newest_next: false,
+        }
+    }
+
+    pub(super) const fn owner(&self) -> u32 {
+        self.info.member
+    }
+
+    /// Restarts the time for which the node has tried to fetch, because its own outage is no fault of the owner.
+    pub(super) const fn on_resumed(&mut self, now: Instant) {
+        self.since = now;
+    }
+
+    fn is_owner(&self) -> bool {
+        self.member == Some(self.info.member)
+    }
+
+    fn grants(&self) -> impl Iterator<Item = &Reader> {
+        self.readers.iter().filter(|reader| Some(reader.member) == self.member)
+    }
+
+    /// Returns whether the member owns the stream or may read a part of it.
+    pub(super) fn is_readable(&self) -> bool {
+        self.is_owner() || self.grants().next().is_some()
+    }
+
+    /// Returns whether the last step has left batches to examine or tombstones to apply.
+    pub(super) fn has_work_left(&self) -> bool {
+        !self.unscanned.is_empty() || !self.tombstones.is_empty()
+    }
+
+    /// Returns whether the node lacks anything.
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.backlog.missing().is_empty() || self.lacks_definition()
+    }
+
+    fn lacks_definition(&self) -> bool {
+        self.is_owner() && !self.info.isRetired && self.definition != Some(self.info.definitionHash)
+    }
+
+    /// Returns whether the store has applied all known tombstones.
+    pub(super) fn is_erased(&self, store: &Store) -> bool {
+        store.tombstone_count(self.id) >= self.info.tombstones
+    }
+
+    /// Returns the other members that should be connected to this node.
+    pub(super) fn partners(&self) -> Vec<u32> {
+        match self.is_owner() {
+            true => self.readers.iter().map(|reader| reader.member).chain(self.member).collect(),
+            false => self.grants().next().map(|_| self.info.member).into_iter().chain(self.member).collect(),
+        }
+    }
+
+    /// Reads the changes on chain, settles the staged batches and applies the tombstones. Returns whether the store has
+    /// changed.
+    pub(super) fn update(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+        let Some(info) = context.head.state.stream(self.id)? else { return Ok(false) };
+        if info.revision != self.info.revision {
+            self.on_revision(context, info.batches)?;
+        }
+        if info.batches > self.info.batches {
+            self.unscanned.push(self.info.batches + 1..=info.batches);
+        }
+        self.info = info;
+        if self.lacks_definition() && registered_definition(context.store, self.id, &self.info)?.is_some() {
+            self.definition = Some(self.info.definitionHash);
+        }
+        // Promoting can fail for lack of space, which erasing frees.
+        let settled = self.settle_staged(context);
+        let erased = self.apply_tombstones(context)?;
+        Ok(settled? || erased)
+    }
+
+    fn on_revision(&mut self, context: &mut Context<'_, '_>, batches: u64) -> Result<()> {
+        let key = |reader: &Reader| (reader.device, reader.from_time, reader.to_time);
+        let before: BTreeSet<_> = self.grants().map(key).collect();
+        self.readers = context.head.state.readers(self.id)?;
+        if before != self.grants().map(key).collect() {
+            // The backlog stays, so that changing a grant cannot make the node forget what the owner withholds.
+            (self.unscanned, self.granted_at) = (vec![1..=batches], context.now);
+        }
+        let Some(member) = self.member else { return Ok(()) };
+        // Another node of the member may have made and completed a challenge since the last update.
+        loop {
+            let awaited = self.awaited.len();
+            for batch in self.awaited.iter().take(DISPUTE_CHECKS).collect::<Vec<_>>() {
+                if context.head.state.is_disputed(self.id, member, batch)? {
+                    self.awaited.remove(batch);
+                }
+            }
+            if self.awaited.len() == awaited {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Promotes the staged batches that have been committed, and discards those that never can be.
+    fn settle_staged(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+        let (staged, store) = (context.store.staged(self.id), context.store);
+        let mut decided = BTreeMap::<_, Vec<_>>::new();
+        for header in staged {
+            if header.sequence <= context.head.state.sequence(self.id, header.gateway)? {
+                decided.entry((header.gateway, header.sequence)).or_default().push(header);
+            } else if self.info.isRetired || (!self.is_erased(store) && self.is_orphaned(context.head, &header)?) {
+                // A removed gateway may return, so its batches stay until an erasure might concern them.
+                store.discard(self.id, &header)?;
+            }
+        }
+        let is_changed = !decided.is_empty();
+        for number in (1..=self.info.batches).rev() {
+            if decided.is_empty() {
+                break;
+            }
+            let batch = context.head.batch(self.id, number)?;
+            if decided.remove(&(batch.gateway, batch.sequence)).is_some()
+                && store.promote(self.id, &Commitment::from(&batch))?
+            {
+                self.forget(number);
+            }
+        }
+        decided.values().flatten().try_for_each(|header| store.discard(self.id, header))?;
+        Ok(is_changed)
+    }
+
+    /// Returns whether the gateway of a staged batch has been removed without committing it. The batch can be newer than
+    /// `head`, so this reads the latest state.
+    fn is_orphaned(&self, head: &Head<'_>, header: &Header) -> Result<bool> {
+        let mut state = head.refreshed()?.state;
+        Ok(!state.gateways(self.id)?.contains(&header.gateway)
+            && state.sequence(self.id, header.gateway)? < header.sequence)
+    }
+
+    fn apply_tombstones(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+        if self.is_erased(context.store) {
+            return Ok(false);
+        }
+        let (started, mut index) = (Instant::now(), context.store.tombstone_count(self.id));
+        if self.tombstones.is_empty() {
+            self.tombstones = context.head.state.tombstones(self.id, index)?.iter().map(Tombstone::from).collect();
+        }
+        // After an error, the list is read again.
+        let mut tombstones = std::mem::take(&mut self.tombstones);
+        while let Some(tombstone) = tombstones.pop_front() {
+            context.store.apply_tombstone(self.id, index, &tombstone)?;
+            tracing::info!(stream = %self.id, index, "applied a tombstone to the private store");
+            index += 1;
+            if started.elapsed() >= ERASURE_TIME_TARGET && !tombstones.is_empty() {
+                self.tombstones = tombstones;
+                return Ok(true);
+            }
+        }
+        // Batches that are erased completely are no longer missing.
+        let missing = self.backlog.missing();
+        self.unscanned.extend(missing.first().zip(missing.last()).map(|(first, last)| first..=last));
+        Ok(true)
+    }
+
+    /// Examines a bounded number of batches, and adds those that are missing to the backlog.
+    pub(super) fn scan(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        let Some(member) = self.member.filter(|_| self.is_readable()) else {
+            self.unscanned.clear();
+            return Ok(());
+        };
+        if self.unscanned.is_empty() {
+            return Ok(());
+        }
+        let from_time = self.grants().map(|grant| grant.from_time).min().filter(|_| !self.is_owner()).unwrap_or(0);
+        let whole = context.store.held(self.id).whole;
+        for _ in 0..SCAN_BATCHES_MAX {
+            let Some((first, number)) = self.unscanned.last().map(|range| (*range.start(), *range.end())) else {
+                break;
+            };
+            let held = whole.get(whole.partition_point(|held| *held.end() < number));
+            let lowest_done = match held.filter(|held| held.contains(&number)) {
+                _ if number < first => first,
+                Some(held) if !self.backlog.missing().contains(number) => *held.start(),
+                _ => {
+                    let batch = context.head.batch(self.id, number)?;
+                    self.examine(context, member, &batch)?;
+                    // Block times never decrease, so all earlier batches also end before the first grant.
+                    if batch.blockTime.saturating_add(AHEAD_SECONDS_MAX) < from_time { first } else { number }
+                }
+            };
+            self.unscanned.pop();
+            if first < lowest_done {
+                self.unscanned.push(first..=lowest_done - 1);
+            }
+        }
+        Ok(())
+    }
+
+    fn examine(&mut self, context: &mut Context<'_, '_>, member: u32, batch: &BatchHeader) -> Result<()> {
+        if self.lacking(context.store, batch)?.is_none() {
+            self.forget(batch.number);
+        } else {
+            if !context.head.state.is_disputed(self.id, member, batch.number)? {
+                self.awaited.insert(batch.number);
+            }
+            self.backlog.add(batch.number);
+        }
+        Ok(())
+    }
+
+    /// Returns the part of a batch that the member may read and the store lacks.
+    fn lacking(&self, store: &Store, batch: &BatchHeader) -> Result<Option<Scope>> {
+        let Some(scope) = self.member.and_then(|member| scope(&self.info, &self.readers, member, batch)) else {
+            return Ok(None);
+        };
+        if store.promote(self.id, &Commitment::from(batch))? {
+            return Ok(None);
+        }
+        Ok(store.missing(self.id, batch.number, &scope)?)
+    }
+
+    fn forget(&mut self, batch: u64) {
+        self.backlog.remove(batch);
+        self.awaited.remove(batch);
+    }
+
+    /// Returns the next fetch that is due.
+    pub(super) fn next_job(&mut self, context: &mut Context<'_, '_>) -> Result<Option<Job>> {
+        if self.lacks_definition() && self.definition_due.take_if(|due| *due <= context.now).is_some() {
+            return Ok(Some(self.job(context, Wanted::Definition(self.info.clone()), None)));
+        }
+        self.backlog.queue_due(context.now);
+        let (mut first, mut commitments, mut messages) = (None::<(Scope, BatchHeader)>, Vec::new(), 0);
+        let queue = self.backlog.queue();
+        let numbers: Vec<u64> = match self.is_newest_next {
+            true => queue.iter().rev().take(REQUEST_BATCHES_MAX).collect(),
+            false => queue.iter().take(REQUEST_BATCHES_MAX).collect(),
+        };
+        for number in numbers {
+            let batch = context.head.batch(self.id, number)?;
+            let scope = match self.lacking(context.store, &batch)? {
+                Some(Scope::Devices(devices)) => Scope::Devices(devices.into_iter().take(SCOPE_DEVICES_MAX).collect()),
+                Some(Scope::Whole) => Scope::Whole,
+                None => {
+                    self.forget(number);
+                    continue;
+                }
+            };
+            if messages >= BATCH_MESSAGES_MAX as u64 || first.as_ref().is_some_and(|(first, _)| *first != scope) {
+                break;
+            }
+            messages += u64::from(batch.count);
+            commitments.push(Commitment::from(&batch));
+            first.get_or_insert((scope, batch));
+        }
+        let Some((scope, batch)) = first else { return Ok(None) };
+        self.is_newest_next = !self.is_newest_next;
+        commitments.sort_unstable_by_key(|commitment| commitment.number);
+        commitments.iter().for_each(|commitment| self.backlog.on_requested(commitment.number));
+        Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, Some(&batch))))
+    }
+
+    /// Creates a job, whose sources include the readers of `batch`.
+    fn job(&self, context: &Context<'_, '_>, wanted: Wanted, batch: Option<&BatchHeader>) -> Job {
+        let owner = self.info.member;
+        let mut readers: BTreeSet<u32> = self.readers.iter().map(|reader| reader.member).collect();
+        readers.retain(|reader| {
+            *reader != owner && batch.is_some_and(|batch| scope(&self.info, &self.readers, *reader, batch).is_some())
+        });
+        let nodes_of = |member| context.members.nodes_of(member).filter(|node| Some(*node) != context.node);
+        let (owner_nodes, reader_nodes) = (nodes_of(owner).collect(), readers.into_iter().flat_map(nodes_of).collect());
+        Job { stream: self.id, owner, wanted, owner_nodes, reader_nodes }
+    }
+
+    /// Records the result of a job.
+    pub(super) fn on_fetched(&mut self, fetched: &Fetched, now: Instant) {
+        let Wanted::Batches { scope, commitments } = &fetched.job.wanted else {
+            self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
+            return;
+        };
+        for number in commitments.iter().map(|commitment| commitment.number) {
+            match (fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)), scope) {
+                (true, Scope::Whole) => self.forget(number),
+                // The member may read more devices than one request names. The next job finds out.
+                (true, Scope::Devices(_)) => self.backlog.on_progress(number),
+                (false, _) => self.backlog.on_failure(number, now),
+            }
+        }
+    }
+
+    pub(super) fn report(&self, head: &mut Head<'_>) -> Result<StreamReport> {
+        let unscanned = self.unscanned.iter().filter(|range| !range.is_empty()).map(|range| *range.start());
+        let complete_block = match unscanned.chain(self.awaited.first()).min() {
+            Some(first) => head.batch(self.id, first)?.blockNumber.saturating_sub(1),
+            None => head.number,
+        };
+        let missing_seconds = match self.awaited.first() {
+            Some(first) => head.time.saturating_sub(head.batch(self.id, first)?.blockTime),
+            None => 0,
+        };
+        Ok(StreamReport {
+            missing: self.backlog.missing().clone(),
+            awaited: self.awaited.clone(),
+            failed: self.backlog.failed().clone(),
+            since: self.since,
+            granted_at: self.granted_at,
+            complete_block,
+            missing_seconds,
+        })
+    }
+}

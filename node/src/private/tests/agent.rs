@@ -1,0 +1,241 @@
+//! Tests the agent's actions by executing them on the chain.
+use super::network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, settings};
+use crate::{config::PrivateSettings, private::agent::Agent};
+use alloy_primitives::{I256, U256, keccak256};
+use alloy_sol_types::SolCall;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IPrivateStreams as abi,
+    IThings::{Comparison, Trigger, TriggerKind},
+    private::{Terms, day_of},
+};
+use pervade_evm_ext::private::PrivateTrigger;
+use pervade_rpc::PrivateStreams;
+
+const NOTHING: [&str; 0] = [];
+const RESPONSE_SECONDS: u32 = 100;
+/// The defaults of `--private.challenge-delay` and `--private.endorse-interval`, in seconds.
+const DELAY: u64 = 300;
+const INTERVAL: u64 = 600;
+const END: u64 = START + 3_000;
+const EXPIRY: u64 = START + 6_000;
+
+/// A node with its agent.
+struct Party {
+    node: TestNode,
+    agent: Agent,
+}
+
+impl Party {
+    fn new(node: TestNode) -> Self {
+        Self { agent: Agent::new(node.service.clone()), node }
+    }
+
+    /// Runs a round, executes its actions, and returns the names of their functions.
+    fn act(&mut self, network: &Network, online: &[&TestNode]) -> Vec<&'static str> {
+        network.sync(&self.node, online);
+        let (actions, problem) = self.agent.decide(network.time.get(), network.instant());
+        assert!(problem.is_none(), "{problem:?}");
+        for action in &actions {
+            network.transact(self.node.member, THINGS_ADDRESS, U256::ZERO, action.input.to_vec());
+        }
+        actions.iter().map(|action| action.function).collect()
+    }
+
+    fn trigger(&self, id: U256) -> PrivateTrigger {
+        self.node.service.head().unwrap().state.trigger(id).unwrap().unwrap()
+    }
+}
+
+/// Opens a trigger of [`READER`] on the device `a`, and returns its ID with the owner's and the reader's party.
+fn open(network: &Network, kind: TriggerKind, does_owner_endorse: bool) -> (U256, Party, Party) {
+    let base = Trigger { thing: network.stream, ..Trigger::new(kind, [1, 2, 3, 4], 100_000, FEE) };
+    let on_temperature = Trigger {
+        model: network.model,
+        mappingId: network.mapping,
+        property: keccak256(PROPERTY),
+        comparison: Comparison::Greater,
+        threshold: I256::unchecked_from(8),
+        ..base.clone()
+    };
+    let trigger = match kind {
+        TriggerKind::Silence => Trigger { duration: 500, ..base },
+        TriggerKind::Exposure => {
+            Trigger { startTime: START, endTime: END, interval: 60, duration: 60, ..on_temperature }
+        }
+        _ => on_temperature,
+    };
+    network.grant(READER, Some("a"), 0, u64::MAX);
+    let terms =
+        Terms { device: network.tag("a"), counterparty: READER, expiry: EXPIRY, responseSeconds: RESPONSE_SECONDS };
+    let create = abi::createPrivateTriggerCall { trigger, terms }.abi_encode();
+    let logs = network.transact(READER, network.deploy_forwarder(READER), U256::ONE << 70, create);
+    let id = logs.last().unwrap().topics()[1].into();
+    network.send(OWNER, &abi::approveTriggerCall { triggerId: id });
+    let settings = PrivateSettings { endorse: does_owner_endorse, ..settings() };
+    (
+        id,
+        Party::new(network.with_definition(network.node_with(OWNER, 0, settings))),
+        Party::new(network.node(READER, 0)),
+    )
+}
+
+#[test]
+fn both_parties_endorse_a_breach_once_and_others_do_not() {
+    let network = Network::new();
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Threshold, true);
+    network.grant(AUDITOR, None, 0, u64::MAX);
+    network.commit(&owner.node, &[("a", 5), ("b", 99)]);
+    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], vec![]));
+
+    network.wait(10);
+    network.commit(&owner.node, &[("a", 9)]);
+    assert_eq!(owner.act(&network, &[]), ["endorse"]);
+    assert_eq!((reader.act(&network, &[]), reader.trigger(id).changes), (vec![], 0), "the batch has not arrived");
+    network.wait(1);
+    assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"]);
+    assert_eq!(reader.trigger(id).changes, 1);
+
+    drop(reader);
+    for mut party in [Party::new(network.node(READER, 0)), Party::new(network.node(AUDITOR, 0))] {
+        assert_eq!(party.act(&network, &[&owner.node]), NOTHING);
+    }
+    assert_eq!(owner.act(&network, &[]), NOTHING);
+}
+
+#[test]
+fn coverage_is_endorsed_at_intervals_and_at_the_end() {
+    let network = Network::new();
+    let (_, mut owner, _) = open(&network, TriggerKind::Exposure, true);
+    let mut report = |seconds, value| {
+        network.wait(seconds);
+        network.commit(&owner.node, &[("a", value)]);
+        let count = owner.act(&network, &[]).len();
+        assert_eq!(owner.act(&network, &[]), NOTHING);
+        count
+    };
+    assert_eq!([report(0, 1), report(60, 1), report(60, 9), report(60, 1)], [1, 0, 1, 0]);
+    assert_eq!(
+        [report(INTERVAL - 61, 1), report(1, 1), report(END - START - 721 - 60, 1), report(59, 1)],
+        [0, 1, 1, 0]
+    );
+    assert_eq!(network.time.get(), END - 2);
+    network.wait(2);
+    assert_eq!(owner.act(&network, &[]), ["endorse"]);
+}
+
+#[test]
+fn reader_proves_a_denied_exposure_with_one_reading_per_exposed_slot() {
+    let network = Network::new();
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Exposure, false);
+    for readings in [&[("a", 1)][..], &[("a", 2), ("a", 9), ("a", 10), ("b", 11)], &[("a", 3)], &[("a", 12)]] {
+        network.commit(&owner.node, readings);
+        network.wait(60);
+    }
+    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], vec!["endorse"]));
+    assert_eq!(owner.node.service.disclosures(id).unwrap().messages.len(), 4, "the owner also proves coverage");
+    let outsider = network.node(AUDITOR, 0);
+    network.sync(&outsider, &[]);
+    assert!(outsider.service.disclosures(id).unwrap_err().contains("may not read"));
+
+    let found = reader.node.service.disclosures(id).unwrap();
+    let payloads: Vec<_> = found.messages.iter().map(|message| String::from_utf8_lossy(&message.payload)).collect();
+    assert_eq!(payloads, [r#"{"t":9}"#, r#"{"t":12}"#]);
+    for call in &found.calls {
+        network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
+    }
+    assert!(reader.node.service.disclosures(id).unwrap().calls.is_empty());
+}
+
+#[test]
+fn either_party_refutes_a_false_claim_of_silence() {
+    let network = Network::new();
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, true);
+    network.wait(300);
+    network.commit(&owner.node, &[("a", 1)]);
+    network.wait(300);
+    let claim = abi::claimSilenceCall { triggerId: id, time: START + 550 };
+    network.send(READER, &claim);
+    assert_eq!(owner.act(&network, &[]), ["refuteSilence"]);
+    network.send(OWNER, &claim);
+    assert_eq!(reader.act(&network, &[&owner.node]), ["refuteSilence"]);
+    assert_eq!(
+        (reader.node.service.head().unwrap().state.claims(id).unwrap(), reader.trigger(id).changes),
+        (vec![], 0)
+    );
+}
+
+#[test]
+fn counterparty_claims_and_concludes_a_silence_that_the_owner_does_not_endorse() {
+    let network = Network::new();
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, false);
+    network.wait(400);
+    network.commit(&owner.node, &[("b", 1)]);
+    network.wait(101);
+    assert_eq!(reader.act(&network, &[]), NOTHING, "the missing batch may have a message");
+    network.wait(1);
+    assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"]);
+    network.wait(DELAY - 3);
+    assert_eq!(reader.act(&network, &[]), NOTHING);
+    network.wait(1);
+    assert_eq!(reader.act(&network, &[]), ["claimSilence"]);
+    network.wait(RESPONSE_SECONDS.into());
+    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[])), (vec![], vec![]));
+    network.wait(1);
+    assert_eq!(reader.act(&network, &[]), ["concludeSilence"]);
+    assert_eq!((reader.act(&network, &[]), reader.trigger(id).changes), (vec![], 1));
+}
+
+#[test]
+fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
+    let network = Network::new();
+    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, true);
+    let withhold = |reader: &mut Party| {
+        network.commit(&owner.node, &[("a", 1)]);
+        for _ in 0..10 {
+            assert_eq!(reader.act(&network, &[]), NOTHING);
+            network.wait(DELAY / 10);
+            // Changing a grant gains the owner no time.
+            network.grant(READER, Some("unused"), 0, network.time.get());
+        }
+        assert_eq!(reader.act(&network, &[]), ["challenge"]);
+        network.wait(RESPONSE_SECONDS.into());
+        assert_eq!((reader.act(&network, &[]), reader.node.status().challenged), (vec![], 1));
+    };
+    withhold(&mut reader);
+    network.wait(30);
+    assert_eq!(reader.act(&network, &[&owner.node]), ["withdrawChallenge"]);
+
+    withhold(&mut reader);
+    network.wait(1);
+    reader.node.follower.lock().step(false, network.instant());
+    assert_eq!(reader.act(&network, &[]), NOTHING, "the node has just been cut off itself");
+    network.wait(DELAY);
+    assert_eq!(reader.act(&network, &[]), ["declareDispute"]);
+    network.wait(DELAY);
+    assert_eq!((reader.act(&network, &[]), reader.trigger(id).disputed_batch), (vec![], 2));
+    let status = reader.node.status();
+    assert_eq!((status.missing, status.disputed, status.complete_block.to()), (1, 1, network.head()));
+
+    network.wait(30);
+    assert_eq!(reader.act(&network, &[&owner.node]), NOTHING);
+    assert_eq!(reader.node.values(network.tag("a")), [1, 1], "a disputed batch is still fetched");
+}
+
+#[test]
+fn owner_completes_held_erasures_and_enforces_retention() {
+    let network = Network::new();
+    let (_, mut owner, _) = open(&network, TriggerKind::Threshold, true);
+    let (stream, a, b, day) = (network.stream, network.tag("a"), network.tag("b"), day_of(START));
+    network.commit(&owner.node, &[("a", 1), ("b", 2)]);
+    network.send(OWNER, &abi::eraseCall { stream, device: a, firstDay: day, lastDay: day });
+    network.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
+    assert_eq!((owner.act(&network, &[]), owner.node.status().pending_erasures.len()), (vec![], 1));
+
+    network.wait(EXPIRY - START);
+    assert_eq!(owner.act(&network, &[]), ["completeErasure"]);
+    assert_eq!((owner.act(&network, &[]), owner.node.values(a), owner.node.values(b)), (vec![], vec![], vec![2]));
+    network.wait(2 * 86_400);
+    assert_eq!(owner.act(&network, &[]), ["expire"]);
+    assert_eq!((owner.act(&network, &[]), owner.node.values(b)), (vec![], vec![]));
+}

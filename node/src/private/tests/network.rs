@@ -1,0 +1,348 @@
+//! A chain with four members, and nodes that exchange requests by function calls.
+use crate::{
+    config::{List, NodeOptions, PrivateSettings},
+    datadir::DataDir,
+    keys::compressed_public_key,
+    ledger::Ledger,
+    private::{
+        chain::Identity,
+        fetch::{Fetcher, Transport},
+        follower::Follower,
+        server,
+        service::PrivateService,
+        wire::Request,
+    },
+};
+use alloy_consensus::{SignableTransaction, TxEip1559};
+use alloy_primitives::{Address, B256, I256, Log, TxKind, U64, U256, hex, keccak256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use pervade_chainspec::{
+    ChainSpec, MemberConfig, NetworkParams, NodeId, PrecompileActivations, ProtocolVersion, ValidatorConfig,
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_client::rpc_types::{PrivateDefinition, PrivateStreamStatus, PrivateSubmission};
+use pervade_contracts::{IPrivateStreams as abi, ISemantics};
+use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
+use pervade_p2p::RequestError;
+use pervade_private::{Definition, DeviceMessage, DeviceQuery, Message, Store, encode_messages};
+use pervade_rpc::PrivateStreams;
+use pervade_storage::{StateReader, StorageOptions, Transaction};
+use std::{
+    cell::Cell,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tempfile::TempDir;
+
+/// The members. Each has an account, and two nodes.
+pub(super) const OWNER: u32 = 1;
+pub(super) const READER: u32 = 2;
+pub(super) const AUDITOR: u32 = 3;
+pub(super) const OUTSIDER: u32 = 4;
+/// The start of a UTC day, at which the chain starts.
+pub(super) const START: u64 = 20_000 * 86_400;
+pub(super) const PROPERTY: &str = "urn:temperature";
+pub(super) const FEE: u128 = 100_000_000_000;
+
+pub(super) fn key(member: u32) -> PrivateKeySigner {
+    PrivateKeySigner::from_bytes(&keccak256(member.to_be_bytes())).unwrap()
+}
+
+pub(super) fn node_id(member: u32, index: u8) -> NodeId {
+    NodeId(keccak256([member as u8, index]))
+}
+
+/// Returns the default settings, except that all owners are accepted.
+pub(super) fn settings() -> PrivateSettings {
+    PrivateSettings { owners: List::new(&["*"]), ..NodeOptions::default().private.or_defaults(false) }
+}
+
+struct OneTransaction(Option<ProposalTransaction>);
+
+impl TransactionSource for OneTransaction {
+    fn next(&mut self) -> Option<ProposalTransaction> {
+        self.0.take()
+    }
+    fn skip_sender(&mut self) {}
+}
+
+/// A chain with one private fleet, whose gateway is its owner's account.
+pub(super) struct Network {
+    ledger: Ledger,
+    pub(super) definition: Definition,
+    pub(super) stream: B256,
+    pub(super) model: B256,
+    pub(super) mapping: B256,
+    /// The current time in Unix seconds.
+    pub(super) time: Cell<u64>,
+    started: Instant,
+    directory: TempDir,
+}
+
+impl Network {
+    pub(super) fn new() -> Self {
+        let members = [OWNER, READER, AUDITOR, OUTSIDER];
+        let member = |id: &u32| MemberConfig {
+            nodes: vec![node_id(*id, 0), node_id(*id, 1)],
+            ..MemberConfig::new(format!("member{id}"), key(*id).address())
+        };
+        let owner = key(OWNER).address();
+        let validator = ValidatorConfig { account: owner, public_key: compressed_public_key(&key(OWNER)), power: 1 };
+        let params = NetworkParams {
+            protocol_version: ProtocolVersion::LATEST,
+            members: members.iter().map(member).collect(),
+            funded: members.iter().map(|id| (key(*id).address(), U256::ONE << 100)).collect(),
+            precompiles: PrecompileActivations::all_from_genesis(),
+            ..NetworkParams::new(1337, vec![validator])
+        };
+        let spec = Arc::new(ChainSpec::from_genesis(ChainSpec::new_network(params), None).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let storage =
+            DataDir::new(directory.path().join("chain")).open(&spec, StorageOptions::default(), b"{}").unwrap();
+        let definition = Definition::generate(owner, "urn:truck:{{ID}}".into(), "{}".into(), true);
+        let mut network = Self {
+            ledger: Ledger::open(spec, storage).unwrap(),
+            stream: definition.stream(),
+            definition,
+            model: B256::ZERO,
+            mapping: B256::ZERO,
+            time: Cell::new(START),
+            started: Instant::now(),
+            directory,
+        };
+        let (blinded, hash) = (network.definition.blinded_id(), network.definition.hash());
+        let register =
+            abi::registerPrivateCall { blindedId: blinded, isFleet: true, definitionHash: hash, gateways: vec![owner] };
+        network.send(OWNER, &register);
+        network.define_mapping();
+        network
+    }
+
+    fn define_mapping(&mut self) {
+        let property = ISemantics::Property {
+            property: keccak256(PROPERTY),
+            iri: PROPERTY.into(),
+            kind: ISemantics::ValueKind::Number,
+            unit: "Cel".into(),
+            exponent: 0,
+            minimum: I256::MIN,
+            maximum: I256::MAX,
+        };
+        let define = ISemantics::defineModelCall { iri: "urn:model".into(), properties: vec![property] };
+        self.model = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, define.abi_encode())[0].topics()[1];
+        let program = format!(r#"{{"observations":[{{"property":"{PROPERTY}","value":"$.t","unit":"Cel"}}]}}"#);
+        let (format, program) = (ISemantics::Format::Json, program.into_bytes().into());
+        let define = ISemantics::defineMappingCall { model: self.model, format, program };
+        self.mapping = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, define.abi_encode())[0].topics()[1];
+    }
+
+    /// Returns the monotonic time that corresponds to the current time.
+    pub(super) fn instant(&self) -> Instant {
+        self.started + Duration::from_secs(self.time.get() - START)
+    }
+
+    pub(super) fn head(&self) -> u64 {
+        self.ledger.head().number()
+    }
+
+    /// Lets time pass, and adds an empty block.
+    pub(super) fn wait(&self, seconds: u64) {
+        self.time.set(self.time.get() + seconds);
+        self.produce(None);
+    }
+
+    fn produce(&self, transaction: Option<ProposalTransaction>) -> Vec<Log> {
+        let attributes = ProposalAttributes {
+            timestamp: self.time.get(),
+            proposer: key(OWNER).address(),
+            supported_version: ProtocolVersion::LATEST,
+            time_max: Duration::from_secs(60),
+        };
+        let is_empty = transaction.is_none();
+        let proposal = self.ledger.propose(&attributes, &mut OneTransaction(transaction)).unwrap();
+        assert_eq!(proposal.rejected, []);
+        let receipts = proposal.executed.receipts.clone();
+        assert!(is_empty || receipts[0].status.coerce_status(), "the transaction reverted");
+        self.ledger.commit(proposal.executed).unwrap();
+        receipts.iter().flat_map(|receipt| receipt.logs.clone()).collect()
+    }
+
+    /// Adds a block with one transaction, which must succeed, and returns the block's logs.
+    pub(super) fn transact(&self, member: u32, to: impl Into<TxKind>, value: U256, input: Vec<u8>) -> Vec<Log> {
+        let (key, sender) = (key(member), key(member).address());
+        let unsigned = TxEip1559 {
+            chain_id: 1337,
+            nonce: self.nonce(sender),
+            gas_limit: 10_000_000,
+            max_fee_per_gas: FEE,
+            to: to.into(),
+            value,
+            input: input.into(),
+            ..Default::default()
+        };
+        let signature = key.sign_hash_sync(&unsigned.signature_hash()).unwrap();
+        let transaction = Transaction::from(unsigned.into_signed(signature));
+        self.produce(Some(ProposalTransaction {
+            hash: *transaction.tx_hash(),
+            transaction: Arc::new(transaction),
+            sender,
+        }))
+    }
+
+    fn nonce(&self, account: Address) -> u64 {
+        self.ledger.storage().latest_view().account(&account).unwrap().unwrap().nonce
+    }
+
+    /// Deploys a contract that forwards every call to the Things precompile, because only contracts can own triggers.
+    pub(super) fn deploy_forwarder(&self, member: u32) -> Address {
+        const CREATION_CODE: &[u8] = &hex!("75 365f5f37 5f5f365f346171015af1 601457 5f5ffd 5b00 5f52 6016600af3");
+        let sender = key(member).address();
+        let contract = sender.create(self.nonce(sender));
+        self.transact(member, TxKind::Create, U256::ZERO, CREATION_CODE.to_vec());
+        contract
+    }
+
+    pub(super) fn send(&self, member: u32, call: &impl SolCall) -> Vec<Log> {
+        self.transact(member, THINGS_ADDRESS, U256::ZERO, call.abi_encode())
+    }
+
+    pub(super) fn tag(&self, device: &str) -> B256 {
+        self.definition.device(device).tag
+    }
+
+    /// Lets a member read a device, or the whole stream, from `from_time` up to `to_time`.
+    pub(super) fn grant(&self, member: u32, device: Option<&str>, from_time: u64, to_time: u64) {
+        let device = device.map_or(B256::ZERO, |device| self.tag(device));
+        self.send(
+            OWNER,
+            &abi::setReaderCall { stream: self.stream, member, device, fromTime: from_time, toTime: to_time },
+        );
+    }
+
+    /// Starts a node of a member. Its store survives until the network is dropped.
+    pub(super) fn node(&self, member: u32, index: u8) -> TestNode {
+        self.node_with(member, index, settings())
+    }
+
+    pub(super) fn node_with(&self, member: u32, index: u8, settings: PrivateSettings) -> TestNode {
+        let (id, directory) = (node_id(member, index), self.directory.path().join(format!("{member}-{index}")));
+        let store = Store::open(&directory).unwrap();
+        let fetcher = Fetcher::new(store.clone(), settings.retry_interval.0);
+        let identity = Identity { node: Some(id), member: settings.member, account: Some(key(member).address()) };
+        let (spec, storage) = (self.ledger.spec().clone(), self.ledger.storage().clone());
+        let service = Arc::new(PrivateService::new(spec, storage, store, identity, settings));
+        let follower = Mutex::new(Follower::new(service.clone()));
+        TestNode { id, member, service, follower, fetcher, directory, stream: self.stream }
+    }
+
+    /// Starts the owner's first node, and gives it the definition.
+    pub(super) fn owner(&self) -> TestNode {
+        self.with_definition(self.node(OWNER, 0))
+    }
+
+    pub(super) fn with_definition(&self, node: TestNode) -> TestNode {
+        let put = PrivateDefinition { stream: self.stream, definition: self.definition.encode().into() };
+        node.service.put_definition(&put).unwrap();
+        node
+    }
+
+    /// Returns the gateway's next batch, with a temperature for each of the devices.
+    pub(super) fn submission(&self, node: &TestNode, readings: &[(&str, i32)]) -> PrivateSubmission {
+        let message = |(device, value): &(&str, i32)| DeviceMessage {
+            device_id: (*device).into(),
+            message: Message {
+                time_ms: self.time.get() * 1_000,
+                mapping: self.mapping,
+                payload: format!(r#"{{"t":{value}}}"#).into_bytes().into(),
+                ..Message::default()
+            },
+        };
+        let gateway = key(OWNER).address();
+        let sequence = U64::from(node.service.head().unwrap().state.sequence(self.stream, gateway).unwrap() + 1);
+        let messages = encode_messages(&readings.iter().map(message).collect::<Vec<_>>()).into();
+        PrivateSubmission { stream: self.stream, gateway, sequence, messages }
+    }
+
+    /// Submits a batch to a node and commits it, without stepping the node.
+    pub(super) fn commit_unseen(&self, node: &TestNode, readings: &[(&str, i32)]) {
+        let submission = self.submission(node, readings);
+        let header = node.service.submit(&submission).unwrap();
+        let commit = abi::commitCall {
+            stream: self.stream,
+            sequence: submission.sequence.to(),
+            root: header.root,
+            count: header.count,
+            firstMs: header.first_ms.to(),
+            lastMs: header.last_ms.to(),
+        };
+        self.send(OWNER, &commit);
+    }
+
+    /// Submits a batch to a node, commits it, and lets the node promote it.
+    pub(super) fn commit(&self, node: &TestNode, readings: &[(&str, i32)]) {
+        self.commit_unseen(node, readings);
+        self.sync(node, &[]);
+    }
+
+    /// Steps a node until it has nothing to do at this time. Only the nodes `online` respond to it.
+    pub(super) fn sync(&self, node: &TestNode, online: &[&TestNode]) {
+        self.sync_over(node, &|peer: NodeId, request: &Request| {
+            online.iter().find(|online| online.id == peer).map(|peer| peer.respond(node.id, request))
+        });
+    }
+
+    pub(super) fn sync_over(&self, node: &TestNode, peers: &(dyn Fn(NodeId, &Request) -> Option<Vec<u8>> + Sync)) {
+        let mut follower = node.follower.lock();
+        loop {
+            let jobs = follower.step(true, self.instant());
+            assert_eq!(node.service.report().problem, None);
+            if jobs.is_empty() && !follower.pause().is_zero() {
+                return;
+            }
+            for job in jobs {
+                follower.on_fetched(&node.fetcher.run(job, &Calls(peers)), self.instant());
+            }
+        }
+    }
+}
+
+struct Calls<'a>(&'a (dyn Fn(NodeId, &Request) -> Option<Vec<u8>> + Sync));
+
+impl Transport for Calls<'_> {
+    fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError> {
+        self.0(node, &Request::decode(&request).unwrap()).map(Bytes::from).ok_or(RequestError::Stopped)
+    }
+}
+
+pub(super) struct TestNode {
+    pub(super) id: NodeId,
+    pub(super) member: u32,
+    pub(super) service: Arc<PrivateService>,
+    pub(super) follower: Mutex<Follower>,
+    pub(super) directory: PathBuf,
+    fetcher: Fetcher,
+    stream: B256,
+}
+
+impl TestNode {
+    pub(super) fn respond(&self, peer: NodeId, request: &Request) -> Vec<u8> {
+        server::respond(&mut self.service.head().unwrap(), &self.service.store, peer, request).unwrap()
+    }
+
+    pub(super) fn status(&self) -> PrivateStreamStatus {
+        self.service.status().unwrap().streams.pop().unwrap()
+    }
+
+    /// Returns the stored temperatures of a device, oldest first.
+    pub(super) fn values(&self, tag: B256) -> Vec<i64> {
+        let page = self.service.store.device_messages(self.stream, &DeviceQuery::new(tag)).unwrap();
+        let value =
+            |payload: &[u8]| serde_json::from_slice::<serde_json::Value>(payload).unwrap()["t"].as_i64().unwrap();
+        page.messages.iter().map(|stored| value(&stored.message.payload)).collect()
+    }
+}

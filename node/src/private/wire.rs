@@ -1,0 +1,171 @@
+//! The messages of the protocol `/pervade/private/1`. All integers are big-endian.
+//!
+//! ```text
+//! offset  bytes  request                                 offset  bytes  response, for each requested item in order
+//!      0      1  kind: 0 definition, 1 batches                0      4  length l; ff ff ff ff if it is not available
+//!      1     32  stream                                       4      l  the item
+//!     33      1  kind 1: d devices; 0 for the whole stream
+//!     34   32 d  kind 1: their tags
+//!      …    8 n  kind 1: n batch numbers
+//! ```
+//!
+//! A response may end before the last item. It does not say why an item is not available.
+use alloy_primitives::B256;
+use bytes::Bytes;
+use pervade_p2p::limits::{PRIVATE_REQUEST_BYTES_MAX, PRIVATE_RESPONSE_BYTES_MAX};
+use pervade_private::{ENCODED_BYTES_MAX, SCOPE_DEVICES_MAX, Scope};
+
+/// The maximum number of batches in one request.
+pub(super) const REQUEST_BATCHES_MAX: usize = 64;
+/// The length that marks an item as not available.
+const UNAVAILABLE: u32 = u32::MAX;
+/// The size of an item's length, in bytes.
+pub(super) const LENGTH_BYTES: usize = 4;
+
+const _: () = {
+    assert!(SCOPE_DEVICES_MAX <= u8::MAX as usize);
+    assert!(34 + 32 * SCOPE_DEVICES_MAX + 8 * REQUEST_BATCHES_MAX <= PRIVATE_REQUEST_BYTES_MAX);
+    assert!(ENCODED_BYTES_MAX + LENGTH_BYTES * REQUEST_BATCHES_MAX <= PRIVATE_RESPONSE_BYTES_MAX);
+};
+
+/// A request for private data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// A request for the definition whose hash is on chain.
+    Definition {
+        /// The ID of the stream.
+        stream: B256,
+    },
+    /// A request for the same part of several batches.
+    Batches {
+        /// The ID of the stream.
+        stream: B256,
+        /// The whole stream, or 1 to [`SCOPE_DEVICES_MAX`] devices.
+        scope: Scope,
+        /// The numbers of 1 to 64 batches.
+        batches: Vec<u64>,
+    },
+}
+
+impl Request {
+    /// Encodes the request.
+    pub fn encode(&self) -> Bytes {
+        match self {
+            Self::Definition { stream } => [&[0], stream.as_slice()].concat().into(),
+            Self::Batches { stream, scope, batches } => {
+                let mut bytes = [&[1], stream.as_slice()].concat();
+                match scope {
+                    Scope::Whole => bytes.push(0),
+                    Scope::Devices(devices) => {
+                        bytes.push(u8::try_from(devices.len()).unwrap_or(u8::MAX));
+                        bytes.extend(devices.iter().flat_map(|device| device.0));
+                    }
+                }
+                bytes.extend(batches.iter().flat_map(|number| number.to_be_bytes()));
+                bytes.into()
+            }
+        }
+    }
+
+    /// Decodes a request, or returns `None` if it is malformed or exceeds a limit.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let (kind, rest) = bytes.split_first()?;
+        let (stream, rest) = rest.split_first_chunk::<32>()?;
+        let stream = B256::new(*stream);
+        match (kind, rest.split_first()) {
+            (0, None) => Some(Self::Definition { stream }),
+            (1, Some((devices, rest))) if usize::from(*devices) <= SCOPE_DEVICES_MAX => {
+                let (tags, numbers) = rest.split_at_checked(32 * usize::from(*devices))?;
+                let scope = match devices {
+                    0 => Scope::Whole,
+                    _ => Scope::Devices(tags.chunks_exact(32).map(B256::from_slice).collect()),
+                };
+                let (numbers, surplus) = numbers.as_chunks::<8>();
+                let batches: Vec<u64> = numbers.iter().copied().map(u64::from_be_bytes).collect();
+                let is_valid = surplus.is_empty() && (1..=REQUEST_BATCHES_MAX).contains(&batches.len());
+                is_valid.then_some(Self::Batches { stream, scope, batches })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Appends an item to a response.
+pub(super) fn append_item(response: &mut Vec<u8>, item: Option<&[u8]>) {
+    let length = item.and_then(|item| u32::try_from(item.len()).ok());
+    response.extend(length.unwrap_or(UNAVAILABLE).to_be_bytes());
+    response.extend(length.and(item).unwrap_or_default());
+}
+
+/// Decodes the response to a request for `requested` items. An item that is not available is `None`.
+///
+/// Returns `None` if the response is malformed, empty, or has more items than were requested.
+pub fn decode_response(response: &Bytes, requested: usize) -> Option<Vec<Option<Bytes>>> {
+    let (mut rest, mut items) = (&response[..], Vec::new());
+    while items.len() < requested {
+        let (length, tail) = rest.split_first_chunk::<LENGTH_BYTES>()?;
+        rest = match u32::from_be_bytes(*length) {
+            UNAVAILABLE => {
+                items.push(None);
+                tail
+            }
+            length => {
+                let (item, tail) = tail.split_at_checked(usize::try_from(length).ok()?)?;
+                items.push(Some(response.slice_ref(item)));
+                tail
+            }
+        };
+        if rest.is_empty() {
+            return Some(items);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::{U256, hex};
+
+    fn batches(devices: usize, batches: usize) -> Request {
+        let tags = (0..devices).map(|index| B256::from(U256::from(index))).collect();
+        let scope = if devices == 0 { Scope::Whole } else { Scope::Devices(tags) };
+        Request::Batches { stream: B256::repeat_byte(0xaa), scope, batches: (7..).take(batches).collect() }
+    }
+
+    #[test]
+    fn messages_match_golden_bytes() {
+        let (stream, tag) = ("aa".repeat(32), "00".repeat(32));
+        for (request, golden) in [
+            (Request::Definition { stream: B256::repeat_byte(0xaa) }, format!("00{stream}")),
+            (batches(0, 2), format!("01{stream}0000000000000000070000000000000008")),
+            (batches(1, 1), format!("01{stream}01{tag}0000000000000007")),
+        ] {
+            let bytes = request.encode();
+            assert_eq!(hex::encode(&bytes), golden);
+            assert_eq!(Request::decode(&bytes), Some(request));
+            assert_eq!(Request::decode(&bytes[..bytes.len() - 1]), None);
+            assert_eq!(Request::decode(&[&bytes[..], &[0]].concat()), None);
+        }
+        let mut response = Vec::new();
+        append_item(&mut response, None);
+        append_item(&mut response, Some(b"ab"));
+        assert_eq!(hex::encode(&response), "ffffffff000000026162");
+        assert_eq!(decode_response(&response.into(), 3), Some(vec![None, Some(Bytes::from_static(b"ab"))]));
+    }
+
+    #[test]
+    fn limits_devices_and_batches_per_request() {
+        let is_accepted = |devices, count| Request::decode(&batches(devices, count).encode()).is_some();
+        assert!(is_accepted(SCOPE_DEVICES_MAX, REQUEST_BATCHES_MAX));
+        assert!(!is_accepted(SCOPE_DEVICES_MAX + 1, 1));
+        assert!(!is_accepted(0, REQUEST_BATCHES_MAX + 1) && !is_accepted(0, 0));
+    }
+
+    #[test]
+    fn rejects_empty_truncated_and_surplus_responses() {
+        for response in ["", "ffffff", "0000000261", "ffffffffffffffff"] {
+            assert_eq!(decode_response(&hex::decode(response).unwrap().into(), 1), None, "{response}");
+        }
+    }
+}

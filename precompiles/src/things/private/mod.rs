@@ -1,0 +1,96 @@
+//! Private streams, whose messages stay off chain. `docs/reference/private-streams.md` specifies them, and their
+//! triggers are in `triggers/private`. The public functions are read-only queries for the rest of the node.
+//!
+//! ```text
+//! Stream at keccak256(stream . 33), next to its registry entry:
+//!   +0      counters, +3 batches, +4 tombstones, +5 gateways by index    pervade_contracts::private::layout
+//!   +1      settings, +2 hash of the definition                          stream.rs
+//!   +6      mapping(gateway => its sequence number and index)            batches.rs
+//!   +7      table of readers                                             readers.rs
+//!   +9      table of open triggers                                       holds.rs
+//!   +11     table of challenges, +13 mapping(member => open challenges),
+//!           +14 mapping(member and batch => is disputed)                 challenges.rs
+//!   +15     table of pending erasures                                    erasure.rs
+//! ```
+mod batches;
+mod challenges;
+mod decoder;
+mod erasure;
+mod holds;
+mod readers;
+mod stream;
+mod table;
+
+pub use super::triggers::private::{
+    Claim, Endorsement, Fact, Judge, PrivateTrigger, Source, Unproven, claims, open_triggers, to_endorse, trigger,
+    unproven,
+};
+pub use batches::{batch, sequence};
+pub use challenges::{Challenge, challenges, is_disputed};
+pub use decoder::Decoder;
+pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
+pub(super) use holds::Hold;
+pub use readers::{Reader, Scope, readers, scope};
+pub(super) use stream::Stream;
+pub use stream::{gateways, stream, streams};
+pub(super) use table::{Key, Row, Table};
+
+use super::{Result, custom, triggers, triggers::private as facts};
+use crate::{Access, Frame, PrecompileError, governance};
+use alloy_primitives::Bytes;
+use alloy_sol_types::SolCall;
+use pervade_contracts::IPrivateStreams as abi;
+
+/// Executes a function of `IPrivateStreams`.
+pub(super) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
+    use Access::{Payable, View, Write};
+    match selector {
+        abi::registerPrivateCall::SELECTOR => frame.dispatch(Write, stream::register),
+        abi::updateDefinitionCall::SELECTOR => frame.dispatch(Write, stream::update_definition),
+        abi::privateStreamOfCall::SELECTOR => {
+            frame.dispatch(View, |frame, call: abi::privateStreamOfCall| stream(frame, call.stream))
+        }
+        abi::setReaderCall::SELECTOR => frame.dispatch(Write, readers::set_reader),
+        abi::readerOfCall::SELECTOR => frame.dispatch(View, readers::reader_of),
+        abi::commitCall::SELECTOR => triggers::dispatch(frame, batches::commit),
+        abi::batchOfCall::SELECTOR => {
+            frame.dispatch(View, |frame, call: abi::batchOfCall| batch(frame, call.stream, call.batch))
+        }
+        abi::sequenceOfCall::SELECTOR => {
+            frame.dispatch(View, |frame, call: abi::sequenceOfCall| sequence(frame, call.stream, call.gateway))
+        }
+        abi::createPrivateTriggerCall::SELECTOR => frame.dispatch(Payable, facts::create),
+        abi::approveTriggerCall::SELECTOR => frame.dispatch(Write, facts::approve),
+        abi::privateTriggerOfCall::SELECTOR => frame.dispatch(View, facts::private_trigger_of),
+        abi::endorseCall::SELECTOR => frame.dispatch(Write, facts::endorse),
+        abi::discloseCall::SELECTOR => frame.dispatch(Write, facts::disclose),
+        abi::claimSilenceCall::SELECTOR => frame.dispatch(Write, facts::claim),
+        abi::refuteSilenceCall::SELECTOR => frame.dispatch(Write, facts::refute),
+        abi::concludeSilenceCall::SELECTOR => frame.dispatch(Write, facts::conclude),
+        abi::challengeCall::SELECTOR => frame.dispatch(Write, challenges::challenge),
+        abi::withdrawChallengeCall::SELECTOR => frame.dispatch(Write, challenges::withdraw),
+        abi::declareDisputeCall::SELECTOR => frame.dispatch(Write, challenges::declare_dispute),
+        abi::setRetentionCall::SELECTOR => frame.dispatch(Write, erasure::set_retention),
+        abi::eraseCall::SELECTOR => frame.dispatch(Write, erasure::erase),
+        abi::completeErasureCall::SELECTOR => frame.dispatch(Write, erasure::complete),
+        abi::expireCall::SELECTOR => frame.dispatch(Write, erasure::expire),
+        abi::tombstoneOfCall::SELECTOR => frame.dispatch(View, erasure::tombstone_of),
+        _ => Err(frame.unknown_function()),
+    }
+}
+
+/// Returns a price or limit that every version with private streams has.
+pub(super) fn rule<T>(value: Option<T>) -> Result<T> {
+    value.ok_or_else(|| PrecompileError::internal("the protocol version has no private streams"))
+}
+
+/// Returns the member that the caller acts for, or reverts.
+pub(super) fn calling_member(frame: &mut Frame<'_>) -> Result<u32> {
+    let account = frame.call().caller;
+    governance::acting_member(frame, account)?.ok_or_else(|| custom(&abi::MemberRequired { account }))
+}
+
+/// Reverts unless the block time is later than `deadline`.
+pub(super) fn check_passed(frame: &Frame<'_>, deadline: u64) -> Result<()> {
+    if frame.call().block_timestamp > deadline { Ok(()) } else { Err(custom(&abi::ResponsePending { deadline })) }
+}

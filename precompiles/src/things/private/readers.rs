@@ -1,0 +1,177 @@
+//! The members that may read a private stream.
+use super::{Key, Row, Stream, Table, abi, rule};
+use crate::{
+    Frame,
+    error::check_limit,
+    governance,
+    things::{Result, custom},
+};
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IPrecompile::Limit,
+    private::{
+        BatchHeader, PrivateStream,
+        layout::{narrow, pack, unpack},
+    },
+};
+use std::ops::Range;
+
+const READERS: u64 = 7;
+const READER_BITS: [usize; 3] = [32, 64, 64];
+
+/// A member's right to read the batches that overlap a time span.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reader {
+    /// The ID of the member.
+    pub member: u32,
+    /// The tag of the device, or zero for the whole stream.
+    pub device: B256,
+    /// The start of the span in Unix seconds.
+    pub from_time: u64,
+    /// The first second after the span.
+    pub to_time: u64,
+}
+
+impl Row for Reader {
+    fn key(&self) -> Key {
+        (U256::from(self.member), self.device)
+    }
+
+    fn words(&self) -> [U256; 2] {
+        [pack(READER_BITS, [self.member.into(), self.from_time, self.to_time]), self.device.into()]
+    }
+
+    fn from_words([fields, device]: [U256; 2]) -> Self {
+        let [member, from_time, to_time] = unpack(READER_BITS, fields);
+        Self { member: narrow(member), device: device.into(), from_time, to_time }
+    }
+}
+
+impl Reader {
+    fn covers(&self, times: &Range<u64>) -> bool {
+        self.from_time <= times.start && times.end <= self.to_time
+    }
+}
+
+/// The part of a batch that a member may read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Scope {
+    /// The whole batch.
+    All,
+    /// The messages of these devices, whose tags are in ascending order.
+    Devices(Vec<B256>),
+    /// Nothing.
+    None,
+}
+
+/// Returns the part of a batch that a member may read, given the [`readers`] of the stream.
+pub fn scope(stream: &PrivateStream, readers: &[Reader], member: u32, batch: &BatchHeader) -> Scope {
+    let applies = |reader: &&Reader| reader.member == member && batch.overlaps(reader.from_time, reader.to_time);
+    let mut devices: Vec<_> = readers.iter().filter(applies).map(|reader| reader.device).collect();
+    devices.sort_unstable();
+    match devices.first() {
+        _ if member == stream.member => Scope::All,
+        Some(device) if device.is_zero() => Scope::All,
+        Some(_) => Scope::Devices(devices),
+        None => Scope::None,
+    }
+}
+
+impl Stream {
+    fn reader_table(&self) -> Table<Reader> {
+        Table::at(self.slot(READERS))
+    }
+
+    /// Returns whether a member is the owner's, or has an accepted span for the whole stream or for `device`.
+    fn has_reader(
+        &self,
+        frame: &mut Frame<'_>,
+        member: u32,
+        device: B256,
+        accepts: impl Fn(&Reader) -> bool,
+    ) -> Result<bool> {
+        if member == self.settings(frame)?.member {
+            return Ok(true);
+        }
+        for device in [B256::ZERO, device] {
+            if self.reader_table().get(frame, (U256::from(member), device))?.is_some_and(|reader| accepts(&reader)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Reverts unless a member may read a device for all of these Unix seconds.
+    pub(in crate::things) fn check_reader(
+        &self,
+        frame: &mut Frame<'_>,
+        member: u32,
+        device: B256,
+        times: Range<u64>,
+    ) -> Result<()> {
+        let is_reader = self.has_reader(frame, member, device, |reader| reader.covers(&times))?;
+        if is_reader { Ok(()) } else { Err(custom(&abi::NotReader { member })) }
+    }
+
+    /// Returns whether a member may read a device's part of a batch, or all of it if `device` is zero.
+    pub(super) fn may_read(
+        &self,
+        frame: &mut Frame<'_>,
+        member: u32,
+        device: B256,
+        batch: &BatchHeader,
+    ) -> Result<bool> {
+        self.has_reader(frame, member, device, |reader| batch.overlaps(reader.from_time, reader.to_time))
+    }
+
+    /// Reverts if an open trigger relies on the span that `reader` has just lost.
+    fn check_still_readable(&self, frame: &mut Frame<'_>, reader: &Reader) -> Result<()> {
+        for hold in self.holds(frame)? {
+            let times = hold.start_time..hold.expiry;
+            if hold.counterparty == reader.member
+                && hold.is_on(reader.device)
+                && !self.has_reader(frame, reader.member, hold.device, |other| other.covers(&times))?
+            {
+                return Err(hold.error());
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Result<abi::setReaderReturn> {
+    let abi::setReaderCall { member, fromTime, toTime, .. } = call;
+    let stream = Stream::owned(frame, call.stream)?;
+    governance::check_member(frame, member)?;
+    let device = stream.selection(frame, call.device)?;
+    let (table, reader) = (stream.reader_table(), Reader { member, device, from_time: fromTime, to_time: toTime });
+    let before = table.get(frame, reader.key())?;
+    if fromTime < toTime {
+        table.put(frame, &reader)?;
+        check_limit(Limit::Readers, table.count(frame)?, rule(frame.rules().limits.private_readers_max)?)?;
+    } else {
+        table.remove(frame, reader.key())?;
+    }
+    if before.is_some_and(|before| !reader.covers(&(before.from_time..before.to_time))) {
+        stream.check_still_readable(frame, &reader)?;
+    }
+    stream.revise(frame)?;
+    frame.emit(THINGS_ADDRESS, &abi::ReaderSet { stream: stream.name, member, device, fromTime, toTime })?;
+    Ok(abi::setReaderReturn {})
+}
+
+pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Result<abi::readerOfReturn> {
+    let stream = Stream::load(frame, call.stream)?;
+    let key = (U256::from(call.member), stream.selection(frame, call.device)?);
+    let (from, to) = stream.reader_table().get(frame, key)?.map_or((0, 0), |reader| (reader.from_time, reader.to_time));
+    Ok(abi::readerOfReturn { fromTime: from, toTime: to })
+}
+
+/// Returns the readers of a stream. The owner's member may read everything without being listed.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
+    Stream::load(frame, stream)?.reader_table().rows(frame)
+}

@@ -1,0 +1,241 @@
+//! [`Judge`]: works out the facts of a private trigger off chain, with the code that `disclose` uses.
+//!
+//! Consecutive marks on the same side form a *run*. The chain shows every change of side once it has one mark of each
+//! run. Both parties endorse the first one, so they agree without talking to each other.
+use super::{
+    Claim, Fact, PrivateTrigger,
+    agreement::Agreement,
+    marks::{Direction, MarkKey, MarkSet},
+};
+use crate::{
+    Frame,
+    things::{
+        IThings::TriggerKind,
+        Result,
+        private::{Decoder, rule},
+        triggers::{kinds::Bitmap, step::bitmap_slot, to_ms},
+    },
+};
+use alloy_primitives::U256;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::private::{BatchHeader, Mark, MessageRef, SlotWord, layout::narrow};
+use std::collections::BTreeMap;
+
+/// The place of the reading or commitment that shows a fact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Source {
+    /// The number of the batch.
+    pub batch: u64,
+    /// The position of the message among those of the device in the batch. It is zero for a `Silence` trigger.
+    pub index: usize,
+    /// The time of the reading or commitment in Unix milliseconds.
+    pub time_ms: u64,
+}
+
+/// A fact that is not established.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unproven {
+    /// The fact.
+    pub fact: Fact,
+    /// What proves it, or `None` for a silence, which must be claimed.
+    pub source: Option<Source>,
+}
+
+/// The arguments of a call of `endorse`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Endorsement {
+    /// The marks.
+    pub marks: Vec<Mark>,
+    /// The words of slots.
+    pub slots: Vec<SlotWord>,
+}
+
+impl Endorsement {
+    /// Returns whether there is nothing to endorse.
+    pub const fn is_empty(&self) -> bool {
+        self.marks.is_empty() && self.slots.is_empty()
+    }
+}
+
+/// Consecutive marks on the same side, with the source of the first.
+struct Run {
+    first: MarkKey,
+    last: MarkKey,
+    source: Option<Source>,
+}
+
+impl Run {
+    /// Returns whether one of the run's marks is established.
+    fn is_established(&self, frame: &mut Frame<'_>, agreement: &Agreement) -> Result<bool> {
+        let marks = MarkSet::of(&agreement.record);
+        let is_own = |mark: MarkKey| mark <= self.last && mark.is_beyond() == self.first.is_beyond();
+        Ok(marks.contains(frame, self.first)?
+            || marks.neighbor(frame, self.first, Direction::Later)?.is_some_and(is_own))
+    }
+}
+
+/// The facts of one trigger in the batches seen so far. They may be added in any order, and more than once.
+#[derive(Debug, Clone)]
+pub struct Judge {
+    trigger: PrivateTrigger,
+    /// The marks of readings or, for a `Silence` trigger, of commitments.
+    marks: BTreeMap<MarkKey, Source>,
+    /// The covered slots that a disclosure can establish, with whether each is exposed.
+    slots: BTreeMap<u64, (bool, Source)>,
+    /// All covered slots as words, by index.
+    words: BTreeMap<u64, Bitmap>,
+}
+
+impl Judge {
+    /// Creates a judge that has seen nothing.
+    pub const fn new(trigger: PrivateTrigger) -> Self {
+        Self { trigger, marks: BTreeMap::new(), slots: BTreeMap::new(), words: BTreeMap::new() }
+    }
+
+    /// Returns the trigger as it was passed to [`Self::new`].
+    pub const fn trigger(&self) -> &PrivateTrigger {
+        &self.trigger
+    }
+
+    /// Adds a batch that has messages of the device. This only affects a `Silence` trigger.
+    pub fn add_batch(&mut self, batch: &BatchHeader) {
+        let (trigger, time_ms) = (&self.trigger, to_ms(batch.blockTime));
+        if trigger.config.kind == TriggerKind::Silence && trigger.counts(batch) && trigger.includes(time_ms) {
+            let source = Source { batch: batch.number, index: 0, time_ms };
+            self.marks.entry(MarkKey::new(time_ms, false)).or_insert(source);
+        }
+    }
+
+    /// Adds message `index` of the device in a batch. `decoder` must be that of the trigger's mapping.
+    pub fn add_message(&mut self, batch: &BatchHeader, index: usize, message: MessageRef<'_>, decoder: &Decoder) {
+        let PrivateTrigger { config, terms, .. } = &self.trigger;
+        if config.kind == TriggerKind::Silence || message.mapping != config.mappingId || !self.trigger.counts(batch) {
+            return;
+        }
+        let Ok(decoded) = decoder.decode(terms.device, message.time_ms, message.payload, batch.blockTime) else {
+            return;
+        };
+        for reading in decoded.observations.iter().filter_map(|observation| self.trigger.reading(observation)) {
+            let source = Source { batch: batch.number, index, time_ms: reading.time_ms };
+            match self.trigger.fact(&reading) {
+                Some(Fact::Mark(mark)) => {
+                    self.marks.entry(MarkKey::new(mark.timeMs, mark.beyond)).or_insert(source);
+                }
+                Some(Fact::Slot { slot, is_exposed }) => {
+                    let word = self.words.entry(Bitmap::index_of(slot)).or_insert(Bitmap(U256::ZERO));
+                    let proves_coverage = self.trigger.can_dispute(batch) && !self.slots.contains_key(&slot);
+                    if word.mark(slot, is_exposed) || proves_coverage {
+                        self.slots.insert(slot, (is_exposed, source));
+                    }
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Returns a batch that refutes a claim, if the judge has seen one.
+    pub fn refutation(&self, claim: &Claim) -> Option<u64> {
+        let window = claim.window(&self.trigger);
+        let (_, source) = self.marks.range(MarkKey::new(to_ms(*window.start()), false)..).next()?;
+        (source.time_ms <= to_ms(*window.end())).then_some(source.batch)
+    }
+
+    /// Returns the runs from the first one beyond the limit. Silences and commitments count before `complete_before`.
+    fn runs(&self, complete_before: u64) -> Vec<Run> {
+        let mut runs = Vec::<Run>::new();
+        let mut add = |mark: MarkKey, source: Option<Source>| match runs.last_mut() {
+            Some(run) if run.last.is_beyond() == mark.is_beyond() => run.last = mark,
+            None if !mark.is_beyond() => {}
+            _ => runs.push(Run { first: mark, last: mark, source }),
+        };
+        if self.trigger.config.kind != TriggerKind::Silence {
+            self.marks.iter().for_each(|(mark, source)| add(*mark, Some(*source)));
+            return runs;
+        }
+        let period = self.trigger.period();
+        let (mut previous, end) = (period.start, period.end.min(complete_before));
+        let commitments = self.marks.iter().map(|(mark, source)| (mark.time_ms() / 1_000, Some(*source)));
+        for (time, source) in commitments.take_while(|(time, _)| *time < end).chain([(end, None)]) {
+            let silent_from = previous.saturating_add(self.trigger.config.duration);
+            if silent_from < time {
+                add(MarkKey::new(to_ms(silent_from), true), None);
+                add(MarkKey::new(to_ms(time.saturating_sub(1)), true), None);
+            }
+            if source.is_some() {
+                add(MarkKey::new(to_ms(time), false), source);
+            }
+            previous = time;
+        }
+        runs
+    }
+
+    /// Returns the bits that are not established, for each word that has any.
+    fn missing_words(&self, frame: &mut Frame<'_>, agreement: &Agreement) -> Result<BTreeMap<u64, Bitmap>> {
+        let (state, mut missing) = (agreement.exposure_slot(frame)?, BTreeMap::new());
+        for (index, word) in &self.words {
+            let bits = word.0 & !frame.load(THINGS_ADDRESS, bitmap_slot(state, *index))?;
+            if !bits.is_zero() {
+                missing.insert(*index, Bitmap(bits));
+            }
+        }
+        Ok(missing)
+    }
+}
+
+/// Returns the arguments of a member's next call of `endorse`. They are empty unless it is a party to an open trigger.
+///
+/// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
+///
+/// # Errors
+/// Returns an error if the trigger does not exist or the state cannot be read.
+pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_before: u64) -> Result<Endorsement> {
+    let (agreement, mut next) = (Agreement::load(frame, judge.trigger.id)?, Endorsement::default());
+    if !agreement.trigger.is_open || agreement.trigger.other_party(member).is_none() {
+        return Ok(next);
+    }
+    let maximum = rule(frame.rules().limits.private_items_max)?;
+    for run in judge.runs(complete_before) {
+        if next.marks.len() < maximum
+            && agreement.endorsement(frame, member, run.first.0)?.1.is_zero()
+            && !run.is_established(frame, &agreement)?
+        {
+            next.marks.push(run.first.mark());
+        }
+    }
+    for (index, missing) in judge.missing_words(frame, &agreement)? {
+        let unstated = missing.0 & !agreement.endorsement(frame, member, index)?.1;
+        if let Some(word) = judge.words.get(&index).filter(|_| next.slots.len() < maximum && !unstated.is_zero()) {
+            next.slots.push(SlotWord { index: narrow(index), bits: word.0 });
+        }
+    }
+    Ok(next)
+}
+
+/// Returns the fewest facts, oldest first, that the chain lacks to reach the judge's outcome. See [`to_endorse`].
+///
+/// It returns no more facts than an `Exposure` trigger can have slots.
+///
+/// # Errors
+/// Returns an error if the trigger does not exist or the state cannot be read.
+pub fn unproven(frame: &mut Frame<'_>, judge: &Judge, complete_before: u64) -> Result<Vec<Unproven>> {
+    let agreement = Agreement::load(frame, judge.trigger.id)?;
+    let (mut runs, mut facts) = (judge.runs(complete_before), Vec::new());
+    // The return from the last excursion causes no firing of a threshold, so it is not worth a disclosure.
+    runs.pop_if(|run| judge.trigger.config.kind == TriggerKind::Threshold && !run.first.is_beyond());
+    // The owner chooses the number of runs, and a query can only read so much state.
+    let maximum = frame.rules().limits.exposure_slots_max;
+    for run in runs {
+        if (facts.len() as u64) < maximum && !run.is_established(frame, &agreement)? {
+            facts.push(Unproven { fact: Fact::Mark(run.first.mark()), source: run.source });
+        }
+    }
+    let missing = judge.missing_words(frame, &agreement)?;
+    for (&slot, &(is_exposed, source)) in &judge.slots {
+        let mut own = Bitmap(U256::ZERO);
+        own.mark(slot, is_exposed);
+        if missing.get(&Bitmap::index_of(slot)).is_some_and(|word| !(word.0 & own.0).is_zero()) {
+            facts.push(Unproven { fact: Fact::Slot { slot, is_exposed }, source: Some(source) });
+        }
+    }
+    Ok(facts)
+}

@@ -1,0 +1,111 @@
+//! Erasures and the retention period.
+use super::*;
+use private::{DAY_SECONDS, Tombstone, layout};
+
+const TODAY: u32 = (START / DAY_SECONDS) as u32;
+
+fn erasure(stream: B256, device: B256, first: u32, last: u32) -> abi::eraseCall {
+    abi::eraseCall { stream, device, firstDay: first, lastDay: last }
+}
+
+fn commit_days_ago(fleet: &mut Fleet, days: u64) -> BatchHeader {
+    let message = PrivateMessage { timeMs: (START - days * DAY_SECONDS) * 1_000, ..PrivateMessage::default() };
+    fleet.commit(vec![(TRUCK, message)]).header
+}
+
+/// Calls `expire`, and returns its tombstone unless nothing has expired.
+fn expire(fleet: &mut Fleet) -> Option<Tombstone> {
+    let (stream, is_due) = (fleet.stream, fleet.query(queries::can_expire));
+    if !is_due {
+        fleet.assert_reverts(RELAYER, &abi::expireCall { stream }, &abi::NothingExpired {});
+        return None;
+    }
+    fleet.send(RELAYER, &abi::expireCall { stream });
+    fleet.query(|frame, _| queries::tombstones(frame, stream, 0)).pop()
+}
+
+#[test]
+fn a_tombstone_covers_the_batches_committed_so_far() {
+    let mut fleet = Fleet::new();
+    let stream = fleet.stream;
+    let [old, recent] = [1, 0].map(|days| commit_days_ago(&mut fleet, days));
+    fleet.assert_reverts(OTHER, &erasure(stream, TRUCK, 0, 0), &NotAuthorized { caller: OTHER });
+    fleet.assert_reverts(OWNER, &erasure(stream, TRUCK, 1, 0), &abi::InvalidDays {});
+    assert!(fleet.send(OWNER, &erasure(stream, TRUCK, TODAY, TODAY)).isComplete);
+    let tombstone = Tombstone { device: TRUCK, firstDay: TODAY, lastDay: TODAY, throughBatch: 2, time: START };
+    assert_eq!(events::<abi::Erased>(&fleet.harness.logs)[0].tombstone, tombstone);
+    assert_eq!(fleet.send(OTHER, &abi::tombstoneOfCall { stream, index: 0 }), tombstone);
+    let words = layout::tombstone_slots(stream, 0).map(|slot| fleet.query(|frame, _| frame.load(THINGS_ADDRESS, slot)));
+    assert_eq!(Tombstone::from_words(words), tombstone);
+    let missing = abi::tombstoneOfCall { stream, index: 1 };
+    fleet.assert_reverts(OTHER, &missing, &pervade_contracts::IPrecompile::NoValue {});
+    let later = commit_days_ago(&mut fleet, 0);
+    let cases = [(&recent, TRUCK), (&recent, VAN), (&old, TRUCK), (&later, TRUCK)];
+    assert_eq!(cases.map(|(batch, tag)| tombstone.erases(batch, tag)), [true, false, false, false]);
+}
+
+#[test]
+fn an_erasure_waits_for_the_triggers_that_cover_it() {
+    let mut fleet = Fleet::new();
+    let (stream, id) = (fleet.stream, fleet.open(Fleet::threshold));
+    let (first, last) = (private::day_of(EPOCH), private::day_of(EXPIRY));
+    for (device, first, last, is_complete) in [
+        (TRUCK, 0, first, false),
+        (B256::ZERO, last, u32::MAX, false),
+        (TRUCK, 0, first - 1, true),
+        (B256::ZERO, last + 1, u32::MAX, true),
+        (VAN, first, last, true),
+    ] {
+        assert_eq!(fleet.send(OWNER, &erasure(stream, device, first, last)).isComplete, is_complete);
+    }
+    let pending = |fleet: &mut Fleet| -> Vec<_> {
+        fleet.query(queries::pending_erasures).iter().map(|erasure| (erasure.id, erasure.is_held)).collect()
+    };
+    let complete = abi::completeErasureCall { stream, erasure: 1 };
+    assert_eq!(pending(&mut fleet), [(1, true), (2, true)]);
+    fleet.assert_reverts(RELAYER, &complete, &abi::Held { triggerId: id, expiry: EXPIRY });
+    fleet.commit_readings(&[]);
+    fleet.wait(EXPIRY - START);
+    fleet.send(RELAYER, &complete);
+    assert_eq!(pending(&mut fleet), [(2, false)]);
+    let tombstone = Tombstone { device: TRUCK, firstDay: 0, lastDay: first, throughBatch: 1, time: EXPIRY };
+    assert_eq!(fleet.query(|frame, _| queries::tombstones(frame, stream, 3)), [tombstone]);
+    fleet.assert_reverts(RELAYER, &complete, &abi::UnknownErasure { erasure: 1 });
+}
+
+#[test]
+fn limits_the_pending_erasures() {
+    let mut fleet = Fleet::new();
+    let (stream, most) = (fleet.stream, Rules::V2.limits.private_erasures_max.unwrap());
+    fleet.open(Fleet::threshold);
+    let held = erasure(stream, TRUCK, TODAY, TODAY);
+    (0..most).for_each(|_| fleet.harness.call_free(OWNER, THINGS_ADDRESS, &held));
+    fleet.assert_reverts(OWNER, &held, &exceeded(Limit::PendingErasures, most));
+    assert!(fleet.send(OWNER, &erasure(stream, VAN, TODAY, TODAY)).isComplete);
+}
+
+#[test]
+fn the_retention_period_erases_old_days_up_to_the_first_open_trigger() {
+    let mut fleet = Fleet::new();
+    let days_ago = |fleet: &mut Fleet| expire(fleet).map(|found| (TODAY - found.firstDay, TODAY - found.lastDay));
+    for days in [5, 9, 0] {
+        commit_days_ago(&mut fleet, days);
+    }
+    assert_eq!(days_ago(&mut fleet), None);
+    let retention = abi::setRetentionCall { stream: fleet.stream, retentionDays: 2 };
+    fleet.assert_reverts(OTHER, &retention, &NotAuthorized { caller: OTHER });
+    fleet.send(OWNER, &retention);
+    let id = fleet.open_with(Trigger { startTime: START - 6 * DAY_SECONDS, ..fleet.threshold() }, TERMS);
+    assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((9, 7)), None]);
+    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((6, 3)), None]);
+
+    let backlog = commit_days_ago(&mut fleet, 8);
+    assert!(expire(&mut fleet).unwrap().erases(&backlog, VAN));
+    fleet.wait(10 * DAY_SECONDS);
+    assert_eq!(days_ago(&mut fleet), Some((2, 0)));
+    fleet.wait(10 * DAY_SECONDS);
+    assert_eq!(days_ago(&mut fleet), None);
+    let backlog = commit_days_ago(&mut fleet, 4);
+    assert!(expire(&mut fleet).unwrap().erases(&backlog, TRUCK));
+}

@@ -1,0 +1,219 @@
+//! Endorsements and disclosures.
+use super::*;
+use pervade_contracts::limits::TRANSACTION_GAS_MAX;
+use pervade_precompiles::things::is_trigger_raised;
+
+/// Returns whether each firing is `Triggered`, its second after [`EPOCH`], and whether it is late.
+fn changes(firings: &[Firing]) -> Vec<(bool, u64, bool)> {
+    assert!(firings.iter().all(|firing| (firing.thing, firing.subject, firing.value) == (TRUCK, TRUCK, I256::ZERO)));
+    let change = |firing: &Firing| (firing.kind == FiringKind::Triggered, firing.timeMs / 1_000 - EPOCH, firing.late);
+    firings.iter().map(change).collect()
+}
+
+fn slots(id: U256, index: u32, bits: U256) -> abi::endorseCall {
+    abi::endorseCall { triggerId: id, marks: vec![], slots: vec![SlotWord { index, bits }] }
+}
+
+#[test]
+fn a_mark_needs_both_parties() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open(Fleet::threshold);
+    assert_eq!(fleet.endorse(OTHER, id, &[mark(5, true), mark(5, true)]), []);
+    assert_eq!(fleet.endorse(OWNER, id, &[mark(6, true), mark(5, false)]), []);
+    let call = abi::endorseCall { triggerId: id, marks: vec![mark(5, true)], slots: vec![] };
+    fleet.assert_reverts(RIVAL_ACCOUNT, &call, &NotAuthorized { caller: RIVAL_ACCOUNT });
+    fleet.assert_reverts(RELAYER, &call, &abi::MemberRequired { account: RELAYER });
+    fleet.query(|frame, _| pervade_precompiles::governance::record_creation(frame, OWNER, OTHER_CONTRACT));
+    fleet.assert_reverts(OTHER_CONTRACT, &call, &abi::MemberRequired { account: OTHER_CONTRACT });
+    assert_eq!(changes(&fleet.endorse(OWNER, id, &[mark(5, true)])), [(true, 5, false)]);
+    assert!(fleet.query(|frame, _| is_trigger_raised(frame, id, TRUCK, TRUCK)));
+    assert_eq!(fleet.endorse(OWNER, id, &[mark(5, true)]), []);
+
+    let own = fleet.open_with(fleet.threshold(), Terms { counterparty: CARRIER, ..TERMS });
+    assert_eq!(changes(&fleet.endorse(OWNER, own, &[mark(7, true)])), [(true, 7, false)]);
+}
+
+#[test]
+fn rejects_endorsements_that_do_not_fit_the_trigger() {
+    let mut fleet = Fleet::new();
+    let (id, exposure) = (fleet.open(Fleet::threshold), fleet.open(Fleet::exposure));
+    let marks = |id, marks| abi::endorseCall { triggerId: id, marks, slots: vec![] };
+    let at = |time_ms| marks(id, vec![Mark { timeMs: time_ms, beyond: true }]);
+    for (call, fault) in [
+        (slots(id, 0, U256::ONE), FactFault::WrongKind),
+        (marks(exposure, vec![mark(1, true)]), FactFault::WrongKind),
+        (at(ms(0) - 1), FactFault::OutsidePeriod),
+        (at(EXPIRY * 1_000), FactFault::OutsidePeriod),
+        (slots(exposure, 2, U256::ONE << 88), FactFault::OutsidePeriod),
+        (slots(exposure, u32::MAX, U256::ONE), FactFault::OutsidePeriod),
+        (slots(exposure, 0, U256::from(0b0110)), FactFault::ExposedNotCovered),
+    ] {
+        fleet.assert_reverts(OWNER, &call, &invalid(fault));
+    }
+    for call in [at(ms(0)), at(EXPIRY * 1_000 - 1), slots(exposure, 2, U256::from(3) << 86)] {
+        fleet.send(OWNER, &call);
+    }
+    let most = Rules::V2.limits.private_items_max.unwrap();
+    fleet.assert_reverts(OWNER, &marks(id, vec![mark(1, true); most + 1]), &exceeded(Limit::BatchItems, most));
+}
+
+#[test]
+fn one_transaction_can_establish_the_most_marks_however_far_apart() {
+    let mut fleet = Fleet::new();
+    let terms = Terms { counterparty: CARRIER, expiry: (1 << 37) - 1, ..TERMS };
+    let (id, most) = (fleet.open_with(fleet.threshold(), terms), Rules::V2.limits.private_items_max.unwrap() as u64);
+    let marks: Vec<_> = (0..most).rev().map(|number| mark(number * 2_000_000_000, number % 2 == 0)).collect();
+    fleet.harness.gas_limit = TRANSACTION_GAS_MAX;
+    assert_eq!(fleet.endorse(OWNER, id, &marks).len() as u64, most / 2);
+    assert_eq!(fleet.state(id).changes, most);
+}
+
+#[test]
+fn a_geofence_reports_an_earlier_visit_as_late() {
+    let mut fleet = Fleet::new();
+    let area = vec![position(50.0, 8.0)];
+    let circle = Trigger { kind: TriggerKind::Geofence, property: B256::ZERO, radiusMeters: 500, ..fleet.threshold() };
+    let id = fleet.open_with(Trigger { area, ..circle }, TERMS);
+    let at = |(second, latitude): (u64, u32)| {
+        let payload = format!(r#"{{"t":[],"p":[["{TRUCK}",{latitude},8,{}]]}}"#, ms(second));
+        (TRUCK, PrivateMessage { payload: payload.into_bytes().into(), ..fleet.readings(TRUCK, &[]) })
+    };
+    let messages = [(30, 51), (40, 50), (20, 50), (60, 50), (50, 51), (70, 51)].map(at).to_vec();
+    let batch = fleet.commit(messages);
+    let firings = [0, 1, 2, 3, 4, 5].map(|index| changes(&fleet.disclose(id, vec![batch.disclosure(TRUCK, index)])));
+    let expected: [&[_]; 6] = [
+        &[],
+        &[(true, 40, false)],
+        &[(true, 20, true), (false, 30, true)],
+        &[],
+        &[(false, 50, true), (true, 60, true)],
+        &[(false, 70, false)],
+    ];
+    assert_eq!(firings, expected);
+}
+
+#[test]
+fn only_a_committed_message_of_the_device_proves_a_breach() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open(Fleet::threshold);
+    let (batch, cold) = (fleet.commit_readings(&[(1, 4), (2, 9)]), fleet.commit_readings(&[(3, 4)]));
+    let without_truck = fleet.commit_readings(&[]);
+    let (valid, forged) = (|| batch.disclosure(TRUCK, 1), fleet.readings(TRUCK, &[(1, 20)]));
+    let forged_leaf = private::leaf(Batch::salt(1), (&forged).into());
+    for disclosure in [
+        Disclosure { message: forged.clone(), ..valid() },
+        Disclosure { message: forged, leaves: vec![valid().leaves[0], forged_leaf], ..valid() },
+        Disclosure { message: PrivateMessage { timeMs: 1, ..valid().message }, ..valid() },
+        Disclosure { salt: B256::ZERO, ..valid() },
+        Disclosure { proof: valid().proof[..1].to_vec(), ..valid() },
+        Disclosure { batch: cold.header.number, ..valid() },
+        Disclosure { batch: without_truck.header.number, proof: without_truck.proof(TRUCK), ..valid() },
+        Disclosure { proof: vec![Bytes::new(); private::PROOF_NODES_MAX], ..valid() },
+        batch.disclosure(VAN, 0),
+    ] {
+        let call = abi::discloseCall { triggerId: id, disclosures: vec![disclosure] };
+        fleet.assert_reverts(OTHER, &call, &invalid(FactFault::NotCommitted));
+    }
+    assert_eq!(fleet.disclose(id, vec![batch.disclosure(TRUCK, 0)]), []);
+    assert_eq!(changes(&fleet.disclose(id, vec![valid()])), [(true, 2, false)]);
+    assert_eq!(fleet.disclose(id, vec![valid()]), []);
+}
+
+#[test]
+fn counts_only_the_mapping_subject_batches_and_times_of_the_trigger() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open_with(Trigger { startTime: EPOCH + 10, endTime: EPOCH + 20, ..fleet.threshold() }, TERMS);
+    let warm = fleet.readings(TRUCK, &[(15, 9)]);
+    let early = fleet.commit(vec![(TRUCK, PrivateMessage { timeMs: ms(10) - 1, ..warm.clone() })]);
+    let unmapped = fleet.commit(vec![(TRUCK, PrivateMessage { mappingId: B256::ZERO, ..warm })]);
+    for (batch, fault) in [(&early, FactFault::OutsidePeriod), (&unmapped, FactFault::WrongMapping)] {
+        let call = abi::discloseCall { triggerId: id, disclosures: vec![batch.disclosure(TRUCK, 0)] };
+        fleet.assert_reverts(OTHER, &call, &invalid(fault));
+    }
+    let messages = [fleet.readings(VAN, &[(15, 9)]), fleet.readings(TRUCK, &[(9, 9), (20, 9)])];
+    let ignored = fleet.commit(messages.map(|message| (TRUCK, message)).to_vec());
+    assert_eq!(fleet.disclose(id, vec![ignored.disclosure(TRUCK, 0), ignored.disclosure(TRUCK, 1)]), []);
+    let judge = fleet.judge(id, &[early, unmapped, ignored.clone()]);
+    assert_eq!(fleet.unproven(&judge), []);
+    let of_cargo = fleet.open_with(Trigger { subject: VAN, ..fleet.threshold() }, TERMS);
+    let firings = fleet.disclose(of_cargo, vec![ignored.disclosure(TRUCK, 0)]);
+    assert_eq!((firings[0].thing, firings[0].subject), (TRUCK, VAN));
+}
+
+#[test]
+fn a_disclosure_can_select_one_reading_of_a_large_message() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open(Fleet::threshold);
+    let batch = fleet.commit(vec![(TRUCK, fleet.readings(TRUCK, &[(1, 9), (2, 0), (3, 9)]))]);
+    let selected = Disclosure { readingTimeMs: ms(3), ..batch.disclosure(TRUCK, 0) };
+    assert_eq!(changes(&fleet.disclose(id, vec![selected])), [(true, 3, false)]);
+    assert_eq!(fleet.state(id).changes, 1);
+}
+
+#[test]
+fn limits_the_size_of_disclosures() {
+    let mut fleet = Fleet::new();
+    let (id, most) = (fleet.open(Fleet::threshold), Rules::V2.limits.private_items_max.unwrap());
+    let call = |disclosures| abi::discloseCall { triggerId: id, disclosures };
+    let full = fleet.commit_readings(&[(1, 9); private::DEVICE_MESSAGES_MAX]).disclosure(TRUCK, 0);
+    let overfull = fleet.commit_readings(&[(1, 9); private::DEVICE_MESSAGES_MAX + 1]).disclosure(TRUCK, 0);
+    fleet.assert_reverts(OTHER, &call(vec![overfull]), &exceeded(Limit::ProofItems, private::DEVICE_MESSAGES_MAX));
+    let deep = Disclosure { proof: vec![Bytes::new(); private::PROOF_NODES_MAX + 1], ..full.clone() };
+    fleet.assert_reverts(OTHER, &call(vec![deep]), &exceeded(Limit::ProofItems, private::PROOF_NODES_MAX));
+    fleet.assert_reverts(OTHER, &call(vec![full.clone(); most + 1]), &exceeded(Limit::BatchItems, most));
+    assert_eq!(fleet.disclose(id, vec![full; most]).len(), 1);
+}
+
+#[test]
+fn a_reader_proves_the_exposure_that_the_owner_denies() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open(Fleet::exposure);
+    let batch = fleet.commit_readings(&[(0, 4), (10, 4), (11, 9), (12, 9), (20, 9), (30, 9), (40, 9)]);
+    let judge = fleet.judge(id, std::slice::from_ref(&batch));
+    assert!(fleet.run_agent(&judge, RETAILER) && !fleet.run_agent(&judge, RETAILER));
+    assert_eq!(fleet.exposed(id), (0, 0));
+    fleet.send(OWNER, &slots(id, 0, U256::from(0b01_01_01_01_01_01)));
+    assert_eq!(fleet.exposed(id), (0, 50));
+    let sources: Vec<_> = fleet.unproven(&judge).iter().map(|unproven| unproven.source.unwrap().index).collect();
+    assert_eq!(sources, [2, 4, 5, 6]);
+    let firings = fleet.disclose(id, sources.iter().map(|index| batch.disclosure(TRUCK, *index)).collect());
+    let [firing] = firings.as_slice() else { panic!("{firings:?}") };
+    assert_eq!((firing.kind, firing.value, firing.timeMs), (FiringKind::Triggered, int(30), ms(30)));
+    assert_eq!((fleet.exposed(id), fleet.unproven(&judge)), ((40, 50), vec![]));
+}
+
+#[test]
+fn a_batch_that_is_too_late_to_dispute_proves_exposure_but_no_coverage() {
+    for (margin, covered) in [(1, 20), (0, 10)] {
+        let mut fleet = Fleet::new();
+        let batch = fleet.commit_readings(&[(0, 4), (10, 9)]);
+        let expiry = batch.header.blockTime + 2 * 5_000 + margin;
+        let late = fleet.open_with(fleet.exposure(), Terms { expiry, responseSeconds: 5_000, ..TERMS });
+        let judge = fleet.judge(late, std::slice::from_ref(&batch));
+        assert_eq!(fleet.unproven(&judge).len() as u64, covered / 10);
+        fleet.disclose(late, vec![batch.disclosure(TRUCK, 0), batch.disclosure(TRUCK, 1)]);
+        assert_eq!(fleet.exposed(late), (10, covered));
+    }
+}
+
+#[test]
+fn a_batch_that_was_erased_before_the_approval_proves_exposure_but_no_coverage() {
+    for (device, covered) in [(B256::repeat_byte(0xee), 20), (TRUCK, 10), (B256::ZERO, 10)] {
+        let mut fleet = Fleet::new();
+        let batch = fleet.commit_readings(&[(0, 4), (10, 9)]);
+        let stream = fleet.stream;
+        fleet.send(OWNER, &abi::eraseCall { stream, device, firstDay: 0, lastDay: u32::MAX });
+        let id = fleet.open(Fleet::exposure);
+        fleet.disclose(id, vec![batch.disclosure(TRUCK, 0), batch.disclosure(TRUCK, 1)]);
+        assert_eq!(fleet.exposed(id), (10, covered));
+    }
+}
+
+#[test]
+fn one_reading_proves_the_first_breach_of_a_threshold() {
+    let mut fleet = Fleet::new();
+    let (id, batch) = (fleet.open(Fleet::threshold), fleet.commit_readings(&[(1, 4), (2, 9), (3, 12), (4, 4)]));
+    let judge = fleet.judge(id, &[batch]);
+    let source = Some(queries::Source { batch: 1, index: 1, time_ms: ms(2) });
+    assert_eq!(fleet.unproven(&judge), [queries::Unproven { fact: queries::Fact::Mark(mark(2, true)), source }]);
+}

@@ -1,0 +1,134 @@
+//! What the chain records about batches.
+use crate::{
+    DAY_MS, Invalid,
+    codec::{Put, Reader},
+};
+use alloy_primitives::{Address, B256};
+use pervade_contracts::private as on_chain;
+use std::ops::RangeInclusive;
+
+/// What a gateway commits for a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Header {
+    /// The gateway.
+    pub gateway: Address,
+    /// The gateway's number for the batch.
+    pub sequence: u64,
+    /// The root of the batch's trie.
+    pub root: B256,
+    /// The number of messages.
+    pub count: u32,
+    /// The time of the earliest message, in Unix milliseconds.
+    pub first_ms: u64,
+    /// The time of the latest message, in Unix milliseconds.
+    pub last_ms: u64,
+}
+
+impl Header {
+    /// Returns the trie key of the device with this tag.
+    pub fn key_of(&self, device: B256) -> B256 {
+        on_chain::trie_key(device, self.gateway, self.sequence)
+    }
+
+    /// Returns whether both have the same gateway and sequence number, which the chain accepts only once.
+    pub(crate) fn competes_with(&self, other: &Self) -> bool {
+        (self.gateway, self.sequence) == (other.gateway, other.sequence)
+    }
+
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.gateway.as_slice());
+        out.put_number(self.sequence);
+        out.extend(self.root);
+        out.put_number(self.count.into());
+        out.put_number(self.first_ms);
+        out.put_number(self.last_ms);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
+        Ok(Self {
+            gateway: reader.array("a gateway")?.into(),
+            sequence: reader.number("a sequence number")?,
+            root: reader.array("a root")?.into(),
+            count: reader.number("a count")?,
+            first_ms: reader.number("a time")?,
+            last_ms: reader.number("a time")?,
+        })
+    }
+}
+
+/// A batch as the chain's state records it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Commitment {
+    /// The number of the batch in its stream.
+    pub number: u64,
+    /// The number of the block that committed it.
+    pub block_number: u64,
+    /// The time of that block, in Unix seconds.
+    pub block_time: u64,
+    /// What the gateway committed.
+    pub header: Header,
+}
+
+impl From<&on_chain::BatchHeader> for Commitment {
+    fn from(batch: &on_chain::BatchHeader) -> Self {
+        let on_chain::BatchHeader { gateway, sequence, root, count, firstMs: first_ms, lastMs: last_ms, .. } = *batch;
+        let header = Header { gateway, sequence, root, count, first_ms, last_ms };
+        Self { number: batch.number, block_number: batch.blockNumber, block_time: batch.blockTime, header }
+    }
+}
+
+/// An order to erase messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tombstone {
+    /// The tag of the device, or `None` for the whole stream.
+    pub device: Option<B256>,
+    /// The first UTC day, counted from 1970.
+    pub first_day: u32,
+    /// The last UTC day, which is included.
+    pub last_day: u32,
+    /// The number of the first batch to which it does not apply.
+    pub before_batch: u64,
+}
+
+impl Tombstone {
+    /// Returns whether it applies to the batch with this number and first message time.
+    pub(crate) fn covers(&self, batch: u64, first_ms: u64) -> bool {
+        batch < self.before_batch && self.overlaps(&(first_ms..=first_ms))
+    }
+
+    /// Returns whether one of these times lies in its days.
+    pub(crate) fn overlaps(&self, times_ms: &RangeInclusive<u64>) -> bool {
+        times_ms.start() / DAY_MS <= u64::from(self.last_day) && times_ms.end() / DAY_MS >= u64::from(self.first_day)
+    }
+
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        out.push(self.device.is_some().into());
+        out.extend(self.device.into_iter().flatten());
+        out.put_number(self.first_day.into());
+        out.put_number(self.last_day.into());
+        out.put_number(self.before_batch);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
+        Ok(Self {
+            device: reader
+                .flag("the kind of a tombstone")?
+                .then(|| reader.array("a tag").map(B256::new))
+                .transpose()?,
+            first_day: reader.number("a day")?,
+            last_day: reader.number("a day")?,
+            before_batch: reader.number("a batch number")?,
+        })
+    }
+}
+
+impl From<&on_chain::Tombstone> for Tombstone {
+    fn from(tombstone: &on_chain::Tombstone) -> Self {
+        Self {
+            device: Some(tombstone.device).filter(|device| !device.is_zero()),
+            first_day: tombstone.firstDay,
+            last_day: tombstone.lastDay,
+            before_batch: tombstone.throughBatch.saturating_add(1),
+        }
+    }
+}

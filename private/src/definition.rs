@@ -1,0 +1,154 @@
+//! The definition of a stream, and the devices that it names.
+use crate::{
+    DESCRIPTION_BYTES_MAX, DEVICE_ID_BYTES_MAX, Invalid,
+    codec::{Put, Reader},
+};
+use alloy_primitives::{Address, B256};
+use pervade_contracts::private as hashes;
+use std::fmt;
+
+const VERSION: u8 = 1;
+
+/// What the owner's nodes and gateways know of a private stream. The chain stores only its [hash](Self::hash).
+///
+/// An update changes only the description. Any other change would name a different stream.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Definition {
+    /// The account that registers the stream. The hash does not cover it, but the stream's identifier does.
+    pub owner: Address,
+    /// The random secret from which the salts of the devices are derived.
+    pub secret: B256,
+    /// The ID of the thing, or the ID of the fleet with its placeholders.
+    pub id: String,
+    /// The Thing Description or Thing Model.
+    pub description: String,
+    /// Whether the stream is a fleet. The hash does not cover it, because the chain records it.
+    pub is_fleet: bool,
+}
+
+impl Definition {
+    /// Returns a definition with a new random secret.
+    pub fn generate(owner: Address, id: String, description: String, is_fleet: bool) -> Self {
+        Self { owner, secret: B256::new(rand::random()), id, description, is_fleet }
+    }
+
+    /// Returns the encoding that nodes store and exchange. It contains the secret.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION, self.is_fleet.into()];
+        out.extend_from_slice(self.owner.as_slice());
+        out.extend(self.secret);
+        out.put_bytes(self.id.as_bytes());
+        out.put_bytes(self.description.as_bytes());
+        out
+    }
+
+    /// Decodes the result of [`Self::encode`].
+    ///
+    /// # Errors
+    /// Returns an error if the encoding is malformed or exceeds a limit.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Invalid> {
+        let mut reader = Reader(bytes);
+        reader.version(VERSION)?;
+        let definition = Self {
+            is_fleet: reader.flag("the fleet flag")?,
+            owner: reader.array("the owner")?.into(),
+            secret: reader.array("the secret")?.into(),
+            id: reader.text("the size of the ID", DEVICE_ID_BYTES_MAX)?,
+            description: reader.text("the size of the description", DESCRIPTION_BYTES_MAX)?,
+        };
+        reader.finish()?;
+        check_id(&definition.id)?;
+        Ok(definition)
+    }
+
+    /// Returns the `definitionHash` of the stream.
+    pub fn hash(&self) -> B256 {
+        hashes::definition_hash(self.secret, &self.id, self.description.as_bytes())
+    }
+
+    /// Returns the blinded ID with which the owner registers the stream.
+    pub fn blinded_id(&self) -> B256 {
+        hashes::blinded_id(hashes::device_salt(self.secret, &self.id), &self.id)
+    }
+
+    /// Returns the identifier of the stream.
+    pub fn stream(&self) -> B256 {
+        hashes::stream_name(self.owner, self.blinded_id())
+    }
+
+    /// Returns the device with this ID. The tag of a single thing is the stream, but only for the ID of that thing.
+    pub fn device(&self, id: &str) -> Device {
+        self.device_in(self.stream(), id.to_owned())
+    }
+
+    /// Does the same as [`Self::device`], given the result of [`Self::stream`].
+    pub(crate) fn device_in(&self, stream: B256, id: String) -> Device {
+        let salt = hashes::device_salt(self.secret, &id);
+        Device::new(stream, (!self.is_fleet).then_some(self.owner), id, salt)
+    }
+}
+
+impl fmt::Debug for Definition {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Definition").field("stream", &self.stream()).finish_non_exhaustive()
+    }
+}
+
+/// A device, with what a reader needs to check its tag.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Device {
+    /// The identifier of the device on chain and in queries.
+    pub tag: B256,
+    /// The ID of the device.
+    pub id: String,
+    /// The salt that hides the ID.
+    pub salt: B256,
+    /// The owner of a single thing, on which its tag depends. It is `None` for an instance of a fleet.
+    pub owner: Option<Address>,
+}
+
+impl Device {
+    fn new(stream: B256, owner: Option<Address>, id: String, salt: B256) -> Self {
+        let tag = match owner {
+            Some(owner) => hashes::stream_name(owner, hashes::blinded_id(salt, &id)),
+            None => hashes::instance_tag(stream, salt, &id),
+        };
+        Self { tag, id, salt, owner }
+    }
+
+    /// Checks that the device has a valid ID, and is not the single thing of another stream.
+    pub(crate) fn check(&self, stream: B256) -> Result<(), Invalid> {
+        check_id(&self.id)?;
+        if self.owner.is_some() && self.tag != stream { Err(Invalid::OtherDevice) } else { Ok(()) }
+    }
+
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        out.push(self.owner.is_some().into());
+        if let Some(owner) = self.owner {
+            out.extend_from_slice(owner.as_slice());
+        }
+        out.extend(self.salt);
+        out.put_bytes(self.id.as_bytes());
+    }
+
+    /// Reads a device. Its tag is computed rather than read, so it always matches the ID.
+    pub(crate) fn read(stream: B256, reader: &mut Reader<'_>) -> Result<Self, Invalid> {
+        let owner = reader.flag("the kind of a device")?.then(|| reader.array("an owner")).transpose()?;
+        let salt = reader.array("the salt of a device")?.into();
+        let id = reader.text("the size of a device ID", DEVICE_ID_BYTES_MAX)?;
+        let device = Self::new(stream, owner.map(Address::new), id, salt);
+        device.check(stream)?;
+        Ok(device)
+    }
+}
+
+impl fmt::Debug for Device {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Device").field("tag", &self.tag).finish_non_exhaustive()
+    }
+}
+
+fn check_id(id: &str) -> Result<(), Invalid> {
+    Invalid::check("the size of a device ID", id.len(), DEVICE_ID_BYTES_MAX)?;
+    if id.is_empty() || id.bytes().any(|byte| byte.is_ascii_control()) { Err(Invalid::Id) } else { Ok(()) }
+}

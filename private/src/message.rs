@@ -1,0 +1,158 @@
+//! Messages, and the encoding in which a gateway submits them.
+use crate::{
+    Invalid,
+    codec::{Put, Reader},
+    limits::*,
+};
+use alloy_primitives::{B256, Bytes};
+use std::fmt;
+
+const VERSION: u8 = 1;
+
+const POSSIBLE_DUPLICATE: u8 = 1;
+const NEW_MAPPING: u8 = 2;
+const SIGNED: u8 = 4;
+
+/// A message as a gateway received it.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Message {
+    /// The time of arrival, in Unix milliseconds.
+    pub time_ms: u64,
+    /// The ID of the mapping that decodes the payload.
+    pub mapping: B256,
+    /// Whether the source may have delivered the message before.
+    pub possible_duplicate: bool,
+    /// The payload.
+    pub payload: Bytes,
+    /// The rest of the device's signed envelope, or empty.
+    pub signature: Bytes,
+}
+
+impl Message {
+    /// Returns the size of the payload and the signature in bytes.
+    pub fn size(&self) -> usize {
+        self.payload.len() + self.signature.len()
+    }
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Message")
+            .field("time_ms", &self.time_ms)
+            .field("size", &self.size())
+            .finish_non_exhaustive()
+    }
+}
+
+/// A message with the ID of its device.
+#[derive(Clone, PartialEq, Eq)]
+pub struct DeviceMessage {
+    /// The ID of the thing, or of the fleet's instance.
+    pub device_id: String,
+    /// The message.
+    pub message: Message,
+}
+
+impl DeviceMessage {
+    /// Returns the number of bytes that count toward [`BATCH_BYTES_MAX`].
+    pub fn size(&self) -> usize {
+        self.device_id.len() + self.message.size()
+    }
+}
+
+impl fmt::Debug for DeviceMessage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("DeviceMessage").field("message", &self.message).finish_non_exhaustive()
+    }
+}
+
+/// Encodes the messages of a batch for submission to a node.
+pub fn encode_messages(messages: &[DeviceMessage]) -> Vec<u8> {
+    let (mut out, mut codec) = (vec![VERSION], MessageCodec::default());
+    out.put_length(messages.len());
+    for DeviceMessage { device_id, message } in messages {
+        out.put_bytes(device_id.as_bytes());
+        codec.put(&mut out, message);
+    }
+    out
+}
+
+/// Decodes the result of [`encode_messages`].
+///
+/// # Errors
+/// Returns an error if the encoding is malformed or exceeds a limit.
+pub fn decode_messages(bytes: &[u8]) -> Result<Vec<DeviceMessage>, Invalid> {
+    Invalid::check("the size of the submission", bytes.len(), ENCODED_BYTES_MAX)?;
+    let (mut reader, mut codec) = (Reader(bytes), MessageCodec::default());
+    reader.version(VERSION)?;
+    let messages = reader.list("the number of messages", BATCH_MESSAGES_MAX, |reader| {
+        let device_id = reader.text("the size of a device ID", DEVICE_ID_BYTES_MAX)?;
+        Ok(DeviceMessage { device_id, message: codec.read(reader)? })
+    })?;
+    reader.finish()?;
+    Ok(messages)
+}
+
+/// Encodes or decodes a run of messages, each relative to the one before it.
+#[derive(Default)]
+pub(crate) struct MessageCodec {
+    time_ms: u64,
+    mapping: B256,
+}
+
+impl MessageCodec {
+    pub fn put(&mut self, out: &mut Vec<u8>, message: &Message) {
+        let (is_new_mapping, is_signed) = (message.mapping != self.mapping, !message.signature.is_empty());
+        out.push(
+            (u8::from(message.possible_duplicate) * POSSIBLE_DUPLICATE)
+                | (u8::from(is_new_mapping) * NEW_MAPPING)
+                | (u8::from(is_signed) * SIGNED),
+        );
+        let delta = message.time_ms.wrapping_sub(self.time_ms).cast_signed();
+        out.put_number(((delta << 1) ^ (delta >> 63)).cast_unsigned());
+        if is_new_mapping {
+            out.extend(message.mapping);
+        }
+        out.put_bytes(&message.payload);
+        if is_signed {
+            out.put_bytes(&message.signature);
+        }
+        (self.time_ms, self.mapping) = (message.time_ms, message.mapping);
+    }
+
+    pub fn read(&mut self, reader: &mut Reader<'_>) -> Result<Message, Invalid> {
+        let flags = reader.byte("the flags of a message")?;
+        if flags & !(POSSIBLE_DUPLICATE | NEW_MAPPING | SIGNED) != 0 {
+            return Err(Invalid::Malformed("the flags of a message"));
+        }
+        let zigzag: u64 = reader.number("the time of a message")?;
+        self.time_ms = self.time_ms.wrapping_add((zigzag >> 1) ^ (zigzag & 1).wrapping_neg());
+        if flags & NEW_MAPPING != 0 {
+            self.mapping = reader.array("a mapping ID")?.into();
+        }
+        let payload = reader.bytes("the size of a payload", PAYLOAD_BYTES_MAX)?;
+        let signature = match flags & SIGNED {
+            0 => &[],
+            _ => reader.bytes("the size of a signature", SIGNATURE_BYTES_MAX)?,
+        };
+        Ok(Message {
+            time_ms: self.time_ms,
+            mapping: self.mapping,
+            possible_duplicate: flags & POSSIBLE_DUPLICATE != 0,
+            payload: Bytes::copy_from_slice(payload),
+            signature: Bytes::copy_from_slice(signature),
+        })
+    }
+
+    /// Writes the messages of one device.
+    pub fn put_list(&mut self, out: &mut Vec<u8>, messages: &[Message]) {
+        out.put_length(messages.len());
+        messages.iter().for_each(|message| self.put(out, message));
+    }
+
+    /// Reads the messages of one device.
+    pub fn read_list(&mut self, reader: &mut Reader<'_>) -> Result<Vec<Message>, Invalid> {
+        reader.list("the number of messages of a device", DEVICE_MESSAGES_MAX, |reader| self.read(reader))
+    }
+}

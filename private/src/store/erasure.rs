@@ -1,0 +1,152 @@
+//! Applies tombstones by rewriting files.
+//!
+//! The tombstone is recorded first, so covered data is neither served nor stored from then on. Every later step
+//! replaces one file atomically and can be repeated, so an interrupted erasure simply starts again.
+use super::{
+    files::{self, Replacement},
+    index::PartRef,
+    part::{self, Encoded, Kind, Label, Part},
+    segment::Segment,
+    stream::Stream,
+};
+use crate::{
+    Error, Tombstone,
+    batch::{Evidence, entry_value},
+    error::At,
+};
+use std::collections::BTreeSet;
+
+impl Stream {
+    pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
+        let _eraser = self.eraser.lock();
+        self.complete_erasure()?;
+        let expected = self.state.read().tombstones.applied;
+        if index > expected {
+            return Err(Error::TombstoneGap { expected, given: index });
+        }
+        if index == expected {
+            self.record(Some(*tombstone))?;
+        }
+        self.complete_erasure()
+    }
+
+    /// Carries out the pending erasure, if any. Other writers proceed between its steps.
+    pub fn complete_erasure(&self) -> Result<(), Error> {
+        let Some(tombstone) = self.state.read().tombstones.pending() else { return Ok(()) };
+        let count = {
+            let _writer = self.writer.lock();
+            let state = self.state.read();
+            state.devices.trim()?;
+            state.segments.last().map(Segment::trim).transpose()?;
+            state.segments.len()
+        };
+        for position in 0..count {
+            self.erase_from_segment(position, &tombstone)?;
+        }
+        self.remove_unused_devices(&tombstone)?;
+        files::sync_directory(&self.directory)?;
+        self.record(None)
+    }
+
+    fn record(&self, record: Option<Tombstone>) -> Result<(), Error> {
+        let _writer = self.writer.lock();
+        self.state.read().tombstones.write(record)?;
+        self.state.write().tombstones.register(record);
+        Ok(())
+    }
+
+    fn erase_from_segment(&self, position: usize, tombstone: &Tombstone) -> Result<(), Error> {
+        let _writer = self.writer.lock();
+        let state = self.state.read();
+        let segment = &state.segments[position];
+        let device = match tombstone.device.map(|tag| state.devices.number(tag)) {
+            Some(None) => return Ok(()),
+            device => device.flatten(),
+        };
+        if !tombstone.overlaps(&segment.summary.times_ms()) {
+            return Ok(());
+        }
+        let is_covered = |part: &PartRef| part.kind != Kind::Erased && tombstone.covers(part.batch, part.first_ms);
+        let covered: BTreeSet<u64> =
+            segment.parts(device)?.into_iter().filter(is_covered).map(|part| part.offset).collect();
+        if covered.is_empty() {
+            return Ok(());
+        }
+
+        let (source, index, index_path) = (segment.source()?, segment.load_index()?, segment.index_path());
+        let mut rewritten = Segment::new(&self.directory, segment.number);
+        let mut replacement = Replacement::create(&segment.path)?;
+        let is_last = position + 1 == state.segments.len();
+        drop(state);
+        for (PartRef { offset, .. }, devices) in index.parts.iter().zip(&index.devices) {
+            let part = Part::open(&source, *offset)?;
+            let encoded = if covered.contains(offset) {
+                self.erase_from_part(&part, tombstone, device)?
+            } else {
+                let bytes = source.bytes(*offset, part.end - offset)?;
+                Encoded { label: part.label, messages: part.messages, devices: devices.clone(), bytes }
+            };
+            replacement.write(&encoded.bytes)?;
+            rewritten.push(&encoded.label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
+        }
+        replacement.sync()?;
+
+        // An index file must never describe another version of its segment, so it is removed before the switch.
+        {
+            let segment = &mut self.state.write().segments[position];
+            (segment.index, segment.index_bytes) = (Some(index), 0);
+        }
+        files::remove(&index_path)?;
+        {
+            let mut state = self.state.write();
+            replacement.rename()?;
+            state.whole.extend(&rewritten.summary.whole);
+            state.segments[position] = rewritten;
+        }
+        files::sync_directory(&self.directory)?;
+        if is_last { Ok(()) } else { self.seal(position..position + 1) }
+    }
+
+    /// Encodes a part without the row of `device`, or without anything if the tombstone covers the whole stream.
+    fn erase_from_part(&self, part: &Part<'_>, tombstone: &Tombstone, device: Option<u32>) -> Result<Encoded, Error> {
+        let (label, rows, evidence) = match tombstone.device {
+            None => (Label { kind: Kind::Erased, ..part.label }, Vec::new(), Evidence::default()),
+            Some(tag) => {
+                let (mut rows, mut evidence) = (part.rows()?, part.evidence()?);
+                for row in rows.extract_if(.., |row| Some(row.device) == device) {
+                    evidence.erased.insert(tag, entry_value(&row.seed, &row.messages));
+                }
+                (part.label, rows, evidence)
+            }
+        };
+        part::encode(label, rows, &evidence, self.tuning.page_bytes).at(&self.directory)
+    }
+
+    /// Removes the ID and the salt of each device of the tombstone that has no messages left.
+    fn remove_unused_devices(&self, tombstone: &Tombstone) -> Result<(), Error> {
+        let state = self.state.read();
+        let mut unused: BTreeSet<u32> = match tombstone.device {
+            Some(tag) => state.devices.number(tag).into_iter().collect(),
+            None => state.devices.numbers_after(None).collect(),
+        };
+        // The segments before the last cannot change now, so they are searched without holding up writers.
+        let settled = state.segments.len().saturating_sub(1);
+        drop(state);
+        for position in (0..settled).rev() {
+            self.state.read().segments[position].subtract_from(&mut unused)?;
+        }
+        let _writer = self.writer.lock();
+        let state = self.state.read();
+        state.segments[settled..].iter().try_for_each(|segment| segment.subtract_from(&mut unused))?;
+        if unused.is_empty() {
+            return Ok(());
+        }
+        // A part that a failed append has left could refer to these devices.
+        state.segments.last().map(Segment::trim).transpose()?;
+        state.devices.trim()?;
+        let rewritten = state.devices.rewrite(unused)?;
+        drop(state);
+        self.state.write().devices.adopt(rewritten)?;
+        files::sync_directory(&self.directory)
+    }
+}

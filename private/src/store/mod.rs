@@ -1,0 +1,399 @@
+//! The store on disk.
+//!
+//! ```text
+//! FORMAT, LOCK
+//! definitions/HASH
+//! streams/STREAM/devices          the ID and salt of each device, by number
+//!               /N.segment        batches in the order of arrival, each in compressed pages sorted by device number
+//!               /N.index          the batches of a full segment, and which of them have each device
+//!               /tombstones
+//!               /staged/*         submitted batches that are not committed yet
+//! ```
+//!
+//! A batch is written once and stays together, so serving, proving and streaming it read only its own bytes. Leaves,
+//! salts and tries are recomputed on demand.
+
+mod devices;
+mod erasure;
+mod files;
+mod index;
+mod pages;
+mod part;
+mod query;
+mod ranges;
+mod segment;
+mod staging;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod tombstones;
+
+pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
+
+use crate::{
+    Commitment, Definition, DeviceMessage, DeviceProof, Error, Header, Invalid, Scope, Tombstone, batch::Contents,
+    encode_messages, error::At,
+};
+use alloy_primitives::{Address, B256};
+use files::Source;
+use parking_lot::{Mutex, RwLock};
+use part::Kind;
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    fs::{self, File, TryLockError},
+    io,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use stream::{Loaded, Stream};
+
+const FORMAT: &[u8] = b"pervade private store 1\n";
+const FORMAT_FILE: &str = "FORMAT";
+const LOCK_FILE: &str = "LOCK";
+const DEFINITIONS_DIRECTORY: &str = "definitions";
+const STREAMS_DIRECTORY: &str = "streams";
+
+/// The sizes at which pages and segments end. They are not part of the format.
+#[derive(Debug, Clone, Copy)]
+struct Tuning {
+    /// The bytes in a page of messages before compression. A query for one device inflates one page per batch.
+    page_bytes: usize,
+    index_page_bytes: usize,
+    segment_parts: u64,
+    /// Bounds the memory of an open segment, and the time to recover it.
+    segment_rows: u64,
+    /// Bounds the time for which an erasure holds up other writers.
+    segment_bytes: u64,
+}
+
+impl Tuning {
+    const DEFAULT: Self = Self {
+        page_bytes: 16 << 10,
+        index_page_bytes: 4 << 10,
+        segment_parts: 1_024,
+        segment_rows: 1 << 21,
+        segment_bytes: 64 << 20,
+    };
+}
+
+/// The batches that a store has of a stream, as sorted ranges that do not touch.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Held {
+    /// The batches that are held for all devices, or that a tombstone for the whole stream covers.
+    pub whole: Vec<RangeInclusive<u64>>,
+    /// Those, and the batches that are held for some devices.
+    pub any: Vec<RangeInclusive<u64>>,
+}
+
+/// The size of a stream in a store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Statistics {
+    /// The number of batches that are held, for all devices or some.
+    pub batches: u64,
+    /// The number of committed messages that have not been erased.
+    pub messages: u64,
+    /// The number of devices that have messages.
+    pub devices: u64,
+    /// The number of staged batches.
+    pub staged: u64,
+    /// The number of applied tombstones.
+    pub tombstones: u64,
+    /// The total length of the stream's files.
+    pub bytes: u64,
+}
+
+/// A handle to the private data of a node. Clones share it, and any thread may call any method.
+///
+/// Methods block on file I/O. Writes to one stream take turns, and reads do not wait for them to reach the disk. Every
+/// method that returns a `Result` can fail with [`Error::Io`] or [`Error::Corrupt`].
+#[derive(Clone)]
+pub struct Store(Arc<Shared>);
+
+struct Shared {
+    directory: PathBuf,
+    tuning: Tuning,
+    /// Held while a stream or a definition is created.
+    creator: Mutex<()>,
+    streams: RwLock<BTreeMap<B256, Arc<Stream>>>,
+    _lock: File,
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Store").field(&self.0.directory).finish()
+    }
+}
+
+impl Store {
+    /// Opens or creates the store in a directory. It removes torn writes and completes an interrupted erasure.
+    ///
+    /// # Errors
+    /// Returns [`Error::Locked`] if the store is already open.
+    pub fn open(directory: &Path) -> Result<Self, Error> {
+        Self::open_with(directory, Tuning::DEFAULT)
+    }
+
+    fn open_with(directory: &Path, tuning: Tuning) -> Result<Self, Error> {
+        files::create_directory(directory)?;
+        let lock_path = directory.join(LOCK_FILE);
+        let lock = files::open_for_writing(&lock_path).at(&lock_path)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Err(Error::Locked { path: directory.to_owned() }),
+            Err(TryLockError::Error(source)) => return Err(Error::Io { path: lock_path, source }),
+        }
+        let (format_path, streams_path) = (directory.join(FORMAT_FILE), directory.join(STREAMS_DIRECTORY));
+        if format_path.try_exists().at(&format_path)? {
+            if fs::read(&format_path).at(&format_path)? != FORMAT {
+                return Err(Error::corrupt(&format_path, "unknown format, unless a newer release wrote it"));
+            }
+        } else if streams_path.try_exists().at(&streams_path)? {
+            return Err(Error::corrupt(directory, "it has no FORMAT file, so it may be an incomplete backup"));
+        } else {
+            files::replace(&format_path, FORMAT)?;
+        }
+        files::create_directory(&directory.join(DEFINITIONS_DIRECTORY))?;
+        files::remove_temporaries(&directory.join(DEFINITIONS_DIRECTORY))?;
+        files::create_directory(&streams_path)?;
+
+        let mut streams = BTreeMap::new();
+        for name in files::list(&streams_path)? {
+            if let Ok(id) = name.parse() {
+                streams.insert(id, Arc::new(Stream::open(id, streams_path.join(name), tuning)?));
+            }
+        }
+        let (directory, streams) = (directory.to_owned(), RwLock::new(streams));
+        Ok(Self(Arc::new(Shared { directory, tuning, creator: Mutex::default(), streams, _lock: lock })))
+    }
+
+    /// Stores a definition and returns its hash. Earlier versions of it stay available.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if the definition exceeds a limit, or conflicts with a stored one.
+    pub fn put_definition(&self, definition: &Definition) -> Result<B256, Error> {
+        let (encoded, hash) = (definition.encode(), definition.hash());
+        Definition::decode(&encoded)?;
+        let _creator = self.0.creator.lock();
+        if self.definition(hash)?.is_some_and(|stored| stored != *definition) {
+            return Err(Invalid::DefinitionConflict.into());
+        }
+        files::replace(&self.definition_path(hash), &files::frame(&encoded))?;
+        Ok(hash)
+    }
+
+    /// Returns the definition with this hash.
+    pub fn definition(&self, hash: B256) -> Result<Option<Definition>, Error> {
+        let path = self.definition_path(hash);
+        if !path.try_exists().at(&path)? {
+            return Ok(None);
+        }
+        let source = Source::open(path)?;
+        Definition::decode(&source.frame(0)?).map(Some).at(&source.path)
+    }
+
+    /// Returns all versions of all definitions.
+    pub fn definitions(&self) -> Result<Vec<Definition>, Error> {
+        let names = files::list(&self.0.directory.join(DEFINITIONS_DIRECTORY))?;
+        names.iter().filter_map(|name| self.definition(name.parse().ok()?).transpose()).collect()
+    }
+
+    /// Builds a batch from a gateway's messages, stores it, and returns the header that the gateway commits.
+    ///
+    /// While the batch is staged, the same messages with the same gateway and sequence number return the same header.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if the messages do not form a valid batch, or [`Error::TooManyStaged`].
+    pub fn stage(
+        &self,
+        definition: &Definition,
+        gateway: Address,
+        sequence: u64,
+        messages: Vec<DeviceMessage>,
+    ) -> Result<Header, Error> {
+        let digest = B256::new(Sha256::digest(encode_messages(&messages)).into());
+        let (header, contents) = Contents::build(definition, gateway, sequence, messages)?;
+        self.stream_or_create(definition.stream())?.staging.insert(header, digest, &contents.encode())
+    }
+
+    /// Stores a committed batch if no peer is needed for it, and returns whether the whole batch is now held.
+    ///
+    /// That is the case if it is staged, or if a tombstone for the whole stream covers it. Other staged batches with
+    /// the same gateway and sequence number are discarded. Call it for every commitment before fetching the batch.
+    pub fn promote(&self, stream: B256, commitment: &Commitment) -> Result<bool, Error> {
+        let Some(files) = self.stream(stream) else { return Ok(false) };
+        let header = &commitment.header;
+        files.staging.discard(|staged| staged.competes_with(header) && staged != header)?;
+        if let Some(staged) = files.staging.read(header)? {
+            files.add(commitment, Kind::Whole, Contents::decode(stream, &staged).at(&files.directory)?)?;
+        }
+        let is_erased = files.state.read().tombstones.of(commitment).is_whole;
+        if is_erased {
+            files.add(commitment, Kind::Erased, Contents::default())?;
+        }
+        Ok(files.state.read().whole.contains(commitment.number))
+    }
+
+    /// Returns the headers of the staged batches.
+    pub fn staged(&self, stream: B256) -> Vec<Header> {
+        self.stream(stream).map(|stream| stream.staging.headers()).unwrap_or_default()
+    }
+
+    /// Removes a staged batch that can no longer be committed.
+    pub fn discard(&self, stream: B256, header: &Header) -> Result<(), Error> {
+        self.stream(stream).map_or(Ok(()), |stream| stream.staging.discard(|staged| staged == header))
+    }
+
+    /// Encodes a batch for a reader with this scope, in at most [`ENCODED_BYTES_MAX`](crate::ENCODED_BYTES_MAX) bytes.
+    ///
+    /// Returns `None` if the batch is not held for all of the scope, or if a tombstone for the whole stream covers it.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if the scope has too many devices.
+    pub fn export(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {
+        scope.check()?;
+        Ok(self.select(stream, batch, scope)?.map(|(_, contents)| contents.encode()))
+    }
+
+    /// Verifies that `bytes` is exactly `scope` of a commitment, stores what is new, and counts the new messages.
+    ///
+    /// Batches may arrive in any order and more than once, and a later import may add devices. Messages that a
+    /// tombstone covers are dropped before anything is written.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if the bytes do not match the commitment, or [`Error::UnknownErasure`].
+    pub fn import(&self, stream: B256, commitment: &Commitment, scope: &Scope, bytes: &[u8]) -> Result<usize, Error> {
+        scope.check()?;
+        let contents = Contents::decode(stream, bytes)?;
+        contents.verify(&commitment.header, scope)?;
+        let files = self.stream_or_create(stream)?;
+        let erased = files.state.read().tombstones.of(commitment);
+        if !contents.evidence.erased.keys().all(|device| erased.covers(*device)) {
+            return Err(Error::UnknownErasure { batch: commitment.number });
+        }
+        files.add(commitment, if *scope == Scope::Whole { Kind::Whole } else { Kind::Scoped }, contents)
+    }
+
+    /// Returns the batches that are held. It does not read from disk.
+    pub fn held(&self, stream: B256) -> Held {
+        let Some(stream) = self.stream(stream) else { return Held::default() };
+        let state = stream.state.read();
+        Held { whole: state.whole.iter().collect(), any: state.any.iter().collect() }
+    }
+
+    /// Returns the part of `scope` for which a batch is not held, or `None` if it is held for all of it.
+    pub fn missing(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Scope>, Error> {
+        let stream = self.stream(stream);
+        let state = stream.as_ref().map(|stream| stream.state.read());
+        if state.as_ref().is_some_and(|state| state.whole.contains(batch)) {
+            return Ok(None);
+        }
+        let Scope::Devices(wanted) = scope else { return Ok(Some(Scope::Whole)) };
+        let held = state.map(|state| state.scoped_devices(batch)).transpose()?.unwrap_or_default();
+        let missing = wanted - &held;
+        Ok((!missing.is_empty()).then_some(Scope::Devices(missing)))
+    }
+
+    /// Proves which messages a device has in a batch, if any. It hashes the batch once.
+    ///
+    /// Returns `None` if the batch is not held for the device, or if a tombstone for the whole stream covers it.
+    pub fn prove(&self, stream: B256, batch: u64, device: B256) -> Result<Option<DeviceProof>, Error> {
+        let selected = self.select(stream, batch, &Scope::Devices(BTreeSet::from([device])))?;
+        Ok(selected.map(|(commitment, contents)| contents.into_proof(commitment, device)))
+    }
+
+    /// Erases what the stream's tombstone with this index covers. Indexes start at 0, and an applied one is ignored.
+    ///
+    /// When it returns, the payloads and seeds are gone from every file, and so are the IDs and salts of devices that
+    /// have no other messages. A staged batch is not committed, so no tombstone covers it until it is promoted.
+    ///
+    /// # Errors
+    /// Returns [`Error::TombstoneGap`] if an earlier tombstone has not been applied.
+    pub fn apply_tombstone(&self, stream: B256, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
+        self.stream_or_create(stream)?.apply_tombstone(index, tombstone)
+    }
+
+    /// Returns the number of tombstones that have been applied completely.
+    pub fn tombstone_count(&self, stream: B256) -> u64 {
+        self.stream(stream).map_or(0, |stream| stream.state.read().tombstones.applied)
+    }
+
+    /// Returns the streams that have batches or tombstones here.
+    pub fn streams(&self) -> Vec<B256> {
+        self.0.streams.read().keys().copied().collect()
+    }
+
+    /// Returns the size of a stream. It does not read from disk.
+    pub fn statistics(&self, stream: B256) -> Statistics {
+        self.stream(stream).map(|stream| stream.statistics()).unwrap_or_default()
+    }
+
+    /// Copies the store into a new directory while it is in use. [`Self::open`] rejects an incomplete copy.
+    ///
+    /// Each stream is copied as it is at one moment, and its erasures wait until then.
+    pub fn backup(&self, directory: &Path) -> Result<(), Error> {
+        if directory.try_exists().at(directory)? {
+            return Err(Error::Io { path: directory.to_owned(), source: io::ErrorKind::AlreadyExists.into() });
+        }
+        files::create_directory(directory)?;
+        files::create_directory(&directory.join(STREAMS_DIRECTORY))?;
+        let streams = self.0.streams.read().clone();
+        for (id, stream) in streams {
+            stream.copy_to(&stream_path(directory, id))?;
+        }
+        let (from, to) = (self.0.directory.join(DEFINITIONS_DIRECTORY), directory.join(DEFINITIONS_DIRECTORY));
+        files::create_directory(&to)?;
+        files::list(&from)?.iter().try_for_each(|name| files::copy(&from.join(name), &to.join(name), u64::MAX))?;
+        files::replace(&directory.join(FORMAT_FILE), FORMAT)
+    }
+
+    fn definition_path(&self, hash: B256) -> PathBuf {
+        self.0.directory.join(DEFINITIONS_DIRECTORY).join(format!("{hash:x}"))
+    }
+
+    fn stream(&self, id: B256) -> Option<Arc<Stream>> {
+        self.0.streams.read().get(&id).cloned()
+    }
+
+    fn stream_or_create(&self, id: B256) -> Result<Arc<Stream>, Error> {
+        if let Some(stream) = self.stream(id) {
+            return Ok(stream);
+        }
+        let _creator = self.0.creator.lock();
+        if let Some(stream) = self.stream(id) {
+            return Ok(stream);
+        }
+        let stream = Arc::new(Stream::open(id, stream_path(&self.0.directory, id), self.0.tuning)?);
+        self.0.streams.write().insert(id, stream.clone());
+        Ok(stream)
+    }
+
+    fn load(&self, stream: B256, batch: u64) -> Result<Option<Loaded>, Error> {
+        self.stream(stream).map_or(Ok(None), |stream| stream.state.read().load(batch))
+    }
+
+    /// Returns what a reader with this scope gets of a batch.
+    fn select(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<(Commitment, Contents)>, Error> {
+        let Some(Loaded { commitment, kind, mut contents }) = self.load(stream, batch)? else { return Ok(None) };
+        match (scope, kind) {
+            (_, Kind::Erased) | (Scope::Whole, Kind::Scoped) => return Ok(None),
+            (Scope::Whole, Kind::Whole) => contents.evidence.proofs.clear(),
+            (Scope::Devices(devices), _) => {
+                if !devices.iter().all(|device| contents.evidence.proofs.contains_key(device)) {
+                    if kind == Kind::Scoped {
+                        return Ok(None);
+                    }
+                    contents.evidence.proofs = contents.prove(&commitment.header, devices);
+                }
+                contents.retain(|device| devices.contains(&device));
+            }
+        }
+        Ok(Some((commitment, contents)))
+    }
+}
+
+fn stream_path(directory: &Path, stream: B256) -> PathBuf {
+    directory.join(STREAMS_DIRECTORY).join(format!("{stream:x}"))
+}

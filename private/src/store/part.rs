@@ -1,0 +1,190 @@
+//! A part: the record in a segment that holds what one import or promotion added to a batch.
+//!
+//! Parts of a batch never repeat a device. A batch has several only if its scope was widened.
+use super::{
+    files::{self, FRAME_HEADER_BYTES, Source},
+    pages::Directory,
+};
+use crate::{
+    BATCH_MESSAGES_MAX, Commitment, Error, Header, Invalid, Message,
+    batch::{Evidence, SEED_BYTES, Seed},
+    codec::{Put, Reader},
+    error::At,
+    message::MessageCodec,
+};
+use flate2::{Compression, bufread::DeflateDecoder, write::DeflateEncoder};
+use std::io::{self, Read, Write};
+
+/// The bytes that start a part. They tell a torn tail from corruption in the middle of a segment.
+pub const MAGIC: [u8; 4] = *b"PVP1";
+const COMPRESSION_LEVEL: u32 = 4;
+
+/// How much of a batch is held once a part is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// The devices for which the batch's parts have trie proofs.
+    Scoped = 0,
+    /// All devices.
+    Whole = 1,
+    /// Nothing is left, because a tombstone for the whole stream covers the batch.
+    Erased = 2,
+}
+
+impl Kind {
+    pub fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
+        let index = usize::from(reader.byte("the kind of a part")?);
+        [Self::Scoped, Self::Whole, Self::Erased].get(index).copied().ok_or(Invalid::Malformed("the kind of a part"))
+    }
+}
+
+/// The messages of one device.
+pub struct Row {
+    pub device: u32,
+    pub seed: Seed,
+    pub messages: Vec<Message>,
+}
+
+/// The description of a part.
+#[derive(Debug, Clone, Copy)]
+pub struct Label {
+    pub kind: Kind,
+    /// Whether no earlier part belongs to the same batch.
+    pub is_first: bool,
+    pub commitment: Commitment,
+}
+
+/// An encoded part, with what a segment needs to index it.
+pub struct Encoded {
+    pub label: Label,
+    pub messages: u32,
+    /// The sorted numbers of the devices that have rows.
+    pub devices: Vec<u32>,
+    pub bytes: Vec<u8>,
+}
+
+/// Encodes a part. A page ends once it has `page_bytes` bytes before compression.
+pub fn encode(label: Label, mut rows: Vec<Row>, evidence: &Evidence, page_bytes: usize) -> io::Result<Encoded> {
+    rows.sort_unstable_by_key(|row| row.device);
+    let (mut directory, mut body) = (Directory::default(), Vec::new());
+    let mut rest = rows.iter().peekable();
+    while let Some(first_device) = rest.peek().map(|row| row.device) {
+        let (mut seeds, mut text, mut codec, mut previous) = (Vec::new(), Vec::new(), MessageCodec::default(), 0);
+        while let Some(row) = rest.next_if(|_| text.len() < page_bytes) {
+            seeds.extend(row.seed);
+            text.put_number((row.device - previous).into());
+            codec.put_list(&mut text, &row.messages);
+            previous = row.device;
+        }
+        // Seeds are random, so they stay out of the compressed data.
+        let mut page = Vec::new();
+        page.put_length(seeds.len() / SEED_BYTES);
+        page.extend(seeds);
+        directory.push(&mut body, first_device, &deflate(page, &text)?);
+    }
+    if !evidence.is_empty() {
+        let mut text = Vec::new();
+        evidence.put(&mut text);
+        files::put_frame(&mut body, &deflate(Vec::new(), &text)?);
+    }
+
+    let messages = rows.iter().map(|row| row.messages.len() as u32).sum();
+    let Commitment { number, block_number, block_time, header } = label.commitment;
+    let mut head = vec![label.kind as u8, label.is_first.into()];
+    [number, block_number, block_time].into_iter().for_each(|value| head.put_number(value));
+    header.put(&mut head);
+    head.put_number(u64::from(messages));
+    directory.put(&mut head);
+    head.put_length(body.len());
+
+    let mut bytes = MAGIC.to_vec();
+    files::put_frame(&mut bytes, &head);
+    bytes.extend(body);
+    Ok(Encoded { label, messages, devices: rows.iter().map(|row| row.device).collect(), bytes })
+}
+
+/// A part in a file, of which only the head has been read.
+pub struct Part<'a> {
+    source: &'a Source,
+    pub label: Label,
+    pub messages: u32,
+    directory: Directory,
+    body_offset: u64,
+    /// The offset after the part.
+    pub end: u64,
+}
+
+impl<'a> Part<'a> {
+    /// Reads the head of the part that must be at `offset`.
+    pub fn open(source: &'a Source, offset: u64) -> Result<Self, Error> {
+        Self::try_open(source, offset)?.ok_or_else(|| source.invalid_frame(offset))
+    }
+
+    /// Reads the head of the part at `offset`, if it passes its checksum.
+    pub fn try_open(source: &'a Source, offset: u64) -> Result<Option<Self>, Error> {
+        let head_offset = offset + MAGIC.len() as u64;
+        let Some(head) = source.try_frame(head_offset)? else { return Ok(None) };
+        let body_offset = head_offset + (FRAME_HEADER_BYTES + head.len()) as u64;
+        let parse = |mut reader: Reader<'_>| -> Result<Self, Invalid> {
+            let (kind, is_first) = (Kind::read(&mut reader)?, reader.flag("the flags of a part")?);
+            let commitment = Commitment {
+                number: reader.number("a batch number")?,
+                block_number: reader.number("a block number")?,
+                block_time: reader.number("a block time")?,
+                header: Header::read(&mut reader)?,
+            };
+            let (messages, directory) = (reader.number("a count")?, Directory::read(&mut reader)?);
+            let end = body_offset + u64::from(reader.number::<u32>("a length")?);
+            Ok(Self { source, label: Label { kind, is_first, commitment }, messages, directory, body_offset, end })
+        };
+        parse(Reader(&head)).map(Some).at(&source.path)
+    }
+
+    pub fn row(&self, device: u32) -> Result<Option<Row>, Error> {
+        let Some(offset) = self.directory.find(device) else { return Ok(None) };
+        Ok(self.page(offset)?.into_iter().find(|row| row.device == device))
+    }
+
+    pub fn rows(&self) -> Result<Vec<Row>, Error> {
+        let mut rows = Vec::new();
+        for (offset, _) in self.directory.iter() {
+            rows.extend(self.page(offset)?);
+        }
+        Ok(rows)
+    }
+
+    pub fn evidence(&self) -> Result<Evidence, Error> {
+        let offset = self.body_offset + self.directory.bytes;
+        if offset == self.end {
+            return Ok(Evidence::default());
+        }
+        inflate(&self.source.frame(offset)?).and_then(|text| Evidence::read(&mut Reader(&text))).at(&self.source.path)
+    }
+
+    fn page(&self, offset: u64) -> Result<Vec<Row>, Error> {
+        decode_page(&self.source.frame(self.body_offset + offset)?).at(&self.source.path)
+    }
+}
+
+fn decode_page(page: &[u8]) -> Result<Vec<Row>, Invalid> {
+    let mut reader = Reader(page);
+    let seeds = reader.list("the number of rows", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
+    let text = inflate(reader.0)?;
+    let (mut reader, mut codec, mut device) = (Reader(&text), MessageCodec::default(), 0u32);
+    let row = |seed| {
+        device = device.wrapping_add(reader.number("a device number")?);
+        Ok(Row { device, seed, messages: codec.read_list(&mut reader)? })
+    };
+    seeds.into_iter().map(row).collect()
+}
+
+fn deflate(out: Vec<u8>, text: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = DeflateEncoder::new(out, Compression::new(COMPRESSION_LEVEL));
+    encoder.write_all(text)?;
+    encoder.finish()
+}
+
+fn inflate(compressed: &[u8]) -> Result<Vec<u8>, Invalid> {
+    let mut text = Vec::new();
+    DeflateDecoder::new(compressed).read_to_end(&mut text).map_err(|_| Invalid::Malformed("compressed data"))?;
+    Ok(text)
+}

@@ -1,0 +1,403 @@
+//! Queries for messages and devices.
+use super::{
+    Store,
+    files::Source,
+    index::{PartRef, Summary},
+    part::Part,
+    ranges::overlap,
+    stream::{Loaded, Stream},
+};
+use crate::{Commitment, Device, Error, Message, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
+use alloy_primitives::{Address, B256};
+use std::{collections::BTreeMap, fmt, ops::RangeInclusive, sync::Arc};
+
+/// The identity of a message. It is the same on every node, whatever the node's scope and whatever has been erased.
+///
+/// Its order is the canonical order of a stream's messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Position {
+    /// The number of the batch.
+    pub batch: u64,
+    /// The tag of the device.
+    pub device: B256,
+    /// The index among the device's messages in the batch.
+    pub index: u8,
+}
+
+/// The place of a message in the history of its device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Cursor {
+    /// The time of the message, in Unix milliseconds.
+    pub time_ms: u64,
+    /// The number of the batch.
+    pub batch: u64,
+    /// The index among the device's messages in the batch.
+    pub index: u8,
+}
+
+/// A committed message.
+#[derive(Clone, PartialEq, Eq)]
+pub struct StoredMessage {
+    /// The identity of the message.
+    pub position: Position,
+    /// The number of the block that committed the batch.
+    pub block_number: u64,
+    /// The time of that block, in Unix seconds.
+    pub block_time: u64,
+    /// The gateway that committed the batch.
+    pub gateway: Address,
+    /// The ID of the device.
+    pub device_id: Arc<str>,
+    /// The message.
+    pub message: Message,
+}
+
+impl StoredMessage {
+    /// Returns the cursor from which a [`DeviceQuery`] resumes after this message.
+    pub fn cursor(&self) -> Cursor {
+        Cursor { time_ms: self.message.time_ms, batch: self.position.batch, index: self.position.index }
+    }
+}
+
+impl fmt::Debug for StoredMessage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = formatter.debug_struct("StoredMessage");
+        fields.field("position", &self.position).field("message", &self.message).finish_non_exhaustive()
+    }
+}
+
+/// The direction of a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// Ascending.
+    OldestFirst,
+    /// Descending.
+    NewestFirst,
+}
+
+impl Order {
+    /// Maps numbers so that those that come first in this order are smallest.
+    fn rank(self, number: u64) -> u64 {
+        if self == Self::OldestFirst { number } else { !number }
+    }
+
+    /// Returns the smallest rank in a range.
+    fn first_rank(self, range: &RangeInclusive<u64>) -> u64 {
+        self.rank(*range.start()).min(self.rank(*range.end()))
+    }
+
+    fn rank_cursor(self, cursor: Cursor) -> [u64; 3] {
+        [cursor.time_ms, cursor.batch, cursor.index.into()].map(|number| self.rank(number))
+    }
+}
+
+/// A query for the messages of one device, ordered by [`Cursor`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeviceQuery {
+    /// The tag of the device.
+    pub device: B256,
+    /// The times of the messages, in Unix milliseconds. Timestamps inside payloads play no part.
+    pub times_ms: RangeInclusive<u64>,
+    /// The numbers of the batches.
+    pub batches: RangeInclusive<u64>,
+    /// The direction.
+    pub order: Order,
+    /// The last message of the previous page.
+    pub after: Option<Cursor>,
+    /// The maximum number of messages. At most [`PAGE_MESSAGES_MAX`] are returned.
+    pub limit: usize,
+}
+
+impl DeviceQuery {
+    /// Returns a query for all messages of a device, oldest first.
+    pub fn new(device: B256) -> Self {
+        let (times_ms, batches) = (0..=u64::MAX, 0..=u64::MAX);
+        Self { device, times_ms, batches, order: Order::OldestFirst, after: None, limit: PAGE_MESSAGES_MAX }
+    }
+}
+
+/// A page of results. It ends at the limit of the query, or once it has [`PAGE_BYTES_MAX`] bytes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Page {
+    /// The messages.
+    pub messages: Vec<StoredMessage>,
+    /// Whether more messages follow the last one.
+    pub has_more: bool,
+}
+
+/// Collects the items with the smallest keys, from a source in any order.
+struct Smallest<K, T> {
+    items: BTreeMap<K, (T, usize)>,
+    limit: usize,
+    bytes: usize,
+    /// The smallest key that did not fit.
+    cutoff: Option<K>,
+}
+
+impl<K: Ord, T> Smallest<K, T> {
+    fn new(limit: usize) -> Self {
+        Self { items: BTreeMap::new(), limit, bytes: 0, cutoff: None }
+    }
+
+    /// Returns whether an item with this key, or a larger one, can still be part of the result.
+    fn admits(&self, key: &K) -> bool {
+        self.cutoff.as_ref().is_none_or(|cutoff| key < cutoff)
+    }
+
+    fn insert(&mut self, key: K, item: T, bytes: usize) {
+        if !self.admits(&key) || self.items.contains_key(&key) {
+            return;
+        }
+        self.items.insert(key, (item, bytes));
+        self.bytes += bytes;
+        while let (count, Some(last)) = (self.items.len(), self.items.last_entry())
+            && (count > self.limit || self.bytes - last.get().1 >= PAGE_BYTES_MAX)
+        {
+            let (key, (_, bytes)) = last.remove_entry();
+            self.bytes -= bytes;
+            self.cutoff = Some(key);
+        }
+    }
+
+    fn into_items(self) -> Vec<T> {
+        self.items.into_values().map(|(item, _)| item).collect()
+    }
+}
+
+impl<K: Ord> Smallest<K, StoredMessage> {
+    fn into_page(self) -> Page {
+        Page { has_more: self.cutoff.is_some(), messages: self.into_items() }
+    }
+}
+
+/// The parts that a query has to consider.
+struct Filter {
+    device: Option<u32>,
+    times_ms: RangeInclusive<u64>,
+    batches: RangeInclusive<u64>,
+}
+
+impl Stream {
+    /// Passes the matching parts to `collect`, except those that cannot improve `found`.
+    ///
+    /// `bound` returns the smallest key that a span of times and of batch numbers can have.
+    fn search<K: Ord, T>(
+        &self,
+        filter: &Filter,
+        found: &mut Smallest<K, T>,
+        bound: impl Fn(&RangeInclusive<u64>, &RangeInclusive<u64>) -> K,
+        mut collect: impl FnMut(&mut Smallest<K, T>, &Source, &PartRef) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let matching_bound = |times_ms: RangeInclusive<u64>, batches: RangeInclusive<u64>| {
+            (overlap(&times_ms, &filter.times_ms) && overlap(&batches, &filter.batches))
+                .then(|| bound(&times_ms, &batches))
+        };
+        let segment_bound = |summary: &Summary| matching_bound(summary.times_ms(), summary.any.bounds()?);
+        let mut segments: Vec<(K, usize)> = (self.state.read().segments.iter().enumerate())
+            .filter_map(|(position, segment)| Some((segment_bound(&segment.summary)?, position)))
+            .collect();
+        segments.sort_unstable();
+        for (key, position) in segments {
+            if !found.admits(&key) {
+                break;
+            }
+            // The open file keeps its contents if an erasure replaces it, so the lock need not be kept.
+            let (source, parts) = {
+                let segment = &self.state.read().segments[position];
+                (segment.source()?, segment.parts(filter.device)?)
+            };
+            let keyed = |part: PartRef| Some((matching_bound(part.times_ms(), part.batch..=part.batch)?, part));
+            let mut parts: Vec<_> = parts.into_iter().filter_map(keyed).collect();
+            parts.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            for (key, part) in parts {
+                if !found.admits(&key) {
+                    break;
+                }
+                collect(found, &source, &part)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn device(&self, tag: B256) -> Result<Option<(u32, Device)>, Error> {
+        let state = self.state.read();
+        let number = state.devices.number(tag);
+        Ok(number.zip(state.devices.read(number)?.pop()))
+    }
+}
+
+/// Describes the messages of one device in a batch.
+fn describe(
+    commitment: Commitment,
+    device: &Device,
+    messages: Vec<Message>,
+) -> impl Iterator<Item = StoredMessage> + use<> {
+    let (device_id, device): (Arc<str>, _) = (device.id.as_str().into(), device.tag);
+    messages.into_iter().zip(0..=u8::MAX).map(move |(message, index)| StoredMessage {
+        position: Position { batch: commitment.number, device, index },
+        block_number: commitment.block_number,
+        block_time: commitment.block_time,
+        gateway: commitment.header.gateway,
+        device_id: device_id.clone(),
+        message,
+    })
+}
+
+/// Queries. An unknown stream or device has no data. They fail only with [`Error::Io`] or [`Error::Corrupt`].
+impl Store {
+    /// Returns a page of the messages of a device. It reads one compressed page per batch in the result.
+    pub fn device_messages(&self, stream: B256, query: &DeviceQuery) -> Result<Page, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(Page::default()) };
+        let Some((number, device)) = stream.device(query.device)? else { return Ok(Page::default()) };
+        let (order, (from_ms, to_ms)) = (query.order, query.times_ms.clone().into_inner());
+        let times_ms = match (query.after, order) {
+            (None, _) => from_ms..=to_ms,
+            (Some(after), Order::OldestFirst) => from_ms.max(after.time_ms)..=to_ms,
+            (Some(after), Order::NewestFirst) => from_ms..=to_ms.min(after.time_ms),
+        };
+        let after = query.after.map(|after| order.rank_cursor(after));
+        let filter = Filter { device: Some(number), times_ms, batches: query.batches.clone() };
+        let mut found = Smallest::new(query.limit.min(PAGE_MESSAGES_MAX));
+        stream.search(
+            &filter,
+            &mut found,
+            |times_ms, batches| [order.first_rank(times_ms), order.first_rank(batches), 0],
+            |found, source, part| {
+                let part = Part::open(source, part.offset)?;
+                if stream.state.read().tombstones.of(&part.label.commitment).covers(device.tag) {
+                    return Ok(());
+                }
+                let messages = part.row(number)?.map(|row| row.messages).unwrap_or_default();
+                for stored in describe(part.label.commitment, &device, messages) {
+                    let (key, bytes) = (order.rank_cursor(stored.cursor()), stored.message.size());
+                    if filter.times_ms.contains(&stored.message.time_ms) && Some(key) > after {
+                        found.insert(key, stored, bytes);
+                    }
+                }
+                Ok(())
+            },
+        )?;
+        Ok(found.into_page())
+    }
+
+    /// Returns the message of a device with the latest time.
+    pub fn latest(&self, stream: B256, device: B256) -> Result<Option<StoredMessage>, Error> {
+        let query = DeviceQuery { order: Order::NewestFirst, limit: 1, ..DeviceQuery::new(device) };
+        Ok(self.device_messages(stream, &query)?.messages.pop())
+    }
+
+    /// Returns the numbers of up to `limit` held batches that have messages of a device. It reads only indexes.
+    pub fn device_batches(
+        &self,
+        stream: B256,
+        device: B256,
+        batches: RangeInclusive<u64>,
+        order: Order,
+        limit: usize,
+    ) -> Result<Vec<u64>, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(Vec::new()) };
+        let Some(number) = stream.state.read().devices.number(device) else { return Ok(Vec::new()) };
+        let mut found = Smallest::new(limit);
+        stream.search(
+            &Filter { device: Some(number), times_ms: 0..=u64::MAX, batches },
+            &mut found,
+            |_, batches| order.first_rank(batches),
+            |found, _, part| {
+                found.insert(order.rank(part.batch), part.batch, 0);
+                Ok(())
+            },
+        )?;
+        Ok(found.into_items())
+    }
+
+    /// Returns all held messages of a batch in canonical order, or `None` if nothing of the batch is held.
+    pub fn batch(&self, stream: B256, batch: u64) -> Result<Option<Vec<StoredMessage>>, Error> {
+        Ok(self.load(stream, batch)?.map(|Loaded { commitment, contents, .. }| {
+            contents.entries.into_iter().flat_map(|entry| describe(commitment, &entry.device, entry.messages)).collect()
+        }))
+    }
+
+    /// Returns a page of the messages after `after`, in canonical order.
+    ///
+    /// It skips batches that are not held. Use [`Self::held`] to stop at a gap.
+    pub fn messages(
+        &self,
+        stream: B256,
+        batches: RangeInclusive<u64>,
+        after: Option<Position>,
+        limit: usize,
+    ) -> Result<Page, Error> {
+        let Some(files) = self.stream(stream) else { return Ok(Page::default()) };
+        let next_held = |from: u64| files.state.read().any.next_from(from).filter(|batch| batch <= batches.end());
+        let mut found = Smallest::new(limit.min(PAGE_MESSAGES_MAX));
+        let mut next = next_held(after.map_or(0, |after| after.batch).max(*batches.start()));
+        while let Some(batch) = next.filter(|_| found.cutoff.is_none()) {
+            for stored in self.batch(stream, batch)?.into_iter().flatten() {
+                let (position, bytes) = (stored.position, stored.message.size());
+                if Some(position) > after {
+                    found.insert(position, stored, bytes);
+                }
+            }
+            next = batch.checked_add(1).and_then(next_held);
+        }
+        Ok(found.into_page())
+    }
+
+    /// Returns the commitment of a held batch.
+    pub fn commitment(&self, stream: B256, batch: u64) -> Result<Option<Commitment>, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(None) };
+        let mut commitment = None;
+        stream.state.read().visit_parts(batch, |part| {
+            commitment = Some(part.label.commitment);
+            Ok(())
+        })?;
+        Ok(commitment)
+    }
+
+    /// Returns the commitments of the first `limit` held batches in a range whose time spans overlap `times_ms`.
+    pub fn commitments(
+        &self,
+        stream: B256,
+        batches: RangeInclusive<u64>,
+        times_ms: RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<Vec<Commitment>, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(Vec::new()) };
+        let mut found = Smallest::new(limit);
+        stream.search(
+            &Filter { device: None, times_ms, batches },
+            &mut found,
+            |_, batches| *batches.start(),
+            |found, source, part| {
+                found.insert(part.batch, Part::open(source, part.offset)?.label.commitment, 0);
+                Ok(())
+            },
+        )?;
+        Ok(found.into_items())
+    }
+
+    /// Returns the stream in which a device has messages. It does not read from disk.
+    pub fn stream_of(&self, device: B256) -> Option<B256> {
+        let has_device =
+            |id: &B256| self.stream(*id).is_some_and(|stream| stream.state.read().devices.number(device).is_some());
+        // The tag of a single thing is its stream.
+        Some(device).filter(has_device).or_else(|| self.streams().into_iter().find(has_device))
+    }
+
+    /// Returns the device with this tag, if it has messages.
+    pub fn device(&self, stream: B256, device: B256) -> Result<Option<Device>, Error> {
+        self.stream(stream).map_or(Ok(None), |stream| Ok(stream.device(device)?.map(|(_, device)| device)))
+    }
+
+    /// Returns the device with this ID, if it has messages.
+    pub fn device_by_id(&self, stream: B256, id: &str) -> Result<Option<Device>, Error> {
+        self.stream(stream).map_or(Ok(None), |stream| stream.state.read().devices.find(id))
+    }
+
+    /// Returns up to `limit` devices that have messages, in the order of their tags, starting after `after`.
+    pub fn devices(&self, stream: B256, after: Option<B256>, limit: usize) -> Result<Vec<Device>, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(Vec::new()) };
+        let state = stream.state.read();
+        state.devices.read(state.devices.numbers_after(after).take(limit))
+    }
+}

@@ -1,0 +1,133 @@
+//! A segment: a file of parts in the order in which they arrived, and its index.
+use super::{
+    Tuning,
+    files::{self, Source},
+    index::{OpenIndex, PartRef, SealedIndex, Summary},
+    part::{Label, MAGIC, Part},
+};
+use crate::{Error, error::At};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+const EXTENSION: &str = "segment";
+
+pub struct Segment {
+    pub number: u32,
+    pub path: PathBuf,
+    pub summary: Summary,
+    /// The index, unless the segment is sealed.
+    pub index: Option<OpenIndex>,
+    /// The length of the index file of a sealed segment.
+    pub index_bytes: u64,
+}
+
+impl Segment {
+    /// Returns an empty segment, whose file is created with its first part.
+    pub fn new(directory: &Path, number: u32) -> Self {
+        let path = directory.join(format!("{number:010}.{EXTENSION}"));
+        Self { number, path, summary: Summary::default(), index: Some(OpenIndex::default()), index_bytes: 0 }
+    }
+
+    /// Returns the number of the segment with this file name.
+    pub fn parse_name(name: &str) -> Option<u32> {
+        name.strip_suffix(EXTENSION)?.strip_suffix('.')?.parse().ok()
+    }
+
+    /// Loads a segment. Without an index file, it reads all parts and removes a torn tail.
+    pub fn open(directory: &Path, number: u32) -> Result<Self, Error> {
+        let mut segment = Self::new(directory, number);
+        let (source, index_path) = (Source::open(segment.path.clone())?, segment.index_path());
+        let length = source.length()?;
+        if index_path.try_exists().at(&index_path)? {
+            let index = Source::open(index_path)?;
+            segment.summary = Summary::decode(&index.frame(0)?).at(&index.path)?;
+            if segment.summary.bytes != length {
+                return Err(Error::corrupt(&segment.path, "its length differs from that in its index"));
+            }
+            (segment.index, segment.index_bytes) = (None, index.length()?);
+            return Ok(segment);
+        }
+        while segment.summary.bytes < length && segment.recover_part(&source, length)? {}
+        segment.trim()?;
+        Ok(segment)
+    }
+
+    /// Indexes the next part, or returns `false` if it is torn. Each part is synced, so only the last can be torn.
+    fn recover_part(&mut self, source: &Source, length: u64) -> Result<bool, Error> {
+        let offset = self.summary.bytes;
+        let Some(part) = Part::try_open(source, offset)? else {
+            let rest = source.bytes(offset, length - offset)?;
+            for (_, later) in rest.windows(MAGIC.len()).zip(offset..).filter(|(bytes, _)| *bytes == MAGIC) {
+                if matches!(Part::try_open(source, later), Ok(Some(_))) {
+                    return Err(source.invalid_frame(offset));
+                }
+            }
+            return Ok(false);
+        };
+        match part.evidence().and_then(|_| part.rows()) {
+            Ok(rows) => {
+                self.push(&part.label, part.messages, rows.iter().map(|row| row.device).collect(), part.end - offset);
+                Ok(true)
+            }
+            Err(Error::Corrupt { .. }) if part.end >= length => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub fn index_path(&self) -> PathBuf {
+        self.path.with_extension("index")
+    }
+
+    pub fn source(&self) -> Result<Source, Error> {
+        Source::open(self.path.clone())
+    }
+
+    pub fn is_full(&self, tuning: &Tuning) -> bool {
+        let Summary { parts, rows, bytes, .. } = self.summary;
+        parts >= tuning.segment_parts || rows >= tuning.segment_rows || bytes >= tuning.segment_bytes
+    }
+
+    /// Indexes a part of `bytes` bytes that was written at the end of an open segment.
+    pub fn push(&mut self, label: &Label, messages: u32, devices: Vec<u32>, bytes: u64) {
+        let (batch, header) = (label.commitment.number, label.commitment.header);
+        let (kind, is_first, first_ms, last_ms) = (label.kind, label.is_first, header.first_ms, header.last_ms);
+        let part = PartRef { offset: self.summary.bytes, kind, is_first, batch, first_ms, last_ms };
+        self.summary.add(label, messages, &devices, bytes);
+        if let Some(index) = &mut self.index {
+            index.parts.push(part);
+            index.devices.push(devices);
+        }
+    }
+
+    /// Removes what a failed append has left.
+    pub fn trim(&self) -> Result<(), Error> {
+        files::truncate(&self.path, self.summary.bytes)
+    }
+
+    /// Returns the parts that have a row for `device`, or all parts.
+    pub fn parts(&self, device: Option<u32>) -> Result<Vec<PartRef>, Error> {
+        match (&self.index, device) {
+            (Some(index), None) => Ok(index.parts.clone()),
+            (Some(index), Some(device)) => Ok(index.parts_with(device)),
+            (None, None) => Ok(SealedIndex::open(self.index_path())?.parts),
+            (None, Some(device)) => SealedIndex::open(self.index_path())?.parts_with(device),
+        }
+    }
+
+    /// Returns a copy of the whole index.
+    pub fn load_index(&self) -> Result<OpenIndex, Error> {
+        self.index.clone().map_or_else(|| SealedIndex::open(self.index_path())?.load(), Ok)
+    }
+
+    /// Removes the devices that have rows in this segment from `devices`.
+    pub fn subtract_from(&self, devices: &mut BTreeSet<u32>) -> Result<(), Error> {
+        if devices.is_empty() || self.summary.rows == 0 {
+            return Ok(());
+        }
+        let Some(index) = &self.index else { return SealedIndex::open(self.index_path())?.subtract_from(devices) };
+        index.devices.iter().flatten().for_each(|device| _ = devices.remove(device));
+        Ok(())
+    }
+}

@@ -1,0 +1,280 @@
+//! The files of one stream, and how batches are added to them and loaded from them.
+use super::{
+    Statistics, Tuning,
+    devices::DeviceTable,
+    files,
+    part::{self, Kind, Label, Part, Row},
+    ranges::Ranges,
+    segment::Segment,
+    staging::Staging,
+    tombstones::Tombstones,
+};
+use crate::{
+    Commitment, Error,
+    batch::{Contents, Entry},
+    error::At,
+};
+use alloy_primitives::B256;
+use parking_lot::{Mutex, RwLock};
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    path::{Path, PathBuf},
+};
+
+const DEVICES_FILE: &str = "devices";
+const TOMBSTONES_FILE: &str = "tombstones";
+const STAGED_DIRECTORY: &str = "staged";
+
+/// The files of a stream. The locks are taken in the order of their fields.
+///
+/// Only the holder of `writer` locks `state` for writing, and only to publish what it has already written. It may
+/// therefore keep `state` locked for reading during slow I/O without delaying other readers.
+pub struct Stream {
+    pub directory: PathBuf,
+    pub tuning: Tuning,
+    /// Held during an erasure, which replaces files, and during a backup, which relies on files only growing.
+    pub eraser: Mutex<()>,
+    pub writer: Mutex<()>,
+    pub staging: Staging,
+    pub state: RwLock<State>,
+}
+
+pub struct State {
+    pub devices: DeviceTable,
+    pub tombstones: Tombstones,
+    /// The segments, oldest first. None is ever removed, so their positions are stable.
+    pub segments: Vec<Segment>,
+    /// The batches that have a part.
+    pub any: Ranges,
+    /// The batches that need no more data.
+    pub whole: Ranges,
+}
+
+/// All that is held of a batch.
+pub struct Loaded {
+    pub commitment: Commitment,
+    pub kind: Kind,
+    pub contents: Contents,
+}
+
+impl Stream {
+    /// Opens or creates a stream, and completes whatever a crash interrupted.
+    pub fn open(id: B256, directory: PathBuf, tuning: Tuning) -> Result<Self, Error> {
+        files::create_directory(&directory)?;
+        files::remove_temporaries(&directory)?;
+        let staging = Staging::open(directory.join(STAGED_DIRECTORY))?;
+        let (mut segments, mut any, mut whole) = (Vec::new(), Ranges::default(), Ranges::default());
+        for number in files::list(&directory)?.iter().filter_map(|name| Segment::parse_name(name)) {
+            let segment = Segment::open(&directory, number)?;
+            any.extend(&segment.summary.any);
+            whole.extend(&segment.summary.whole);
+            segments.push(segment);
+        }
+        let devices_used = segments.iter().map(|segment| segment.summary.devices_used).max().unwrap_or(0);
+        let devices = DeviceTable::open(id, directory.join(DEVICES_FILE), devices_used)?;
+        let tombstones = Tombstones::open(directory.join(TOMBSTONES_FILE))?;
+        let count = segments.len();
+        let state = RwLock::new(State { devices, tombstones, segments, any, whole });
+        let stream = Self { directory, tuning, eraser: Mutex::default(), writer: Mutex::default(), staging, state };
+
+        stream.seal(0..count.saturating_sub(1))?;
+        // A crash can come between storing a batch and discarding its staged copy.
+        let last = stream.state.read().last_label()?;
+        if let Some(label) = last.filter(|label| label.kind != Kind::Scoped) {
+            stream.staging.discard(|staged| staged.competes_with(&label.commitment.header))?;
+        }
+        stream.complete_erasure()?;
+        Ok(stream)
+    }
+
+    /// Stores what is new and not erased of verified contents, and returns the number of new messages.
+    pub fn add(&self, commitment: &Commitment, kind: Kind, contents: Contents) -> Result<usize, Error> {
+        let _writer = self.writer.lock();
+        let is_held = self.state.read().whole.contains(commitment.number);
+        let added = if is_held { 0 } else { self.add_part(commitment, kind, contents)? };
+        let is_whole = self.state.read().whole.contains(commitment.number);
+        if is_whole {
+            self.staging.discard(|staged| staged.competes_with(&commitment.header))?;
+        }
+        Ok(added)
+    }
+
+    fn add_part(&self, commitment: &Commitment, mut kind: Kind, mut contents: Contents) -> Result<usize, Error> {
+        let state = self.state.read();
+        let (erased, held) = (state.tombstones.of(commitment), state.scoped_devices(commitment.number)?);
+        let is_first = !state.any.contains(commitment.number);
+        drop(state);
+        if erased.is_whole {
+            (kind, contents) = (Kind::Erased, Contents::default());
+        }
+        contents.retain(|device| !held.contains(&device));
+        contents.erase(&erased.devices);
+        if kind == Kind::Scoped && contents.evidence.proofs.is_empty() {
+            return Ok(0);
+        }
+
+        let rows = self.number_devices(contents.entries)?;
+        let label = Label { kind, is_first, commitment: *commitment };
+        let encoded = part::encode(label, rows, &contents.evidence, self.tuning.page_bytes).at(&self.directory)?;
+        let position = self.writable_segment()?;
+        {
+            let segment = &self.state.read().segments[position];
+            files::append(&segment.path, segment.summary.bytes, &encoded.bytes)?;
+        }
+        let mut state = self.state.write();
+        state.segments[position].push(&label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
+        state.any.insert(commitment.number..=commitment.number);
+        if kind != Kind::Scoped {
+            state.whole.insert(commitment.number..=commitment.number);
+        }
+        Ok(encoded.messages as usize)
+    }
+
+    /// Turns entries into rows, and adds their new devices to the table.
+    fn number_devices(&self, entries: Vec<Entry>) -> Result<Vec<Row>, Error> {
+        let (mut rows, mut new_devices) = (Vec::with_capacity(entries.len()), Vec::new());
+        let state = self.state.read();
+        for Entry { device, seed, messages } in entries {
+            let next = state.devices.next_number() + new_devices.len() as u32;
+            let number = state.devices.number(device.tag).unwrap_or(next);
+            if number == next {
+                new_devices.push(device);
+            }
+            rows.push(Row { device: number, seed, messages });
+        }
+        state.devices.write(&new_devices)?;
+        drop(state);
+        self.state.write().devices.register(&new_devices);
+        Ok(rows)
+    }
+
+    /// Returns the position of an open segment that is not full.
+    fn writable_segment(&self) -> Result<usize, Error> {
+        let state = self.state.read();
+        let (count, last) = (state.segments.len(), state.segments.last());
+        if last.is_some_and(|last| last.index.is_some() && !last.is_full(&self.tuning)) {
+            return Ok(count - 1);
+        }
+        let number = last.map_or(0, |last| last.number + 1);
+        drop(state);
+        self.seal(count.saturating_sub(1)..count)?;
+        self.state.write().segments.push(Segment::new(&self.directory, number));
+        Ok(count)
+    }
+
+    /// Moves the indexes of these segments from memory to files. The caller holds `writer`.
+    pub fn seal(&self, positions: Range<usize>) -> Result<(), Error> {
+        for position in positions {
+            let state = self.state.read();
+            let segment = &state.segments[position];
+            let Some(index) = &segment.index else { continue };
+            let file = index.encode(&segment.summary, self.tuning.index_page_bytes);
+            segment.trim()?;
+            files::replace(&segment.index_path(), &file)?;
+            drop(state);
+            let segment = &mut self.state.write().segments[position];
+            (segment.index, segment.index_bytes) = (None, file.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// Copies the stream as it is at one moment. Writers wait only while the staged batches are copied.
+    pub fn copy_to(&self, directory: &Path) -> Result<(), Error> {
+        let _eraser = self.eraser.lock();
+        files::create_directory(directory)?;
+        let mut lengths = Vec::new();
+        {
+            let _writer = self.writer.lock();
+            self.staging.copy_to(&directory.join(STAGED_DIRECTORY))?;
+            let state = self.state.read();
+            lengths.push((self.directory.join(DEVICES_FILE), state.devices.bytes()));
+            lengths.push((state.tombstones.path.clone(), state.tombstones.bytes));
+            for segment in &state.segments {
+                lengths.push((segment.path.clone(), segment.summary.bytes));
+                lengths.push((segment.index_path(), segment.index_bytes));
+            }
+        }
+        for (path, length) in lengths.into_iter().filter(|(_, length)| *length > 0) {
+            files::copy(&path, &directory.join(path.file_name().unwrap_or_default()), length)?;
+        }
+        Ok(())
+    }
+
+    pub fn statistics(&self) -> Statistics {
+        let (staged, staged_bytes) = (self.staging.headers().len() as u64, self.staging.bytes());
+        let state = self.state.read();
+        let segment_bytes: u64 = state.segments.iter().map(|segment| segment.summary.bytes + segment.index_bytes).sum();
+        Statistics {
+            batches: state.any.count(),
+            messages: state.segments.iter().map(|segment| segment.summary.messages).sum(),
+            devices: state.devices.count() as u64,
+            staged,
+            tombstones: state.tombstones.applied,
+            bytes: segment_bytes + state.devices.bytes() + state.tombstones.bytes + staged_bytes,
+        }
+    }
+}
+
+impl State {
+    /// Calls `visit` with each part of a batch. It searches from the newest segment, where recent batches are.
+    pub fn visit_parts(&self, batch: u64, mut visit: impl FnMut(Part<'_>) -> Result<(), Error>) -> Result<(), Error> {
+        if !self.any.contains(batch) {
+            return Ok(());
+        }
+        for segment in self.segments.iter().rev().filter(|segment| segment.summary.any.contains(batch)) {
+            let source = segment.source()?;
+            for part in segment.parts(None)?.into_iter().rev().filter(|part| part.batch == batch) {
+                visit(Part::open(&source, part.offset)?)?;
+                if part.is_first {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the devices for which a batch has trie proofs.
+    pub fn scoped_devices(&self, batch: u64) -> Result<BTreeSet<B256>, Error> {
+        let mut devices = BTreeSet::new();
+        self.visit_parts(batch, |part| {
+            devices.extend(part.evidence()?.proofs.into_keys());
+            Ok(())
+        })?;
+        Ok(devices)
+    }
+
+    /// Loads a batch with its entries sorted by tag. An erasure in progress already applies.
+    pub fn load(&self, batch: u64) -> Result<Option<Loaded>, Error> {
+        let (mut commitment, mut contents) = (None, Contents::default());
+        self.visit_parts(batch, |part| {
+            commitment = Some(part.label.commitment);
+            let (rows, evidence) = (part.rows()?, part.evidence()?);
+            let devices = self.devices.read(rows.iter().map(|row| row.device))?;
+            let entries = rows.into_iter().zip(devices);
+            contents.entries.extend(entries.map(|(Row { seed, messages, .. }, device)| Entry {
+                device,
+                seed,
+                messages,
+            }));
+            contents.evidence.erased.extend(evidence.erased);
+            contents.evidence.proofs.extend(evidence.proofs);
+            Ok(())
+        })?;
+        let Some(commitment) = commitment else { return Ok(None) };
+        let erased = self.tombstones.of(&commitment);
+        if erased.is_whole {
+            return Ok(Some(Loaded { commitment, kind: Kind::Erased, contents: Contents::default() }));
+        }
+        contents.erase(&erased.devices);
+        contents.entries.sort_unstable_by_key(|entry| entry.device.tag);
+        let kind = if self.whole.contains(batch) { Kind::Whole } else { Kind::Scoped };
+        Ok(Some(Loaded { commitment, kind, contents }))
+    }
+
+    /// Returns the label of the part that was added last.
+    fn last_label(&self) -> Result<Option<Label>, Error> {
+        let Some(segment) = self.segments.last() else { return Ok(None) };
+        segment.parts(None)?.last().map(|part| Ok(Part::open(&segment.source()?, part.offset)?.label)).transpose()
+    }
+}

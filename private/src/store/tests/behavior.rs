@@ -1,0 +1,249 @@
+use super::*;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::Instant,
+};
+
+fn open() -> (TempDir, Store, B256) {
+    let directory = directory();
+    let store = Store::open(directory.path()).unwrap();
+    (directory, store, fleet().stream())
+}
+
+/// Returns a message with 55 bytes of JSON and three random values.
+fn reading(rng: &mut StdRng, device: usize, time_ms: u64) -> DeviceMessage {
+    let (celsius, humidity, volts) =
+        (rng.random_range(10.0..40.0), rng.random_range(10.0..99.0), rng.random_range(2.0..4.0));
+    let payload = format!(r#"{{"temperature":{celsius:.2},"humidity":{humidity:.2},"battery":{volts:.4}}}"#);
+    assert_eq!(payload.len(), 55);
+    let mut reading = message(device, time_ms, &payload);
+    reading.message.mapping = B256::repeat_byte(0xa7);
+    reading
+}
+
+#[test]
+fn definitions_keep_all_versions_and_cannot_be_replaced() {
+    let (_directory, store, _) = open();
+    let updated = Definition { description: "{ }".into(), ..fleet() };
+    assert_eq!(store.definition(fleet().hash()).unwrap(), None);
+    for definition in [fleet(), updated.clone(), fleet()] {
+        assert_eq!(store.put_definition(&definition).unwrap(), definition.hash());
+    }
+    let conflict = store.put_definition(&Definition { is_fleet: false, ..fleet() });
+    assert!(matches!(conflict, Err(Error::Invalid(Invalid::DefinitionConflict))));
+    assert_eq!(store.definition(fleet().hash()).unwrap(), Some(fleet()));
+    assert_eq!(store.definition(updated.hash()).unwrap(), Some(updated));
+    assert_eq!(store.definitions().unwrap().len(), 2);
+}
+
+#[test]
+fn a_repeated_submission_gets_the_same_header_after_a_restart() {
+    let (directory, store, stream) = open();
+    let stage = |store: &Store, payload| store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, payload)]).unwrap();
+    let header = stage(&store, "a");
+    assert!(matches!(Store::open(directory.path()), Err(Error::Locked { .. })));
+    drop(store);
+    let store = Store::open(directory.path()).unwrap();
+    assert_eq!(stage(&store, "a"), header);
+    assert_ne!(stage(&store, "b"), header);
+    assert_eq!(store.batch(stream, 1).unwrap(), None);
+
+    let elsewhere = Header { root: B256::repeat_byte(1), ..header };
+    assert!(!store.promote(stream, &commitment(1, elsewhere)).unwrap());
+    assert_eq!(store.staged(stream), []);
+}
+
+#[test]
+fn the_number_of_staged_batches_is_limited() {
+    let (_directory, store, stream) = open();
+    let stage = |sequence: usize| store.stage(&fleet(), GATEWAY, sequence as u64, vec![message(0, NOON_MS, "a")]);
+    let headers: Vec<_> = (0..STAGED_BATCHES_MAX).map(|sequence| stage(sequence).unwrap()).collect();
+    assert!(matches!(stage(STAGED_BATCHES_MAX), Err(Error::TooManyStaged)));
+    assert_eq!(stage(0).unwrap(), headers[0]);
+    store.discard(stream, &headers[0]).unwrap();
+    stage(STAGED_BATCHES_MAX).unwrap();
+}
+
+#[test]
+fn a_single_thing_has_its_stream_as_its_tag() {
+    let ((_owner_directory, owner, _), (_reader_directory, reader, _)) = (open(), open());
+    let thing = Definition { id: device_id(0), is_fleet: false, ..fleet() };
+    let stream = thing.stream();
+    let commitment = commitment(1, owner.stage(&thing, GATEWAY, 1, vec![message(0, NOON_MS, "a")]).unwrap());
+    assert!(owner.promote(stream, &commitment).unwrap());
+    let bytes = owner.export(stream, 1, &Scope::Whole).unwrap().unwrap();
+    assert_eq!(reader.import(stream, &commitment, &Scope::Whole, &bytes).unwrap(), 1);
+    assert_eq!(reader.device_by_id(stream, &thing.id).unwrap().unwrap().tag, stream);
+    // Another owner cannot pass the thing off as a device of its own stream.
+    let replayed = reader.import(fleet().stream(), &commitment, &Scope::Whole, &bytes);
+    assert!(matches!(replayed, Err(Error::Invalid(Invalid::OtherDevice))));
+    assert_eq!(reader.streams(), [stream]);
+}
+
+#[test]
+fn a_peer_may_omit_only_what_a_tombstone_covers() {
+    let ((_owner_directory, owner, stream), (_reader_directory, reader, _)) = (open(), open());
+    let commitment = commit(&owner, 1, vec![message(0, NOON_MS, "a"), message(1, NOON_MS, "b")]);
+    let erasure = tombstone(Some(tag(0)), 2);
+    owner.apply_tombstone(stream, 0, &erasure).unwrap();
+    let import = |scope: &Scope| reader.import(stream, &commitment, scope, &owner.export(stream, 1, scope)?.unwrap());
+    let scopes = [Scope::Devices([tag(0)].into()), Scope::Whole];
+
+    let day = erasure.last_day + 1;
+    let misses =
+        [tombstone(Some(tag(2)), 2), tombstone(None, 1), Tombstone { first_day: day, last_day: day, ..erasure }];
+    for (index, miss) in (0..).zip(misses) {
+        reader.apply_tombstone(stream, index, &miss).unwrap();
+        assert!(scopes.iter().all(|scope| matches!(import(scope), Err(Error::UnknownErasure { batch: 1 }))));
+    }
+    let gap = reader.apply_tombstone(stream, 4, &erasure);
+    assert!(matches!(gap, Err(Error::TombstoneGap { expected: 3, given: 4 })));
+    reader.apply_tombstone(stream, 3, &erasure).unwrap();
+    assert_eq!(scopes.map(|scope| import(&scope).unwrap()), [0, 1]);
+}
+
+#[test]
+fn a_tombstone_reaches_a_staged_batch_when_it_is_promoted() {
+    let (directory, store, stream) = open();
+    let messages = vec![message(0, NOON_MS, "marker-erased"), message(1, NOON_MS, "marker-kept")];
+    let first = commitment(1, store.stage(&fleet(), GATEWAY, 1, messages).unwrap());
+    store.apply_tombstone(stream, 0, &tombstone(Some(tag(0)), 2)).unwrap();
+    assert!(store.promote(stream, &first).unwrap());
+    let remains = Remains::of(directory.path());
+    assert!(remains.contain("marker-kept") && !remains.contain("marker-erased") && !remains.contain(device_id(0)));
+
+    // A batch that is erased entirely needs no data.
+    let second = commitment(2, Header { sequence: 2, ..first.header });
+    assert!(!store.promote(stream, &second).unwrap());
+    store.apply_tombstone(stream, 1, &tombstone(None, 3)).unwrap();
+    assert!(store.promote(stream, &second).unwrap());
+    assert_eq!(store.held(stream).whole, [1..=2]);
+    assert!(!Remains::of(directory.path()).contain("urn:"));
+}
+
+#[test]
+fn pages_end_at_their_limits() {
+    let (_directory, store, stream) = open();
+    let small = (0..=PAGE_MESSAGES_MAX).map(|index| message(index / DEVICE_MESSAGES_MAX, NOON_MS, ""));
+    commit(&store, 1, small.collect());
+    let page = store.messages(stream, 1..=1, None, usize::MAX).unwrap();
+    assert_eq!((page.messages.len(), page.has_more), (PAGE_MESSAGES_MAX, true));
+    let rest = store.messages(stream, 1..=1, Some(page.messages[0].position), usize::MAX).unwrap();
+    assert_eq!((rest.messages.len(), rest.has_more), (PAGE_MESSAGES_MAX, false));
+
+    let large = message(99, NOON_MS, &"x".repeat(16 << 10));
+    for (batch, count) in [(2, 256), (3, 256), (4, 1)] {
+        commit(&store, batch, vec![large.clone(); count]);
+        let page = store.device_messages(stream, &DeviceQuery::new(tag(99))).unwrap();
+        assert_eq!(page.has_more, batch == 4);
+        assert_eq!(page.messages.len() * large.message.size() == PAGE_BYTES_MAX, batch >= 3);
+    }
+}
+
+#[test]
+fn reads_and_backups_are_consistent_during_writes_and_erasures() {
+    let (directory, stream, is_done) = (directory(), fleet().stream(), AtomicBool::new(false));
+    let store = Store::open_with(&directory.path().join("store"), TINY).unwrap();
+    store.put_definition(&fleet()).unwrap();
+    let check = |store: &Store| {
+        let count = store.statistics(stream).batches;
+        let history = store.device_messages(stream, &DeviceQuery::new(tag(0))).unwrap().messages;
+        assert!(history.len() as u64 >= count && history.iter().zip(1..).all(|(m, batch)| m.position.batch == batch));
+        for commitment in store.commitments(stream, 0..=u64::MAX, 0..=u64::MAX, usize::MAX).unwrap() {
+            let bytes = store.export(stream, commitment.number, &Scope::Whole).unwrap().unwrap();
+            batch::Contents::decode(stream, &bytes).unwrap().verify(&commitment.header, &Scope::Whole).unwrap();
+        }
+    };
+    thread::scope(|scope| {
+        let reader = scope.spawn(|| {
+            for round in (0..).take_while(|round| *round == 0 || !is_done.load(Ordering::Relaxed)) {
+                check(&store);
+                let copy = directory.path().join(format!("backup-{round}"));
+                store.backup(&copy).unwrap();
+                assert!(store.backup(&copy).is_err());
+                let restored = Store::open(&copy).unwrap();
+                assert_eq!(restored.definitions().unwrap(), [fleet()]);
+                check(&restored);
+            }
+        });
+        let writer = scope.spawn(|| {
+            for batch in 1..=60 {
+                commit(&store, batch, (0..4).map(|device| message(device, NOON_MS + batch, "a")).collect());
+                store
+                    .apply_tombstone(stream, batch - 1, &tombstone(Some(tag(1 + batch as usize % 3)), batch + 1))
+                    .unwrap();
+            }
+        });
+        let written = writer.join();
+        is_done.store(true, Ordering::Relaxed);
+        written.and(reader.join()).unwrap();
+    });
+}
+
+#[test]
+fn a_backup_includes_staged_batches_and_is_rejected_if_incomplete() {
+    let ((_directory, store, stream), target) = (open(), directory());
+    let header = store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")]).unwrap();
+    let copy = target.path().join("copy");
+    store.backup(&copy).unwrap();
+    assert!(Store::open(&copy).unwrap().promote(stream, &commitment(1, header)).unwrap());
+    fs::remove_file(copy.join("FORMAT")).unwrap();
+    assert!(matches!(Store::open(&copy), Err(Error::Corrupt { .. })));
+}
+
+#[test]
+fn a_minute_of_readings_takes_less_than_60_bytes_each() {
+    let ((directory, store, stream), mut rng) = (open(), StdRng::seed_from_u64(0));
+    for second in 0..60 {
+        let time_ms = |index| NOON_MS + second * 1_000 + index as u64 * 1_000 / 1_667;
+        let messages =
+            (0..1_667).map(|index| reading(&mut rng, (second as usize * 1_667 + index) % 3_000, time_ms(index)));
+        commit(&store, second + 1, messages.collect());
+    }
+    let stream_files = files_in(&directory.path().join("streams"));
+    let bytes: u64 = stream_files.iter().map(|path| path.metadata().unwrap().len()).sum();
+    let statistics = store.statistics(stream);
+    assert_eq!((statistics.bytes, statistics.messages), (bytes, 60 * 1_667));
+    println!("{:.1} bytes per message", bytes as f64 / statistics.messages as f64);
+    assert!(bytes <= 60 * statistics.messages);
+}
+
+#[test]
+fn slow_a_million_devices_fit_and_stay_queryable() {
+    const DEVICES: usize = 1_000_000;
+    const PER_BATCH: usize = 20_000;
+    let (directory, stream, mut rng) = (tempfile::tempdir().unwrap(), fleet().stream(), StdRng::seed_from_u64(0));
+    let store = Store::open(directory.path()).unwrap();
+    let timed = |name: &str, action: &mut dyn FnMut()| {
+        let start = Instant::now();
+        action();
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        println!("{name}: {:?}, {}", start.elapsed(), status.lines().find(|line| line.starts_with("VmRSS")).unwrap());
+    };
+    let (mut batch, mut bytes) = (0, Vec::new());
+    for _ in 0..3 {
+        timed("one message of each device", &mut || {
+            for first in (0..DEVICES).step_by(PER_BATCH) {
+                batch += 1;
+                let time_ms = |index| NOON_MS + batch * 1_200 + (index - first) as u64 / 17;
+                let messages =
+                    (first..first + PER_BATCH).map(|index| reading(&mut rng, index * 7_919 % DEVICES, time_ms(index)));
+                commit(&store, batch, messages.collect());
+            }
+        });
+        bytes.push(store.statistics(stream).bytes);
+    }
+    println!("bytes after each round: {bytes:?}");
+    assert!(bytes[2] - bytes[1] <= 60 * DEVICES as u64);
+    let history = |store: &Store| store.device_messages(stream, &DeviceQuery::new(tag(0))).unwrap().messages.len();
+    timed("history", &mut || assert_eq!(history(&store), 3));
+    timed("proof", &mut || assert!(store.prove(stream, 1, tag(0)).unwrap().is_some()));
+    timed("erasure", &mut || store.apply_tombstone(stream, 0, &tombstone(Some(tag(0)), batch + 1)).unwrap());
+    drop(store);
+    timed("restart", &mut || {
+        let store = Store::open(directory.path()).unwrap();
+        assert_eq!((history(&store), store.statistics(stream).devices), (0, DEVICES as u64 - 1));
+    });
+}

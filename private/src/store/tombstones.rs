@@ -1,0 +1,83 @@
+//! The tombstones of a stream, in an append-only file.
+//!
+//! A frame with a tombstone starts its erasure, and an empty frame records that the erasure is complete.
+use super::files;
+use crate::{Commitment, Error, Tombstone, codec::Reader, error::At};
+use alloy_primitives::B256;
+use std::{collections::BTreeSet, path::PathBuf};
+
+/// What the tombstones remove from one batch.
+#[derive(Debug, Default)]
+pub struct Erased {
+    pub is_whole: bool,
+    pub devices: BTreeSet<B256>,
+}
+
+impl Erased {
+    pub fn covers(&self, device: B256) -> bool {
+        self.is_whole || self.devices.contains(&device)
+    }
+}
+
+pub struct Tombstones {
+    pub path: PathBuf,
+    pub bytes: u64,
+    /// Each tombstone, with the highest `before_batch` up to it. A new batch therefore needs no scan.
+    list: Vec<(Tombstone, u64)>,
+    /// The number of tombstones whose erasure is complete.
+    pub applied: u64,
+}
+
+impl Tombstones {
+    pub fn open(path: PathBuf) -> Result<Self, Error> {
+        let mut tombstones = Self { path: path.clone(), bytes: 0, list: Vec::new(), applied: 0 };
+        let end = files::scan_frames(&path, |contents| {
+            let tombstone = (!contents.is_empty()).then(|| Tombstone::read(&mut Reader(contents)));
+            tombstones.register(tombstone.transpose().at(&path)?);
+            Ok(())
+        })?;
+        files::truncate(&path, end)?;
+        Ok(tombstones)
+    }
+
+    /// Returns the tombstone whose erasure has started but is not complete.
+    pub fn pending(&self) -> Option<Tombstone> {
+        self.list.get(self.applied as usize).map(|(tombstone, _)| *tombstone)
+    }
+
+    pub fn of(&self, commitment: &Commitment) -> Erased {
+        let first = self.list.partition_point(|(_, reach)| *reach <= commitment.number);
+        let mut erased = Erased::default();
+        for (tombstone, _) in &self.list[first..] {
+            if tombstone.covers(commitment.number, commitment.header.first_ms) {
+                erased.is_whole |= tombstone.device.is_none();
+                erased.devices.extend(tombstone.device);
+            }
+        }
+        erased
+    }
+
+    /// Writes the start of an erasure, or with `None` its completion. It takes effect with [`Self::register`].
+    pub fn write(&self, record: Option<Tombstone>) -> Result<(), Error> {
+        files::append(&self.path, self.bytes, &encode(record))
+    }
+
+    pub fn register(&mut self, record: Option<Tombstone>) {
+        self.bytes += encode(record).len() as u64;
+        match record {
+            Some(tombstone) => {
+                let reach = self.list.last().map_or(0, |(_, reach)| *reach).max(tombstone.before_batch);
+                self.list.push((tombstone, reach));
+            }
+            None => self.applied += 1,
+        }
+    }
+}
+
+fn encode(record: Option<Tombstone>) -> Vec<u8> {
+    let mut contents = Vec::new();
+    if let Some(tombstone) = record {
+        tombstone.put(&mut contents);
+    }
+    files::frame(&contents)
+}

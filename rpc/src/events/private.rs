@@ -1,0 +1,131 @@
+//! Finds the private readings of the commitments in a range of blocks.
+use super::{BYTES_PER_EVENT, logs::Commitment};
+use crate::{
+    RpcError,
+    api::Api,
+    private::{PrivateView, Scan, ScanCursor, Selection, Visit, latest_state},
+};
+use alloy_primitives::{B256, U64};
+use pervade_private::Position;
+use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
+use pervade_storage::ObservationRecord;
+use std::{sync::Arc, time::Instant};
+
+/// A private reading and its position.
+pub(super) struct PrivateReading {
+    pub(super) id: EventId,
+    pub(super) device_id: Arc<str>,
+    pub(super) batch: u64,
+    pub(super) day: u32,
+    pub(super) record: ObservationRecord,
+}
+
+/// The private events of a page.
+#[derive(Default)]
+pub(super) struct PrivateEvents {
+    pub(super) readings: Vec<PrivateReading>,
+    /// The disputed batches, each with its block.
+    pub(super) gaps: Vec<(u64, LoggedEvent)>,
+    /// The position at which the page must end, if it cannot cover all commitments.
+    pub(super) end: Option<EventId>,
+    /// The stream whose batch at that position is still being fetched.
+    pub(super) waiting_for: Option<B256>,
+}
+
+/// Opens the store if a filter asks for private readings, explicitly or by naming a private stream.
+pub(super) fn open<'a>(
+    api: &'a Api,
+    filter: &EventFilter,
+    has_private_role: bool,
+) -> Result<Option<PrivateView<'a>>, RpcError> {
+    if !filter.kinds.contains(&EventKind::Reading) {
+        return Ok(None);
+    }
+    let (mut state, mut streams) = (latest_state(api), Vec::new());
+    for name in filter.fleet.iter().chain(&filter.source) {
+        streams.extend(state.stream(*name)?.map(|_| *name));
+    }
+    if streams.is_empty() && !filter.private {
+        return Ok(None);
+    }
+    let view = PrivateView::open(api, has_private_role)?;
+    streams.into_iter().try_for_each(|stream| view.check_reader(stream))?;
+    Ok(Some(view))
+}
+
+/// Returns the part of a stream that a filter selects, if any. The name of a stream stands for all of its devices.
+fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Result<Option<Selection>, RpcError> {
+    let is_whole = filter.source.is_empty() || filter.source.contains(&stream);
+    let has_fleet = filter.fleet.is_empty() || filter.fleet.contains(&stream);
+    if !has_fleet || view.check_reader(stream).is_err() || !(is_whole || view.stream(stream)?.isFleet) {
+        return Ok(None);
+    }
+    let mut devices = if is_whole { Vec::new() } else { filter.source.clone() };
+    devices.sort_unstable();
+    devices.dedup();
+    Ok(Some(Selection { stream, devices, subjects: filter.subject.clone(), properties: filter.property.clone() }))
+}
+
+/// Reads the batches of commitments from the position `from` on. It stops with the message that reaches `limit`.
+pub(super) fn read(
+    view: &mut PrivateView<'_>,
+    filter: &EventFilter,
+    commitments: &[Commitment],
+    from: EventId,
+    limit: usize,
+) -> Result<PrivateEvents, RpcError> {
+    let (mut events, mut weight, mut deadline) = (PrivateEvents::default(), 0, None);
+    let [from_time_ms, to_time_ms] = [filter.from_time_ms, filter.to_time_ms].map(|time| time.map(|time| time.to()));
+    for &Commitment { id, transaction_hash, stream, batch } in commitments {
+        if id < (EventId { private: None, ..from }) {
+            continue;
+        }
+        let Some(selection) = select(view, filter, stream)? else { continue };
+        let header = view.header(stream, batch)?;
+        let mut scan = Scan::new(&selection, batch..=batch, from_time_ms, to_time_ms);
+        if header.lastMs < *scan.times_ms.start() || header.firstMs > *scan.times_ms.end() {
+            continue;
+        }
+        let is_waiting = id.block > view.complete_block(stream);
+        if is_waiting || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            (events.end, events.waiting_for) = (Some(id.max(from)), is_waiting.then_some(stream));
+            break;
+        }
+        scan.deadline = *deadline.get_or_insert(scan.deadline);
+        if view.is_missing(stream, batch) {
+            let [batch, first_time_ms, last_time_ms] = [batch, header.firstMs, header.lastMs].map(U64::from);
+            let detail = EventDetail::Gap { stream, batch, first_time_ms, last_time_ms };
+            let (transaction, log) = (id.transaction, id.log.unwrap_or_default());
+            events
+                .gaps
+                .push((id.block, LoggedEvent { transaction, log, transaction_hash, thing: Some(stream), detail }));
+        }
+        let id_of = |Position { device, index: message, .. }, value| EventId {
+            private: Some(BatchPosition { device, message, value }),
+            ..id
+        };
+        let start = from.private.filter(|_| id < from).map(|at| ScanCursor {
+            position: Position { batch, device: at.device, index: at.message },
+            ..ScanCursor::default()
+        });
+        let paused = scan.run(view.store(), start, &mut |stored, _| {
+            if weight >= limit {
+                return Ok(Visit::Stop { values_done: 0 });
+            }
+            for (record, value) in view.decode(stream, stored)?.into_iter().zip(1..) {
+                let id = id_of(stored.position, value);
+                if id >= from && selection.accepts(&record) {
+                    weight += 1 + record.data.len() / BYTES_PER_EVENT;
+                    let device_id = stored.device_id.clone();
+                    events.readings.push(PrivateReading { id, device_id, batch, day: header.day(), record });
+                }
+            }
+            Ok(Visit::Continue)
+        })?;
+        if let Some(paused) = paused {
+            events.end = Some(id_of(paused.position, 0));
+            break;
+        }
+    }
+    Ok(events)
+}

@@ -1,0 +1,182 @@
+//! Builds the proof that a bundle has every committed message of a private device in a period.
+use super::{PrivateView, Selection};
+use crate::{
+    RpcError,
+    api::Api,
+    events::missing_block,
+    limits::OBSERVATION_LAG_BLOCKS_MAX,
+    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, validator_changes},
+};
+use alloy_primitives::{B256, Bytes, U64, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::private::{
+    BatchHeader, Period, Tombstone,
+    layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
+};
+use pervade_evm_ext::private::PrivateState;
+use pervade_private::{Presence, SaltedMessage};
+use pervade_rpc_types::{
+    BundlePage, BundleRequest, BundleSelection, PRIVATE_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch,
+    ProvedDevice, ProvedMessage,
+};
+use pervade_storage::{StateReader, StorageError};
+use std::{collections::BTreeSet, time::Instant};
+
+/// The maximum number of batches that a page covers.
+const BATCHES_MAX: u64 = 256;
+
+/// The parts of a page that have been collected so far.
+#[derive(Default)]
+struct Evidence {
+    device: Option<ProvedDevice>,
+    batches: Vec<ProvedBatch>,
+    slots: BTreeSet<U256>,
+    mappings: BTreeSet<B256>,
+    bytes: usize,
+}
+
+/// Returns a page of the bundle of a private device.
+pub(crate) fn bundle_page(
+    api: &Api,
+    has_private_role: bool,
+    selection: &Selection,
+    request: &BundleRequest,
+) -> Result<BundlePage, RpcError> {
+    let BundleRequest { source, subject, from_time_ms, to_time_ms, .. } = *request;
+    let Some(tag) = source.filter(|source| selection.devices == [*source]) else {
+        return Err(RpcError::argument(0, "source: name one device of the private stream"));
+    };
+    let period = Period {
+        from_ms: from_time_ms.map_or(0, |time| time.to()),
+        to_ms: to_time_ms.map_or(u64::MAX, |time| time.to()),
+    };
+    let (mut view, stream, started) = (PrivateView::open(api, has_private_role)?, selection.stream, Instant::now());
+    view.check_reader(stream)?;
+    let number = view.anchor(stream, request.checkpoint.map(|number| number.to()), period)?;
+    let state = api.storage().view_at(number)?;
+    let record = PrivateState::new(api.spec(), api.storage().view_at(number)?, number, 0).stream(stream)?;
+    let record = record.ok_or_else(|| RpcError::argument(0, format!("the stream does not exist in block {number}")))?;
+    let (count, delay) = (record.batches, record.maxDelaySeconds);
+    let first = match request.from_batch {
+        Some(first) => first.to::<u64>().max(1),
+        None => view.count_early(stream, count, |header| period.is_after_block(header.blockTime))? + 1,
+    };
+    if first > count + 1 {
+        return Err(RpcError::argument(0, format!("fromBatch: the stream has {count} batches in block {number}")));
+    }
+    let end = view.count_early(stream, count, |header| !period.is_before_block(header.blockTime, delay))? + 1;
+    let tombstones = view.tombstones(stream)?;
+    let tombstones = tombstones.get(..record.tombstones as usize).unwrap_or_default();
+
+    let (mut evidence, mut next) = (Evidence::default(), first);
+    while next < end.min(first + BATCHES_MAX) {
+        let [root_slot, slot] = batch_slots(stream, next);
+        let stored = StoredBatch::from_word(state.storage(&THINGS_ADDRESS, &slot)?);
+        if period.overlaps(&stored) {
+            evidence.slots.extend([root_slot, gateway_slot(stream, stored.gateway_index)]);
+            let header = view.header(stream, next)?;
+            view.prove(stream, &header, tag, tombstones, &mut evidence)?;
+        }
+        next += 1;
+        if evidence.bytes >= PROOF_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX {
+            break;
+        }
+    }
+    // The block times of the neighbors show that no batch outside the range overlaps the period.
+    evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
+    evidence.slots.insert(counters_slot(stream));
+    let proof = state.proof(&THINGS_ADDRESS, &Vec::from_iter(evidence.slots))?;
+    let nodes: BTreeSet<Bytes> = proof.slots.into_iter().flat_map(|(_, _, nodes)| nodes).chain(proof.nodes).collect();
+    let mut documents = BTreeSet::new();
+    for mapping in evidence.mappings {
+        documents.extend(view.state.mapping_documents(mapping)?.into_iter().map(Bytes::from));
+    }
+    let bundle = ProofBundle {
+        version: PRIVATE_BUNDLE_VERSION,
+        genesis_hash: api.spec().genesis_hash(),
+        selection: BundleSelection { source, subject, from_time_ms, to_time_ms },
+        labels: Vec::new(),
+        things: Vec::new(),
+        checkpoint: request.checkpoint.map(|trusted| link_checkpoint(api, trusted.to(), Some(number))).transpose()?,
+        validator_changes: validator_changes(api.storage(), number)?,
+        blocks: Vec::new(),
+        private: Some(PrivateProof {
+            stream,
+            device: evidence.device,
+            block: certified_header(api.storage(), number)?,
+            state: nodes.into_iter().collect(),
+            from_batch: U64::from(first),
+            to_batch: U64::from(next),
+            batches: evidence.batches,
+            documents: documents.into_iter().collect(),
+        }),
+    };
+    Ok(BundlePage { bundle, next: None, next_batch: (next < end).then(|| U64::from(next)) })
+}
+
+impl PrivateView<'_> {
+    /// Returns the block whose state a page proves: the checkpoint if it is after the period or the chain has no
+    /// certificates, and otherwise the newest block whose batches have arrived.
+    fn anchor(&self, stream: B256, checkpoint: Option<u64>, period: Period) -> Result<u64, RpcError> {
+        let (storage, examined, complete) = (self.api.storage(), self.progress.block, self.complete_block(stream));
+        let newest = if examined - complete <= OBSERVATION_LAG_BLOCKS_MAX { complete } else { examined };
+        let Some(number) = checkpoint.filter(|number| *number <= examined) else { return Ok(newest) };
+        if storage.certificate(examined)?.is_none() {
+            return Ok(number);
+        }
+        let time = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?.timestamp;
+        let has_state = !matches!(storage.view_at(number), Err(StorageError::Pruned { .. }));
+        Ok(if has_state && period.is_before_block(time, 0) { number } else { newest })
+    }
+
+    /// Adds the messages of a device in a batch, the proof that it has none, or the tombstone that has erased them.
+    fn prove(
+        &mut self,
+        stream: B256,
+        header: &BatchHeader,
+        tag: B256,
+        tombstones: &[Tombstone],
+        evidence: &mut Evidence,
+    ) -> Result<(), RpcError> {
+        let (proof, messages) = match self.store().prove(stream, header.number, tag)?.map(|it| (it.nodes, it.presence))
+        {
+            Some((nodes, Presence::Absent)) => (nodes, Vec::new()),
+            Some((nodes, Presence::Present { device, messages, .. })) => {
+                evidence.device = Some(ProvedDevice { id: device.id, salt: device.salt, owner: device.owner });
+                (nodes, messages)
+            }
+            Some((_, Presence::Erased { .. })) | None => {
+                let erases = |tombstone: &Tombstone| tombstone.erases(header, tag);
+                let Some(index) = tombstones.iter().position(erases) else {
+                    if self.tombstones(stream)?.iter().any(erases) {
+                        return Err(RpcError::argument(
+                            0,
+                            "messages were erased after the proved block; use a later checkpoint",
+                        ));
+                    }
+                    return Err(RpcError::BatchMissing {
+                        batch: header.number,
+                        reason: self.reason_for(stream, header)?,
+                    });
+                };
+                evidence.slots.extend(tombstone_slots(stream, index as u64));
+                evidence.batches.push(ProvedBatch::Erased { tombstone: U64::from(index) });
+                return Ok(());
+            }
+        };
+        evidence.mappings.extend(messages.iter().map(|salted| salted.message.mapping));
+        evidence.bytes += proof.iter().map(|node| node.len()).sum::<usize>();
+        evidence.bytes +=
+            messages.iter().map(|salted| size_of::<ProvedMessage>() + salted.message.size()).sum::<usize>();
+        let messages = messages.into_iter().map(|SaltedMessage { salt, message, .. }| ProvedMessage {
+            salt,
+            time_ms: U64::from(message.time_ms),
+            mapping_id: message.mapping,
+            possible_duplicate: message.possible_duplicate,
+            payload: message.payload,
+            signature: message.signature,
+        });
+        evidence.batches.push(ProvedBatch::Messages { proof, messages: messages.collect() });
+        Ok(())
+    }
+}

@@ -1,0 +1,327 @@
+//! Visits the stored messages of a selection in chain order or in time order, with a limit on the work.
+use super::Selection;
+use crate::RpcError;
+use alloy_primitives::{B256, Bytes};
+use pervade_private::{DeviceQuery, Order, Position, Store, StoredMessage};
+use pervade_storage::{Direction, ObservationOrder};
+use std::{
+    cmp::Ordering,
+    collections::{BTreeMap, VecDeque},
+    ops::RangeInclusive,
+    time::{Duration, Instant},
+};
+
+/// The default limit on the work of a scan. Visiting a message takes one step.
+const STEPS_MAX: usize = 1 << 16;
+/// The time after which a scan ends, because some mappings and batches take much longer than others.
+const TIME_MAX: Duration = Duration::from_secs(1);
+/// The number of batch numbers that are looked up together.
+const WINDOW_BATCHES: usize = 256;
+/// The number of steps that such a lookup takes.
+const WINDOW_STEPS: usize = 16;
+/// The number of a device's messages that are read at first. It doubles with each read.
+const DEVICE_READ_MESSAGES_MIN: usize = 2;
+/// The maximum number of a device's messages that are read at once.
+const DEVICE_READ_MESSAGES_MAX: usize = 128;
+
+/// The first message that a page has not completed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ScanCursor {
+    /// The time of the message. It only matters in time order.
+    pub(crate) time_ms: u64,
+    pub(crate) position: Position,
+    /// The number of the message's values that earlier pages have covered.
+    pub(crate) values_done: u32,
+}
+
+impl ScanCursor {
+    fn at(stored: &StoredMessage) -> Self {
+        Self { time_ms: stored.message.time_ms, position: stored.position, values_done: 0 }
+    }
+
+    pub(crate) fn to_bytes(self) -> Bytes {
+        let Position { batch, device, index } = self.position;
+        let (time_ms, values_done) = (self.time_ms.to_be_bytes(), self.values_done.to_be_bytes());
+        [&time_ms[..], &batch.to_be_bytes(), device.as_slice(), &[index], &values_done].concat().into()
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (time_ms, rest) = bytes.split_first_chunk()?;
+        let (batch, rest) = rest.split_first_chunk()?;
+        let (device, rest) = rest.split_first_chunk()?;
+        let (index, values_done) = rest.split_first()?;
+        Some(Self {
+            time_ms: u64::from_be_bytes(*time_ms),
+            position: Position { batch: u64::from_be_bytes(*batch), device: B256::new(*device), index: *index },
+            values_done: u32::from_be_bytes(values_done.try_into().ok()?),
+        })
+    }
+}
+
+/// The result of a visit to a message.
+pub(crate) enum Visit {
+    Continue,
+    /// The page is full. It has covered this many of the message's values.
+    Stop {
+        values_done: u32,
+    },
+}
+
+/// A visitor, which gets a message and the number of its values that earlier pages have covered.
+type Visitor<'a> = &'a mut dyn FnMut(&StoredMessage, u32) -> Result<Visit, RpcError>;
+
+/// The messages to visit, and their order.
+#[derive(Debug, Clone)]
+pub(crate) struct Scan<'a> {
+    pub(crate) selection: &'a Selection,
+    pub(crate) batches: RangeInclusive<u64>,
+    pub(crate) times_ms: RangeInclusive<u64>,
+    /// The order. The time order requires that the selection names devices.
+    pub(crate) order: ObservationOrder,
+    pub(crate) direction: Direction,
+    pub(crate) steps_max: usize,
+    pub(crate) deadline: Instant,
+}
+
+impl<'a> Scan<'a> {
+    /// Creates a scan in chain order over the times from `from_time_ms` up to but excluding `to_time_ms`.
+    pub(crate) fn new(
+        selection: &'a Selection,
+        batches: RangeInclusive<u64>,
+        from_time_ms: Option<u64>,
+        to_time_ms: Option<u64>,
+    ) -> Self {
+        let (first_ms, last_ms) = match to_time_ms.map(|end_ms| end_ms.checked_sub(1)) {
+            Some(None) => (1, 0),
+            last_ms => (from_time_ms.unwrap_or(0), last_ms.flatten().unwrap_or(u64::MAX)),
+        };
+        let (order, direction, deadline) = (ObservationOrder::Chain, Direction::Forward, Instant::now() + TIME_MAX);
+        Self { selection, batches, times_ms: first_ms..=last_ms, order, direction, steps_max: STEPS_MAX, deadline }
+    }
+
+    /// Visits the messages from a cursor on, and returns the cursor of the rest, if there may be any.
+    pub(crate) fn run(
+        &self,
+        store: &Store,
+        from: Option<ScanCursor>,
+        visit: Visitor<'_>,
+    ) -> Result<Option<ScanCursor>, RpcError> {
+        if self.batches.is_empty() || self.times_ms.is_empty() {
+            return Ok(None);
+        }
+        let mut run = Run { scan: self, store, from, visit, steps: 0 };
+        match self.order {
+            ObservationOrder::Chain => run.in_chain_order(),
+            ObservationOrder::Time => run.in_time_order(),
+        }
+    }
+
+    fn is_backward(&self) -> bool {
+        self.direction == Direction::Backward
+    }
+
+    /// Compares two messages in the order and direction of the scan.
+    fn compare(&self, one: ScanCursor, other: ScanCursor) -> Ordering {
+        let key = |at: ScanCursor| (if self.order == ObservationOrder::Time { at.time_ms } else { 0 }, at.position);
+        if self.is_backward() { key(other).cmp(&key(one)) } else { key(one).cmp(&key(other)) }
+    }
+}
+
+/// A scan in progress. Its methods return a cursor if the page ends.
+struct Run<'a, 'v> {
+    scan: &'a Scan<'a>,
+    store: &'a Store,
+    from: Option<ScanCursor>,
+    visit: Visitor<'v>,
+    steps: usize,
+}
+
+type Paused = Result<Option<ScanCursor>, RpcError>;
+
+/// The remaining messages of one device.
+struct Lane {
+    /// The query for the messages after `ready`, or `None` if there are no more.
+    query: Option<DeviceQuery>,
+    ready: VecDeque<StoredMessage>,
+}
+
+impl Run<'_, '_> {
+    fn is_exhausted(&self) -> bool {
+        self.steps >= self.scan.steps_max || Instant::now() >= self.scan.deadline
+    }
+
+    fn offer(&mut self, stored: &StoredMessage) -> Paused {
+        let at = ScanCursor::at(stored);
+        let values_done = match self.from.map(|from| (self.scan.compare(at, from), from.values_done)) {
+            Some((Ordering::Less, _)) => return Ok(None),
+            // The message at the cursor is always visited, so that each page makes progress.
+            Some((Ordering::Equal, values_done)) => values_done,
+            _ if self.steps > 0 && self.is_exhausted() => return Ok(Some(at)),
+            _ => 0,
+        };
+        self.steps += 1;
+        if !self.scan.times_ms.contains(&at.time_ms) {
+            return Ok(None);
+        }
+        Ok(match (self.visit)(stored, values_done)? {
+            Visit::Continue => None,
+            Visit::Stop { values_done } => Some(ScanCursor { values_done, ..at }),
+        })
+    }
+
+    fn offer_all(&mut self, mut messages: Vec<StoredMessage>) -> Paused {
+        messages.sort_by_key(|stored| stored.position);
+        if self.scan.is_backward() {
+            messages.reverse();
+        }
+        messages.iter().find_map(|stored| self.offer(stored).transpose()).transpose()
+    }
+
+    fn in_chain_order(&mut self) -> Paused {
+        let (mut first, mut last) = self.scan.batches.clone().into_inner();
+        match self.from {
+            Some(from) if self.scan.is_backward() => last = last.min(from.position.batch),
+            Some(from) => first = first.max(from.position.batch),
+            None => {}
+        }
+        let width = WINDOW_BATCHES as u64 - 1;
+        while first <= last {
+            let (window, next);
+            if self.scan.is_backward() {
+                window = first.max(last.saturating_sub(width))..=last;
+                // Batches are numbered from 1.
+                last = window.start().saturating_sub(1);
+                next = Position { batch: last, device: B256::repeat_byte(u8::MAX), index: u8::MAX };
+            } else {
+                window = first..=last.min(first + width);
+                first = window.end() + 1;
+                next = Position { batch: first, device: B256::ZERO, index: 0 };
+            }
+            if let Some(paused) = self.window(window)? {
+                return Ok(Some(paused));
+            }
+            self.steps += WINDOW_STEPS;
+            if first <= last && self.is_exhausted() {
+                return Ok(Some(ScanCursor { position: next, ..ScanCursor::default() }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn window(&mut self, batches: RangeInclusive<u64>) -> Paused {
+        let (store, Selection { stream, devices, .. }) = (self.store, self.scan.selection);
+        // For devices, it is enough to know that some batch overlaps the times.
+        let limit = if devices.is_empty() { WINDOW_BATCHES } else { 1 };
+        let overlapping = store.commitments(*stream, batches.clone(), self.scan.times_ms.clone(), limit)?;
+        let mut found: BTreeMap<u64, Vec<B256>> = BTreeMap::new();
+        if devices.is_empty() {
+            found.extend(overlapping.iter().map(|commitment| (commitment.number, Vec::new())));
+        }
+        for device in devices.iter().filter(|_| !overlapping.is_empty()) {
+            for batch in store.device_batches(*stream, *device, batches.clone(), Order::OldestFirst, WINDOW_BATCHES)? {
+                found.entry(batch).or_default().push(*device);
+            }
+        }
+        while let Some((batch, present)) = if self.scan.is_backward() { found.pop_last() } else { found.pop_first() } {
+            let mut messages =
+                if devices.is_empty() { store.batch(*stream, batch)?.unwrap_or_default() } else { Vec::new() };
+            for device in present {
+                // A page holds all messages that a device can have in a batch.
+                let (batches, times_ms) = (batch..=batch, self.scan.times_ms.clone());
+                let query = DeviceQuery { batches, times_ms, ..DeviceQuery::new(device) };
+                messages.extend(store.device_messages(*stream, &query)?.messages);
+            }
+            if let Some(paused) = self.offer_all(messages)? {
+                return Ok(Some(paused));
+            }
+        }
+        Ok(None)
+    }
+
+    fn in_time_order(&mut self) -> Paused {
+        let (scan, (mut first_ms, mut last_ms)) = (self.scan, self.scan.times_ms.clone().into_inner());
+        // The lanes start with the cursor's batch at the cursor's time, so they skip few messages.
+        let after = self.from.and_then(|from| {
+            let (time_ms, batch) = (from.time_ms, from.position.batch);
+            Some(if scan.is_backward() {
+                last_ms = last_ms.min(time_ms);
+                pervade_private::Cursor { time_ms, batch: batch.checked_add(1)?, index: 0 }
+            } else {
+                first_ms = first_ms.max(time_ms);
+                pervade_private::Cursor { time_ms, batch: batch.checked_sub(1)?, index: u8::MAX }
+            })
+        });
+        let lanes = scan.selection.devices.iter().filter(|_| first_ms <= last_ms).map(|&device| {
+            let order = if scan.is_backward() { Order::NewestFirst } else { Order::OldestFirst };
+            let (times_ms, batches, limit) = (first_ms..=last_ms, scan.batches.clone(), DEVICE_READ_MESSAGES_MIN);
+            Lane { query: Some(DeviceQuery { device, times_ms, batches, order, after, limit }), ready: VecDeque::new() }
+        });
+        let mut lanes: Vec<_> = lanes.collect();
+        loop {
+            for lane in lanes.iter_mut().filter(|lane| lane.ready.is_empty()) {
+                let Some(query) = lane.query.take() else { continue };
+                let page = self.store.device_messages(scan.selection.stream, &query)?;
+                let after = page.messages.last().filter(|_| page.has_more).map(StoredMessage::cursor);
+                let limit = DEVICE_READ_MESSAGES_MAX.min(2 * query.limit);
+                lane.query = after.is_some().then_some(DeviceQuery { after, limit, ..query });
+                lane.ready = page.messages.into();
+            }
+            let heads = lanes.iter_mut().filter_map(|lane| Some((ScanCursor::at(lane.ready.front()?), lane)));
+            let next = heads.min_by(|one, other| scan.compare(one.0, other.0));
+            let Some(stored) = next.and_then(|(_, lane)| lane.ready.pop_front()) else { return Ok(None) };
+            if let Some(paused) = self.offer(&stored)? {
+                return Ok(Some(paused));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::Address;
+    use pervade_private::{Commitment, Definition, DeviceMessage, Message};
+
+    #[test]
+    fn pages_that_end_at_the_work_limit_visit_each_message_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path()).unwrap();
+        let definition = Definition::generate(Address::ZERO, "urn:{{N}}".into(), "{}".into(), true);
+        let (stream, width) = (definition.stream(), WINDOW_BATCHES as u64);
+        // The batches are at the edges of windows, and one window is empty.
+        for number in [1, width, width + 1, 3 * width + 1, 4 * width] {
+            let messages = [("urn:a", 5), ("urn:b", 5), ("urn:a", 5), ("urn:a", 9)].map(|(id, time_ms)| {
+                DeviceMessage { device_id: id.into(), message: Message { time_ms, ..Message::default() } }
+            });
+            let header = store.stage(&definition, Address::ZERO, number, messages.into()).unwrap();
+            assert!(
+                store.promote(stream, &Commitment { number, block_number: number, block_time: 1, header }).unwrap()
+            );
+        }
+        let mut both = ["urn:a", "urn:b"].map(|id| definition.device(id).tag).to_vec();
+        both.sort_unstable();
+        let (by_batch, by_time) = (ObservationOrder::Chain, ObservationOrder::Time);
+        for (devices, order) in [(Vec::new(), by_batch), (both.clone(), by_batch), (both, by_time)] {
+            for (direction, steps_max) in
+                [Direction::Forward, Direction::Backward].into_iter().flat_map(|it| [(it, 1), (it, 3)])
+            {
+                let selection = Selection { stream, devices: devices.clone(), ..Selection::default() };
+                let scan = Scan { order, direction, steps_max, ..Scan::new(&selection, 1..=4 * width, None, None) };
+                let (mut visited, mut cursor) = (Vec::new(), None);
+                loop {
+                    let before = visited.len();
+                    let mut visit = |stored: &StoredMessage, _| {
+                        visited.push(ScanCursor::at(stored));
+                        Ok(Visit::Continue)
+                    };
+                    let next = scan.run(&store, cursor, &mut visit).unwrap();
+                    assert!(visited.len() - before <= steps_max && (next.is_none() || next != cursor));
+                    let Some(next) = next else { break };
+                    cursor = ScanCursor::from_bytes(&next.to_bytes());
+                }
+                let is_ordered = visited.is_sorted_by(|one, next| scan.compare(*one, *next).is_lt());
+                assert!(is_ordered && visited.len() == 20, "{scan:?}: {visited:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The methods with which gateways and operators manage private streams, and the node's side of them.
+//!
+//! The middleware requires the role `private` for each of these methods, because of its name.
+use crate::{
+    RpcError,
+    api::{Api, Json, Module, heavy, json},
+    params::{Arguments, Fixed, Number},
+};
+use alloy_primitives::{B256, U256};
+use jsonrpsee::server::RegisterMethodError;
+use pervade_private::Store;
+use pervade_rpc_types::{
+    PRIVATE_SUBMISSION_BYTES_MAX, PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures,
+    PrivateStatus, PrivateSubmission,
+};
+use std::{
+    collections::BTreeMap,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use tokio::sync::watch;
+
+/// How far the private store has followed the chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PrivateProgress {
+    /// The member that lists this node's key, unless it has been expelled.
+    pub member: Option<u32>,
+    /// Whether the node has caught up with the chain since it started. Until then, the store may hold erased data and
+    /// must not be read.
+    pub is_synced: bool,
+    /// The last block that has been examined. The store has applied all of its tombstones.
+    pub block: u64,
+    /// A number that grows whenever batches are stored or tombstones are applied.
+    pub revision: u64,
+    /// The streams that the member owns or may read, or of which the store has batches. Each has the last block up to
+    /// which every batch that the member may read is stored, erased or disputed. That block is lower again after a
+    /// change to the member's grants.
+    pub streams: BTreeMap<B256, u64>,
+    /// The batches that the member may read and the store lacks, including disputed ones, as sorted runs. A stream
+    /// without any has no entry. Batches after a stream's complete block may not have been examined yet.
+    pub missing: BTreeMap<B256, Vec<RangeInclusive<u64>>>,
+}
+
+impl PrivateProgress {
+    /// Returns the last block up to which all streams are complete.
+    pub fn complete_block(&self) -> u64 {
+        self.streams.values().copied().min().unwrap_or(self.block)
+    }
+}
+
+/// The node's private store and the service that fills it. An error is a message for the client.
+///
+/// All methods except [`Self::store`] and [`Self::progress`] can block on the disk.
+pub trait PrivateStreams: Send + Sync {
+    /// Returns the store. Read it only while [`PrivateProgress::is_synced`] holds.
+    fn store(&self) -> &Store;
+    /// Returns a channel that changes after each examined block, stored batch and applied tombstone.
+    fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>>;
+    /// Returns the status for operators.
+    ///
+    /// # Errors
+    /// Returns an error if the state or the store cannot be read.
+    fn status(&self) -> Result<PrivateStatus, String>;
+    /// Stores a definition durably, before or after its hash is registered, and returns the hash.
+    ///
+    /// # Errors
+    /// Returns an error if the definition is invalid, or if another member owns the stream.
+    fn put_definition(&self, definition: &PrivateDefinition) -> Result<B256, String>;
+    /// Returns the definition whose hash is on chain, if the node has it.
+    ///
+    /// # Errors
+    /// Returns an error if the node's member does not own the stream.
+    fn definition(&self, stream: B256) -> Result<Option<PrivateDefinition>, String>;
+    /// Returns the definitions of a thing or fleet with this ID, whether they are registered or not.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    fn find_definitions(&self, id: &str) -> Result<Vec<PrivateDefinition>, String>;
+    /// Builds a batch and stores it durably until a commitment decides whether it counts.
+    ///
+    /// # Errors
+    /// Returns an error if the messages are invalid, or if the node's member does not own the stream.
+    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateBatchHeader, String>;
+    /// Returns the tag of a device, if the node can derive it.
+    ///
+    /// # Errors
+    /// Returns an error if the node's member may not read the stream.
+    fn tag(&self, stream: B256, device_id: &str) -> Result<Option<B256>, String>;
+    /// Returns the fewest disclosures that establish the facts that a trigger lacks.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such private trigger, or if the node's member may not read its device.
+    fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String>;
+    /// Copies the store to a new directory.
+    ///
+    /// # Errors
+    /// Returns an error if the directory exists or cannot be written.
+    fn backup(&self, directory: &Path) -> Result<PrivateBackup, String>;
+}
+
+pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    heavy(module, "pervade_privateStatus", 0, |api, _| json(&service(api)?.status().map_err(failed)?))?;
+    heavy(module, "pervade_putPrivateDefinition", 1, |api, arguments| {
+        json(&service(api)?.put_definition(&arguments.required(0)?).map_err(failed)?)
+    })?;
+    heavy(module, "pervade_getPrivateDefinition", 1, |api, arguments| {
+        let stream: Fixed<32> = arguments.required(0)?;
+        json(&service(api)?.definition(stream.into()).map_err(failed)?)
+    })?;
+    heavy(module, "pervade_findPrivateDefinitions", 1, |api, arguments| {
+        let id: String = arguments.required(0)?;
+        json(&service(api)?.find_definitions(&id).map_err(failed)?)
+    })?;
+    heavy(module, "pervade_submitPrivateBatch", 1, submit)?;
+    heavy(module, "pervade_getPrivateTag", 2, |api, arguments| {
+        let (stream, device_id): (Fixed<32>, String) = (arguments.required(0)?, arguments.required(1)?);
+        json(&service(api)?.tag(stream.into(), &device_id).map_err(failed)?)
+    })?;
+    heavy(module, "pervade_getPrivateDisclosures", 1, |api, arguments| {
+        let Number(trigger) = arguments.required(0)?;
+        json(&service(api)?.disclosures(trigger).map_err(failed)?)
+    })?;
+    // It writes to a path that the caller chooses, so it belongs to the namespace that only IPC serves.
+    heavy(module, "admin_backupPrivateStore", 1, |api, arguments| {
+        let directory: PathBuf = arguments.required(0)?;
+        json(&service(api)?.backup(&directory).map_err(failed)?)
+    })
+}
+
+fn submit(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
+    let submission: PrivateSubmission = arguments.required(0)?;
+    if submission.messages.len() > PRIVATE_SUBMISSION_BYTES_MAX {
+        let limit = PRIVATE_SUBMISSION_BYTES_MAX as u64;
+        return Err(RpcError::LimitExceeded { what: "the bytes of a private batch are", limit });
+    }
+    json(&service(api)?.submit(&submission).map_err(failed)?)
+}
+
+fn service(api: &Api) -> Result<&dyn PrivateStreams, RpcError> {
+    api.context.private.as_deref().ok_or(RpcError::InvalidParams { reason: "this node has no private store" })
+}
+
+fn failed(reason: String) -> RpcError {
+    RpcError::Execution { reason }
+}

@@ -1,0 +1,118 @@
+//! Tests who can read private data.
+use super::*;
+use jsonrpsee::{
+    core::client::{ClientT, SubscriptionClientT},
+    rpc_params,
+    ws_client::WsClientBuilder,
+};
+
+/// Returns every call that can name a device.
+fn calls(name: B256) -> Vec<(&'static str, Value)> {
+    vec![
+        ("pervade_getObservations", json!([{"source": name}])),
+        ("pervade_getAssetHistory", json!([name])),
+        ("pervade_getLatestValues", json!([{"source": name}])),
+        ("pervade_getAggregates", json!([{"source": name, "intervalMs": "0x1"}])),
+        ("pervade_getSeries", json!([{"source": name, "subject": name, "property": keccak256("urn:t")}])),
+        ("pervade_getProofBundle", json!([{"source": name}])),
+        ("pervade_getThing", json!([name])),
+        ("pervade_getThing", json!([name, "0x4"])),
+        ("pervade_getEvents", json!([{"kinds": ["reading"], "source": [name], "private": true}])),
+        ("pervade_getThingIds", json!([[name], true])),
+        ("pervade_getCatalog", json!([{"thing": name}])),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_role_a_device_looks_like_an_unknown_name() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 21)]).await;
+    let (known, unknown) = (fixture.tag(1), fixture.tag(2));
+    for key in [PRIVATE_KEY, OTHER_KEY, ""] {
+        fixture.use_key(key);
+        let mut pairs: Vec<_> = calls(known).into_iter().zip(calls(unknown)).collect();
+        let resolve = |device| ("pervade_resolveThing", json!([device_id(device)]));
+        pairs.push((resolve(1), resolve(2)));
+        for ((method, first), (_, second)) in pairs {
+            let mut responses = Vec::new();
+            for params in [first, second] {
+                let text = fixture.node.response(method, params).await.to_string();
+                // A response can quote its argument, and the shared catalog loads in the background.
+                let text = text.replace(&unknown.to_string(), &known.to_string()).replace("meter-2", "meter-1");
+                responses.push(text.replace(r#""isLoading":true"#, r#""isLoading":false"#));
+            }
+            assert_eq!(responses[0] == responses[1], key != PRIVATE_KEY, "{method} with {key:?}: {responses:?}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn naming_a_stream_requires_the_role_and_a_reader() {
+    let mut fixture = Fixture::start_with(READER, false, config()).await;
+    fixture.commit(&[(0, 0, 21)]).await;
+    let mut queries = calls(fixture.stream);
+    queries.retain(|(method, _)| !method.starts_with("pervade_getThing"));
+    queries.push(("pervade_getEvents", json!([{"kinds": ["reading"], "source": [fixture.stream]}])));
+    queries.push(("pervade_getThings", json!([{"privateStream": fixture.stream}])));
+    queries.push(("pervade_getObservations", json!([{"source": B256::repeat_byte(1), "private": true}])));
+    for (method, params) in &queries {
+        for key in [OTHER_KEY, ""] {
+            fixture.use_key(key);
+            assert_eq!(fixture.node.error(method, params.clone()).await.0, 4_100, "{method}");
+        }
+        fixture.use_key(PRIVATE_KEY);
+        assert!(fixture.node.error(method, params.clone()).await.1.contains("not a reader"), "{method}");
+    }
+    fixture.add_reader(None, 0).await;
+    for (method, params) in &queries[..queries.len() - 1] {
+        fixture.node.call(method, params.clone()).await;
+    }
+    let thing = fixture.node.call("pervade_getThing", json!([fixture.stream])).await;
+    assert!(thing["private"] == true && !thing.to_string().contains("secret"), "{thing}");
+    assert_eq!(fixture.node.call("pervade_resolveThing", json!([device_id(0)])).await, json!(fixture.stream));
+    let unnamed = fixture.node.call("pervade_getObservations", json!([{}])).await;
+    assert_eq!((&unnamed["observations"], unnamed.get("gaps")), (&json!([]), None));
+
+    fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).is_synced = false);
+    assert!(fixture.node.error(queries[0].0, queries[0].1.clone()).await.1.contains("not caught up"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn development_node_and_in_process_callers_have_the_role() {
+    let mut fixture = Fixture::start_with(OWNER, true, RpcConfig { is_development: true, ..config() }).await;
+    fixture.commit(&[(1, 0, 21)]).await;
+    let params = json!([fixture.tag(1)]);
+    for (key, id) in [("", json!(device_id(1))), (OTHER_KEY, Value::Null)] {
+        fixture.use_key(key);
+        assert_eq!(fixture.node.call("pervade_getThing", params.clone()).await["id"], id);
+    }
+    assert!(fixture.local().request("pervade_getThing", &params).await.unwrap().get().contains(&device_id(1)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subscription_requires_the_role_and_waits_for_batches_in_order() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.commit(&[(1, 0, 1)]).await;
+    let address = fixture.node.rpc.ws.unwrap();
+    let connect = |key| WsClientBuilder::default().build(format!("ws://{address}/{key}"));
+    let (allowed, denied) = (connect(PRIVATE_KEY).await.unwrap(), connect(OTHER_KEY).await.unwrap());
+    let params = || rpc_params!["observations", json!({"fleet": fixture.stream, "property": keccak256("urn:t")})];
+    let error = denied.subscribe::<Value, _>("pervade_subscribe", params(), "pervade_unsubscribe").await.unwrap_err();
+    assert!(error.to_string().contains("private role"), "{error}");
+    assert_eq!(denied.request::<Value, _>("pervade_getThing", rpc_params![fixture.tag(1)]).await.unwrap(), Value::Null);
+    let mut stream = allowed.subscribe::<Value, _>("pervade_subscribe", params(), "pervade_unsubscribe").await.unwrap();
+
+    fixture.withheld.extend([2, 4]);
+    for value in 2..=5 {
+        fixture.commit(&[(1, value as u64 * 1_000, value)]).await;
+    }
+    fixture.withheld.remove(&2);
+    fixture.dispute(4).await;
+    let mut received = Vec::new();
+    for _ in 2..=5 {
+        let next = stream.next().await.unwrap().unwrap();
+        received.push(next.get("gap").map_or(&next["observation"]["value"], |gap| &gap["reason"]).clone());
+    }
+    assert_eq!(json!(received), json!([2, 3, "disputed", 5]));
+}

@@ -1,0 +1,108 @@
+//! Tests the feed as sinks and exports read it.
+use super::*;
+use crate::observations::record;
+use alloy_primitives::U64;
+use pervade_rpc_types::{EventFilter, EventKind};
+use pervade_sinks::{Event, EventId, ExportFormat, Feed, ReadingWriter};
+use pervade_storage::{ObservationOrigin, ObservationRecord};
+
+/// Reads until the feed stops, and returns the events of each page.
+async fn pages(fixture: &Fixture, filter: EventFilter, from: &mut EventId) -> Vec<Vec<Event>> {
+    let (mut feed, mut pages) = (Feed::new(fixture.local(), filter), Vec::new());
+    loop {
+        let batch = feed.read(*from).await.unwrap();
+        if std::mem::replace(from, batch.next) == batch.next {
+            return pages;
+        }
+        pages.push(batch.events);
+    }
+}
+
+/// Returns the lines of an export.
+pub(super) async fn export(fixture: &Fixture, limit: u64, from: &mut EventId) -> Vec<Value> {
+    let filter = EventFilter {
+        kinds: vec![EventKind::Reading],
+        private: true,
+        limit: Some(U64::from(limit)),
+        ..Default::default()
+    };
+    let (pages, mut file) = (pages(fixture, filter, from).await, Vec::new());
+    assert!(pages.iter().all(|page| page.len() as u64 <= limit + 1), "a page ends with the message that fills it");
+    ReadingWriter::new(&mut file, ExportFormat::Jsonl).unwrap().write(&pages.concat()).unwrap();
+    serde_json::Deserializer::from_slice(&file).into_iter().map(Result::unwrap).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_depend_neither_on_the_page_size_nor_on_the_scope_of_the_reader() {
+    let mut exports = Vec::new();
+    for (member, limit) in [(OWNER, 1_000), (OWNER, 3), (READER, 1)] {
+        let mut fixture = Fixture::start(member).await;
+        fixture.add_reader(Some(2), 0).await;
+        for batch in 0..2 {
+            fixture.commit(&Vec::from_iter((0..12).map(|index| (index % 4, batch, i64::from(index))))).await;
+        }
+        exports.push(export(&fixture, limit, &mut EventId::default()).await);
+        let public = EventFilter { kinds: vec![EventKind::Reading], ..Default::default() };
+        assert_eq!(pages(&fixture, public, &mut EventId::default()).await.concat(), [], "a sink must opt in");
+    }
+    let ids: Vec<_> = exports[0].iter().map(|line| line["id"].as_str().unwrap()).collect();
+    assert!(ids.len() == 48 && ids.is_sorted_by(|one, next| one < next), "{ids:?}");
+    assert_eq!(exports[0], exports[1]);
+    exports[0].retain(|line| line["thingId"] == device_id(2));
+    assert_eq!((exports[0].len(), &exports[0]), (12, &exports[2]));
+    assert_eq!((&exports[2][0]["private"], &exports[2][0]["day"]), (&json!(true), &json!("2024-10-04")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_waits_for_a_batch_until_it_arrives_or_is_disputed() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.withheld.extend([2, 3]);
+    for value in 1..=4 {
+        fixture.commit(&[(1, 0, value)]).await;
+    }
+    let mut from = EventId::default();
+    let mut texts = async |fixture: &Fixture| {
+        json!(Vec::from_iter(export(fixture, 100, &mut from).await.iter().step_by(2).map(|line| line["text"].clone())))
+    };
+    assert_eq!(texts(&fixture).await, json!(["1"]));
+    let filter = json!([{"kinds": ["reading", "erasure"], "fleet": [fixture.stream]}]);
+    assert_eq!(fixture.node.call("pervade_getEvents", filter.clone()).await["waitingFor"], json!(fixture.stream));
+    fixture.withheld.remove(&2);
+    fixture.wait(1);
+    assert_eq!(texts(&fixture).await, json!(["2"]));
+    fixture.dispute(3).await;
+    assert_eq!(texts(&fixture).await, json!(["4"]));
+
+    fixture.erase(Some(1), DAY).await;
+    let page = fixture.node.call("pervade_getEvents", filter).await;
+    let details: Vec<_> = page["blocks"].as_array().unwrap().iter().map(|block| &block["logs"][0]["detail"]).collect();
+    let (stream, time) = (fixture.stream, hex_of(START_MS));
+    let gap = json!({"stream": stream, "batch": "0x3", "firstTimeMs": time, "lastTimeMs": time});
+    let erasure =
+        json!({"stream": stream, "device": fixture.tag(1), "firstDay": DAY, "lastDay": DAY, "throughBatch": "0x4"});
+    assert_eq!(json!(details), json!([{"gap": gap}, {"erasure": erasure}]));
+    assert!(!page.to_string().contains("secret"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_block_is_split_only_for_a_client_that_accepts_it() {
+    // Each reading weighs 512 events, so 128 of them fill a page exactly.
+    let (fixture, data) = (Fixture::start(OWNER).await, vec![b'a'; 511 * 128]);
+    let reading = ObservationRecord { kind: 1, data: data.into(), ..record(1, ObservationOrigin::Observed) };
+    let mut from = EventId::default();
+    for (count, lengths) in [(128, &[128][..]), (129, &[128, 1])] {
+        let number = fixture.node.mine().block.number();
+        let observations = (0..count).map(|log| ObservationRecord { log: Some(log), ..reading.clone() }).collect();
+        fixture
+            .node
+            .storage
+            .put_observations(number, &BlockObservations { observations, bindings: Vec::new() })
+            .unwrap();
+        let filter = EventFilter { kinds: vec![EventKind::Reading], ..Default::default() };
+        assert_eq!(Vec::from_iter(pages(&fixture, filter, &mut from).await.iter().map(Vec::len)), lengths);
+        let whole =
+            fixture.node.call("pervade_getEvents", json!([{"kinds": ["reading"], "fromBlock": hex_of(number)}])).await;
+        assert_eq!(whole["blocks"][0]["readings"].as_array().unwrap().len(), count as usize);
+    }
+}

@@ -1,0 +1,336 @@
+//! Tests private streams with a real chain and real stores. The fixture takes the place of the gateway and the node.
+mod access;
+mod bundles;
+mod feed;
+mod history;
+mod postgres;
+
+use super::harness::{CHAIN_ID, GAS_PRICE, TestNode, api_key, config, signer};
+use alloy_consensus::{SignableTransaction, TxEip1559};
+use alloy_eips::Encodable2718;
+use alloy_primitives::{Address, B256, I256, TxKind, U256, hex, keccak256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use pervade_chainspec::{
+    ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ProtocolVersion, ValidatorConfig,
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_client::{ClientError, rpc::decode_response};
+use pervade_contracts::{IPrivateStreams, ISemantics};
+use pervade_evm_ext::private::{self as state, PrivateState};
+use pervade_private::{Commitment, Definition, DeviceMessage, Message, Scope, Store};
+use pervade_rpc::{LocalCalls, PrivateProgress, PrivateStreams, RpcConfig};
+use pervade_rpc_types::{
+    PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateStatus, PrivateSubmission,
+};
+use pervade_sinks::NodeClient;
+use pervade_storage::{BlockObservations, StateReader, StateView, StorageOptions, Transaction};
+use serde_json::{Value, json, value::RawValue};
+use std::{collections::BTreeSet, path::Path, sync::Arc};
+use tempfile::TempDir;
+use tokio::sync::watch;
+
+const DAY: u32 = 20_000;
+const DAY_MS: u64 = 86_400_000;
+/// The time of the genesis block, at noon.
+const START_MS: u64 = DAY as u64 * DAY_MS + DAY_MS / 2;
+const OWNER: u32 = 1;
+const READER: u32 = 2;
+const PRIVATE_KEY: &str = "key-with-private-role";
+const OTHER_KEY: &str = "key-with-all-other-roles";
+const MAPPING: &str = r#"{"observations":[{"property":"urn:t","value":"$.t"},{"property":"urn:h","value":"$.h"}]}"#;
+
+/// A store and its progress. The methods that manage streams belong to the node, which has its own tests.
+struct Service {
+    store: Store,
+    progress: watch::Sender<Arc<PrivateProgress>>,
+}
+
+fn unsupported<T>() -> Result<T, String> {
+    Err("unsupported".into())
+}
+
+impl PrivateStreams for Service {
+    fn store(&self) -> &Store {
+        &self.store
+    }
+    fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>> {
+        self.progress.subscribe()
+    }
+    fn status(&self) -> Result<PrivateStatus, String> {
+        unsupported()
+    }
+    fn put_definition(&self, _: &PrivateDefinition) -> Result<B256, String> {
+        unsupported()
+    }
+    fn definition(&self, _: B256) -> Result<Option<PrivateDefinition>, String> {
+        unsupported()
+    }
+    fn find_definitions(&self, _: &str) -> Result<Vec<PrivateDefinition>, String> {
+        unsupported()
+    }
+    fn submit(&self, _: &PrivateSubmission) -> Result<PrivateBatchHeader, String> {
+        unsupported()
+    }
+    fn tag(&self, _: B256, _: &str) -> Result<Option<B256>, String> {
+        unsupported()
+    }
+    fn disclosures(&self, _: U256) -> Result<PrivateDisclosures, String> {
+        unsupported()
+    }
+    fn backup(&self, _: &Path) -> Result<PrivateBackup, String> {
+        unsupported()
+    }
+}
+
+/// An in-process client, as a node gives to its sinks.
+struct Local(LocalCalls);
+
+#[async_trait::async_trait]
+impl NodeClient for Local {
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        decode_response(method, &self.0.call(method, params).await.unwrap())
+    }
+}
+
+/// A message as the number of its device, its time after [`START_MS`] and its temperature. Its humidity is 100 more.
+type Sent = (u32, u64, i64);
+
+/// A private fleet, and the node of one member. The node's URL has the key with the role `private`.
+struct Fixture {
+    node: TestNode,
+    member: u32,
+    service: Arc<Service>,
+    /// The store of the owner, which has every batch.
+    origin: Store,
+    definition: Definition,
+    stream: B256,
+    mapping: B256,
+    batches: u64,
+    /// The batches that the owner does not deliver.
+    withheld: BTreeSet<u64>,
+    _directory: TempDir,
+}
+
+fn reader_key() -> PrivateKeySigner {
+    PrivateKeySigner::from_slice(&[2; 32]).unwrap()
+}
+
+fn device_id(device: u32) -> String {
+    format!("urn:secret:meter-{device}")
+}
+
+fn hex_of(number: u64) -> String {
+    format!("{number:#x}")
+}
+
+impl Fixture {
+    async fn start(member: u32) -> Self {
+        Self::start_with(member, true, config()).await
+    }
+
+    async fn start_with(member: u32, is_fleet: bool, config: RpcConfig) -> Self {
+        let (owner, reader) = (signer().address(), reader_key().address());
+        let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
+        let network = NetworkParams {
+            timestamp: START_MS / 1_000,
+            funded: [owner, reader].map(|account| (account, U256::from(10).pow(U256::from(21)))).into(),
+            members: vec![MemberConfig::new("owner", owner), MemberConfig::new("reader", reader)],
+            precompiles: PrecompileActivations::all_from_genesis(),
+            protocol_version: ProtocolVersion::LATEST,
+            ..NetworkParams::new(CHAIN_ID, vec![ValidatorConfig { account: owner, public_key, power: 1 }])
+        };
+        let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let open = |name| Store::open(&directory.path().join(name)).unwrap();
+        let origin = open("owner");
+        let store = if member == OWNER { origin.clone() } else { open("reader") };
+        let service = Arc::new(Service { store, progress: watch::Sender::default() });
+        let keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug")];
+        let (config, private) = (RpcConfig { keys, explorer: true, ..config }, service.clone());
+        let mut node =
+            TestNode::start_on(spec, StorageOptions::default(), config, |it| it.private = Some(private)).await;
+        node.url = format!("{}/{PRIVATE_KEY}", node.url);
+        node.storage.start_observation_index(1).unwrap();
+
+        let id = if is_fleet { "urn:secret:meter-{{N}}".into() } else { device_id(0) };
+        let definition =
+            Definition { secret: B256::repeat_byte(7), ..Definition::generate(owner, id, "{}".into(), is_fleet) };
+        origin.put_definition(&definition).unwrap();
+        let property = |iri: &str| ISemantics::Property {
+            property: keccak256(iri),
+            iri: iri.into(),
+            kind: ISemantics::ValueKind::Number,
+            unit: "1".into(),
+            exponent: 0,
+            minimum: I256::MIN,
+            maximum: I256::MAX,
+        };
+        let model = ISemantics::defineModelCall {
+            iri: "urn:model".into(),
+            properties: ["urn:t", "urn:h"].map(property).into(),
+        };
+        let (format, program) = (ISemantics::Format::Json, MAPPING.into());
+        let mapping = ISemantics::defineMappingCall { model: keccak256(&model.abi_encode()[4..]), format, program };
+        let register = IPrivateStreams::registerPrivateCall {
+            blindedId: definition.blinded_id(),
+            isFleet: is_fleet,
+            definitionHash: definition.hash(),
+            gateways: vec![owner],
+        };
+        let fixture = Self {
+            node,
+            member,
+            service,
+            origin,
+            stream: definition.stream(),
+            definition,
+            mapping: keccak256(&mapping.abi_encode()[4..]),
+            batches: 0,
+            withheld: BTreeSet::new(),
+            _directory: directory,
+        };
+        fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
+        fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
+        fixture.send(&register).await;
+        fixture
+    }
+
+    fn tag(&self, device: u32) -> B256 {
+        self.definition.device(&device_id(device)).tag
+    }
+
+    fn local(&self) -> Arc<dyn NodeClient> {
+        Arc::new(Local(self.node.rpc.local.clone()))
+    }
+
+    /// Makes the following calls with another API key, or without one.
+    fn use_key(&mut self, key: &str) {
+        self.node.url = format!("http://{}/{key}", self.node.rpc.http.unwrap());
+    }
+
+    fn state(&self) -> PrivateState<'_, StateView> {
+        let head = self.node.storage.head();
+        PrivateState::new(&self.node.spec, self.node.storage.latest_view(), head.number(), head.header().timestamp)
+    }
+
+    async fn send(&self, call: &impl SolCall) {
+        self.send_as(&signer(), THINGS_ADDRESS, call).await;
+    }
+
+    async fn send_as(&self, key: &PrivateKeySigner, to: Address, call: &impl SolCall) {
+        let account = self.node.storage.latest_view().account(&key.address()).unwrap();
+        let transaction = TxEip1559 {
+            chain_id: CHAIN_ID,
+            nonce: account.unwrap().nonce,
+            max_fee_per_gas: GAS_PRICE,
+            gas_limit: 5_000_000,
+            to: TxKind::Call(to),
+            input: call.abi_encode().into(),
+            ..Default::default()
+        };
+        let signature = key.sign_hash_sync(&transaction.signature_hash()).unwrap();
+        let signed: Transaction = transaction.into_signed(signature).into();
+        let hash = self.node.send(hex::encode_prefixed(signed.encoded_2718())).await;
+        self.wait(1);
+        let receipt = self.node.call("eth_getTransactionReceipt", json!([hash])).await;
+        assert_eq!(receipt["status"], "0x1", "{receipt}");
+    }
+
+    /// Mines a block after some seconds, and lets the node follow it.
+    fn wait(&self, seconds: u64) {
+        let number = self.node.mine_after(seconds).block.number();
+        self.node.storage.put_observations(number, &BlockObservations::default()).unwrap();
+        self.follow();
+    }
+
+    /// Does what a node does after a block: it applies tombstones, and fetches the batches that it may read.
+    fn follow(&self) {
+        let (mut state, store, stream) = (self.state(), &self.service.store, self.stream);
+        let block = self.node.storage.head().number();
+        let mut progress = PrivateProgress { member: Some(self.member), is_synced: true, block, ..Default::default() };
+        if let Some(record) = state.stream(stream).unwrap() {
+            let readers = state.readers(stream).unwrap();
+            if self.member == OWNER || !readers.is_empty() {
+                progress.streams.insert(stream, block);
+            }
+            for (index, tombstone) in (0..).zip(state.tombstones(stream, 0).unwrap()) {
+                for store in [&self.origin, store] {
+                    store.apply_tombstone(stream, index, &(&tombstone).into()).unwrap();
+                }
+            }
+            let first = if self.member == OWNER { record.batches.max(1) } else { 1 };
+            for batch in first..=record.batches {
+                let header = state.batch(stream, batch).unwrap().unwrap();
+                let commitment = Commitment::from(&header);
+                assert!(self.origin.promote(stream, &commitment).unwrap());
+                let scope = match state::scope(&record, &readers, self.member, &header) {
+                    state::Scope::All => Scope::Whole,
+                    state::Scope::Devices(devices) => Scope::Devices(devices.into_iter().collect()),
+                    state::Scope::None => continue,
+                };
+                if self.withheld.contains(&batch) {
+                    progress.missing.entry(stream).or_default().push(batch..=batch);
+                    if !state.is_disputed(stream, self.member, batch).unwrap() {
+                        progress.streams.entry(stream).and_modify(|last| *last = (header.blockNumber - 1).min(*last));
+                    }
+                } else if !store.promote(stream, &commitment).unwrap() {
+                    let bytes = self.origin.export(stream, batch, &scope).unwrap().unwrap();
+                    store.import(stream, &commitment, &scope, &bytes).unwrap();
+                }
+            }
+        }
+        self.service.progress.send_replace(Arc::new(progress));
+    }
+
+    /// Commits a batch in a block of its own, after the time of its messages.
+    async fn commit(&mut self, messages: &[Sent]) {
+        let last_time = (START_MS + messages.iter().map(|sent| sent.1).max().unwrap()) / 1_000;
+        if let Some(seconds @ 1..) = last_time.checked_sub(self.node.storage.head().header().timestamp) {
+            self.wait(seconds);
+        }
+        let messages = messages.iter().map(|&(device, after_ms, value)| DeviceMessage {
+            device_id: device_id(device),
+            message: Message {
+                time_ms: START_MS + after_ms,
+                mapping: self.mapping,
+                payload: json!({"t": value, "h": value + 100}).to_string().into_bytes().into(),
+                ..Message::default()
+            },
+        });
+        self.batches += 1;
+        let header = self.origin.stage(&self.definition, signer().address(), self.batches, messages.collect()).unwrap();
+        let (stream, sequence, root, count) = (self.stream, self.batches, header.root, header.count);
+        let times = (header.first_ms, header.last_ms);
+        self.send(&IPrivateStreams::commitCall { stream, sequence, root, count, firstMs: times.0, lastMs: times.1 })
+            .await;
+    }
+
+    /// Makes the second member a reader of a device or of all, from a time after [`START_MS`] on.
+    async fn add_reader(&self, device: Option<u32>, after_ms: u64) {
+        let (stream, device) = (self.stream, device.map(|device| self.tag(device)).unwrap_or_default());
+        let from_time = (START_MS + after_ms) / 1_000;
+        self.send(&IPrivateStreams::setReaderCall {
+            stream,
+            member: READER,
+            device,
+            fromTime: from_time,
+            toTime: u64::MAX,
+        })
+        .await;
+    }
+
+    async fn erase(&self, device: Option<u32>, day: u32) {
+        let device = device.map(|device| self.tag(device)).unwrap_or_default();
+        self.send(&IPrivateStreams::eraseCall { stream: self.stream, device, firstDay: day, lastDay: day }).await;
+    }
+
+    async fn dispute(&self, batch: u64) {
+        let stream = self.stream;
+        let challenge = IPrivateStreams::challengeCall { stream, batch, device: B256::ZERO };
+        self.send_as(&reader_key(), THINGS_ADDRESS, &challenge).await;
+        self.wait(601);
+        self.send(&IPrivateStreams::declareDisputeCall { stream, member: READER, batch }).await;
+    }
+}

@@ -1,0 +1,169 @@
+//! The types of the methods with which gateways and operators manage private streams.
+use alloc::{string::String, vec::Vec};
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use serde::{Deserialize, Serialize};
+
+/// The maximum size of [`PrivateSubmission::messages`], in bytes. In hex, it fits into one JSON-RPC request.
+pub const PRIVATE_SUBMISSION_BYTES_MAX: usize = 2_500_000;
+
+/// The parameter of `pervade_putPrivateDefinition`, and the result of `pervade_getPrivateDefinition`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct PrivateDefinition {
+    /// The ID of the stream.
+    pub stream: B256,
+    /// The encoded definition, which includes the stream's secret.
+    pub definition: Bytes,
+}
+
+/// The parameter of `pervade_submitPrivateBatch`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct PrivateSubmission {
+    /// The ID of the stream.
+    pub stream: B256,
+    /// The account that will commit the batch.
+    pub gateway: Address,
+    /// The gateway's sequence number for the batch.
+    pub sequence: U64,
+    /// The encoded messages with their device IDs.
+    pub messages: Bytes,
+}
+
+/// The result of `pervade_submitPrivateBatch`: the values that the gateway commits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateBatchHeader {
+    /// The root of the batch's trie.
+    pub root: B256,
+    /// The number of messages.
+    pub count: u32,
+    /// The time of the earliest message, in Unix milliseconds.
+    pub first_ms: U64,
+    /// The time of the latest message, in Unix milliseconds.
+    pub last_ms: U64,
+}
+
+/// The result of `pervade_privateStatus`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateStatus {
+    /// The ID of the member that lists this node's key, unless it has been expelled.
+    pub member: Option<u32>,
+    /// Whether the node has caught up with the chain and applied all erasures. Until then, it serves no private data.
+    pub is_synced: bool,
+    /// The account with which the node endorses, challenges and erases, if it has one.
+    pub account: Option<Address>,
+    /// The reason why the node sends no transactions, or why its last one failed.
+    pub agent_problem: Option<String>,
+    /// The streams that the member owns or may read, or of which the node still holds batches, ordered by ID.
+    pub streams: Vec<PrivateStreamStatus>,
+}
+
+/// The state of one private stream on a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateStreamStatus {
+    /// The ID of the stream.
+    pub stream: B256,
+    /// The ID of the thing or fleet, if the node has the definition.
+    pub id: Option<String>,
+    /// Whether the node's member owns the stream.
+    pub is_owner: bool,
+    /// Whether the node has the stream's current definition. Only the owner's nodes get it.
+    pub has_definition: bool,
+    /// The number of batches on chain.
+    pub batches: u64,
+    /// The number of batches that the member may read and the node has stored.
+    pub held: u64,
+    /// The number of batches that the member may read and the node has not received yet.
+    pub missing: u64,
+    /// The number of the member's open challenges.
+    pub challenged: u64,
+    /// The number of missing batches for which the chain has reported a dispute.
+    pub disputed: u64,
+    /// The number of tombstones that the node has applied.
+    pub erased: u64,
+    /// The last block up to which every batch that the member may read is stored, erased or disputed.
+    pub complete_block: U64,
+    /// The readers on chain, in addition to the owner's member.
+    pub readers: Vec<PrivateReader>,
+    /// The IDs of the triggers that are approved and have not ended.
+    pub open_triggers: Vec<U256>,
+    /// The erasures that have not taken effect yet.
+    pub pending_erasures: Vec<PendingPrivateErasure>,
+}
+
+/// A member's permission to read a private stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateReader {
+    /// The ID of the member.
+    pub member: u32,
+    /// The tag of the device, or `None` for the whole stream.
+    pub device: Option<B256>,
+    /// The start of the time span, in Unix seconds.
+    pub from_time: U64,
+    /// The end of the time span, in Unix seconds. It is exclusive.
+    pub to_time: U64,
+}
+
+/// An erasure that waits for an open trigger, or for a transaction that completes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingPrivateErasure {
+    /// The number of the erasure within its stream.
+    pub erasure: U64,
+    /// The tag of the device, or `None` for the whole stream.
+    pub device: Option<B256>,
+    /// The first UTC day, counted from the Unix epoch.
+    pub first_day: u32,
+    /// The last UTC day.
+    pub last_day: u32,
+}
+
+/// The result of `pervade_getPrivateDisclosures`: the fewest messages that establish the facts that a trigger lacks.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateDisclosures {
+    /// The ID of the trigger.
+    pub trigger_id: U256,
+    /// The messages that the calls make public, in order of time.
+    pub messages: Vec<DisclosedMessage>,
+    /// The calldata of each `disclose` transaction to the Things precompile. It is empty if no fact is missing.
+    pub calls: Vec<Bytes>,
+    /// Whether more facts are missing than one response can establish. Send the calls, and then repeat the request.
+    pub has_more: bool,
+}
+
+/// A message that a disclosure makes public.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DisclosedMessage {
+    /// The number of its batch.
+    pub batch: U64,
+    /// The time of the message, in Unix milliseconds.
+    pub time_ms: U64,
+    /// The payload.
+    pub payload: Bytes,
+}
+
+/// The result of `admin_backupPrivateStore`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateBackup {
+    /// The size of the copy, in bytes.
+    pub bytes: u64,
+}
+
+/// Implements `Debug` without the fields, so that private data cannot reach a log by accident.
+macro_rules! opaque_debug {
+    ($($name:ident),*) => {$(
+        impl core::fmt::Debug for $name {
+            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                f.debug_struct(stringify!($name)).finish_non_exhaustive()
+            }
+        }
+    )*};
+}
+opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateDisclosures, DisclosedMessage);

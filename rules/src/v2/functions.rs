@@ -1,0 +1,42 @@
+//! The functions that protocol version 2 adds.
+use crate::{Functions, v1::THINGS};
+
+/// The functions of `IPrivateStreams`.
+pub(crate) const PRIVATE_STREAMS: Functions = Functions {
+    added: &[
+        (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
+        (0x33ed_b720, "claimSilence(uint256,uint64)"),
+        (0x3642_1982, "endorse(uint256,(uint64,bool)[],(uint32,uint256)[])"),
+        (0x495c_e037, "updateDefinition(bytes32,bytes32)"),
+        (0x6a4c_3189, "declareDispute(bytes32,uint32,uint64)"),
+        (0x6c45_5dbf, "refuteSilence(uint256,uint64,bytes[])"),
+        (0x6f74_911f, "batchOf(bytes32,uint64)"),
+        (0x7132_541f, "registerPrivate(bytes32,bool,bytes32,address[])"),
+        (0x7566_cdf4, "privateTriggerOf(uint256)"),
+        (0x940d_332d, "setRetention(bytes32,uint32)"),
+        (0x95ec_5543, "commit(bytes32,uint64,bytes32,uint32,uint64,uint64)"),
+        (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
+        (
+            0xa439_1c87,
+            "createPrivateTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,u\
+            int64,uint8,int256,int8,uint256,uint32,uint64,uint64,uint32,int256[],uint32,uint32,bytes4,\
+            uint32,uint128),(bytes32,uint32,uint64,uint32))",
+        ),
+        (0xa717_c76e, "readerOf(bytes32,uint32,bytes32)"),
+        (0xbd76_c724, "setReader(bytes32,uint32,bytes32,uint64,uint64)"),
+        (0xc644_1798, "expire(bytes32)"),
+        (0xc9c4_c06f, "sequenceOf(bytes32,address)"),
+        (0xcbe4_2672, "tombstoneOf(bytes32,uint64)"),
+        (0xd631_8710, "privateStreamOf(bytes32)"),
+        (0xd81c_f67e, "completeErasure(bytes32,uint64)"),
+        (0xe1b0_882c, "withdrawChallenge(bytes32,uint64)"),
+        (0xe8da_4188, "approveTrigger(uint256)"),
+        (
+            0xf232_f0dd,
+            "disclose(uint256,(uint64,(uint64,bytes32,bool,bytes,bytes),bytes32,bytes32[],bytes[],uint6\
+            4)[])",
+        ),
+        (0xf81f_737c, "concludeSilence(uint256,uint32)"),
+    ],
+    ..THINGS
+};

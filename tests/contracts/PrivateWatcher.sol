@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {IPrivateStreams} from "../../contracts/IPrivateStreams.sol";
+import {IThings} from "../../contracts/IThings.sol";
+import {PrivateTriggerClient} from "../../contracts/PrivateTriggerClient.sol";
+
+/// @title Creates any private trigger for any caller, and counts its Triggered firings
+contract PrivateWatcher is PrivateTriggerClient {
+    mapping(uint256 triggerId => uint256) public firings;
+
+    /// @notice Takes the arguments of `createPrivateTrigger`, and fills in the action.
+    function createPrivateTrigger(IThings.Trigger memory trigger, IPrivateStreams.Terms memory terms) external payable returns (uint256) {
+        IThings.Trigger memory base = _silenceTrigger(trigger.thing, 0);
+        (trigger.action, trigger.actionGas, trigger.maxFeePerGas) = (base.action, base.actionGas, base.maxFeePerGas);
+        return _createPrivateTrigger(trigger, terms, msg.value);
+    }
+
+    function deleteTrigger(uint256 triggerId) external {
+        _deleteTrigger(triggerId);
+    }
+
+    function _onFiring(uint256 triggerId, IThings.Firing calldata firing) internal override {
+        if (firing.kind == IThings.FiringKind.Triggered) firings[triggerId]++;
+    }
+}

@@ -1,0 +1,224 @@
+//! Four members with one validator each, a broker, and the commands with which the members operate them.
+use alloy_primitives::{Address, U256};
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use eyre::{ContextCompat, ensure};
+use pervade_chainspec::{ProtocolVersion, params::THINGS_ADDRESS};
+use pervade_cli::testnet::{API_KEYS_FILE, GENESIS_FILE, member_keystore};
+use pervade_tests::{
+    cluster::LocalCluster,
+    gateway::{AccountClient, GATEWAY_ARGUMENTS, wait_until, write_gateway},
+    harness::{Rpc, dev_account, pervade_binary},
+};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::{Duration, UNIX_EPOCH},
+};
+use tokio::{process::Command, sync::Mutex};
+
+/// The members, in the order of their nodes. The first two are competing carriers.
+const MEMBERS: [&str; 4] = ["north", "south", "retailer", "auditor"];
+/// The settings of every node. The defaults are minutes.
+const SETTINGS: [&str; 3] =
+    ["--private.endorse-interval=1s", "--private.challenge-delay=5s", "--private.retry-interval=500ms"];
+/// The maximum time for one command.
+const COMMAND_MAX: Duration = Duration::from_secs(60);
+
+/// A member, with its node and its account.
+pub struct Member {
+    /// The index of its validator.
+    pub index: usize,
+    pub name: &'static str,
+    /// The directory with all files of its node, including the log.
+    pub dir: PathBuf,
+    /// A client of its node that has the role `private`.
+    pub rpc: Rpc,
+    /// A client of its node without an API key.
+    pub anonymous: Rpc,
+    key: PrivateKeySigner,
+    /// The directory of the network, in which commands run.
+    root: PathBuf,
+    /// The lock that keeps concurrent steps from using the same nonce.
+    sender: Mutex<()>,
+}
+
+impl Member {
+    fn new(root: &Path, cluster: &LocalCluster, index: usize) -> eyre::Result<Self> {
+        let (dir, url) = (cluster.node_dir(index), cluster.node(index).rpc.url());
+        let keys = fs::read_to_string(dir.join(API_KEYS_FILE))?;
+        let api_key = keys.split_whitespace().next().wrap_err("no API key")?;
+        Ok(Self {
+            index,
+            name: MEMBERS[index],
+            dir,
+            rpc: Rpc::new(format!("{url}/{api_key}")),
+            anonymous: Rpc::new(url),
+            key: dev_account(index as u32),
+            root: root.to_owned(),
+            sender: Mutex::new(()),
+        })
+    }
+
+    /// Returns the member's ID on chain.
+    pub fn id(&self) -> u32 {
+        self.index as u32 + 1
+    }
+
+    pub fn address(&self) -> Address {
+        self.key.address()
+    }
+
+    /// Returns the directory of the node's private store.
+    pub fn store(&self) -> PathBuf {
+        self.dir.join("data/private")
+    }
+
+    /// Builds a `pervade` command that uses the member's node, API key and account unless `line` names others.
+    pub fn command(&self, line: &str) -> eyre::Result<Command> {
+        let mut command = Command::new(pervade_binary()?);
+        command.args(line.split_whitespace()).current_dir(&self.root).stdin(Stdio::null()).kill_on_drop(true);
+        command.env("PERVADE_RPC", self.rpc.url()).env("PERVADE_KEY", member_keystore(&self.root, self.name));
+        Ok(command)
+    }
+
+    /// Runs a command, and returns whether it succeeded and all of its output.
+    async fn output(&self, line: &str) -> eyre::Result<(bool, String)> {
+        let output = tokio::time::timeout(COMMAND_MAX, self.command(line)?.output()).await;
+        let output = output.ok().wrap_err_with(|| format!("pervade {line}: timed out"))??;
+        Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    }
+
+    /// Runs a command that only reads, and returns its output.
+    pub async fn read(&self, line: &str) -> eyre::Result<String> {
+        let (is_success, output) = self.output(line).await?;
+        ensure!(is_success, "{}: pervade {line}: {output}", self.name);
+        Ok(output)
+    }
+
+    /// Runs a command that sends transactions, and returns its output.
+    pub async fn run(&self, line: &str) -> eyre::Result<String> {
+        let _sender = self.sender.lock().await;
+        self.read(line).await
+    }
+
+    /// Runs a command that must fail with this text in its output, and returns the output.
+    pub async fn fails(&self, line: &str, text: &str) -> eyre::Result<String> {
+        let (is_success, output) = self.output(line).await?;
+        ensure!(!is_success && output.contains(text), "pervade {line} should fail with `{text}`: {output}");
+        Ok(output)
+    }
+
+    /// Repeats a command that only reads until its output satisfies `wanted`, and returns that output.
+    pub async fn wait_for_output(&self, line: &str, wanted: impl Fn(&str) -> bool) -> eyre::Result<String> {
+        let mut last = String::new();
+        let what = format!("{}: pervade {line}", self.name);
+        let waited = wait_until(&what, async || {
+            let (is_success, output) = self.output(line).await?;
+            last = output;
+            Ok(is_success && wanted(&last))
+        });
+        waited.await.map_err(|error| error.wrap_err(format!("the last output was: {last}")))?;
+        Ok(last)
+    }
+
+    /// Runs a command with the account of the member's validator, which is also its admin.
+    pub async fn run_as_admin(&self, line: &str) -> eyre::Result<String> {
+        self.read(&format!("{line} --key node{0}/validator.json --password node{0}/password.txt", self.index)).await
+    }
+
+    pub async fn client(&self) -> eyre::Result<AccountClient> {
+        AccountClient::new(self.rpc.url(), self.key.clone()).await
+    }
+
+    pub async fn view<C: SolCall>(&self, to: Address, call: &C) -> eyre::Result<C::Return> {
+        let output = self.rpc.call("eth_call", json!([{ "to": to, "data": hex_data(call) }, "latest"])).await?;
+        Ok(C::abi_decode_returns(&serde_json::from_value::<alloy_primitives::Bytes>(output)?)?)
+    }
+
+    /// Sends a transaction that must succeed, and returns its receipt.
+    pub async fn send(&self, to: Address, call: &impl SolCall, value: U256) -> eyre::Result<Value> {
+        let _sender = self.sender.lock().await;
+        self.client().await?.call(to, call, value).await
+    }
+
+    pub async fn deploy(&self, code: &str, arguments: Vec<u8>) -> eyre::Result<Address> {
+        let _sender = self.sender.lock().await;
+        self.client().await?.deploy(code, arguments, U256::ZERO).await
+    }
+
+    /// Calls the Things precompile without a transaction, and returns the error message if it reverts.
+    pub async fn rejection(&self, call: &impl SolCall) -> Option<String> {
+        let transaction = json!({ "from": self.address(), "to": THINGS_ADDRESS, "data": hex_data(call) });
+        self.rpc.call("eth_call", json!([transaction, "latest"])).await.err().map(|error| error.to_string())
+    }
+
+    /// Returns the logs of a contract that match `topics`.
+    pub async fn logs(&self, address: Address, topics: Value) -> eyre::Result<Vec<Value>> {
+        let filter = json!({ "address": address, "topics": topics, "fromBlock": "earliest" });
+        Ok(serde_json::from_value(self.rpc.call("eth_getLogs", json!([filter])).await?)?)
+    }
+
+    pub async fn height(&self) -> eyre::Result<u64> {
+        Ok(pervade_tests::harness::parse_quantity(&self.rpc.call("eth_blockNumber", json!([])).await?)?.to())
+    }
+
+    /// Waits until the member's node has every block that another's has now.
+    pub async fn catch_up_with(&self, other: &Self) -> eyre::Result<()> {
+        let wanted = other.height().await?;
+        wait_until("a node to catch up", async || Ok(self.height().await? >= wanted)).await
+    }
+}
+
+fn hex_data(call: &impl SolCall) -> String {
+    format!("0x{}", hex::encode(call.abi_encode()))
+}
+
+/// Starts the network at protocol version 1. Each carrier's node runs a gateway with its configuration in `gateways`.
+/// The node of `south` does not endorse anything.
+pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalCluster, [Member; 4])> {
+    let mut cluster = LocalCluster::create_with(root, MEMBERS.len(), 250, |plan| {
+        plan.protocol_version = ProtocolVersion::V1;
+        plan.members = MEMBERS.map(str::to_owned).to_vec();
+        plan.member_accounts = true;
+    })?;
+    // This allows an upgrade without days of notice.
+    let mut genesis: Value = serde_json::from_slice(&fs::read(cluster.genesis())?)?;
+    genesis["config"]["pervade"]["testVersion"] = true.into();
+    for dir in (0..MEMBERS.len()).map(|index| cluster.node_dir(index)).chain([root.to_owned()]) {
+        fs::write(dir.join(GENESIS_FILE), genesis.to_string())?;
+    }
+    for (index, config) in gateways.into_iter().enumerate() {
+        write_gateway(&cluster.node_dir(index), index as u32, config)?;
+    }
+    cluster.set_arguments(0, &[&SETTINGS[..], &GATEWAY_ARGUMENTS].concat());
+    cluster.set_arguments(1, &[&SETTINGS[..], &GATEWAY_ARGUMENTS, &["--private.endorse=false"]].concat());
+    (2..MEMBERS.len()).for_each(|index| cluster.set_arguments(index, &SETTINGS));
+    cluster.start_all_as_set().await?;
+    cluster.node(0).wait_for_height(2, COMMAND_MAX).await?;
+    let member = |index| Member::new(root, &cluster, index);
+    let members = [member(0)?, member(1)?, member(2)?, member(3)?];
+    Ok((cluster, members))
+}
+
+/// Upgrades the chain to protocol version 2 by vote.
+pub async fn upgrade(members: &[Member; 4]) -> eyre::Result<()> {
+    members[0].run_as_admin("governance propose upgrade 2 --in 1s").await?;
+    for voter in &members[1..3] {
+        voter.catch_up_with(&members[0]).await?;
+        voter.run_as_admin("governance vote 1").await?;
+    }
+    for member in members {
+        member
+            .wait_for_output("private status", |text| text.contains(member.name) && !text.contains("warning"))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns the current time in Unix seconds.
+pub fn now() -> u64 {
+    UNIX_EPOCH.elapsed().expect("the clock is set").as_secs()
+}
