@@ -10,42 +10,75 @@
 //! The value as of block N is the first history entry (key, block > N), or the current record if there is no such
 //! entry. A reader that reads the current record *first* needs no database snapshot: if a later block is written in
 //! between, the reader finds that block's history entry.
+//!
+//! The entry of a branch node is usually a [patch](crate::codec::patch) against the node's next version. The reader then
+//! continues to the first entry that is a full node, or else takes the current record, and applies the patches from the
+//! newest to the oldest. An outdated current record gives the same result, because the oldest patch of each byte wins.
 use crate::{
     StateUpdate, StorageError,
     backend::{Database, DatabaseBatch, ReadPattern},
     codec::{
         account::{encode_account, encode_slot},
         key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, StateKey, block_key},
-        meta,
+        meta, patch,
     },
     columns::Column,
     content::{self, FreedContent, REFERENCE},
+    trie::NodeChange,
 };
-use alloy_primitives::U256;
-use std::{collections::BTreeSet, sync::Arc};
+use alloy_primitives::{B256, U256};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
-/// The result of looking up a key in the history.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum HistoricalValue {
-    /// No later block changed the key, so the current record applies.
-    Current,
-    /// The key had this record.
-    Record(Vec<u8>),
-    /// The key had no record.
-    Absent,
+/// One in this many versions of a branch node is stored in full, which limits the patches that a lookup reads. The
+/// node's hash decides, because a rule on block numbers could always miss a node that changes periodically.
+const VERSIONS_PER_FULL_NODE: u8 = 16;
+
+/// The history entries that determine the value of a key as of some block.
+#[derive(Debug, Default)]
+pub(crate) struct HistoricalValue {
+    /// The leading entries that are patches, oldest first.
+    patches: Vec<Vec<u8>>,
+    /// The first entry that is not a patch. It is empty if the key had no record.
+    full: Option<Vec<u8>>,
+}
+
+impl HistoricalValue {
+    /// Adds the next entry of `key`, and returns whether later ones are needed too.
+    fn push(&mut self, key: &[u8], entry: &[u8]) -> bool {
+        let is_patch = matches!(key.first(), Some(&(KIND_ACCOUNT_NODE | KIND_STORAGE_NODE))) && patch::is_patch(entry);
+        if is_patch {
+            self.patches.push(entry.to_vec());
+        } else {
+            self.full = Some(entry.to_vec());
+        }
+        is_patch
+    }
+
+    /// Returns the record, given the current one, which must have been read before the entries.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Corrupt`] if a patch does not fit the node that follows it.
+    pub(crate) fn resolve(self, current: Option<&[u8]>) -> Result<Option<Cow<'_, [u8]>>, StorageError> {
+        let mut record = match self.full {
+            Some(full) => (!full.is_empty()).then_some(Cow::Owned(full)),
+            None => current.map(Cow::Borrowed),
+        };
+        for patch in self.patches.iter().rev() {
+            patch::apply(patch, record.get_or_insert_default().to_mut())?;
+        }
+        Ok(record)
+    }
 }
 
 /// Looks up `key`, including its kind byte, as of block `number`.
 pub(crate) fn value_as_of(database: &Database, key: &[u8], number: u64) -> Result<HistoricalValue, StorageError> {
-    let Some(next) = number.checked_add(1) else { return Ok(HistoricalValue::Current) };
+    let mut value = HistoricalValue::default();
+    let Some(next) = number.checked_add(1) else { return Ok(value) };
     let mut records = database.records(Column::History, key, ReadPattern::Lookup)?;
     records.seek(history_key(key, next));
-    let value = match records.item() {
-        None => HistoricalValue::Current,
-        Some((found, _)) if !found.starts_with(key) => HistoricalValue::Current,
-        Some((_, [])) => HistoricalValue::Absent,
-        Some((_, record)) => HistoricalValue::Record(record.to_vec()),
-    };
+    while records.item().is_some_and(|(found, entry)| found.starts_with(key) && value.push(key, entry)) {
+        records.next();
+    }
     records.status().map_err(StorageError::database("read history"))?;
     Ok(value)
 }
@@ -94,12 +127,11 @@ impl UpdateWriter<'_, '_> {
             }
         }
         for node in &update.account_nodes {
-            self.change(StateKey::Node(None, &node.path), node.before.as_ref(), node.after.as_ref())?;
+            self.change_node(None, node)?;
         }
         for diff in &update.storages {
             for node in &diff.nodes {
-                let key = StateKey::Node(Some(&diff.owner), &node.path);
-                self.change(key, node.before.as_ref(), node.after.as_ref())?;
+                self.change_node(Some(&diff.owner), node)?;
             }
         }
         for (reference, after) in &update.content.refs {
@@ -107,6 +139,17 @@ impl UpdateWriter<'_, '_> {
             self.change(reference.state_key(), before.as_ref(), after.as_ref())?;
         }
         Ok(self.index)
+    }
+
+    fn change_node(&mut self, owner: Option<&B256>, node: &NodeChange) -> Result<(), StorageError> {
+        let [before, after] = [&node.before, &node.after].map(|rlp| rlp.as_ref().map(|rlp| &rlp[..]));
+        let patch = match (before, after, node.inner_hash) {
+            (Some(before), Some(after), Some(hash)) if !hash[0].is_multiple_of(VERSIONS_PER_FULL_NODE) => {
+                patch::encode(before, after)
+            }
+            _ => None,
+        };
+        self.change(StateKey::Node(owner, &node.path), patch.as_deref().or(before).as_ref(), after.as_ref())
     }
 
     fn change<T: AsRef<[u8]>>(
@@ -139,7 +182,9 @@ pub(crate) fn revert_block(
                 let reason = format!("an entry listed in the history index of block {number} is missing");
                 return Err(StorageError::Corrupt { column: Column::History.name(), reason });
             };
-            let record = if before.is_empty() { None } else { Some(&*before) };
+            let (column, mut value) = (column_of(key)?, HistoricalValue::default());
+            let current = if value.push(key, &before) { database.get(column, &key[1..])? } else { None };
+            let record = value.resolve(current.as_deref())?;
             match content::reference_hash(key) {
                 Some(hash) if record.is_none() => {
                     hashes.insert(hash);
@@ -150,7 +195,7 @@ pub(crate) fn revert_block(
                 }
                 None => {}
             }
-            batch.set(column_of(key)?, &key[1..], record)?;
+            batch.set(column, &key[1..], record.as_deref())?;
             batch.delete(Column::History, &history_key)
         })?;
         batch.delete(Column::HistoryIndex, &block_key(number))?;
@@ -267,8 +312,24 @@ fn corrupt_index() -> StorageError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::{Address, B256};
+    use alloy_primitives::Address;
     use alloy_trie::Nibbles;
+
+    #[test]
+    fn patches_give_the_same_node_from_any_later_version() {
+        let mut versions = vec![vec![0xf9; 200]];
+        for (offset, byte) in [(10, 1), (100, 2), (10, 3), (30, 4), (199, 5)] {
+            versions.push(versions.last().unwrap().clone());
+            versions.last_mut().unwrap()[offset] = byte;
+        }
+        for (wanted, current) in (0..6).flat_map(|current| (0..=current).map(move |wanted| (wanted, current))) {
+            let mut value = HistoricalValue::default();
+            for pair in versions[wanted..].windows(2) {
+                assert!(value.push(&[KIND_ACCOUNT_NODE], &patch::encode(&pair[0], &pair[1]).unwrap()));
+            }
+            assert_eq!(value.resolve(Some(&versions[current])).unwrap().unwrap(), versions[wanted]);
+        }
+    }
 
     #[test]
     fn index_round_trips_and_rejects_truncated_keys() {

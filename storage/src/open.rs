@@ -213,14 +213,16 @@ fn read_genesis(database: &Database, dir: &Path) -> Result<Option<B256>, Storage
     record.map(|record| meta::decode_hash(&record)).transpose()
 }
 
-/// Upgrades an older format. Opening has already created the new columns. The observation index is marked as absent, so
-/// that the node builds it in the current layout.
+/// Upgrades an older format. Opening has already created the new columns. An observation index from before format 4 is
+/// marked as absent, so that the node builds it in the current layout.
 fn upgrade(database: &Database, dir: &Path, found: u32) -> Result<(), StorageError> {
     if database.is_read_only() {
         return Err(StorageError::OlderFormat { path: dir.into(), found, supported: FORMAT_VERSION });
     }
     let mut batch = database.batch();
-    batch.delete(Column::Meta, meta::OBSERVED)?;
+    if found < 4 {
+        batch.delete(Column::Meta, meta::OBSERVED)?;
+    }
     batch.put(Column::Meta, meta::FORMAT, &FORMAT_VERSION.to_be_bytes())?;
     database.write(batch, true)?;
     tracing::info!(from = found, to = FORMAT_VERSION, "upgraded the data directory format");

@@ -261,18 +261,14 @@ impl StateView {
             let past = if self.may_be_past() {
                 history::value_as_of(database, &key_bytes, self.number)?
             } else {
-                HistoricalValue::Current
+                HistoricalValue::default()
             };
             if unwinds % 2 == 1 || unwinds != self.store.unwinds.load(Ordering::SeqCst) {
                 std::thread::yield_now();
                 continue;
             }
             self.store.check_state_retained(self.number)?;
-            return match past {
-                HistoricalValue::Current => current.as_deref().map(&decode).transpose(),
-                HistoricalValue::Record(record) => decode(&record).map(Some),
-                HistoricalValue::Absent => Ok(None),
-            };
+            return past.resolve(current.as_deref())?.as_deref().map(&decode).transpose();
         }
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod chunk;
 pub(crate) mod key;
 pub(crate) mod meta;
 pub(crate) mod observation;
+pub(crate) mod patch;
 
 use crate::StorageError;
 
@@ -18,9 +19,10 @@ use crate::StorageError;
 ///    stored earlier remain in the `code` column.
 /// 4. Stores observations as compact rows, and adds the columns `observation_blocks`, `observation_directory` and
 ///    `observation_names`.
+/// 5. Stores most previous versions of branch nodes as patches.
 ///
 /// An older directory is upgraded when it is opened for writing.
-pub const FORMAT_VERSION: u32 = 4;
+pub const FORMAT_VERSION: u32 = 5;
 
 /// A sequential decoder for one record.
 pub(crate) struct RecordCursor<'a> {

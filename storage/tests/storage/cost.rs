@@ -3,8 +3,9 @@ use crate::chain::{Chain, block};
 use alloy_consensus::constants::KECCAK_EMPTY;
 use alloy_primitives::{Address, U256};
 use pervade_storage::{
-    AccountChange, AccountState, HistoryMode, NODE_CACHE_BYTES_DEFAULT, StateChanges, StorageOptions,
+    AccountChange, AccountState, HistoryMode, NODE_CACHE_BYTES_DEFAULT, StateChanges, StateView, StorageOptions,
 };
+use rocksdb::{DB, IteratorMode, Options};
 
 /// The number of accounts that the measured block changes.
 const TOUCHED: u64 = 50;
@@ -105,6 +106,38 @@ fn historical_view_does_not_evict_current_nodes() {
         past.proof(&Address::left_padding_from(&(index * 100).to_be_bytes()), &[]).unwrap();
     }
     assert_eq!(root_reads(&chain, 5_000, 2), 0);
+}
+
+#[test]
+fn history_of_branches_is_small_and_restores_every_proof() {
+    const BLOCKS: u64 = 64;
+    let mut chain = chain_of(5_000, NODE_CACHE_BYTES_DEFAULT);
+    let touched = |number: u64| number % 3..number % 3 + 4;
+    let proofs = |view: StateView| -> Vec<_> {
+        let address = |index: u64| Address::left_padding_from(&index.to_be_bytes());
+        (0..8).map(|index| view.proof(&address(index), &[]).unwrap().nodes).collect()
+    };
+    let mut expected = Vec::new();
+    for number in 2..2 + BLOCKS {
+        expected.push((number - 1, proofs(chain.storage().latest_view())));
+        chain.storage().commit(block(chain.storage(), &changes(touched(number), number), Vec::new())).unwrap();
+    }
+    chain.open();
+    for (number, nodes) in &expected {
+        assert_eq!(proofs(chain.storage().view_at(*number).unwrap()), *nodes, "block {number}");
+    }
+
+    let path = chain.dir.path().join("db");
+    let database = DB::open_cf_for_read_only(&Options::default(), path, ["history"], false).unwrap();
+    let entries = database.iterator_cf(database.cf_handle("history").unwrap(), IteratorMode::Start);
+    let bytes: usize = entries.map(|entry| entry.unwrap().1.len()).sum();
+    // In full, the two upper branches on the path of an account would take 1,064 bytes.
+    assert!(bytes as u64 <= BLOCKS * 4 * 450, "{bytes} bytes");
+
+    for (number, nodes) in expected.iter().rev().step_by(9) {
+        chain.storage().unwind(*number).unwrap();
+        assert_eq!(proofs(chain.storage().latest_view()), *nodes, "block {number}");
+    }
 }
 
 #[test]

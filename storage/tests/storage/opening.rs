@@ -154,6 +154,15 @@ fn reports_newer_format_despite_unknown_columns() {
 }
 
 #[test]
+fn upgrade_from_format_4_keeps_the_observation_index() {
+    let mut chain = Chain::new(HistoryMode::Archive);
+    chain.storage().start_observation_index(1).unwrap();
+    put_meta(&mut chain, "format", &4_u32.to_be_bytes(), None);
+    chain.open();
+    assert!(matches!(chain.storage().start_observation_index(1), Err(StorageError::Inconsistent { .. })));
+}
+
+#[test]
 fn interrupted_initialization_restarts_from_scratch() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.storage = None;
