@@ -15,7 +15,7 @@ pub const UPLINK_BYTES_MAX: usize = 64 * 1024;
 /// The maximum number of delivered but unsettled messages per subscription connection.
 ///
 /// The gateway requests this window from brokers, so it adds to their queue while the journal is stalled. It is also the
-/// number of deliveries per subscription that the journal remembers to recognize redeliveries.
+/// number of deliveries per subscription that the journal remembers to recognize redeliveries, except for MQTT.
 pub const UNSETTLED_MAX: usize = 16_384;
 /// The maximum total size of the unsettled messages: 1 KiB for each typical message, or 256 of the largest.
 pub const UNSETTLED_BYTES_MAX: usize = 16 * 1024 * 1024;

@@ -143,6 +143,7 @@ impl Intake {
             digest: fingerprint([topic.to_be_bytes().as_slice(), self.content(&message).0]),
             is_retained,
             follows_loss: message.loss.is_some(),
+            is_in_backlog: waited_ms > gaps::DELAY_MS_MAX,
             arrived_ms,
         };
         if self.redeliveries.connect(&delivered) && !delivered.identity.connection.is_resumed {

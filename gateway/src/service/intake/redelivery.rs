@@ -9,9 +9,12 @@ use crate::{
 };
 use std::collections::HashSet;
 
-/// The time for which a receipt is kept on a working connection, in milliseconds. A connection on which an
-/// acknowledgment does not arrive for this long fails its keep-alive.
+/// The time for which a receipt is kept on a connection without a backlog, in milliseconds. Such a connection fails its
+/// keep-alive if an acknowledgment does not arrive for this long.
 pub(super) const RECEIPT_MS_MIN: u64 = 120_000;
+/// The maximum number of receipts of an MQTT subscription. Mosquitto 2.0.11 sends more than the window that the gateway
+/// requests, so a full window can be journaled in addition to the messages whose acknowledgments were lost.
+pub(super) const PACKET_RECEIPTS_MAX: u64 = 32_000;
 /// The largest step from one packet ID to the next that counts as forward.
 const ID_STEP_MAX: u16 = u16::MAX / 2;
 
@@ -33,6 +36,9 @@ pub(super) struct Delivered {
     pub(super) is_retained: bool,
     /// Whether the broker may have dropped messages before this one.
     pub(super) follows_loss: bool,
+    /// Whether the message has waited in the gateway. Acknowledgments can then be held up for any time, because the
+    /// gateway reads the broker's replies only after the messages that precede them.
+    pub(super) is_in_backlog: bool,
     pub(super) arrived_ms: u64,
 }
 
@@ -110,6 +116,8 @@ struct Connection {
     has_loss: bool,
     /// The first and the last packet ID.
     packet_ids: Option<[u16; 2]>,
+    /// The sum of the steps from the first packet ID to the last.
+    packet_distance: u64,
     history: Option<History>,
     /// The index of the next receipt at `marked_ms`. Earlier receipts expire [`RECEIPT_MS_MIN`] later.
     mark: u64,
@@ -191,18 +199,21 @@ impl Redeliveries {
             MessageId::Packet { id, is_continued } => {
                 let [first, last] = connection.packet_ids.unwrap_or([id, id.wrapping_sub(1)]);
                 connection.packet_ids = Some([first, id]);
+                connection.packet_distance += u64::from(id.wrapping_sub(last));
                 state.reuses_ids |= !is_continued && !is_forward(last, id);
                 // A broker that numbers its redeliveries anew starts at 1.
                 let are_ids_reliable = !state.reuses_ids && first != 1;
                 let receipt = Receipt { id: id.into(), digest };
-                let history = connection.history.as_ref().filter(|_| is_redelivered);
+                // The redeliveries start with the journaled messages. Later ones can have IDs of the previous cycle.
+                let is_past_history = are_ids_reliable && connection.packet_distance > u64::from(ID_STEP_MAX);
+                let history = connection.history.as_ref().filter(|_| is_redelivered && !is_past_history);
                 (receipt, history.map_or(Verdict::New, |history| packet_verdict(history, receipt, are_ids_reliable)))
             }
             MessageId::Queued { id, position } => {
                 let receipt = Receipt { id: id.unwrap_or_default(), digest };
                 let history = connection.history.as_mut().filter(|_| is_redelivered);
                 let verdict = history.map_or(Verdict::New, |history| queued_verdict(history, receipt));
-                (receipt, settle_by_position(state, position, verdict))
+                (receipt, settle_by_position(state, position, is_redelivered, verdict))
             }
             MessageId::Keyed(id) => {
                 let receipt = Receipt { id, digest };
@@ -230,11 +241,14 @@ impl Redeliveries {
             verdict = if is_copy { Verdict::Duplicate } else { Verdict::Uncertain };
         }
         state.next_receipt = state.next_receipt.saturating_add(1);
-        if message.arrived_ms.saturating_sub(connection.marked_ms) >= RECEIPT_MS_MIN {
+        if message.is_in_backlog {
+            connection.marked_ms = message.arrived_ms;
+        } else if message.arrived_ms.saturating_sub(connection.marked_ms) >= RECEIPT_MS_MIN {
             state.first_receipt = state.first_receipt.max(connection.mark);
             (connection.mark, connection.marked_ms) = (state.next_receipt, message.arrived_ms);
         }
-        state.first_receipt = state.first_receipt.max(state.next_receipt.saturating_sub(UNSETTLED_MAX as u64));
+        let receipts_max = if connection.packet_ids.is_some() { PACKET_RECEIPTS_MAX } else { UNSETTLED_MAX as u64 };
+        state.first_receipt = state.first_receipt.max(state.next_receipt.saturating_sub(receipts_max));
         // Any keyed message may be a retry, so its receipts stay in memory. Loading them again drops the expired ones.
         let is_needed = |history: &History| match is_keyed(message) {
             true => history.receipts.len() < 2 * UNSETTLED_MAX,
@@ -269,13 +283,20 @@ fn packet_verdict(history: &History, receipt: Receipt, are_ids_reliable: bool) -
 }
 
 /// Resolves an uncertain verdict on an AMQP message by its place in the queue, and records the place of a new message.
-fn settle_by_position(state: &mut FeedState, position: Option<QueuePosition>, mut verdict: Verdict) -> Verdict {
-    if let Some(QueuePosition { epoch, number }) = position
-        && verdict == Verdict::Uncertain
-        && state.queue_epoch != 0
-    {
+fn settle_by_position(
+    state: &mut FeedState,
+    position: Option<QueuePosition>,
+    is_redelivered: bool,
+    mut verdict: Verdict,
+) -> Verdict {
+    if let Some(QueuePosition { epoch, number }) = position.filter(|_| state.queue_epoch != 0) {
         let is_journaled = epoch == state.queue_epoch && number <= state.queue_number;
-        verdict = if is_journaled { Verdict::Duplicate } else { Verdict::New };
+        match verdict {
+            Verdict::Uncertain => verdict = if is_journaled { Verdict::Duplicate } else { Verdict::New },
+            // The place contradicts the receipts. Either these are gone, or the queue has dropped messages.
+            Verdict::New if is_redelivered && is_journaled => return Verdict::Uncertain,
+            Verdict::New | Verdict::Duplicate => {}
+        }
     }
     match (verdict, position) {
         (Verdict::Duplicate, _) => {}

@@ -1,5 +1,5 @@
 //! Tests of the recognition of redeliveries against models of brokers.
-use super::super::redelivery::{Delivered, RECEIPT_MS_MIN, Redeliveries, Verdict};
+use super::super::redelivery::{Delivered, PACKET_RECEIPTS_MAX, RECEIPT_MS_MIN, Redeliveries, Verdict};
 use crate::{
     ConnectionId, Identity, MessageId, QueuePosition,
     journal::{FeedState, Receipt},
@@ -30,11 +30,13 @@ struct Gateway {
     receipts: Vec<Receipt>,
     connection: u64,
     now_ms: u64,
+    has_backlog: bool,
 }
 
 impl Gateway {
     fn new() -> Self {
-        Self { redeliveries: Redeliveries::new(FeedState::default()), receipts: Vec::new(), connection: 0, now_ms: 0 }
+        let redeliveries = Redeliveries::new(FeedState::default());
+        Self { redeliveries, receipts: Vec::new(), connection: 0, now_ms: 0, has_backlog: false }
     }
 
     fn restart(&mut self) {
@@ -45,7 +47,9 @@ impl Gateway {
         let connection =
             ConnectionId { number: self.connection, endpoint: 1, is_resumed: self.connection > 0, is_exclusive: false };
         let identity = Identity { connection, id, is_redelivered };
-        let message = Delivered { identity, digest, is_retained: false, follows_loss: false, arrived_ms: self.now_ms };
+        let (is_in_backlog, arrived_ms) = (self.has_backlog, self.now_ms);
+        let message =
+            Delivered { identity, digest, is_retained: false, follows_loss: false, is_in_backlog, arrived_ms };
         self.redeliveries.connect(&message);
         if self.redeliveries.needs_receipts(&message) {
             self.redeliveries.load(&self.receipts[self.redeliveries.state.first_receipt as usize..]);
@@ -193,6 +197,48 @@ fn queue_position_decides_only_if_the_last_journaled_message_had_one() {
     gateway.receive(queued(None), false, 1);
     gateway.restart();
     assert_eq!([1, 2].map(|number| gateway.receive(counted(2, number), true, 1)), [Verdict::Uncertain; 2]);
+}
+
+#[test]
+fn slowly_journaled_backlog_is_recognized_if_none_of_its_acknowledgments_arrived() {
+    let mut gateway = Gateway { has_backlog: true, ..Gateway::new() };
+    for number in 1..=1_000 {
+        gateway.now_ms += RECEIPT_MS_MIN / 100;
+        gateway.receive(counted(1, number), false, number % 2);
+    }
+    gateway.restart();
+    for number in 1..=1_100 {
+        let expected = if number <= 1_000 { Verdict::Duplicate } else { Verdict::New };
+        assert_eq!(gateway.receive(counted(1, number), true, number % 2), expected, "message {number}");
+    }
+}
+
+#[test]
+fn redelivery_is_flagged_if_its_queue_position_contradicts_the_receipts() {
+    let mut gateway = Gateway::new();
+    for number in 1..=3 {
+        gateway.receive(counted(1, number), false, number);
+    }
+    gateway.restart();
+    let verdicts = [2, 3, 4].map(|number| gateway.receive(counted(1, number), true, 10 + number));
+    assert_eq!(verdicts, [Verdict::Uncertain, Verdict::Uncertain, Verdict::New]);
+}
+
+/// Mosquitto 2.0.11 sends a further window with each acknowledgment, so its whole queue can be in flight.
+#[test]
+fn redeliveries_beyond_the_window_are_neither_lost_nor_repeated() {
+    let id = |index: u64| packet(((index + 100) % u64::from(u16::MAX)) as u16 + 1);
+    for journaled in [1, UNSETTLED_MAX as u64 + 1, PACKET_RECEIPTS_MAX] {
+        for acknowledged in [0, journaled] {
+            let mut gateway = Gateway::new();
+            assert!((0..journaled).all(|index| gateway.receive(id(index), false, 1) == Verdict::New));
+            gateway.restart();
+            for index in acknowledged..100_000 {
+                let expected = if index < journaled { Verdict::Duplicate } else { Verdict::New };
+                assert_eq!(gateway.receive(id(index), true, 1), expected, "{journaled} {acknowledged} {index}");
+            }
+        }
+    }
 }
 
 #[test]
