@@ -24,6 +24,6 @@ pub(crate) const RULES: Rules = Rules {
         dispute_notices_max: Some(32),
         ..v1::RULES.limits
     },
-    gas: GasPrices { trie_node: Some(500), ..v1::RULES.gas },
+    gas: GasPrices { trie_node: Some(3_000), ..v1::RULES.gas },
     ..v1::RULES
 };
