@@ -7,7 +7,11 @@ use super::{
 use crate::Tenant;
 use alloy_primitives::B256;
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
-use std::{collections::BTreeMap, ops::Bound};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, btree_map},
+    ops::Bound,
+};
 
 /// The entries by number.
 const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
@@ -27,11 +31,9 @@ impl Table {
     const USAGE: Self = Self("usage");
     /// The number of each subscription's entries.
     const ORIGINS: Self = Self("origins");
-
-    const fn definition(self) -> TableDefinition<'static, &'static [u8], &'static [u8]> {
-        TableDefinition::new(self.0)
-    }
 }
+
+type OpenTable<'a> = redb::Table<'a, &'static [u8], &'static [u8]>;
 
 /// A row of a [`Table`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +70,8 @@ pub(crate) struct Transaction<'a> {
     entries: redb::Table<'a, u64, &'static [u8]>,
     by_source: redb::Table<'a, (u8, &'static [u8; 32], u64), ()>,
     by_thing: redb::Table<'a, (&'static [u8; 32], u64), ()>,
+    /// The other tables that have been used, by name. They stay open, because opening one costs as much as a lookup.
+    tables: RefCell<BTreeMap<&'static str, OpenTable<'a>>>,
     /// The new backlogs of the tenants whose entries have changed.
     backlogs: BTreeMap<Tenant, Backlog>,
     /// The new numbers of entries of the subscriptions whose entries have changed.
@@ -85,6 +89,7 @@ impl<'a> Transaction<'a> {
             entries: inner.open_table(ENTRIES)?,
             by_source: inner.open_table(BY_SOURCE)?,
             by_thing: inner.open_table(BY_THING)?,
+            tables: RefCell::default(),
             backlogs: BTreeMap::new(),
             origins: BTreeMap::new(),
             private_backlogs: BTreeMap::new(),
@@ -163,9 +168,23 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
+    /// Runs an operation on a table, which is opened on first use.
+    fn with_table<T>(
+        &self,
+        table: Table,
+        operation: impl FnOnce(&mut OpenTable<'a>) -> redb::Result<T>,
+    ) -> Result<T, JournalError> {
+        Ok(match self.tables.borrow_mut().entry(table.0) {
+            btree_map::Entry::Occupied(open) => operation(open.into_mut())?,
+            btree_map::Entry::Vacant(free) => {
+                operation(free.insert(self.inner.open_table(TableDefinition::new(table.0))?))?
+            }
+        })
+    }
+
     /// Returns the value of a row.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, JournalError> {
-        Ok(self.inner.open_table(table.definition())?.get(key)?.map(|value| value.value().to_vec()))
+        self.with_table(table, |table| Ok(table.get(key)?.map(|value| value.value().to_vec())))
     }
 
     /// Returns the first `limit` rows whose keys start with `prefix` and, if `after` is given, are greater than it.
@@ -176,33 +195,35 @@ impl<'a> Transaction<'a> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Row>, JournalError> {
-        let (table, mut rows) = (self.inner.open_table(table.definition())?, Vec::new());
         let start = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        for row in table.range((start, Bound::Unbounded))?.take(limit) {
-            let (key, value) = row?;
-            if !key.value().starts_with(prefix) {
-                break;
+        self.with_table(table, |table| {
+            let mut rows = Vec::new();
+            for row in table.range((start, Bound::Unbounded))?.take(limit) {
+                let (key, value) = row?;
+                if !key.value().starts_with(prefix) {
+                    break;
+                }
+                rows.push(Row { key: key.value().to_vec(), value: value.value().to_vec() });
             }
-            rows.push(Row { key: key.value().to_vec(), value: value.value().to_vec() });
-        }
-        Ok(rows)
+            Ok(rows)
+        })
     }
 
     /// Returns the number of rows in a table, without scanning it.
     pub(crate) fn count(&self, table: Table) -> Result<u64, JournalError> {
-        Ok(redb::ReadableTableMetadata::len(&self.inner.open_table(table.definition())?)?)
+        self.with_table(table, |table| redb::ReadableTableMetadata::len(table))
     }
 
     /// Inserts or replaces a row.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), JournalError> {
-        self.inner.open_table(table.definition())?.insert(key, value)?;
+        self.with_table(table, |table| table.insert(key, value).map(drop))?;
         self.is_changed = true;
         Ok(())
     }
 
     /// Deletes a row if it exists.
     pub(crate) fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), JournalError> {
-        self.is_changed |= self.inner.open_table(table.definition())?.remove(key)?.is_some();
+        self.is_changed |= self.with_table(table, |table| Ok(table.remove(key)?.is_some()))?;
         Ok(())
     }
 

@@ -21,7 +21,7 @@ pub(super) const FORMAT_VERSION: u64 = 1;
 /// pause, so a small in-flight window costs only this much per round trip.
 const GROUP_PAUSE: Duration = Duration::from_millis(3);
 /// The longest time for which a message waits for its group. Every commit writes about ten pages, whatever its size.
-const GROUP_TIME_MAX: Duration = Duration::from_millis(25);
+const GROUP_TIME_MAX: Duration = Duration::from_millis(50);
 /// The maximum number of messages in one commit.
 const GROUP_MESSAGES_MAX: usize = 4_096;
 /// The delay before the database is reopened after a storage failure.

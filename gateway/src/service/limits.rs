@@ -35,7 +35,7 @@ pub const IDLE: Duration = Duration::from_millis(250);
 /// The interval at which a node is polled for new blocks over HTTP.
 pub const POLL: Duration = Duration::from_millis(100);
 /// The polling interval while transactions are pending, so that freed capacity is reused promptly.
-pub const BUSY_POLL: Duration = Duration::from_millis(5);
+pub const BUSY_POLL: Duration = Duration::from_millis(20);
 /// The minimum interval between two iterations of the service loop.
 pub const LOOP_INTERVAL_MIN: Duration = Duration::from_millis(1);
 /// The delay before retrying after a node error.
@@ -51,8 +51,11 @@ pub const RESUBMIT_AFTER: Duration = Duration::from_secs(5);
 pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
 /// The number of blocks that must have passed over a transaction before it is replaced.
 pub const REPLACE_AFTER_BLOCKS: u64 = 3;
-/// The longest wait for an event while unsigned messages are pending.
+/// The longest wait for an event while unsigned messages are pending and other gateways take part in a stream.
 pub const STREAM_POLL: Duration = Duration::from_millis(25);
+/// The same if no other gateway does. New messages then wait for the next step too, because each step that admits some
+/// costs a commit of the journal.
+pub const SOLE_STREAM_POLL: Duration = Duration::from_millis(100);
 /// The number of batches on chain after which the gateway leaves further blocks to the next iteration.
 pub const STREAM_BATCHES_MAX: usize = 16;
 /// The maximum number of things whose streams are looked up in one iteration.

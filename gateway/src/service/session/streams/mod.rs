@@ -10,7 +10,7 @@ use crate::{
     journal::Transaction,
     service::{
         chain::TrustLevel,
-        limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
+        limits::{CLOCK_SKEW_MAX, IDLE, SOLE_STREAM_POLL, STREAM_LOOKUPS_MAX, STREAM_POLL},
         ownership::OwnedThing,
         publisher::{BatchId, Input, Publisher, Route, RouteUpdate, Start},
     },
@@ -51,6 +51,8 @@ pub(super) struct Streams {
     relay_cursor: U64,
     has_more: bool,
     has_messages: bool,
+    /// Whether other gateways take part in any stream.
+    has_peers: bool,
     /// The number of unconfirmed messages after the last step.
     unconfirmed: u64,
     stepped_at: Option<Instant>,
@@ -64,7 +66,8 @@ impl Streams {
     pub(super) fn delay(&self) -> Duration {
         match (self.has_more, self.has_messages) {
             (true, _) => Duration::ZERO,
-            (false, true) => STREAM_POLL,
+            (false, true) if self.has_peers => STREAM_POLL,
+            (false, true) => SOLE_STREAM_POLL,
             (false, false) => IDLE,
         }
     }
@@ -120,8 +123,9 @@ impl Session {
             return Ok(());
         };
         let input = self.gather_input(state, &mut publisher).await?;
+        let is_urgent = self.streams.has_peers || !self.streams.has_messages;
         let is_news = input.block != publisher.cursor()
-            || input.vetted_until > publisher.admitted()
+            || (is_urgent && input.vetted_until > publisher.admitted())
             || !(input.messages.is_empty()
                 && input.routes.is_empty()
                 && input.heads.is_empty()
@@ -141,6 +145,7 @@ impl Session {
             })
             .await?;
         self.streams.admitted = Some(publisher.admitted());
+        self.streams.has_peers = !publisher.shared_streams().is_empty();
         self.report_messages(state, &output);
         for message in &output.messages {
             self.relay(state, message).await?;
