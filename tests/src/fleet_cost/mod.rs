@@ -39,9 +39,9 @@ pub struct FleetCostOptions {
     /// Messages per second
     #[arg(long, default_value_t = 1_000)]
     rate: usize,
-    /// Messages per second for the quorum, if this machine cannot run the baseline at the full rate [default: --rate]
+    /// Messages per second for the baseline's quorum, if this machine cannot run it at the full rate [default: --rate]
     #[arg(long)]
-    quorum_rate: Option<usize>,
+    baseline_quorum_rate: Option<usize>,
     /// Duration of each measurement, in seconds
     #[arg(long, default_value_t = 60)]
     seconds: usize,
@@ -81,10 +81,10 @@ pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
         println!("{table}");
         return fail_on(&table.missed_targets());
     }
-    let compare = async |load: Load| -> eyre::Result<Comparison> {
-        let current = cost::measure(&current, load).await?;
+    let compare = async |gateways, baseline_rate| -> eyre::Result<Comparison> {
+        let current = cost::measure(&current, load(gateways, options.rate)).await?;
         let baseline = match &baseline {
-            Some(baseline) => Some(cost::measure(baseline, load).await?),
+            Some(baseline) => Some(cost::measure(baseline, load(gateways, baseline_rate)).await?),
             None => None,
         };
         Ok(Comparison { current, baseline })
@@ -92,8 +92,8 @@ pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
     let single = load(1, options.rate);
     let table = Table {
         postgres: (!options.no_postgres).then(|| postgres::measure(single)).transpose()?,
-        single: compare(single).await?,
-        quorum: compare(load(4, options.quorum_rate.unwrap_or(options.rate))).await?,
+        single: compare(1, options.rate).await?,
+        quorum: compare(4, options.baseline_quorum_rate.unwrap_or(options.rate)).await?,
     };
     println!("{table}\n");
     let private = private::measure(&current, private, table.single.baseline.clone()).await?;

@@ -32,6 +32,8 @@ const MEMORY_GROWTH_MAX: f64 = 1.05;
 const SPEEDUP_MIN: f64 = 50.0;
 /// The number of times that each query is timed. The median counts.
 const QUERY_RUNS: usize = 3;
+/// The number of blocks per log query. On a saturated machine, a query for a whole minute can reach the node's time limit.
+const LOG_BLOCKS: u64 = 4;
 const HOUR_MS: u64 = 3_600_000;
 
 /// The options of [`soak`].
@@ -171,18 +173,18 @@ struct Progress {
 impl Progress {
     async fn advance(&mut self, network: &Network) -> eyre::Result<()> {
         let head = network.head().await?;
-        if head == self.block {
-            return Ok(());
+        while self.block < head {
+            let last = head.min(self.block + LOG_BLOCKS);
+            let (from, to) = (format!("{:#x}", self.block + 1), format!("{last:#x}"));
+            let topics = [BatchIngested::SIGNATURE_HASH];
+            let filter = json!({"address": THINGS_ADDRESS, "topics": topics, "fromBlock": from, "toBlock": to});
+            for log in network.rpc.call("eth_getLogs", json!([filter])).await?.as_array().into_iter().flatten() {
+                let (_, _, accepted) =
+                    BatchIngested::abi_decode_data(&serde_json::from_value::<Bytes>(log["data"].clone())?)?;
+                self.accepted += accepted.count_ones();
+            }
+            self.block = last;
         }
-        let (from, to) = (format!("{:#x}", self.block + 1), format!("{head:#x}"));
-        let topics = [BatchIngested::SIGNATURE_HASH];
-        let filter = json!({"address": THINGS_ADDRESS, "topics": topics, "fromBlock": from, "toBlock": to});
-        for log in network.rpc.call("eth_getLogs", json!([filter])).await?.as_array().into_iter().flatten() {
-            let (_, _, accepted) =
-                BatchIngested::abi_decode_data(&serde_json::from_value::<Bytes>(log["data"].clone())?)?;
-            self.accepted += accepted.count_ones();
-        }
-        self.block = head;
         Ok(())
     }
 }
