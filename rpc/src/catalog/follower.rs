@@ -307,7 +307,7 @@ impl Follower {
         if is_new {
             let filter = ObservationFilter { sources: vec![thing], ..Default::default() };
             let query = ObservationQuery::new(filter, SERIES_MAX);
-            let page = self.storage.latest_observations(&query)?;
+            let page = self.storage.latest_retained_observations(&query)?;
             self.observe(&page.found)?;
             // A thing that reports on many subjects has more series, and any of them can have the newest value.
             if page.next.is_some() {

@@ -55,11 +55,12 @@ fn latest_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         return json(&query.latest_values(arguments.private_cursor()?, arguments.limit())?);
     }
     let mut query = arguments.query(api)?;
-    // The latest values are normally among the retained ones, so pruning only matters if there are none.
+    // The latest values are normally among the retained ones, so a query without a start fails only if there are none.
+    let has_start = query.filter.from_block != Some(0) || query.filter.from_time_ms.is_some();
     let found = match api.storage().latest_observations(&query) {
-        Err(pruned @ StorageError::ObservationsPruned { .. }) => {
+        Err(pruned @ StorageError::ObservationsPruned { .. }) if !has_start => {
             query.filter.from_block = None;
-            let found = api.storage().latest_observations(&query)?;
+            let found = api.storage().latest_retained_observations(&query)?;
             if found.found.is_empty() && found.next.is_none() && query.cursor.is_none() {
                 return Err(pruned.into());
             }

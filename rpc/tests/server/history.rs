@@ -150,7 +150,11 @@ async fn pruned_history_is_an_error_in_every_method() {
     let options = StorageOptions { history: HistoryMode::Window { blocks: 1 }, ..StorageOptions::default() };
     let node = TestNode::start_on(spec, options, config(), |_| ()).await;
     let silent = ObservationRecord { source: OTHER, subject: OTHER, ..reading(1_000, 150) };
-    index(&node, vec![vec![reading(1_000, 150), silent], vec![reading(2_000, 250)]]).await;
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let humidity = |time_ms| ObservationRecord { property: HUMIDITY, ..reading(time_ms, 4_000) };
+    // The retained humidity is a late reading, which must not pass for the latest one.
+    let pruned = vec![reading(1_000, 150), humidity(2_000), silent];
+    index(&node, vec![pruned, vec![reading(now_ms + HOUR_MS, 250), humidity(1_000)]]).await;
     // The 256 ancestors of the oldest state are never pruned.
     for _ in 0..256 {
         node.storage.put_observations(node.mine().block.number(), &BlockObservations::default()).unwrap();
@@ -158,6 +162,8 @@ async fn pruned_history_is_an_error_in_every_method() {
     assert_eq!(node.storage.prune_blocks(1).unwrap(), 2);
     let latest = node.call("pervade_getLatestValues", json!([{"source": DEVICE}])).await;
     assert_eq!((values(&latest), &latest["retained"]["fromBlock"]), (vec![json!(2.5)], &json!("0x2")));
+    let from_first = json!([{"source": DEVICE, "fromBlock": "0x1"}]);
+    assert_eq!(node.error("pervade_getLatestValues", from_first).await.0, 4444);
     let from_time_ms = &latest["retained"]["fromTimeMs"];
     for (method, mut filter) in [
         ("pervade_getObservations", json!({"source": DEVICE})),

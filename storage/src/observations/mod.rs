@@ -23,6 +23,7 @@ mod dictionary;
 mod entries;
 mod numbered;
 mod query;
+mod retention;
 mod search;
 mod time_order;
 mod write;
@@ -31,8 +32,9 @@ pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, ObservationAg
 pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,
-    ObservationQuery, RetainedHistory, SearchedBlocks,
+    ObservationQuery, SearchedBlocks,
 };
+pub use retention::RetainedHistory;
 pub(crate) use write::{COLUMNS, prune_all, unwind};
 
 use crate::{
@@ -47,17 +49,12 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use parking_lot::Mutex;
-use pervade_chainspec::Rules;
 use std::{
     ops::Range,
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 use write::IndexWriter;
-
-/// The lead that is assumed for blocks that this node has never indexed. A message may be ahead of its block, and by
-/// default a timestamp in its payload may be ahead of the message by the same amount.
-const LEAD_MS_MIN: u64 = Rules::LATEST.limits.observed_ahead_ms_max.saturating_mul(2);
 
 /// The mechanism that produced an observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,8 +153,8 @@ pub(crate) struct ObservationsState {
     first: AtomicU64,
     /// The backfilled blocks below `first` that have been indexed so far.
     backfilled: Mutex<Range<u64>>,
-    /// The most by which the time of an observation has been ahead of its block.
-    lead_ms: AtomicU64,
+    /// The most by which an observation without a record in [`retention`] can be ahead of its block.
+    lead_ms: u64,
     writer: Mutex<IndexWriter>,
 }
 
@@ -171,7 +168,7 @@ impl ObservationsState {
             next: BlockNumberWatch::new(marker(meta::OBSERVED, 0)?),
             first: AtomicU64::new(marker(meta::FIRST_OBSERVED, 0)?),
             backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START, 0)?..marker(meta::OBSERVED_BACKFILL_END, 0)?),
-            lead_ms: AtomicU64::new(marker(meta::OBSERVED_LEAD, LEAD_MS_MIN)?),
+            lead_ms: marker(meta::OBSERVED_LEAD, retention::LEAD_MS_MAX)?,
             writer: Mutex::default(),
         })
     }

@@ -1,6 +1,6 @@
 //! The queries that return observations: by filter, and the latest values of a source.
 use super::{
-    ObservationRecord, chain_order,
+    ObservationRecord, RetainedHistory, chain_order,
     search::{Flow, Position, Search, nearest},
     time_order::{self, TimeRun},
 };
@@ -123,15 +123,6 @@ impl ObservationCursor {
     }
 }
 
-/// The start of the history on a node that lacks the earlier blocks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RetainedHistory {
-    /// The first block whose observations are retained.
-    pub block: u64,
-    /// The event time from which all observations are retained, in Unix milliseconds.
-    pub time_ms: u64,
-}
-
 /// The blocks that a query covers: its block range, limited to the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SearchedBlocks {
@@ -243,27 +234,16 @@ impl Storage {
         Ok(ObservationPage { found, next, searched: search.finish()? })
     }
 
-    /// Returns the start of the history, or `None` if the node has the observations of all blocks.
+    /// Like [`Self::latest_observations`], but ignores the first block of the query and never fails because of pruning.
+    /// It omits the values that a pruned observation could be newer than.
     ///
     /// # Errors
-    /// Returns an error if a header cannot be read.
-    pub fn retained_history(&self) -> Result<Option<RetainedHistory>, StorageError> {
-        loop {
-            let block = self.first_indexed_block();
-            if block == 1 {
-                return Ok(None);
-            }
-            match self.header(block)? {
-                Some(header) => {
-                    let lead_ms = self.store().observations.lead_ms.load(std::sync::atomic::Ordering::SeqCst);
-                    let time_ms = header.timestamp.saturating_mul(1_000).saturating_add(lead_ms).saturating_add(1);
-                    return Ok(Some(RetainedHistory { block, time_ms }));
-                }
-                // The block was pruned just now.
-                None if self.first_indexed_block() > block => {}
-                None => return Err(StorageError::UnknownBlock { number: block }),
-            }
-        }
+    /// Returns an error if a record cannot be read.
+    pub fn latest_retained_observations(&self, query: &ObservationQuery) -> Result<ObservationPage, StorageError> {
+        let from_time_ms = self.retained_history(&query.filter)?.map(|retained| retained.time_ms);
+        let from_time_ms = from_time_ms.max(query.filter.from_time_ms);
+        let filter = ObservationFilter { from_block: None, from_time_ms, ..query.filter.clone() };
+        self.latest_observations(&ObservationQuery { filter, ..*query })
     }
 }
 

@@ -120,7 +120,7 @@ impl<'a> Search<'a> {
 
     /// Checks that pruning has not removed a possible match, which can also happen during the search.
     pub(super) fn finish(&self) -> Result<SearchedBlocks, StorageError> {
-        let retained = self.storage.retained_history()?;
+        let retained = self.storage.retained_history(self.filter)?;
         if let (Some(retained), Some(from_block)) = (retained, self.filter.from_block)
             && from_block < retained.block
             && self.times_ms.start < retained.time_ms

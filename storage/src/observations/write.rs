@@ -3,6 +3,7 @@ use super::{
     BindingChange, BlockObservations, Enrollment,
     dictionary::Dictionary,
     entries::{EntryWriter, delete_block},
+    retention::put_postdated,
 };
 use crate::{
     Storage, StorageError,
@@ -191,12 +192,9 @@ impl Storage {
     ) -> Result<(), StorageError> {
         let store = self.store();
         writer.entries.put_block(&store.database, batch, number, &block.observations)?;
-        if let Some(latest_ms) = block.observations.iter().map(|record| record.time_ms).max() {
+        if !block.observations.is_empty() {
             let header = self.header(number)?.ok_or(StorageError::UnknownBlock { number })?;
-            let lead_ms = latest_ms.saturating_sub(header.timestamp.saturating_mul(1_000));
-            if lead_ms > store.observations.lead_ms.fetch_max(lead_ms, Ordering::SeqCst) {
-                batch.put(Column::Meta, meta::OBSERVED_LEAD, &lead_ms.to_be_bytes())?;
-            }
+            put_postdated(&store.database, batch, number, header.timestamp, &block.observations)?;
         }
         put_bindings(batch, number, &block.bindings)
     }

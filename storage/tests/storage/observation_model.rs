@@ -196,7 +196,14 @@ impl World {
     }
 
     fn filter(&mut self) -> ObservationFilter {
-        let (head, retained) = (self.head(), self.storage().retained_history().unwrap());
+        let names = ObservationFilter {
+            subjects: self.random.names(3),
+            sources: self.random.names(2),
+            fleets: self.random.names(4),
+            properties: self.random.names(3),
+            ..ObservationFilter::default()
+        };
+        let (head, retained) = (self.head(), self.storage().retained_history(&names).unwrap());
         let random = &mut self.random;
         let mut time_ms = || match (random.below(6), retained) {
             (0, _) => Some(block_time_ms(head) - random.below(50 * HOUR_MS)),
@@ -206,14 +213,11 @@ impl World {
         };
         let (from_time_ms, to_time_ms) = (time_ms(), time_ms());
         ObservationFilter {
-            subjects: random.names(3),
-            sources: random.names(2),
-            fleets: random.names(4),
-            properties: random.names(3),
             from_block: [None, None, Some(0), Some(random.below(head + 1))][random.below(4) as usize],
             to_block: random.one_in(4).then(|| random.below(head + 2)),
             from_time_ms,
             to_time_ms,
+            ..names
         }
     }
 
@@ -259,6 +263,15 @@ impl World {
         let storage = self.storage();
         if storage.next_backfilled_block().is_none() && self.chain.options.blocks_kept.is_none() {
             assert_eq!(storage.first_indexed_block(), storage.first_block().max(1), "every retained block is indexed");
+        }
+        if let [source] = filter.sources[..] {
+            let all_blocks = ObservationFilter { from_block: Some(0), ..filter.clone() };
+            let start_ms = storage.retained_history(&filter).unwrap().map_or(0, |retained| retained.time_ms);
+            let mut expected = model_latest(&self.matches(&all_blocks), &source);
+            expected.retain(|found| found.record.time_ms >= start_ms);
+            let mut found = pages(&query, |query| storage.latest_retained_observations(query));
+            found.sort_by_key(|found| (found.record.subject, found.record.property));
+            assert_eq!(found, expected, "{query:?}");
         }
         if let Err(StorageError::ObservationsPruned { first, first_time_ms }) = storage.observations(&query) {
             assert!(first == storage.first_indexed_block() && first > filter.from_block.unwrap().max(1), "{query:?}");

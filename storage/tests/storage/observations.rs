@@ -165,7 +165,7 @@ fn observations_outlive_the_state_history() {
     let storage = chain.storage();
     storage.prune_history(3).unwrap();
     assert_eq!((storage.first_state(), storage.first_indexed_block(), all(storage).len()), (48, 1, 100));
-    assert_eq!(storage.retained_history().unwrap(), None);
+    assert_eq!(storage.retained_history(&ObservationFilter::default()).unwrap(), None);
 }
 
 #[test]
@@ -212,6 +212,45 @@ fn pruned_range_is_an_error_up_to_the_first_retained_block_and_time() {
     for (from_block, from_time_ms) in [(None, None), (Some(first), None), (Some(0), Some(first_time_ms))] {
         assert_eq!(query(from_block, from_time_ms).unwrap().searched.first, first);
     }
+}
+
+#[test]
+fn postdated_observation_affects_only_its_own_names_and_only_once_it_is_pruned() {
+    let chain = Chain::new(HistoryMode::Window { blocks: 1 });
+    let (storage, name) = (chain.storage(), B256::repeat_byte);
+    storage.start_observation_index(1).unwrap();
+    let (far_ms, near_ms) = (4_000_000_000_000, 3_600_000);
+    for number in 1..=300 {
+        let observations = match number {
+            2 => vec![
+                ObservationRecord { time_ms: far_ms, ..record(1, 11, 0) },
+                ObservationRecord { time_ms: near_ms, fleet: Some(name(21)), ..record(1, 12, 0) },
+            ],
+            300 => vec![ObservationRecord { time_ms: far_ms, ..record(3, 13, 0) }],
+            _ => Vec::new(),
+        };
+        storage.put_observations(commit(storage), &BlockObservations { observations, bindings: Vec::new() }).unwrap();
+    }
+    let usual_ms = storage.prune_blocks(1).unwrap() * 1_000 + 60_000;
+    let check = || {
+        let latest_pruned_ms = |sources: &[u8], subjects: &[u8], fleets: &[u8]| {
+            let [sources, subjects, fleets] =
+                [sources, subjects, fleets].map(|list| list.iter().copied().map(name).collect());
+            let filter = ObservationFilter { sources, subjects, fleets, ..ObservationFilter::default() };
+            storage.retained_history(&filter).unwrap().unwrap().time_ms - 1
+        };
+        assert_eq!(latest_pruned_ms(&[], &[], &[]), far_ms);
+        assert_eq!(latest_pruned_ms(&[11, 12], &[], &[]), far_ms);
+        assert_eq!(latest_pruned_ms(&[], &[1], &[]), far_ms);
+        assert_eq!(latest_pruned_ms(&[12], &[1], &[]), near_ms);
+        assert_eq!(latest_pruned_ms(&[], &[], &[21]), near_ms);
+        assert_eq!(latest_pruned_ms(&[13, 14], &[], &[]), usual_ms);
+        assert_eq!(latest_pruned_ms(&[1], &[], &[]), usual_ms, "a source is not affected by being a subject");
+    };
+    check();
+    storage.clear_observations().unwrap();
+    storage.start_observation_index(storage.first_block()).unwrap();
+    check();
 }
 
 #[test]

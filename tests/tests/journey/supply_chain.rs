@@ -302,7 +302,7 @@ fn node_without_early_blocks_uses_their_bindings_and_indexes_them_after_a_backfi
 
     chain.storage().backfill(&early).unwrap();
     while chain.observer.advance_backfill().unwrap() {}
-    assert_eq!(chain.storage().retained_history().unwrap(), None);
+    assert_eq!(chain.storage().retained_history(&Default::default()).unwrap(), None);
     assert_eq!(all_observations(&chain), whole.iter().filter(decodable).cloned().collect::<Vec<_>>());
     assert_eq!(all_observations(&reindex(chain)), whole);
 }

@@ -1,0 +1,148 @@
+//! Determines the event time from which a pruned node has all observations.
+//!
+//! A pruned block can hold an observation that is dated after the first retained block. Usually the difference is less
+//! than [`LEAD_MS_MAX`]. The exceptions are *postdated*, and are recorded by name, so that a wrong clock or a hostile
+//! account does not affect the queries for other sources.
+use super::{ObservationFilter, ObservationRecord};
+use crate::{
+    Storage, StorageError,
+    backend::{Database, DatabaseBatch},
+    codec::{RecordCursor, meta, observation::key},
+    columns::Column,
+};
+use alloy_primitives::B256;
+use pervade_chainspec::Rules;
+use std::collections::BTreeSet;
+
+/// The most by which an observation is normally ahead of its block. A message may be ahead of its block, and by default
+/// a timestamp in its payload may be ahead of the message by the same amount. Blocks that this node has never indexed
+/// are assumed to stay within this limit.
+pub(super) const LEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max.saturating_mul(2);
+
+/// The start of the history on a node that lacks the earlier blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetainedHistory {
+    /// The first block whose observations are retained.
+    pub block: u64,
+    /// The event time from which all observations that match the filter are retained, in Unix milliseconds.
+    pub time_ms: u64,
+}
+
+/// A set of observations whose postdated ones are recorded together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    All,
+    Source(B256),
+    Subject(B256),
+    Fleet(B256),
+}
+
+impl Scope {
+    fn key(self) -> Vec<u8> {
+        match self {
+            Self::All => meta::POSTDATED.to_vec(),
+            Self::Source(name) => [meta::POSTDATED, &[0], name.as_slice()].concat(),
+            Self::Subject(name) => [meta::POSTDATED, &[1], name.as_slice()].concat(),
+            Self::Fleet(name) => [meta::POSTDATED, &[2], name.as_slice()].concat(),
+        }
+    }
+
+    fn postdated(self, database: &Database) -> Result<Option<Postdated>, StorageError> {
+        let Some(record) = database.get(Column::Meta, &self.key())? else { return Ok(None) };
+        let mut cursor = RecordCursor::new(Column::Meta.name(), &record);
+        Ok(Some(Postdated { first_block: cursor.integer()?, latest_ms: cursor.integer()?, lead_ms: cursor.integer()? }))
+    }
+}
+
+/// A summary of the postdated observations of a [`Scope`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Postdated {
+    first_block: u64,
+    /// Their latest time. It bounds the effect of a single wrong date.
+    latest_ms: u64,
+    /// The most by which one was ahead of its block. It bounds the effect of a clock that is always ahead.
+    lead_ms: u64,
+}
+
+/// Adds to `batch` the records of the postdated observations of a block with the Unix time `timestamp` in seconds.
+pub(super) fn put_postdated(
+    database: &Database,
+    batch: &mut DatabaseBatch<'_>,
+    number: u64,
+    timestamp: u64,
+    observations: &[ObservationRecord],
+) -> Result<(), StorageError> {
+    let lead_ms = |record: &ObservationRecord| record.time_ms.saturating_sub(timestamp.saturating_mul(1_000));
+    let mut postdated: Vec<_> = observations.iter().filter(|record| lead_ms(record) > LEAD_MS_MAX).collect();
+    postdated.sort_by_key(|record| record.time_ms);
+    let mut done = BTreeSet::new();
+    for record in postdated.into_iter().rev() {
+        let scopes = [Scope::All, Scope::Source(record.source), Scope::Subject(record.subject)];
+        for scope in scopes.into_iter().chain(record.fleet.map(Scope::Fleet)).filter(|scope| done.insert(*scope)) {
+            let known =
+                scope.postdated(database)?.unwrap_or(Postdated { first_block: number, latest_ms: 0, lead_ms: 0 });
+            let summary = [
+                known.first_block.min(number),
+                known.latest_ms.max(record.time_ms),
+                known.lead_ms.max(lead_ms(record)),
+            ];
+            batch.put(Column::Meta, &scope.key(), &key(&summary))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a time that no postdated match of the filter exceeds in the blocks before `first`, whose time is `first_ms`.
+fn latest_pruned_ms(
+    database: &Database,
+    filter: &ObservationFilter,
+    first: u64,
+    first_ms: u64,
+) -> Result<u64, StorageError> {
+    let latest_ms = |scope: Scope| {
+        let pruned = scope.postdated(database)?.filter(|postdated| postdated.first_block < first);
+        Ok::<_, StorageError>(
+            pruned.map_or(0, |postdated| postdated.latest_ms.min(first_ms.saturating_add(postdated.lead_ms))),
+        )
+    };
+    let mut bound_ms = latest_ms(Scope::All)?;
+    let criteria: [(_, fn(B256) -> Scope); 3] =
+        [(&filter.sources, Scope::Source), (&filter.subjects, Scope::Subject), (&filter.fleets, Scope::Fleet)];
+    // A match has one name from each list.
+    for (names, scope) in criteria {
+        if bound_ms > 0 && !names.is_empty() {
+            let mut times_ms = names.iter().map(|name| latest_ms(scope(*name)));
+            bound_ms = bound_ms.min(times_ms.try_fold(0, |max, time_ms| time_ms.map(|time_ms| time_ms.max(max)))?);
+        }
+    }
+    Ok(bound_ms)
+}
+
+impl Storage {
+    /// Returns the start of the history for the names in a filter, or `None` if the node has the observations of all
+    /// blocks.
+    ///
+    /// # Errors
+    /// Returns an error if a record cannot be read.
+    pub fn retained_history(&self, filter: &ObservationFilter) -> Result<Option<RetainedHistory>, StorageError> {
+        let store = self.store();
+        loop {
+            let block = self.first_indexed_block();
+            if block == 1 {
+                return Ok(None);
+            }
+            match self.header(block)? {
+                Some(header) => {
+                    let block_ms = header.timestamp.saturating_mul(1_000);
+                    let postdated_ms = latest_pruned_ms(&store.database, filter, block, block_ms)?;
+                    let time_ms =
+                        block_ms.saturating_add(store.observations.lead_ms).max(postdated_ms).saturating_add(1);
+                    return Ok(Some(RetainedHistory { block, time_ms }));
+                }
+                // The block was pruned just now.
+                None if self.first_indexed_block() > block => {}
+                None => return Err(StorageError::UnknownBlock { number: block }),
+            }
+        }
+    }
+}
