@@ -54,7 +54,7 @@ pub struct PruneArgs {
     #[arg(long, value_name = "N", required_unless_present = "keep_blocks")]
     pub keep: Option<u64>,
     /// Number of recent blocks to keep with their transactions, receipts and observations. Blocks whose state is kept
-    /// are never deleted
+    /// and their 256 ancestors are never deleted. This command ignores --history.chain
     #[arg(long, value_name = "N")]
     pub keep_blocks: Option<u64>,
 }

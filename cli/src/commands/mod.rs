@@ -147,7 +147,9 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
 /// final name is always complete.
 fn write_new<T>(file: &Path, write: impl FnOnce(&Path) -> Result<T, NodeError>) -> Result<T, NodeError> {
     if file.exists() {
-        return Err(NodeError::file("write", file)(io::ErrorKind::AlreadyExists.into()));
+        let exists =
+            io::Error::new(io::ErrorKind::AlreadyExists, "the file already exists; delete it or choose another name");
+        return Err(NodeError::file("write", file)(exists));
     }
     let mut unfinished = file.as_os_str().to_owned();
     unfinished.push(".part");

@@ -18,8 +18,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 const MISSED_PINGS_MAX: u32 = 2;
 /// Mosquitto's default queue length for an offline client. Further messages are dropped silently.
 const DEFAULT_QUEUE_LENGTH: usize = 1_000;
-const QUEUE_FULL_WARNING: &str = "broker had queued 1,000 messages, the default limit, and may have dropped later \
-    ones; increase max_queued_messages";
+const QUEUE_FULL_WARNING: &str = "broker had queued at least 1,000 messages; if its limit is still this default, it \
+    has dropped later ones, so increase max_queued_messages";
 
 /// Delivers messages until the connection fails. The caller has sent SUBSCRIBE but has not yet received SUBACK.
 pub(super) async fn run(

@@ -110,7 +110,7 @@ impl Prices {
             gas => {
                 let problem = format!(
                     "the node's fee cap allows only {gas} gas per transaction at a base fee of {base_fee} wei; raise \
-                     --rpc.txfeecap or the chain's gas limit"
+                     --rpc.txfeecap, or raise the chain's gas limit so that the base fee falls"
                 );
                 Some(Hold { reason: HoldReason::Price, problem })
             }

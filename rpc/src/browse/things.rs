@@ -89,7 +89,7 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
     let reason = match (found.as_slice(), owner) {
         ([(thing, _)], _) => return json(thing),
         ([], Some(owner)) => format!("account {owner} owns no thing with the ID {id}"),
-        ([], None) => format!("no thing with the ID {id} is registered"),
+        ([], None) => format!("no thing with the ID {id} is registered; if it was retired, use its on-chain ID"),
         (several, _) => {
             let all: Vec<_> = several.iter().map(|(thing, owner)| format!("{thing} of {owner}")).collect();
             format!("several things have the ID {id}; specify the owner or the on-chain ID: {}", all.join(", "))

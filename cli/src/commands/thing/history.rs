@@ -19,6 +19,8 @@ use std::{
 
 /// The timeout for one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The length of a Unix time in milliseconds. Other numbers are more likely to be seconds, or durations without a unit.
+const UNIX_MS_DIGITS: usize = 13;
 /// The units of a duration, in milliseconds.
 const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
 
@@ -42,7 +44,7 @@ pub struct HistoryArgs {
     /// The thing or fleet, its properties and the node.
     #[command(flatten)]
     pub selection: LatestArgs,
-    /// Start of the range of event times: a UTC date, an RFC 3339 time, or a duration before now such as 24h
+    /// Start of the range of event times: a UTC date, an RFC 3339 time, Unix milliseconds, or a duration before now such as 24h
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub from: Option<u64>,
     /// End of the range, which is not included
@@ -65,6 +67,7 @@ pub(super) async fn latest(args: &LatestArgs) -> Result<(), NodeError> {
     let mut latest = node.client(PAGE_TIMEOUT)?.latest_values(&filter).await.map_err(|error| failed(&node, &error))?;
     latest.sort_by_cached_key(|entry| (entry.observation.subject, entry.observation.iri.clone()));
     print(latest.iter().map(|entry| watch::line(entry, 0)));
+    warn_if_empty(latest.len());
     Ok(())
 }
 
@@ -76,12 +79,15 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
     if let Some(interval_ms) = args.interval {
         let duplicates =
             if args.exclude_possible_duplicates { PossibleDuplicates::Exclude } else { PossibleDuplicates::Include };
-        let aggregates = client.aggregates(&filter, interval_ms, duplicates).await;
-        print(aggregates.map_err(|error| failed(&node, &error))?.iter().map(aggregate_line));
+        let aggregates =
+            client.aggregates(&filter, interval_ms, duplicates).await.map_err(|error| failed(&node, &error))?;
+        print(aggregates.iter().map(aggregate_line));
+        warn_if_empty(aggregates.len());
         return warn_of_gaps(&node, &filter).await;
     }
     let is_fleet = !filter.fleet.is_empty();
     let (order, mut cursor) = (if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time }, None);
+    let mut count = 0;
     loop {
         let page = client.observations(&filter, order, cursor.as_ref()).await.map_err(|error| failed(&node, &error))?;
         let entries =
@@ -90,11 +96,20 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
             true => format!("{}  {}", entry.source, watch::line(entry, 0)),
             false => watch::line(entry, 0),
         }));
+        count += page.observations.len();
         cursor = page.next;
         if cursor.is_none() || !is_open {
+            warn_if_empty(count);
             page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
             return Ok(());
         }
+    }
+}
+
+/// Explains an empty result on the standard error, because a mistyped name gives one too.
+fn warn_if_empty(count: usize) {
+    if count == 0 {
+        eprintln!("no readings match; check the thing's ID, the range, and that each --property is a full IRI");
     }
 }
 
@@ -153,7 +168,9 @@ pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
         let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
         return Ok(now_ms.saturating_sub(ago_ms.get()));
     }
-    let time_ms = parse_rfc3339(text).or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")));
+    let time_ms = parse_rfc3339(&text.replace(" UTC", "Z"))
+        .or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")))
+        .or_else(|| text.parse().ok().filter(|_| text.len() == UNIX_MS_DIGITS));
     let time_ms = time_ms.and_then(|time_ms| u64::try_from(time_ms).ok());
     time_ms.ok_or_else(|| {
         "use a date such as 2026-03-01, a time such as 2026-03-01T12:00:00Z, or a duration such as 24h".into()
@@ -176,13 +193,14 @@ mod tests {
     fn parses_times_and_durations() {
         assert_eq!(parse_time("2023-11-14"), Ok(1_699_920_000_000));
         assert_eq!(parse_time("2023-11-14T23:13:20+01:00"), Ok(1_700_000_000_000));
+        assert_eq!(["2023-11-14 22:13:20 UTC", "1700000000000"].map(parse_time), [const { Ok(1_700_000_000_000) }; 2]);
         assert!(parse_time("2d").unwrap() < parse_time("47h").unwrap());
         assert_eq!([parse_expiry("2023-11-14"), parse_expiry("1699920000")], [Ok(1_699_920_000), Ok(1_699_920_000)]);
         assert!(
             (7_200..7_260).contains(&(parse_expiry("1h").unwrap().abs_diff(parse_time("1h").unwrap() / 1_000) + 1))
         );
         assert_eq!(parse_duration("15m").unwrap().get(), 900_000);
-        for invalid in ["", "0h", "1.5h", "15", "1w", "99999999999999999d", "1969-12-31"] {
+        for invalid in ["", "0h", "1.5h", "15", "1700000000", "1w", "99999999999999999d", "1969-12-31"] {
             assert!(parse_time(invalid).is_err(), "{invalid}");
         }
     }

@@ -8,7 +8,8 @@ use pervade_contracts::{ISemantics, IThings};
 use pervade_gateway::{MAPPING_TERM, Tenants, Thing};
 use pervade_node::NodeError;
 use pervade_rpc_types::{
-    GapReason, GatewayStatus, HistoryGap, KeyType, MessageRejection, ObservationEntry, ObservationPage, TimeSource,
+    GapReason, GatewayStatus, HistoryGap, HoldReason, KeyType, MessageRejection, ObservationEntry, ObservationPage,
+    TimeSource,
 };
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
@@ -31,7 +32,7 @@ pub(super) struct GatewayProblems {
     subscription_errors: BTreeMap<String, String>,
     /// The URIs of a fleet's devices that are not enrolled.
     waiting: BTreeSet<String>,
-    /// The reason why the gateway does not serve the thing's owner, or holds back the owner or its private stream.
+    /// The reason why the gateway does not serve the thing's owner, or holds back the thing's messages.
     tenant: Option<String>,
 }
 
@@ -193,7 +194,11 @@ pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<Gatew
     if let Some(registered) = registered
         && registered.gateways.contains(&status.account)
     {
-        let stream = status.streams.iter().filter(|stream| stream.id == source).map(|stream| &stream.problem);
+        // A private stream has the ID of its source. Price and funds hold back all streams.
+        let stream = status.streams.iter().filter(|stream| {
+            stream.id == source || matches!(stream.held_back, Some(HoldReason::Price | HoldReason::Funds))
+        });
+        let stream = stream.map(|stream| &stream.problem);
         problems.tenant = match status.tenant_of(registered.owner) {
             Some(tenant) => stream.chain([&tenant.problem]).find(|problem| !problem.is_empty()).cloned(),
             // A thing with subscriptions already has this reason as a subscription error.
