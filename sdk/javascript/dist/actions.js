@@ -155,7 +155,7 @@ export function pervadeActions(client) {
         },
         /**
          * Returns a thing's latest values by property IRI. `subject` is the asset that the values describe, and defaults to
-         * the thing. A node that has pruned blocks only fails if it finds no value.
+         * the thing. A pruned node omits values from before its history, and fails if none are left.
          */
         async getLatest({ thing, subject, ...range }) {
             const source = await resolveThing(client, thing);

@@ -209,7 +209,7 @@ export function pervadeActions(client: AnyClient) {
 
     /**
      * Returns a thing's latest values by property IRI. `subject` is the asset that the values describe, and defaults to
-     * the thing. A node that has pruned blocks only fails if it finds no value.
+     * the thing. A pruned node omits values from before its history, and fails if none are left.
      */
     async getLatest({ thing, subject, ...range }: { thing: Thing; subject?: Thing } & HistoryRange): Promise<Record<string, Observation>> {
       const source = await resolveThing(client, thing);

@@ -196,8 +196,8 @@ class Pervade(Module):
     def latest(self, thing: Thing, subject: Thing | None = None, *, from_block: FirstBlock = 0) -> dict[str, Observation]:
         """Returns a thing's latest values by property IRI.
 
-        `subject` is the asset that the values describe, and defaults to the thing. A node that has pruned blocks only
-        fails if it finds no value.
+        `subject` is the asset that the values describe, and defaults to the thing. A pruned node omits values from
+        before its history, and fails if none are left.
         """
         source = self.resolve(thing)
         criteria = self._criteria(source, None, subject or source, None) | _range(from_block)

@@ -58,6 +58,8 @@ impl Storage {
         let mut batch = database.batch();
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
+        // The new index records postdated observations by name instead.
+        batch.delete(Column::Meta, meta::OBSERVED_LEAD)?;
         set_backfilled(store, &mut batch, 0..0)?;
         database.write(batch, true)?;
         store.observations.next.set(0);
