@@ -18,6 +18,6 @@ fn the_interfaces_declare_the_functions_of_the_released_versions() {
         let changes = Rules::LATEST.functions.iter().filter(|changes| changes.precompile == address);
         let listed: BTreeSet<_> = changes.flat_map(|changes| changes.added).map(|(_, signature)| *signature).collect();
         let differing: Vec<_> = declared.symmetric_difference(&listed).collect();
-        assert!(differing.is_empty(), "only the interface or only rules/src has {differing:?}");
+        assert!(differing.is_empty(), "only the interface or only protocol/rules/src has {differing:?}");
     }
 }

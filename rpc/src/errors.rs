@@ -333,8 +333,8 @@ impl From<ExecutionError> for RpcError {
     }
 }
 
-impl From<pervade_private::Error> for RpcError {
-    fn from(error: pervade_private::Error) -> Self {
+impl From<pervade_private_streams::Error> for RpcError {
+    fn from(error: pervade_private_streams::Error) -> Self {
         Self::Internal { reason: format!("failed to read the private store: {error}") }
     }
 }

@@ -7,7 +7,7 @@ use pervade_evm_ext::{
     governance::nodes_by_member,
     private::{self, PrivateState, Reader},
 };
-use pervade_private::{Definition, Scope, Store};
+use pervade_private_streams::{Definition, Scope, Store};
 use pervade_storage::{StateView, Storage};
 
 /// The number of seconds by which a batch's messages can be ahead of its block, rounded up.

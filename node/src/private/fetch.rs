@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::PrivateStream;
 use pervade_p2p::RequestError;
-use pervade_private::{Commitment, Definition, Error, Scope, Store};
+use pervade_private_streams::{Commitment, Definition, Error, Scope, Store};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},

@@ -8,7 +8,7 @@ use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::PrivateStream;
 use pervade_p2p::limits::PRIVATE_RESPONSE_BYTES_MAX;
-use pervade_private::{BATCH_MESSAGES_MAX, Scope, Store};
+use pervade_private_streams::{BATCH_MESSAGES_MAX, Scope, Store};
 
 /// The size at which a response gets no further batches. Larger ones would delay votes on the same connection.
 pub(super) const RESPONSE_BYTES_TARGET: usize = 1 << 20;

@@ -15,7 +15,7 @@ use pervade_client::rpc_types::{
     PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
-use pervade_private::{Definition, Error, Store, decode_messages};
+use pervade_private_streams::{Definition, Error, Store, decode_messages};
 use pervade_rpc::{PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
 use std::{collections::BTreeMap, path::Path, sync::Arc};

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::{ChainSpec, NodeId};
 use pervade_client::{Account, Secp256k1Key};
 use pervade_p2p::{EventQueue, InboundRequest, NetworkEvent, NetworkHandle, PeerId, Protocol, RequestError};
-use pervade_private::Store;
+use pervade_private_streams::Store;
 use pervade_rpc::{ClusterView, LocalCalls};
 use pervade_storage::ExecutedBlock;
 use pervade_txpool::TxPool;

@@ -11,7 +11,7 @@ use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::private::Reader;
-use pervade_private::{BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone};
+use pervade_private_streams::{BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::RangeInclusive,

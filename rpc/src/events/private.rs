@@ -6,7 +6,7 @@ use crate::{
     private::{PrivateView, Scan, ScanCursor, Selection, Visit, latest_state},
 };
 use alloy_primitives::{B256, U64};
-use pervade_private::Position;
+use pervade_private_streams::Position;
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
 use pervade_storage::ObservationRecord;
 use std::{sync::Arc, time::Instant};

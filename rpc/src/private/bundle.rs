@@ -14,7 +14,7 @@ use pervade_contracts::private::{
     layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
 };
 use pervade_evm_ext::private::PrivateState;
-use pervade_private::{Presence, SaltedMessage};
+use pervade_private_streams::{Presence, SaltedMessage};
 use pervade_rpc_types::{
     BundlePage, BundleRequest, BundleSelection, PRIVATE_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch,
     ProvedDevice, ProvedMessage,

@@ -2,7 +2,7 @@
 use super::{PrivateView, Scan, ScanCursor, Selection, Visit, gaps::gap};
 use crate::{RpcError, api::Api, observations::EntryBuilder};
 use alloy_primitives::{Address, B256, Bytes, I256, U64, aliases::I512};
-use pervade_private::StoredMessage;
+use pervade_private_streams::StoredMessage;
 use pervade_rpc_types::{
     Aggregate, AggregatePage, GapReason, HistoryGap, ObservationEntry, ObservationPage, ReadingKind,
 };

@@ -39,7 +39,7 @@ use pervade_contracts::{
     private::{BatchHeader, PrivateStream},
 };
 use pervade_evm_ext::private::{Decoder, PrivateState};
-use pervade_private::{Store, StoredMessage};
+use pervade_private_streams::{Store, StoredMessage};
 use pervade_rpc_types::TrustLevel;
 use pervade_storage::{ObservationOrigin, ObservationRecord, StateView};
 use std::sync::Arc;

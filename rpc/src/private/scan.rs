@@ -2,7 +2,7 @@
 use super::Selection;
 use crate::RpcError;
 use alloy_primitives::{B256, Bytes};
-use pervade_private::{DeviceQuery, Order, Position, Store, StoredMessage};
+use pervade_private_streams::{DeviceQuery, Order, Position, Store, StoredMessage};
 use pervade_storage::{Direction, ObservationOrder};
 use std::{
     cmp::Ordering,
@@ -245,10 +245,10 @@ impl Run<'_, '_> {
             let (time_ms, batch) = (from.time_ms, from.position.batch);
             Some(if scan.is_backward() {
                 last_ms = last_ms.min(time_ms);
-                pervade_private::Cursor { time_ms, batch: batch.checked_add(1)?, index: 0 }
+                pervade_private_streams::Cursor { time_ms, batch: batch.checked_add(1)?, index: 0 }
             } else {
                 first_ms = first_ms.max(time_ms);
-                pervade_private::Cursor { time_ms, batch: batch.checked_sub(1)?, index: u8::MAX }
+                pervade_private_streams::Cursor { time_ms, batch: batch.checked_sub(1)?, index: u8::MAX }
             })
         });
         let lanes = scan.selection.devices.iter().filter(|_| first_ms <= last_ms).map(|&device| {
@@ -280,7 +280,7 @@ impl Run<'_, '_> {
 mod tests {
     use super::*;
     use alloy_primitives::Address;
-    use pervade_private::{Commitment, Definition, DeviceMessage, Message};
+    use pervade_private_streams::{Commitment, Definition, DeviceMessage, Message};
 
     #[test]
     fn pages_that_end_at_the_work_limit_visit_each_message_once() {

@@ -8,7 +8,7 @@ use pervade_p2p::{
     ChainIdentity, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead, PeerId, Protocol, Verdict,
     load_or_create_node_key,
 };
-use pervade_private::Scope;
+use pervade_private_streams::Scope;
 use pervade_tests::{cluster::LocalCluster, gateway::wait_until};
 use std::{net::Ipv4Addr, path::Path, sync::Arc};
 

@@ -16,7 +16,7 @@ use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
-use pervade_private::Definition;
+use pervade_private_streams::Definition;
 use pervade_rpc_types::PrivateDefinition;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, path::Path};

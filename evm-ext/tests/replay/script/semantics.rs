@@ -270,7 +270,7 @@ fn units(chain: &mut Recorder) {
         chain.send(OTHER, rounded(1, unit, "m", -3)).any();
     }
     // Every prefix and every unit of the UCUM table is converted to the unit that defines it.
-    let table = fs::read_to_string(in_repository("semantics/data/ucum-essence.xml")).unwrap();
+    let table = fs::read_to_string(in_repository("protocol/semantics/data/ucum-essence.xml")).unwrap();
     let attribute = |element: &str, name: &str| {
         let value = element.split_once(&format!("{name}=\"")).unwrap().1.split('"').next().unwrap();
         value.replace("&apos;", "'")

@@ -1,7 +1,7 @@
 //! Tests of the encrypted queues and their keys.
 use super::*;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use pervade_private::{Message, encode_messages};
+use pervade_private_streams::{Message, encode_messages};
 
 const STREAM: B256 = B256::repeat_byte(5);
 

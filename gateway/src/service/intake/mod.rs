@@ -30,7 +30,7 @@ use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
-use pervade_private::{DeviceMessage, Message};
+use pervade_private_streams::{DeviceMessage, Message};
 use redelivery::{Decision, Delivered, Redeliveries, Verdict};
 use std::sync::{Arc, atomic::Ordering};
 

@@ -1,7 +1,7 @@
 //! The parts of a subscription that differ for a private stream.
 use crate::{config::Split, identity::fingerprint, service::envelope};
 use alloy_primitives::{Address, B256, Bytes, keccak256};
-use pervade_private::{Message, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
+use pervade_private_streams::{Message, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
 
 /// The settings that all subscriptions of a private stream share.
 #[derive(Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use alloy_sol_types::SolCall;
 use async_trait::async_trait;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrivateStreams;
-use pervade_private::{DeviceMessage, encode_messages};
+use pervade_private_streams::{DeviceMessage, encode_messages};
 use pervade_rpc_types::{PrivateBatchHeader, PrivateSubmission};
 use serde::Deserialize;
 use serde_json::json;

@@ -10,7 +10,7 @@ use crate::{
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use pervade_contracts::Rules;
-use pervade_private::DeviceMessage;
+use pervade_private_streams::DeviceMessage;
 use pervade_rpc_types::{HoldReason, PrivateBatchHeader};
 
 /// The arguments of a `commit` transaction.

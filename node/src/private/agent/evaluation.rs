@@ -13,7 +13,7 @@ use pervade_contracts::{
     private::{BatchHeader, Disclosure, MessageRef},
 };
 use pervade_evm_ext::private::{Decoder, Fact, Judge, PrivateTrigger, Source};
-use pervade_private::{DeviceQuery, Message, Presence, Scope, Store};
+use pervade_private_streams::{DeviceQuery, Message, Presence, Scope, Store};
 use std::collections::BTreeSet;
 
 /// The maximum number of batches that [`Evaluation::advance`] examines, so that a long period delays no other trigger.

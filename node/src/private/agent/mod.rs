@@ -28,7 +28,7 @@ use pervade_contracts::{
     private::{PrivateStream, SlotWord},
 };
 use pervade_evm_ext::private::{Fact, PrivateTrigger};
-use pervade_private::Scope;
+use pervade_private_streams::Scope;
 use policy::{Action, ClaimStep, Schedule, Subject};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::{NodeId, params::GOVERNANCE_ADDRESS};
 use pervade_client::rpc_types::PrivateSubmission;
 use pervade_contracts::{IGovernance, IPrivateStreams as abi, private::day_of};
-use pervade_private::{Scope, Store};
+use pervade_private_streams::{Scope, Store};
 use pervade_rpc::PrivateStreams;
 use std::{os::unix::fs::PermissionsExt, path::Path};
 

@@ -19,7 +19,7 @@ use pervade_chainspec::{
 use pervade_client::{ClientError, rpc::decode_response};
 use pervade_contracts::{IPrivateStreams, ISemantics};
 use pervade_evm_ext::private::{self as state, PrivateState};
-use pervade_private::{Commitment, Definition, DeviceMessage, Message, Scope, Store};
+use pervade_private_streams::{Commitment, Definition, DeviceMessage, Message, Scope, Store};
 use pervade_rpc::{LocalCalls, PrivateProgress, PrivateStreams, RpcConfig};
 use pervade_rpc_types::{
     PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateStatus, PrivateSubmission,

@@ -12,7 +12,7 @@ use crate::{
     service::limits::{PRIVATE_BATCH_BYTES_MAX, PRIVATE_BATCHES_IN_FLIGHT_MAX},
 };
 use alloy_primitives::B256;
-use pervade_private::{DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS, Message};
+use pervade_private_streams::{DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS, Message};
 use rand::Rng;
 use world::World;
 

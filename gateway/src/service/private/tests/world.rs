@@ -6,7 +6,7 @@ use crate::service::{
 };
 use alloy_primitives::{B256, U64};
 use async_trait::async_trait;
-use pervade_private::{DeviceMessage, encode_messages};
+use pervade_private_streams::{DeviceMessage, encode_messages};
 use pervade_rpc_types::PrivateBatchHeader;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{

@@ -1,0 +1,36 @@
+//! Checks that nothing that decides the validity of a block changes by accident.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+mod libraries;
+mod reference;
+mod sources;
+mod versions;
+
+use std::{
+    collections::BTreeSet,
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+/// The end of every failure message that reports a change of the protocol.
+const PROCEDURE: &str = "See \"Change a rule\" in CONTRIBUTING.md.";
+
+fn path(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file)
+}
+
+fn read(file: &str) -> String {
+    fs::read_to_string(path(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
+}
+
+fn is_rewriting() -> bool {
+    env::var_os("REWRITE").is_some()
+}
+
+/// Fails with the lines that differ unless a file has this text.
+fn assert_file(file: &str, actual: &str, advice: &str) {
+    let committed = read(file);
+    let (old, new): (BTreeSet<_>, BTreeSet<_>) = (committed.lines().collect(), actual.lines().collect());
+    let removed = old.difference(&new).map(|line| format!("- {line}\n"));
+    let changes: String = removed.chain(new.difference(&old).map(|line| format!("+ {line}\n"))).collect();
+    assert!(committed == actual, "{file} does not match the code:\n{changes}{advice}");
+}

@@ -1,0 +1,88 @@
+//! Compares each released version with its snapshot, and checks what all versions must have in common.
+use crate::{PROCEDURE, assert_file, is_rewriting, path};
+use alloy_primitives::{Address, keccak256};
+use pervade_rules::{Functions, ProtocolVersion, Rules};
+use std::fs;
+
+fn all() -> impl Iterator<Item = &'static Rules> {
+    Rules::RELEASED.iter().copied().chain([Rules::TEST])
+}
+
+#[test]
+fn released_versions_equal_their_snapshots() {
+    for rules in Rules::RELEASED {
+        let file = format!("protocol/rules/snapshots/v{}.txt", rules.version);
+        // `REWRITE` only creates the snapshot of a new version. Nothing overwrites one.
+        if is_rewriting() && !path(&file).exists() {
+            fs::write(path(&file), rules.to_string()).unwrap();
+        }
+        assert_file(&file, &rules.to_string(), &format!("A released version may never change. {PROCEDURE}"));
+        assert_eq!(rules.digest(), keccak256(fs::read(path(&file)).unwrap()));
+    }
+    let next = format!("protocol/rules/snapshots/v{}.txt", ProtocolVersion::LATEST.next());
+    assert!(!path(&next).exists(), "{next} belongs to a version that is missing from Rules::RELEASED");
+}
+
+#[test]
+fn versions_are_numbered_without_gaps() {
+    for (number, rules) in (1..).zip(all()) {
+        assert_eq!(Rules::for_version(ProtocolVersion::new(number)), Some(rules));
+    }
+    assert_eq!(Rules::RELEASED.last(), Some(&Rules::LATEST));
+    assert_eq!(Rules::for_version(ProtocolVersion::new(0)), None);
+    assert_eq!(Rules::for_version(ProtocolVersion::TEST.next()), None);
+}
+
+#[test]
+fn selectors_are_sorted_and_match_their_signatures() {
+    for functions in all().flat_map(|rules| rules.functions) {
+        assert!(functions.added.is_sorted_by(|one, other| one.0 < other.0), "{}", functions.precompile);
+        for (selector, signature) in functions.added {
+            assert_eq!(selector.to_be_bytes(), keccak256(signature)[..4], "{signature}");
+        }
+    }
+}
+
+#[test]
+fn the_newest_change_to_a_function_decides() {
+    const FIRST: Functions =
+        Functions { precompile: Address::ZERO, added: &[(1, "a"), (2, "b"), (3, "c")], removed: &[] };
+    const SECOND: Functions = Functions { added: &[(4, "d")], removed: &[1, 2], ..FIRST };
+    const THIRD: Functions = Functions { added: &[(2, "b")], ..FIRST };
+    let rules = Rules { functions: &[FIRST, SECOND, THIRD], ..*Rules::V1 };
+    let has = |precompile| [1, 2, 3, 4, 5].map(|selector| rules.has_function(precompile, [0, 0, 0, selector]));
+    assert_eq!(has(Address::ZERO), [false, true, true, true, false]);
+    assert_eq!(has(Address::with_last_byte(1)), [false; 5]);
+}
+
+/// Storage layouts and stored values outlive the version that wrote them.
+#[test]
+fn every_version_can_work_with_the_state_of_earlier_ones() {
+    let deposit_gas = |rules: &Rules| rules.gas.scheduled_intrinsic + rules.limits.callback_overhead_gas;
+    let stored = |Rules { limits, .. }: &Rules| {
+        [
+            limits.description_bytes_max,
+            limits.description_depth_max,
+            limits.thing_id_bytes_max,
+            limits.fleet_value_bytes_max,
+            limits.database_value_bytes_max,
+            limits.database_chunk_bytes_max,
+            limits.callback_gas_max as usize,
+        ]
+    };
+    for (before, rules) in all().zip(all().skip(1)) {
+        assert!(
+            stored(before).iter().zip(stored(rules)).all(|(old, new)| *old <= new),
+            "limits of stored data only grow"
+        );
+    }
+    for rules @ Rules { limits, .. } in all() {
+        assert!(deposit_gas(rules) <= deposit_gas(Rules::V1), "deposits cover the overhead of version 1");
+        assert!(deposit_gas(rules) + u64::from(limits.callback_gas_max) <= limits.system_gas_min);
+        assert!(limits.thing_triggers_max <= 64, "a list of triggers has a bitmap of 64 bits");
+        assert!(limits.database_indexes_max <= 8, "the indexes of a table share one slot");
+        assert!(limits.batch_messages_max <= 256, "each entry of a batch has a bit in one word");
+        assert!(limits.sustained_readings_max <= u16::MAX.into(), "the count of readings has 16 bits");
+        assert!(limits.gateways_max <= limits.request_gateways_max);
+    }
+}
