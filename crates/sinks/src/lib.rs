@@ -23,12 +23,12 @@
 mod bundle;
 mod config;
 mod contract;
+mod destination;
 mod error;
 mod event;
 mod export;
 mod feed;
 mod sink;
-mod target;
 
 pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedReading};
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};

@@ -5,8 +5,8 @@
 use crate::{
     Batch, EventId, Feed, NodeClient, SinkConfig, SinkError, StartBlock,
     contract::ContractAbis,
+    destination::{Destination, Target, other_chain},
     feed::call,
-    target::{Destination, Target, other_chain},
 };
 use alloy_primitives::{B256, U64};
 use pervade_client::ClientError;
