@@ -1,7 +1,7 @@
 /** One-sentence descriptions of logs. */
 import type { ComponentChildren } from "preact";
 import { decodeErrorResult, hexToString } from "viem/utils";
-import { formatError } from "../../../sdk/javascript/src/error-format";
+import { formatError } from "../../../../sdk/javascript/src/error-format";
 import { PRECOMPILES, decodeLog } from "../chain";
 import { useIdentity } from "../directory";
 import { REQUEST_FAILURES, MESSAGE_REJECTIONS, count, ether, plural, shorten } from "../format";

@@ -8,11 +8,11 @@ import {
   toEventSelector,
   toFunctionSelector,
 } from "viem/utils";
-import database from "../../contracts/IContractDatabase.sol";
-import governance from "../../contracts/IGovernance.sol";
-import privateStreams from "../../contracts/IPrivateStreams.sol";
-import semantics from "../../contracts/ISemantics.sol";
-import things from "../../contracts/IThings.sol";
+import database from "../../../contracts/IContractDatabase.sol";
+import governance from "../../../contracts/IGovernance.sol";
+import privateStreams from "../../../contracts/IPrivateStreams.sol";
+import semantics from "../../../contracts/ISemantics.sol";
+import things from "../../../contracts/IThings.sol";
 import { call } from "./rpc";
 import { erc721Abi, tokens } from "./tokens";
 import type { Hex, Log } from "./types";

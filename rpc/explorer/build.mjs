@@ -1,7 +1,7 @@
-// Builds the explorer into ../rpc/explorer, which is embedded in the node binary.
+// Builds the explorer into bundle/, which is embedded in the node binary.
 //   node build.mjs            Build the explorer.
 //   node build.mjs DIRECTORY  Build it into another directory, which leaves the node binary alone.
-//   node build.mjs --check    Build into a temporary directory and fail if ../rpc/explorer is out of date.
+//   node build.mjs --check    Build into a temporary directory and fail if bundle/ is out of date.
 import { build } from "esbuild";
 import { readFileSync } from "node:fs";
 import { mkdtemp, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
@@ -12,7 +12,7 @@ import { gzipSync } from "node:zlib";
 import solc from "solc";
 
 const here = dirname(fileURLToPath(import.meta.url));
-const published = resolve(here, "../rpc/explorer");
+const published = resolve(here, "bundle");
 /** The maximum total size of all files after gzip compression. */
 const BYTES_MAX = 400_000;
 
@@ -44,7 +44,7 @@ const models = {
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^bundled-models$/ }, ({ path }) => ({ path, namespace: "models" }));
     onLoad({ filter: /./, namespace: "models" }, async () => {
-      const directory = resolve(here, "../contracts/models");
+      const directory = resolve(here, "../../contracts/models");
       const names = (await readdir(directory, { withFileTypes: true })).filter((entry) => entry.isDirectory()).map(({ name }) => name).sort();
       const all = names.map((name) => JSON.parse(readFileSync(join(directory, name, "model.json"), "utf8")));
       return { contents: JSON.stringify(all, (key, value) => (key === "description" ? undefined : value)), loader: "json" };
@@ -107,7 +107,7 @@ async function compare(built) {
     if (!left || !right || !left.equals(right)) changed.push(name);
   }
   if (changed.length > 0) {
-    console.error(`rpc/explorer is out of date: ${changed.join(", ")}. Run \`make explorer\` and commit the result.`);
+    console.error(`rpc/explorer/bundle is out of date: ${changed.join(", ")}. Run \`make explorer\` and commit the result.`);
     process.exitCode = 1;
   }
 }
