@@ -59,10 +59,10 @@ test-sink-kills: test-deps build ## Check the sinks' guarantees while they, the 
 	tests/sinks/run.sh $(TARGET_DIR)/debug/pervade kills --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
-	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test trigger_model -- slow_ --nocapture
+	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test it -- trigger_model::slow_ --nocapture
 
 test-upgrade: test-deps build ## Take four validators under load to the next protocol version, and sync nodes across it
-	cargo test --workspace --test upgrade -- --nocapture
+	cargo test --workspace --test it -- upgrade::slow_ --nocapture
 
 # The Debian releases to test on.
 RELEASES ?= bookworm trixie
@@ -234,10 +234,10 @@ reference: deps ## Regenerate openrpc.json, and the tables in the reference and 
 	REWRITE=1 cargo test --workspace --test frozen --test server --test bindings reference::
 
 replay-record: deps ## Record all unreleased segments of the replay chains again
-	REPLAY=record cargo test --workspace --test replay -- --exact released_files_are_unchanged --nocapture
+	REPLAY=record cargo test --workspace --test it -- --exact replay::released_files_are_unchanged --nocapture
 
 replay-release: deps ## Mark all recorded segments of the replay chains as released, which makes them permanent
-	REPLAY=release cargo test --workspace --test replay -- --exact released_files_are_unchanged
+	REPLAY=release cargo test --workspace --test it -- --exact replay::released_files_are_unchanged
 
 findings: ## Regenerate findings/README.md
 	scripts/index-findings.py

@@ -1,5 +1,5 @@
 /*
- * Reads chain.bin, which holds three blocks, two validator sets and proofs. sdk/rust/tests/forged/c_library.rs
+ * Reads chain.bin, which holds three blocks, two validator sets and proofs. sdk/rust/tests/it/forged/c_library.rs
  * generates the file and documents its format.
  */
 #include <pervade.h>

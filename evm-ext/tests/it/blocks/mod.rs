@@ -1,0 +1,14 @@
+//! Tests of blocks and calls on real storage. They check that validators accept proposed blocks and that calls behave
+//! as in geth.
+mod calls;
+mod hostile;
+mod network;
+mod proposals;
+mod quick_calls;
+mod requests;
+mod simulations;
+mod system;
+mod traces;
+mod triggers;
+mod upgrades;
+mod voting;

@@ -1,0 +1,103 @@
+//! Runs a pseudorandom history of live and late readings through triggers of every kind.
+use super::{
+    devices::*,
+    triggers::{create, position, trigger},
+    *,
+};
+use crate::replay::recorder::Recorder;
+use pervade_contracts::{
+    IThings::{TriggerKind::*, *},
+    OFFLINE_MAPPING,
+};
+
+/// The center of all areas, in units of 1e-7 degrees.
+const LATITUDE: i64 = 520_000_000;
+const LONGITUDE: i64 = -5_000;
+
+pub(super) fn record(chain: &mut Recorder) {
+    let Telemetry { model, mapping } = Telemetry::define(chain);
+    let (thing, other, fleet) =
+        (sensor(chain, "urn:first"), sensor(chain, "urn:second"), fleet(chain, "urn:unit:{{N}}"));
+    let instances = chain.get(OWNER, enrollment(fleet, &["1", "2"]));
+    chain.send(OWNER, fundCall { account: consumer(0).address() }).value(ETHER * uint(100));
+    let start = chain.now;
+    let on = |kind, iri: &str| Trigger { thing, model, property: keccak256(iri), ..trigger(kind) };
+    let warm =
+        |kind| Trigger { comparison: Comparison::Greater, threshold: int(8), hysteresis: uint(1), ..on(kind, "urn:t") };
+    let near = |kind| Trigger { radiusMeters: 100, hysteresis: uint(50), ..on(kind, "urn:p") };
+    let corners = [(-9_000, -9_000), (-9_000, 9_000), (9_000, 9_000), (0, 0), (9_000, -9_000)];
+    let polygon = corners.map(|(north, east)| position(LATITUDE + north, LONGITUDE + east)).to_vec();
+    let exposure = Trigger { startTime: start, endTime: start + 600, interval: 3, duration: 30, ..warm(Exposure) };
+    let mut triggers = vec![
+        exposure.clone(),
+        Trigger { thing: fleet, duration: 0, ..exposure },
+        Trigger { thing: fleet, threshold: int(8_000), exponent: -3, hysteresis: uint(1_000), ..warm(Threshold) },
+        Trigger { startTime: start + 100, endTime: start + 200, hysteresis: U256::ZERO, ..warm(Threshold) },
+        Trigger { comparison: Comparison::Equal, threshold: int(1), maxFirings: 4, ..on(Threshold, "urn:b") },
+        Trigger { minReadings: 2, ..warm(Sustained) },
+        Trigger { duration: 5, interval: 5, ..warm(Sustained) },
+        Trigger { minReadings: 3, duration: 10, interval: 10, thing: fleet, ..warm(Sustained) },
+        Trigger { thing, duration: 10, ..trigger(Silence) },
+        Trigger { thing: fleet, duration: 20, endTime: start + 400, ..on(Silence, "urn:t") },
+        Trigger { area: vec![position(LATITUDE, LONGITUDE)], ..near(Geofence) },
+        Trigger { area: polygon, radiusMeters: 0, hysteresis: uint(20), ..near(Geofence) },
+        Trigger { otherThing: other, interval: 10, ..near(Colocated) },
+        Trigger { otherThing: other, interval: 5, ..on(Encountered, "urn:n1") },
+        Trigger { thing: instances[0], mappingId: mapping, ..trigger(Published) },
+        Trigger { subject: thing, maxFirings: 9, minTrustLevel: TrustLevel::Gateway, ..on(Published, "urn:t") },
+        Trigger { minTrustLevel: TrustLevel::Quorum, ..on(Published, "urn:t") },
+        Trigger { startTime: start + 50, ..trigger(AtTime) },
+        Trigger { startTime: start - 50, ..trigger(AtTime) },
+        Trigger { startTime: start + 1, interval: 4, endTime: start + 101, ..trigger(Every) },
+    ];
+    triggers
+        .extend((0..6).map(|index| Trigger { comparison: Comparison::try_from(index).unwrap(), ..warm(Threshold) }));
+    let ids: Vec<_> = triggers.into_iter().map(|trigger| create(chain, consumer(0), trigger)).collect();
+
+    for _ in 0..150 {
+        let mut messages = Vec::new();
+        for _ in 0..=chain.random.below(3) {
+            let source = chain.random.pick(&[thing, thing, thing, other, other, instances[0], instances[1]]);
+            let mapping = if chain.random.below(20) == 0 { OFFLINE_MAPPING } else { mapping };
+            let payload = reading(chain, if source == thing { other } else { thing });
+            messages.push(message(chain, source, mapping, &payload));
+        }
+        chain.send(GATEWAYS[0], publishBatchCall { messages });
+        let pause = chain.random.pick(&[0, 1, 4, 5, 5, 10]);
+        chain.wait(pause);
+    }
+    // The edges of the circle and of its hysteresis are about 8,987 and 13,481 units north of the center.
+    for (inside, edge) in [(20_000, 8_987), (0, 13_481)] {
+        for north in (edge - 2..=edge + 2).flat_map(|north| [inside, north]) {
+            let payload = format!(r#"{{"lat":{}e-7,"lon":{LONGITUDE}e-7}}"#, LATITUDE + north);
+            chain.send(GATEWAYS[0], publishCall { message: message(chain, thing, mapping, &payload) });
+        }
+    }
+    for (id, thing) in [(ids[0], thing), (ids[1], instances[0])] {
+        for (from, to) in [(start + 4, start + 400), (0, u64::MAX), (start + 30, start + 33), (start + 9, start + 9)] {
+            chain.send(OTHER, exposureOfCall { triggerId: id, thing, subject: thing, fromTime: from, toTime: to });
+        }
+    }
+    chain.block();
+    for id in ids {
+        chain.send(OTHER, triggerOfCall { triggerId: id });
+        chain.send(consumer(0), deleteTriggerCall { triggerId: id });
+    }
+}
+
+/// Returns a payload whose values are often exactly at a limit, and whose time is sometimes in the past.
+fn reading(chain: &mut Recorder, peer: B256) -> String {
+    let random = &mut chain.random;
+    let temperature = random.pick(&["6.99", "7", "7.01", "7.99", "8", "8.01", "8.01", "8.99", "9", "12"]);
+    let mut members = vec![format!(r#""t":{temperature}"#)];
+    let [north, east] = [(); 2].map(|()| random.pick(&[-12_000, -9_000, 0, 0, 4_500, 9_000, 20_000]));
+    let optional = [
+        (2, format!(r#""lat":{}e-7,"lon":{}e-7"#, LATITUDE + north, LONGITUDE + east)),
+        (2, format!(r#""ts":{}"#, chain.now - random.pick(&[0, 0, 0, 5, 10, 20]))),
+        (2, format!(r#""nonce":1,"peer":"{peer}""#)),
+        (5, format!(r#""b":{}"#, random.below(2) == 0)),
+        (8, r#""id":"probe""#.to_owned()),
+    ];
+    members.extend(optional.into_iter().filter(|(odds, _)| random.below(*odds) == 0).map(|(_, member)| member));
+    format!("{{{}}}", members.join(","))
+}

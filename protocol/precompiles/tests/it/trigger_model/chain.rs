@@ -1,0 +1,373 @@
+//! Runs histories on revm, against the precompile or against the bytecode of `MockThings.sol`.
+use crate::trigger_model::{
+    generate::{BASE_FEE, TRIGGERS},
+    history::{
+        Call, Content, Ids, Intervention, Mapping, Message, Operation, Outcome, Point, Reading, Rule, Setup,
+        TOLERANCE_SECONDS,
+    },
+};
+use alloy_primitives::{Address, B256, Bytes, I256, Log, U256, keccak256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_chainspec::{
+    PervadeConfig,
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_contracts::{
+    DeviceMessage, ISemantics,
+    IThings::{self, KeyType, Trigger, TrustLevel},
+    Register, digest,
+};
+use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, forwarder};
+
+/// The owner of all things.
+const OWNER: Address = Address::repeat_byte(0xa1);
+const GATEWAY: Address = Address::repeat_byte(0xa2);
+/// The amount in wei that is enough for any trigger in any history.
+const FUNDS: U256 = U256::from_limbs([1 << 50, 0, 0, 0]);
+const WATCH: u8 = 8;
+
+alloy_sol_types::sol! {
+    /// The functions with which a test controls the mock.
+    contract Mock {
+        struct Reading { bytes32 subject; bytes32 property; uint8 kind; int256 value; int8 exponent; uint64 timeMs; }
+        struct Message { bytes32 thing; bytes32 mappingId; bytes32 model; uint8 trustLevel; uint64 timeMs; Reading[] readings; }
+        function setFleet(bytes32 instance, bytes32 fleet) external;
+        function reconfigure(bytes32 thing) external;
+        function receiveMessage(Message message) external;
+        function endBlock() external;
+    }
+}
+
+/// Returns the contract that owns a trigger. It forwards all calls to the precompile, so its actions fail.
+fn consumer(trigger: usize) -> Address {
+    Address::repeat_byte(0xc0 + u8::try_from(trigger).unwrap())
+}
+
+fn id_of(trigger: usize) -> U256 {
+    U256::from(trigger + 1)
+}
+
+/// A chain that starts each history from the same state.
+pub struct Chain {
+    pub ids: Ids,
+    harness: Harness,
+    /// Holds the initial state.
+    prepared: Harness,
+    is_mock: bool,
+    key: PrivateKeySigner,
+    sequence: u64,
+}
+
+impl Chain {
+    pub fn precompile() -> Self {
+        let mut chain = Self::new(Ids::default(), None);
+        chain.ids.mappings = [true, false].map(|falls_back| chain.define(falls_back));
+        chain.register();
+        chain.freeze()
+    }
+
+    pub fn mock(ids: Ids) -> Self {
+        let code =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/contracts/MockThings.hex"));
+        let code = hex::decode(code.unwrap().trim()).unwrap();
+        let mut chain = Self::new(ids, Some(&code));
+        for instance in ids.instances {
+            chain.as_owner(&Mock::setFleetCall { instance, fleet: ids.fleet });
+        }
+        chain.freeze()
+    }
+
+    fn new(ids: Ids, mock: Option<&[u8]>) -> Self {
+        let code = forwarder(THINGS_ADDRESS, 0xf1);
+        let mut contracts: Vec<_> = (0..TRIGGERS).map(|trigger| (consumer(trigger), &code[..])).collect();
+        contracts.extend(mock.map(|mock| (THINGS_ADDRESS, mock)));
+        let precompiles = if mock.is_some() { &[] } else { pervade_precompiles::IMPLEMENTED };
+        let [harness, prepared] = [(); 2].map(|()| {
+            let config = PervadeConfig::new(Vec::new(), 200_000_000);
+            let mut harness = Harness::with_precompiles(config, &[OWNER, GATEWAY], &contracts, precompiles);
+            harness.evm.ctx.block.basefee = BASE_FEE;
+            harness
+        });
+        let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(1)).unwrap();
+        Self { ids, harness, prepared, is_mock: mock.is_some(), key, sequence: 0 }
+    }
+
+    fn freeze(mut self) -> Self {
+        std::mem::swap(&mut self.harness, &mut self.prepared);
+        self
+    }
+
+    /// Defines a model, and a mapping for it that reads one array for each rule.
+    fn define(&mut self, falls_back: bool) -> Mapping {
+        let property = |rule: &Rule| ISemantics::Property {
+            property: rule.property(),
+            iri: rule.iri().into(),
+            kind: rule.kind(),
+            unit: String::new(),
+            exponent: if rule.kind() == ISemantics::ValueKind::Number { rule.exponent() } else { 0 },
+            minimum: I256::MIN,
+            maximum: I256::MAX,
+        };
+        let (iri, properties) = (format!("urn:model:{falls_back}"), Rule::ALL[1..].iter().map(property).collect());
+        let model = ISemantics::defineModelCall { iri, properties };
+        let model = self.harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &model).unwrap();
+        let rules = Rule::ALL.map(|rule| {
+            let tolerance = format!(r#"{{"past": {TOLERANCE_SECONDS}, "future": {TOLERANCE_SECONDS}}}"#);
+            let time = format!(
+                r#""time": {{"path": "@[2]", "format": "unix-ms", "tolerance": {tolerance}, "fallback": {falls_back}}}"#
+            );
+            let members = match rule {
+                Rule::PlainTemperature => r#""value": "@[1]""#.to_owned(),
+                Rule::Position => format!(r#""position": {{"latitude": "@[1][0]", "longitude": "@[1][1]"}}, {time}"#),
+                _ => format!(r#""value": "@[1]", {time}"#),
+            };
+            format!(r#"{{"property": "{}", "each": "$[{}]", "subject": "@[0]", {members}}}"#, rule.iri(), rule as u8)
+        });
+        let program = format!(r#"{{"observations": [{}]}}"#, rules.join(",")).into_bytes().into();
+        let mapping = ISemantics::defineMappingCall { model, format: ISemantics::Format::Json, program };
+        let id = self.harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &mapping);
+        Mapping { id: id.unwrap_or_else(|failure| panic!("{}", self.harness.explain(&failure))), model, falls_back }
+    }
+
+    fn register(&mut self) {
+        let description = |members: &str| -> Bytes {
+            let security = r#""securityDefinitions": {"n": {"scheme": "nosec"}}, "security": "n""#;
+            let context = r#""@context": "https://www.w3.org/2022/wot/td/v1.1""#;
+            format!(r#"{{{context}, {members} "title": "T", {security}}}"#).into_bytes().into()
+        };
+        let keyless = IThings::registerCall {
+            id: "urn:example:thing".to_owned(),
+            keyType: KeyType::None,
+            key: Bytes::new(),
+            description: description(""),
+            possession: Bytes::new(),
+        };
+        let id = "urn:example:signing-thing".to_owned();
+        let keyed = IThings::registerCall {
+            keyType: KeyType::Secp256k1,
+            key: self.key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into(),
+            possession: self.sign(digest(&Register { id: id.clone(), owner: OWNER }, DOMAIN)),
+            id,
+            ..keyless.clone()
+        };
+        self.ids.things = [keyed, keyless].map(|call| self.as_owner(&call));
+        let model = description(r#""@type": "tm:ThingModel","#);
+        let fleet = self.as_owner(&IThings::registerFleetCall { id: "urn:example:{{N}}".to_owned(), model });
+        let instances =
+            self.as_owner(&IThings::enrollCall { fleet, instances: vec![vec!["1".into()], vec!["2".into()]] });
+        (self.ids.fleet, self.ids.instances) = (fleet, instances.try_into().unwrap());
+        for thing in [self.ids.things[0], self.ids.things[1], fleet] {
+            self.as_owner(&IThings::assignGatewaysCall { thing, gateways: vec![GATEWAY] });
+            self.as_owner(&IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway });
+            (0..TRIGGERS).for_each(|trigger| self.grant(thing, trigger, WATCH));
+        }
+    }
+
+    fn sign(&self, digest: B256) -> Bytes {
+        self.key.sign_hash_sync(&digest).unwrap().as_bytes().to_vec().into()
+    }
+
+    fn as_owner<C: SolCall>(&mut self, call: &C) -> C::Return {
+        let result = self.harness.send(OWNER, THINGS_ADDRESS, U256::ZERO, call);
+        result.unwrap_or_else(|failure| panic!("{}: {failure:?} {}", C::SIGNATURE, self.harness.explain(&failure)))
+    }
+
+    fn grant(&mut self, thing: B256, trigger: usize, operations: u8) {
+        self.as_owner(&IThings::grantCall { thing, consumer: consumer(trigger), operations, expiry: u64::MAX });
+    }
+
+    /// Returns to the initial state.
+    pub fn reset(&mut self) {
+        self.harness.evm.ctx.journaled_state.database = self.prepared.evm.ctx.journaled_state.database.clone();
+        self.harness.evm.ctx.block = self.prepared.evm.ctx.block.clone();
+        self.sequence = 0;
+    }
+
+    /// Creates a trigger, and returns the amount that is reserved for it.
+    pub fn create(&mut self, index: usize, trigger: &Trigger) -> Result<U256, Failure> {
+        self.harness.send(OWNER, consumer(index), FUNDS, &IThings::createTriggerCall { trigger: trigger.clone() })?;
+        Ok(self.as_owner(&IThings::balanceOfCall { account: consumer(index) }).reserved)
+    }
+
+    pub fn run(&mut self, setup: &Setup, operations: &[Operation]) -> Vec<Outcome> {
+        self.reset();
+        for (index, trigger) in setup.triggers.iter().enumerate() {
+            let create = IThings::createTriggerCall { trigger: trigger.clone() };
+            let id = self.harness.send(OWNER, consumer(index), FUNDS, &create);
+            assert_eq!(id.map_err(|failure| failure.reason()), Ok(id_of(index)));
+        }
+        let (mut calls, mut block) = (vec![Vec::new(); TRIGGERS], 0);
+        for operation in operations {
+            match operation {
+                Operation::Publish(messages) => self.publish(messages),
+                Operation::Intervene(intervention) => self.intervene(setup, *intervention),
+                Operation::NextBlock(seconds) => {
+                    for log in self.next_block(block, *seconds) {
+                        if log.topics()[0] == IThings::Triggered::SIGNATURE_HASH {
+                            let event = IThings::Triggered::decode_log(&log).unwrap().data;
+                            calls[event.triggerId.to::<usize>() - 1].push(Call { block, firing: event.firing });
+                        }
+                    }
+                    block += 1;
+                }
+            }
+        }
+        calls.into_iter().enumerate().map(|(index, calls)| self.outcome(setup, index, calls)).collect()
+    }
+
+    fn outcome(&mut self, setup: &Setup, index: usize, calls: Vec<Call>) -> Outcome {
+        let state = self.as_owner(&IThings::triggerOfCall { triggerId: id_of(index) });
+        assert_eq!(state.pending_, 0, "trigger {index} has undelivered entries");
+        let exposures = setup.queries.iter().filter(|query| query.trigger == index).map(|query| {
+            let (thing, subject) = (query.thing, query.subject);
+            let call = IThings::exposureOfCall {
+                triggerId: id_of(index),
+                thing,
+                subject,
+                fromTime: query.from,
+                toTime: query.to,
+            };
+            let seconds = self.as_owner(&call);
+            [seconds.exposedSeconds, seconds.coveredSeconds, seconds.totalSeconds]
+        });
+        Outcome { calls, status: state.status, firings: state.firings, exposures: exposures.collect() }
+    }
+
+    /// Ends a block, starts the next one, and returns the logs of the end-of-block phase.
+    fn next_block(&mut self, block: usize, seconds: u64) -> Vec<Log> {
+        if !self.is_mock {
+            // A notice that arises during delivery waits for the next block. Blocks with the same time deliver it.
+            let (mut logs, mut new) = (Vec::new(), self.harness.run_scheduled_calls());
+            while !new.is_empty() {
+                logs.append(&mut new);
+                self.harness.start_block(0);
+                new = self.harness.run_scheduled_calls();
+            }
+            self.harness.start_block(seconds);
+            return logs;
+        }
+        // A timer is not checked in the block that creates it. For the mock, that is a matter of when the test calls it.
+        self.harness.logs.clear();
+        if block > 0 {
+            self.as_owner(&Mock::endBlockCall {});
+        }
+        self.harness.next_block(seconds);
+        std::mem::take(&mut self.harness.logs)
+    }
+
+    fn publish(&mut self, messages: &[Message]) {
+        if self.is_mock {
+            for message in messages.iter().filter_map(decoded) {
+                self.as_owner(&Mock::receiveMessageCall { message });
+            }
+            return;
+        }
+        let batch =
+            IThings::publishBatchCall { messages: messages.iter().map(|message| self.encode(message)).collect() };
+        let codes = self.harness.send(GATEWAY, THINGS_ADDRESS, U256::ZERO, &batch).unwrap();
+        let expected = messages.iter().map(|message| if message.accepted_readings().is_some() { 0 } else { 5 });
+        assert_eq!(codes, expected.collect::<Vec<u16>>(), "{batch:?}");
+    }
+
+    fn encode(&mut self, message: &Message) -> IThings::Message {
+        let payload = match message.content {
+            Content::Mapped(_) => {
+                let of_rule = |rule| message.readings.iter().filter(move |reading| reading.rule == rule).map(json);
+                format!("[[{}]]", Rule::ALL.map(|rule| of_rule(rule).collect::<Vec<_>>().join(",")).join("],["))
+            }
+            Content::Unmapped | Content::DeathCertificate => String::new(),
+        };
+        self.sequence += 1;
+        let mut encoded = IThings::Message {
+            thing: message.thing,
+            sequence: self.sequence,
+            observedAtMs: message.time_ms,
+            mappingId: message.mapping().id,
+            payload: payload.into_bytes().into(),
+            signature: Bytes::new(),
+        };
+        if message.trust == TrustLevel::Device {
+            let signed = DeviceMessage {
+                thing: encoded.thing,
+                generation: 1,
+                sequence: encoded.sequence,
+                observedAtMs: encoded.observedAtMs,
+                mappingId: encoded.mappingId,
+                payloadHash: keccak256(&encoded.payload),
+            };
+            encoded.signature = self.sign(digest(&signed, DOMAIN));
+        }
+        encoded
+    }
+
+    fn intervene(&mut self, setup: &Setup, intervention: Intervention) {
+        match intervention {
+            Intervention::Drain(trigger) => {
+                let value = self.as_owner(&IThings::balanceOfCall { account: consumer(trigger) }).free;
+                let withdraw = IThings::withdrawCall { to: OWNER, value };
+                self.harness.send(OWNER, consumer(trigger), U256::ZERO, &withdraw).unwrap();
+            }
+            Intervention::Revoke(trigger) => self.grant(setup.triggers[trigger].thing, trigger, 0),
+            Intervention::Restore(trigger) => {
+                let fund = IThings::fundCall { account: consumer(trigger) };
+                self.harness.send(OWNER, THINGS_ADDRESS, FUNDS, &fund).unwrap();
+                if self.status(trigger) == IThings::TriggerStatus::Suspended {
+                    self.grant(setup.triggers[trigger].thing, trigger, WATCH);
+                    self.as_owner(&IThings::resumeTriggerCall { triggerId: id_of(trigger) });
+                }
+            }
+            Intervention::Delete(trigger) => {
+                if self.status(trigger) != IThings::TriggerStatus::Ended {
+                    self.as_owner(&IThings::deleteTriggerCall { triggerId: id_of(trigger) });
+                }
+            }
+            Intervention::Reconfigure(thing) if self.is_mock => _ = self.as_owner(&Mock::reconfigureCall { thing }),
+            Intervention::Reconfigure(thing) => {
+                // The list must change. Its second gateway never attests anything.
+                self.sequence += 1;
+                let gateways = vec![GATEWAY, Address::from_word(U256::from(self.sequence).into())];
+                self.as_owner(&IThings::assignGatewaysCall { thing, gateways });
+            }
+            Intervention::GrantOnInstance { trigger, instance, may_watch } => {
+                self.grant(instance, trigger, if may_watch { WATCH } else { 0 });
+            }
+        }
+    }
+
+    fn status(&mut self, trigger: usize) -> IThings::TriggerStatus {
+        self.as_owner(&IThings::triggerOfCall { triggerId: id_of(trigger) }).status
+    }
+}
+
+fn json(reading: &Reading) -> String {
+    let Point { latitude, longitude } = Point::unpack(reading.value);
+    let value = match reading.rule {
+        Rule::Temperature | Rule::PlainTemperature => format!("{}e-2", reading.value.as_i64()),
+        Rule::Door => (!reading.value.is_zero()).to_string(),
+        Rule::Position => format!("[{latitude}e-7,{longitude}e-7]"),
+        Rule::Label => r#""label""#.to_owned(),
+    };
+    format!(r#"["{}",{value},{}]"#, reading.subject, reading.timestamp_ms.unwrap_or_default())
+}
+
+/// Returns a message as the mock takes it, or `None` if the chain would reject it.
+fn decoded(message: &Message) -> Option<Mock::Message> {
+    let readings = message.accepted_readings()?.into_iter().map(|reading| Mock::Reading {
+        subject: reading.subject,
+        property: reading.rule.property(),
+        kind: reading.rule.kind() as u8,
+        value: reading.value,
+        exponent: reading.rule.exponent(),
+        timeMs: reading.timestamp_ms.unwrap_or_default(),
+    });
+    Some(Mock::Message {
+        thing: message.thing,
+        mappingId: message.mapping().id,
+        model: message.mapping().model,
+        trustLevel: message.trust as u8,
+        timeMs: message.time_ms,
+        readings: readings.collect(),
+    })
+}

@@ -1,0 +1,275 @@
+//! Compares the trigger precompile with a reference model and with the Solidity mock, in random histories.
+//!
+//! ```text
+//!                   ┌─► split A ─► model = precompile = mock
+//! seed ─► history ──┤                          ║ the same firings
+//!                   └─► split B ─► model = precompile
+//! ```
+//!
+//! A failure prints its seed. `make test-triggers SEED=N` runs that history alone.
+mod chain;
+mod generate;
+mod geometry;
+mod history;
+mod model;
+
+use alloy_primitives::{B256, FixedBytes, U256};
+use chain::Chain;
+use generate::{Generator, KINDS};
+use history::{Ids, Operation, Outcome, Setup};
+use parking_lot::Mutex;
+use pervade_contracts::IThings::{Firing, FiringKind, Trigger, TriggerKind as Kind};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    panic::{AssertUnwindSafe, catch_unwind},
+};
+
+/// The number of failed histories after which a run stops.
+const FAILURES_MAX: usize = 10;
+
+/// Removes the differences that the rules allow: the time of a notice, and the order of subjects that fall silent in the
+/// same block.
+fn normalized(mut outcome: Outcome, trigger: &Trigger) -> Outcome {
+    outcome.calls.iter_mut().filter(|call| call.firing.number == 0).for_each(|call| call.firing.timeMs = 0);
+    if trigger.kind == Kind::Silence {
+        let is_silence = |firing: &Firing| firing.kind == FiringKind::Triggered;
+        for run in
+            outcome.calls.chunk_by_mut(|a, b| a.block == b.block && is_silence(&a.firing) && is_silence(&b.firing))
+        {
+            let numbers: Vec<_> = run.iter().map(|call| call.firing.number).collect();
+            run.sort_by_key(|call| (call.firing.thing, call.firing.subject));
+            run.iter_mut().zip(numbers).for_each(|(call, number)| call.firing.number = number);
+        }
+    }
+    outcome
+}
+
+fn assert_matches_model(name: &str, actual: &[Outcome], expected: &[Outcome], setup: &Setup, operations: &[Operation]) {
+    for (index, trigger) in setup.triggers.iter().enumerate() {
+        let [actual, expected] = [actual, expected].map(|outcomes| normalized(outcomes[index].clone(), trigger));
+        if actual != expected {
+            operations.iter().for_each(|operation| eprintln!("{operation:?}"));
+            for (label, Outcome { calls, status, firings, exposures }) in [(name, actual), ("model", expected)] {
+                eprintln!("{label}: {status:?}, {firings} firings, exposures {exposures:?}");
+                calls.iter().for_each(|call| eprintln!("  {call:?}"));
+            }
+            panic!("the {name} differs from the model for trigger {index}: {trigger:?}");
+        }
+    }
+}
+
+/// Asserts that two splits of a history differ only in the time of delivery and in reported losses. Returns whether there
+/// were firings to compare.
+fn assert_split_is_irrelevant(trigger: &Trigger, outcomes: [&Outcome; 2]) -> bool {
+    let counts_messages = trigger.kind == Kind::Published && trigger.property.is_zero();
+    if counts_messages || matches!(trigger.kind, Kind::Silence | Kind::Every) {
+        return false;
+    }
+    let [a, b] = outcomes.map(|outcome| {
+        outcome.calls.iter().map(|call| &call.firing).filter(|firing| firing.number != 0).collect::<Vec<_>>()
+    });
+    let dropped = outcomes.map(|outcome| outcome.calls.iter().map(|call| call.firing.dropped as usize).sum::<usize>());
+    if dropped == [0, 0] {
+        assert_eq!(a, b, "{trigger:?}");
+    } else if trigger.maxFirings == 0 {
+        assert_eq!(a.len() + dropped[0], b.len() + dropped[1], "a loss was not reported: {trigger:?}");
+    } else {
+        // Dropped firings do not count toward the limit, so the two triggers may have ended at different readings.
+        return false;
+    }
+    assert_eq!(outcomes[0].exposures, outcomes[1].exposures, "{trigger:?}");
+    !a.is_empty()
+}
+
+/// Counts how often each behavior has occurred.
+#[derive(Debug, Default)]
+struct Coverage(BTreeMap<String, u64>);
+
+impl Coverage {
+    fn count(&mut self, behavior: String, has_occurred: bool) {
+        *self.0.entry(behavior).or_default() += u64::from(has_occurred);
+    }
+
+    /// Records an outcome, and registers the behaviors that the trigger's kind should show in some history.
+    fn record(&mut self, ids: &Ids, trigger: &Trigger, outcome: &Outcome) {
+        use FiringKind::{Cleared, Dropped, Ended, Reconfigured, Resumed, Suspended, Triggered};
+        let kind = trigger.kind;
+        let mut count = |behavior: &str, applies: bool, test: &dyn Fn(&Firing) -> bool| {
+            if applies {
+                self.count(format!("{kind:?}: {behavior}"), outcome.calls.iter().any(|call| test(&call.firing)));
+            }
+        };
+        let has_thing = !trigger.thing.is_zero();
+        let is_single = has_thing && trigger.otherThing.is_zero();
+        count("fires", true, &|firing| firing.kind == Triggered);
+        count("fires for a fleet", is_single, &|firing| trigger.thing == ids.fleet && firing.number != 0);
+        count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
+        count("fires late", matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence), &|firing| firing.late);
+        count("clears", matches!(kind, Kind::Silence | Kind::Geofence), &|firing| firing.kind == Cleared);
+        count("clears a polygon", kind == Kind::Geofence, &|firing| firing.kind == Cleared && trigger.area.len() > 1);
+        count("reports drops", matches!(kind, Kind::Every | Kind::Published), &|firing| {
+            firing.number != 0 && firing.dropped != 0 || firing.kind == Dropped
+        });
+        count("overflows", matches!(kind, Kind::Threshold | Kind::Geofence), &|firing| firing.kind == Dropped);
+        count("runs out of funds", has_thing, &|firing| firing.kind == Suspended && firing.value.as_i64() == 1);
+        count("loses its grant", has_thing, &|firing| firing.kind == Suspended && firing.value.as_i64() == 2);
+        count("misses messages", has_thing, &|firing| firing.kind == Resumed && firing.value.is_positive());
+        count("is reconfigured", has_thing, &|firing| firing.kind == Reconfigured);
+        count("is ended", has_thing, &|firing| firing.kind == Ended);
+        let is_mixed = |[exposed, covered, total]: &[u64; 3]| 0 < *exposed && exposed < covered && covered < total;
+        self.count("exposed, covered and empty slots".to_owned(), outcome.exposures.iter().any(is_mixed));
+    }
+
+    fn assert_complete(&self) {
+        let missing: Vec<_> = self.0.iter().filter(|(_, count)| **count == 0).map(|(behavior, _)| behavior).collect();
+        assert!(missing.is_empty(), "no history covered {missing:?}");
+        assert!(KINDS.iter().all(|kind| self.0.contains_key(&format!("{kind:?}: fires"))), "{self:?}");
+    }
+}
+
+/// How often the more expensive checks run, as one in this many seeds.
+#[derive(Clone, Copy)]
+struct Sampling {
+    second_split: u64,
+    mock: u64,
+}
+
+impl Sampling {
+    const ALL: Self = Self { second_split: 1, mock: 1 };
+}
+
+struct Checker<'a> {
+    precompile: Chain,
+    mock: Chain,
+    sampling: Sampling,
+    coverage: &'a Mutex<Coverage>,
+}
+
+impl Checker<'_> {
+    fn check(&mut self, seed: u64) {
+        let ids = self.precompile.ids;
+        // In a few histories, a distance is so close to a limit that the model cannot decide. They are drawn again.
+        let (setup, splits, expected) = (0..u64::from(u8::MAX))
+            .find_map(|attempt| {
+                let mut generator = Generator::new(seed + (attempt << 32), ids);
+                let (setup, splits) = (generator.history(), [generator.split(), generator.split()]);
+                let expected = [model::run(ids, &setup, &splits[0])?, model::run(ids, &setup, &splits[1])?];
+                Some((setup, splits, expected))
+            })
+            .unwrap();
+        let first = self.precompile.run(&setup, &splits[0]);
+        assert_matches_model("precompile", &first, &expected[0], &setup, &splits[0]);
+        if seed.is_multiple_of(self.sampling.mock) {
+            assert_matches_model("mock", &self.mock.run(&setup, &splits[0]), &expected[0], &setup, &splits[0]);
+        }
+        if seed.is_multiple_of(self.sampling.second_split) {
+            assert_matches_model(
+                "precompile",
+                &self.precompile.run(&setup, &splits[1]),
+                &expected[1],
+                &setup,
+                &splits[1],
+            );
+        }
+        let mut coverage = self.coverage.lock();
+        for (index, trigger) in setup.triggers.iter().enumerate() {
+            if assert_split_is_irrelevant(trigger, [&first[index], &expected[1][index]]) {
+                coverage.count(format!("{:?}: fires the same in two splits", trigger.kind), true);
+            }
+            coverage.record(&ids, trigger, &first[index]);
+        }
+    }
+}
+
+/// Checks one history for each seed, on all cores.
+fn check(seeds: Range<u64>, sampling: Sampling) -> Coverage {
+    let (seeds, failed, coverage) = (Mutex::new(seeds), Mutex::new(Vec::new()), Mutex::default());
+    let next_seed = || seeds.lock().next().filter(|_| failed.lock().len() < FAILURES_MAX);
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                let precompile = Chain::precompile();
+                let mut checker =
+                    Checker { mock: Chain::mock(precompile.ids), precompile, sampling, coverage: &coverage };
+                while let Some(seed) = next_seed() {
+                    if catch_unwind(AssertUnwindSafe(|| checker.check(seed))).is_err() {
+                        eprintln!("seed {seed} failed");
+                        failed.lock().push(seed);
+                    }
+                    if (seed + 1).is_multiple_of(10_000) {
+                        println!("{} histories", seed + 1);
+                    }
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner();
+    assert!(failed.is_empty(), "the seeds {failed:?} failed; repeat one with `make test-triggers SEED=N`");
+    coverage.into_inner()
+}
+
+#[test]
+fn precompile_and_mock_match_the_model_in_any_split() {
+    check(0..1_000, Sampling::ALL).assert_complete();
+}
+
+#[test]
+fn slow_precompile_matches_the_model_in_a_hundred_thousand_histories() {
+    if let Some(seed) = std::env::var("TRIGGER_SEED").ok().filter(|seed| !seed.is_empty()) {
+        let seed = seed.parse().expect("the seed must be a number");
+        check(seed..seed + 1, Sampling::ALL);
+        return;
+    }
+    let coverage = check(0..100_000, Sampling { second_split: 5, mock: 25 });
+    coverage.0.iter().for_each(|(behavior, count)| println!("{count:>7}  {behavior}"));
+    coverage.assert_complete();
+}
+
+#[test]
+fn mock_accepts_the_same_triggers_and_reserves_the_same_deposit() {
+    let edits: &[fn(&mut Trigger)] = &[
+        |_| (),
+        |trigger| trigger.action = FixedBytes::ZERO,
+        |trigger| trigger.actionGas = 0,
+        |trigger| trigger.actionGas = 2_000_000,
+        |trigger| trigger.actionGas = 2_000_001,
+        |trigger| trigger.maxFeePerGas = u128::from(generate::BASE_FEE) - 1,
+        |trigger| trigger.maxPending = 65_536,
+        |trigger| trigger.maxPending = 65_537,
+        |trigger| trigger.minReadings = 65_536,
+        |trigger| trigger.radiusMeters = 0,
+        |trigger| trigger.radiusMeters = 100_001,
+        |trigger| trigger.hysteresis = U256::from(100_001),
+        |trigger| trigger.hysteresis = U256::MAX,
+        |trigger| trigger.interval = 0,
+        |trigger| trigger.duration = 0,
+        |trigger| trigger.interval = 1 << 37,
+        |trigger| trigger.endTime = 0,
+        |trigger| trigger.endTime += 1,
+        |trigger| trigger.endTime = trigger.startTime + 32_769 * trigger.interval.max(1),
+        |trigger| trigger.property = B256::ZERO,
+        |trigger| trigger.otherThing = trigger.thing,
+        |trigger| trigger.area.extend(trigger.area.first().copied()),
+    ];
+    let precompile = Chain::precompile();
+    let ids = precompile.ids;
+    let mut chains = [precompile, Chain::mock(ids)];
+    let (mut differences, mut accepted) = (Vec::new(), 0);
+    for seed in 0..1_500 {
+        let mut generator = Generator::new(seed, ids);
+        let mut trigger = generator.trigger(ids.things[0]);
+        generator.pick(edits)(&mut trigger);
+        let [real, mock] = chains.each_mut().map(|chain| {
+            chain.reset();
+            chain.create(0, &trigger).map_err(|failure| failure.reason())
+        });
+        accepted += usize::from(real.is_ok());
+        // Settings can be invalid in several ways, and the order of the checks is unspecified.
+        if mock.as_ref().ok() != real.as_ref().ok() {
+            differences.push(format!("seed {seed}, {:?}: the mock returns {mock:?} instead of {real:?}", trigger.kind));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    assert!((300..1_200).contains(&accepted), "{accepted} triggers were accepted");
+}

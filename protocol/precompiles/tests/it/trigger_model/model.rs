@@ -1,0 +1,427 @@
+//! The reference model of `docs/reference/triggers.md`. It shares only the ABI types with the precompile.
+use crate::trigger_model::{
+    geometry::{chord, distance_outside},
+    history::{Call, Content, Ids, Intervention, Message, Operation, Outcome, Point, Query, Reading, Rule, Setup},
+};
+use alloy_primitives::{B256, I256};
+use pervade_contracts::{
+    ISemantics::ValueKind,
+    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status},
+};
+use pervade_evm_ext::test_utils::START;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The distance from a limit, in meters, within which rounding decides the result.
+const ROUNDING_METERS: f64 = 0.005;
+
+/// Returns the outcome of each trigger, or `None` if one depends on the rounding of a distance.
+pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outcome>> {
+    let outcome = |(index, config): (usize, &Trigger)| {
+        let mut model = Model { t: config.clone(), ids, status: Status::Active, s: State::default() };
+        model.create();
+        for operation in operations {
+            match operation {
+                Operation::Publish(messages) => messages.iter().for_each(|message| model.receive(message)),
+                Operation::Intervene(intervention) => model.intervene(index, *intervention),
+                Operation::NextBlock(seconds) => model.next_block(*seconds),
+            }
+        }
+        let exposures = setup.queries.iter().filter(|query| query.trigger == index).map(|query| model.exposure(query));
+        let (exposures, Model { status, s, .. }) = (exposures.collect(), model);
+        (!s.is_undecidable).then_some(Outcome { calls: s.calls, status, firings: s.firings, exposures })
+    };
+    setup.triggers.iter().enumerate().map(outcome).collect()
+}
+
+/// The live or the late state.
+#[derive(Default)]
+struct Latch {
+    has_fired: bool,
+    /// The times of the readings in the current run, without duplicates.
+    run: Vec<u64>,
+}
+
+/// The state for one thing and subject.
+#[derive(Default)]
+struct Subject {
+    latches: [Latch; 2],
+    watermark: u64,
+    watermark_at_reset: u64,
+    /// Whether each covered slot is exposed.
+    slots: BTreeMap<u64, bool>,
+    /// The block time from which silence is measured.
+    last_heard: Option<u64>,
+    is_silent: bool,
+}
+
+#[derive(Default)]
+struct State {
+    now: u64,
+    block: usize,
+    subjects: BTreeMap<(B256, B256), Subject>,
+    has_reading: bool,
+    /// The latest report of each of two things, and its time at the previous firing.
+    latest: BTreeMap<B256, Firing>,
+    used: BTreeMap<B256, u64>,
+    are_together: bool,
+    next_time: u64,
+    queue: VecDeque<Firing>,
+    firings: u64,
+    dropped: u64,
+    missed: u64,
+    owed_suspension: Option<SuspensionReason>,
+    owes_reconfigured: bool,
+    is_drained: bool,
+    denying_instances: BTreeSet<B256>,
+    is_undecidable: bool,
+    calls: Vec<Call>,
+}
+
+struct Model {
+    t: Trigger,
+    ids: Ids,
+    status: Status,
+    s: State,
+}
+
+impl Model {
+    fn create(&mut self) {
+        (self.s.now, self.s.next_time) = (START, self.t.startTime);
+        if self.t.kind == Kind::Silence && self.t.thing != self.ids.fleet {
+            let subject = if self.t.subject.is_zero() { self.t.thing } else { self.t.subject };
+            self.s.subjects.entry((self.t.thing, subject)).or_default().last_heard = Some(START.max(self.t.startTime));
+        }
+    }
+
+    fn watches(&self, thing: B256) -> bool {
+        [self.t.thing, self.t.otherThing].contains(&thing)
+            || (self.t.thing == self.ids.fleet && self.ids.instances.contains(&thing))
+    }
+
+    fn is_before_end(&self, time: u64) -> bool {
+        self.t.endTime == 0 || time < self.t.endTime
+    }
+
+    fn receive(&mut self, message: &Message) {
+        let Some(mut readings) = message.accepted_readings().filter(|_| self.watches(message.thing)) else { return };
+        if self.s.is_drained {
+            self.suspend(SuspensionReason::Underfunded);
+        }
+        self.s.missed += u64::from(self.status == Status::Suspended);
+        let (t, mapping) = (self.t.clone(), message.mapping());
+        if (message.trust as u8) < t.minTrustLevel as u8
+            || !(t.mappingId.is_zero() || t.mappingId == mapping.id)
+            || !(t.property.is_zero() || t.model == mapping.model)
+            || (t.kind == Kind::Silence && message.content == Content::DeathCertificate)
+            || self.s.denying_instances.contains(&message.thing)
+        {
+            return;
+        }
+        if t.property.is_zero() && matches!(t.kind, Kind::Published | Kind::Silence) {
+            readings =
+                vec![Reading { rule: Rule::Label, subject: message.thing, value: I256::ZERO, timestamp_ms: None }];
+        }
+        for Reading { rule, subject, value, timestamp_ms } in readings {
+            let time_ms = timestamp_ms.unwrap_or(message.time_ms);
+            let has_right_type = match t.kind {
+                Kind::Threshold | Kind::Sustained | Kind::Exposure => {
+                    matches!(rule.kind(), ValueKind::Number | ValueKind::Bool)
+                }
+                Kind::Geofence | Kind::Colocated => rule.kind() == ValueKind::Position,
+                _ => true,
+            };
+            if self.status == Status::Active
+                && has_right_type
+                && (t.property.is_zero() || t.property == rule.property())
+                && (t.subject.is_zero() || t.subject == subject)
+                && time_ms >= t.startTime * 1_000
+                && self.is_before_end(time_ms / 1_000)
+            {
+                let (thing, exponent) = (message.thing, rule.exponent());
+                let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
+                if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
+                    self.fire(firing);
+                }
+            }
+        }
+    }
+
+    fn evaluate(&mut self, mut reading: Firing, has_timestamp: bool) -> Option<Firing> {
+        let (t, s, time) = (&self.t, &mut self.s, reading.timeMs);
+        let other = if reading.thing == t.thing { t.otherThing } else { t.thing };
+        let is_within_gap = |other_time: u64| t.interval == 0 || time.abs_diff(other_time) <= t.interval * 1_000;
+        let mut exceeds = |distance: f64, limit: u64| {
+            s.is_undecidable |= (distance - limit as f64).abs() < ROUNDING_METERS;
+            distance > limit as f64
+        };
+        let (radius, margin, key) =
+            (u64::from(t.radiusMeters), t.hysteresis.to::<u64>(), (reading.thing, reading.subject));
+        match t.kind {
+            Kind::Published => return Some(reading),
+            Kind::Colocated => {
+                if s.latest.get(&reading.thing).is_some_and(|kept| time < kept.timeMs) {
+                    return None;
+                }
+                s.latest.insert(reading.thing, reading.clone());
+                let theirs = s.latest.get(&other).filter(|theirs| is_within_gap(theirs.timeMs))?;
+                let (distance, were_together) =
+                    (chord(Point::unpack(reading.value), Point::unpack(theirs.value)), s.are_together);
+                s.are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
+                return (s.are_together && !were_together).then_some(Firing { subject: other, ..reading });
+            }
+            Kind::Encountered => {
+                if reading.subject != other {
+                    return None;
+                }
+                let kept = s.latest.entry(reading.thing).or_insert(reading.clone());
+                kept.timeMs = kept.timeMs.max(time);
+                let (ours, theirs) = (kept.timeMs, s.latest.get(&other)?.timeMs);
+                let are_new = Some(&ours) > s.used.get(&reading.thing) && Some(&theirs) > s.used.get(&other);
+                if !are_new || (t.interval != 0 && ours.abs_diff(theirs) > t.interval * 1_000) {
+                    return None;
+                }
+                s.used = BTreeMap::from([(reading.thing, ours), (other, theirs)]);
+                return Some(Firing { timeMs: ours.max(theirs), ..reading });
+            }
+            Kind::Silence => {
+                let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
+                s.has_reading = true;
+                let previous = s.subjects.insert(key, Subject { last_heard: Some(s.now), ..Subject::default() });
+                let ((_, subject), previous) = placeholder.or(previous.map(|previous| (key, previous)))?;
+                return previous.is_silent.then_some(Firing { kind: FiringKind::Cleared, subject, ..reading });
+            }
+            Kind::Exposure => {
+                let slots = &mut s.subjects.entry(key).or_default().slots;
+                let exposed =
+                    |slots: &BTreeMap<_, bool>| slots.values().map(|is| u64::from(*is) * t.interval).sum::<u64>();
+                let before = exposed(slots);
+                *slots.entry((time / 1_000 - t.startTime) / t.interval).or_default() |= compare(t, &reading).is_beyond;
+                let firing = Firing { value: I256::unchecked_from(exposed(slots)), exponent: 0, ..reading };
+                return (before < t.duration && exposed(slots) >= t.duration).then_some(firing);
+            }
+            _ => {}
+        }
+
+        let subject = s.subjects.entry(key).or_default();
+        reading.late = time < subject.watermark;
+        subject.watermark = subject.watermark.max(time);
+        if reading.late && time > subject.watermark_at_reset {
+            (subject.latches[1], subject.watermark_at_reset) = (Latch::default(), subject.watermark);
+        }
+        let latch = &mut subject.latches[usize::from(reading.late)];
+        let had_fired = latch.has_fired;
+        if t.kind == Kind::Geofence {
+            let (area, position): (Vec<_>, _) =
+                (t.area.iter().copied().map(Point::unpack).collect(), Point::unpack(reading.value));
+            let slack = if had_fired { margin } else { 0 };
+            latch.has_fired = match area[..] {
+                [center] => !exceeds(chord(center, position), radius + slack),
+                _ => distance_outside(&area, position).is_none_or(|distance| !exceeds(distance, slack)),
+            };
+            let kind = if had_fired { FiringKind::Cleared } else { FiringKind::Triggered };
+            return (latch.has_fired != had_fired).then_some(Firing { kind, ..reading });
+        }
+        let Verdict { is_beyond, is_back } = compare(t, &reading);
+        if had_fired || !is_beyond {
+            *latch = Latch { has_fired: had_fired && !is_back, run: Vec::new() };
+            return None;
+        }
+        if latch.run.last().is_some_and(|previous| !is_within_gap(*previous)) {
+            latch.run.clear();
+        }
+        if !(has_timestamp && latch.run.last() == Some(&time)) {
+            latch.run.push(time);
+        }
+        latch.has_fired = t.kind == Kind::Threshold
+            || (t.minReadings != 0 && latch.run.len() >= t.minReadings as usize)
+            || (t.duration != 0 && latch.run[0].abs_diff(time) >= t.duration * 1_000);
+        latch.has_fired.then_some(reading)
+    }
+
+    fn exposure(&self, query: &Query) -> [u64; 3] {
+        let (t, subject) = (&self.t, self.s.subjects.get(&(query.thing, query.subject)));
+        let mut seconds = [0; 3];
+        for (slot, start) in (0..).zip((t.startTime..t.endTime).step_by(t.interval as usize)) {
+            if start.max(query.from) < (start + t.interval).min(query.to) {
+                let state = subject.and_then(|subject| subject.slots.get(&slot));
+                for (sum, counts) in seconds.iter_mut().zip([state == Some(&true), state.is_some(), true]) {
+                    *sum += u64::from(counts) * t.interval;
+                }
+            }
+        }
+        seconds
+    }
+
+    fn intervene(&mut self, index: usize, intervention: Intervention) {
+        match intervention {
+            Intervention::Drain(trigger) if trigger == index => self.s.is_drained = true,
+            Intervention::Revoke(trigger) if trigger == index => self.suspend(SuspensionReason::NotAuthorized),
+            Intervention::Restore(trigger) if trigger == index => self.restore(),
+            _ if self.status == Status::Ended => {}
+            Intervention::Delete(trigger) if trigger == index => self.end(),
+            Intervention::Reconfigure(thing) if self.watches(thing) => self.reconfigured(thing),
+            Intervention::GrantOnInstance { trigger, instance, may_watch } if trigger == index => {
+                self.s.denying_instances.retain(|denying| *denying != instance);
+                self.s.denying_instances.extend((!may_watch).then_some(instance));
+                self.reconfigured(instance);
+            }
+            _ => {}
+        }
+    }
+
+    fn suspend(&mut self, reason: SuspensionReason) {
+        if self.status == Status::Active {
+            (self.status, self.s.owed_suspension, self.s.missed) = (Status::Suspended, Some(reason), 0);
+        }
+    }
+
+    fn restore(&mut self) {
+        self.s.is_drained = false;
+        if self.status != Status::Suspended {
+            return;
+        }
+        self.status = Status::Active;
+        self.queue_suspension();
+        self.push(self.notice(FiringKind::Resumed, self.s.missed));
+        self.queue_owed_notice();
+        for subject in self.s.subjects.values_mut() {
+            subject.last_heard = subject.last_heard.map(|time| time.max(self.s.now));
+        }
+    }
+
+    fn end(&mut self) {
+        self.status = Status::Ended;
+        self.queue_suspension();
+        if std::mem::take(&mut self.s.owes_reconfigured) {
+            self.push(self.notice(FiringKind::Reconfigured, 0));
+        }
+        self.push(self.notice(FiringKind::Ended, 0));
+    }
+
+    fn queue_suspension(&mut self) {
+        if let Some(reason) = self.s.owed_suspension.take() {
+            self.push(self.notice(FiringKind::Suspended, reason as u64));
+        }
+    }
+
+    fn reconfigured(&mut self, thing: B256) {
+        if self.status == Status::Active && self.has_space() {
+            self.push(Firing { thing, ..self.notice(FiringKind::Reconfigured, 0) });
+        } else {
+            self.s.owes_reconfigured = true;
+        }
+    }
+
+    fn queue_owed_notice(&mut self) {
+        if std::mem::take(&mut self.s.owes_reconfigured) {
+            self.reconfigured(self.t.thing);
+        }
+    }
+
+    fn entry(&self, kind: FiringKind, time_ms: u64) -> Firing {
+        let (thing, subject, value) = (self.t.thing, B256::ZERO, I256::ZERO);
+        Firing { kind, number: 0, dropped: 0, thing, subject, value, exponent: 0, timeMs: time_ms, late: false }
+    }
+
+    fn notice(&self, kind: FiringKind, value: u64) -> Firing {
+        Firing { value: I256::unchecked_from(value), ..self.entry(kind, self.s.now * 1_000) }
+    }
+
+    fn has_space(&self) -> bool {
+        self.s.queue.len() < if self.t.maxPending == 0 { 1_024 } else { self.t.maxPending as usize }
+    }
+
+    fn push(&mut self, entry: Firing) {
+        self.s.queue.push_back(Firing { dropped: std::mem::take(&mut self.s.dropped), ..entry });
+    }
+
+    fn fire(&mut self, firing: Firing) {
+        if !self.has_space() {
+            self.s.dropped += 1;
+            return;
+        }
+        self.s.firings += 1;
+        self.push(Firing { number: self.s.firings, ..firing });
+        if self.s.firings == u64::from(self.t.maxFirings) || self.t.kind == Kind::AtTime {
+            self.status = Status::Ended;
+        }
+    }
+
+    fn check_timers(&mut self) {
+        let now = self.s.now;
+        for key in self.s.subjects.keys().copied().collect::<Vec<_>>() {
+            let Subject { last_heard: Some(time), is_silent: false, .. } = self.s.subjects[&key] else { continue };
+            let due = time + self.t.duration;
+            if self.status == Status::Active && due <= now && self.is_before_end(due) {
+                self.s.subjects.entry(key).or_default().is_silent = true;
+                self.fire(Firing { thing: key.0, subject: key.1, ..self.entry(FiringKind::Triggered, due * 1_000) });
+            }
+        }
+        if matches!(self.t.kind, Kind::AtTime | Kind::Every) && self.status == Status::Active && self.s.next_time <= now
+        {
+            self.fire(self.entry(FiringKind::Triggered, self.s.next_time * 1_000));
+            while self.status == Status::Active {
+                self.s.next_time += self.t.interval;
+                if !self.is_before_end(self.s.next_time) {
+                    self.status = Status::Ended;
+                } else if self.s.next_time > now {
+                    break;
+                } else {
+                    self.s.dropped += 1;
+                }
+            }
+        }
+    }
+
+    fn next_block(&mut self, seconds: u64) {
+        if self.s.block > 0 {
+            self.check_timers();
+        }
+        while let Some(firing) = self.next_call() {
+            self.s.calls.push(Call { block: self.s.block, firing });
+        }
+        (self.s.block, self.s.now) = (self.s.block + 1, self.s.now + seconds);
+    }
+
+    fn next_call(&mut self) -> Option<Firing> {
+        if self.s.queue.is_empty() {
+            self.queue_suspension();
+            if let Some(notice) = self.s.queue.pop_front() {
+                return Some(notice);
+            }
+        }
+        let has_ended = self.status == Status::Ended;
+        let owes_dropped = self.s.dropped > 0 && (self.t.kind != Kind::Every || has_ended);
+        let calls = self.s.queue.len() + usize::from(owes_dropped);
+        if calls > 1 && self.s.is_drained && has_ended {
+            self.s.dropped += self.s.queue.drain(..).map(|lost| lost.dropped + lost.number.min(1)).sum::<u64>();
+            self.end();
+        }
+        if calls > 0 && (!self.s.is_drained || has_ended) {
+            if self.s.queue.is_empty() {
+                self.push(self.notice(FiringKind::Dropped, 0));
+            }
+            let next = self.s.queue.pop_front();
+            self.queue_owed_notice();
+            return next;
+        }
+        if calls > 0 {
+            self.suspend(SuspensionReason::Underfunded);
+        }
+        self.s.owed_suspension.take().map(|reason| self.notice(FiringKind::Suspended, reason as u64))
+    }
+}
+
+struct Verdict {
+    is_beyond: bool,
+    is_back: bool,
+}
+
+fn compare(t: &Trigger, reading: &Firing) -> Verdict {
+    let thousandths = |number: i64, exponent: i8| number * 10i64.pow(u32::try_from(exponent + 3).unwrap());
+    let (value, limit) =
+        (thousandths(reading.value.as_i64(), reading.exponent), thousandths(t.threshold.as_i64(), t.exponent));
+    let is_beyond = [value < limit, value <= limit, value == limit, value != limit, value >= limit, value > limit]
+        [t.comparison as usize];
+    Verdict { is_beyond, is_back: !is_beyond && (value - limit).abs() >= thousandths(t.hysteresis.to(), t.exponent) }
+}

@@ -1,8 +1,0 @@
-//! Integration tests of the precompiles. They run on revm through the test harness of `pervade-evm-ext`.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-mod database;
-mod frame;
-mod governance;
-mod members;
-mod semantics;
-mod things;

@@ -1,0 +1,17 @@
+//! Integration tests of units, payload formats and mappings.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+mod bundled_models;
+mod determinism;
+mod devices;
+mod envelopes;
+mod event_time;
+mod flaws;
+mod jsonpath_grammar;
+mod mapping_schema;
+mod mappings;
+mod messages;
+mod no_floats;
+mod octofhir;
+mod resource_limits;
+mod ucum_functional;
+mod worst_inputs;

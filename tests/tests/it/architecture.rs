@@ -1,0 +1,164 @@
+//! Checks that the crates are layered. Each arrow points to a dependency:
+//!
+//! ```text
+//! rules <- contracts, semantics, attestation
+//! contracts, light <- chainspec <- storage <-+
+//! semantics, attestation <- precompiles <----+- evm-ext <- txpool <- rpc <- node <- cli <- tests <- demo
+//! contracts, semantics, attestation <- gateway <--------------------------+
+//! light <- rpc-types <- client <- gateway, sinks, cli, examples           |
+//! chainspec, light <- p2p, consensus <------------------------------------+
+//! contracts <- private <- gateway, rpc
+//! ```
+use serde_json::Value;
+use std::{collections::BTreeMap, process::Command};
+
+/// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
+const LAYERS: [&str; 23] = [
+    "pervade-rules",
+    "pervade-contracts",
+    "pervade-light",
+    "pervade-rpc-types",
+    "pervade-client",
+    "pervade-chainspec",
+    "pervade-storage",
+    "pervade-semantics",
+    "pervade-attestation",
+    "pervade-precompiles",
+    "pervade-evm-ext",
+    "pervade-txpool",
+    "pervade-p2p",
+    "pervade-consensus",
+    "pervade-private-streams",
+    "pervade-gateway",
+    "pervade-sinks",
+    "pervade-rpc",
+    "pervade-node",
+    "pervade-cli",
+    "pervade-examples",
+    "pervade-tests",
+    "pervade-demo",
+];
+
+/// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
+const STANDALONE: [(&str, &[&str]); 13] = [
+    ("pervade-rules", &[]),
+    ("pervade-contracts", &["pervade-rules"]),
+    ("pervade-light", &[]),
+    ("pervade-private-streams", &["pervade-contracts", "pervade-rules"]),
+    ("pervade-rpc-types", &["pervade-light"]),
+    ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
+    ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics"]),
+    (
+        "pervade-gateway",
+        &[
+            "pervade-chainspec",
+            "pervade-client",
+            "pervade-rpc-types",
+            "pervade-contracts",
+            "pervade-attestation",
+            "pervade-semantics",
+            "pervade-private-streams",
+        ],
+    ),
+    ("pervade-sinks", &["pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
+    ("pervade-semantics", &["pervade-rules"]),
+    ("pervade-attestation", &["pervade-rules"]),
+    ("pervade-p2p", &["pervade-chainspec"]),
+    ("pervade-consensus", &["pervade-chainspec", "pervade-light"]),
+];
+
+/// The crates that must not link the EVM or the database.
+const PROTOCOL_CRATES: [&str; 10] = [
+    "pervade-contracts",
+    "pervade-light",
+    "pervade-rpc-types",
+    "pervade-client",
+    "pervade-chainspec",
+    "pervade-precompiles",
+    "pervade-p2p",
+    "pervade-consensus",
+    "pervade-gateway",
+    "pervade-sinks",
+];
+/// The EVM and database libraries.
+const HEAVY_LIBRARIES: [&str; 2] = ["revm", "rocksdb"];
+
+/// Returns each workspace crate with its normal and build dependencies in the workspace.
+///
+/// Dev-dependencies are exempt from layering, because an integration test may run its crate through a higher layer.
+fn dependencies() -> BTreeMap<String, Vec<String>> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--format-version", "1", "--no-deps", "--offline", "--manifest-path"])
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo metadata prints JSON");
+    let name = |value: &Value| value["name"].as_str().expect("a name").to_owned();
+    let packages = metadata["packages"].as_array().expect("packages").iter();
+    packages
+        .map(|package| {
+            let dependencies = package["dependencies"].as_array().expect("dependencies");
+            let dependencies = dependencies.iter().filter(|dependency| dependency["kind"] != "dev");
+            (name(package), dependencies.map(name).filter(|name| name.starts_with("pervade-")).collect())
+        })
+        .collect()
+}
+
+fn layer(name: &str) -> usize {
+    let found = LAYERS.iter().position(|layer| *layer == name);
+    found.unwrap_or_else(|| panic!("{name} is not assigned to a layer; add it to LAYERS and to ARCHITECTURE.md"))
+}
+
+#[test]
+fn crates_depend_only_on_lower_layers() {
+    for (name, dependencies) in dependencies() {
+        for dependency in dependencies {
+            assert!(layer(&dependency) < layer(&name), "{name} must not depend on {dependency}");
+        }
+    }
+}
+
+#[test]
+fn standalone_crates_use_only_allowed_dependencies() {
+    let dependencies = dependencies();
+    for (name, allowed) in STANDALONE {
+        let found = dependencies.get(name).unwrap_or_else(|| panic!("{name} is not in the workspace"));
+        let other: Vec<_> = found.iter().filter(|dependency| !allowed.contains(&dependency.as_str())).collect();
+        assert!(other.is_empty(), "{name} must not depend on {other:?}");
+    }
+}
+
+#[test]
+fn every_layer_exists() {
+    let dependencies = dependencies();
+    for name in LAYERS {
+        assert!(dependencies.contains_key(name), "{name} is not in the workspace");
+    }
+}
+
+/// Returns the transitive dependencies of a crate, one per line.
+fn linked(name: &str) -> String {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--offline", "--edges", "normal", "--prefix", "none", "--format", "{p}", "--package", name])
+        .arg("--manifest-path")
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn protocol_crates_link_neither_evm_nor_database() {
+    let links = |name: &str, library: &str| linked(name).lines().any(|line| line.split(' ').next() == Some(library));
+    for library in HEAVY_LIBRARIES {
+        assert!(links("pervade-evm-ext", library), "the check must detect {library} in pervade-evm-ext");
+        for name in PROTOCOL_CRATES {
+            assert!(
+                !links(name, library),
+                "{name} links {library}; see `cargo tree --package {name} --invert {library}`"
+            );
+        }
+    }
+}

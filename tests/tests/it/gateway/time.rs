@@ -1,0 +1,184 @@
+//! Follows wrong clocks, subjects and last wills from Mosquitto to contracts and the command line.
+use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, fleet::instance_name};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, now_ms, printed_id, wait_until};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+
+alloy_sol_types::sol! {
+    function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable;
+    function alarms() external view returns (uint256);
+}
+
+const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
+
+/// A process that is killed on drop.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Ignore errors, because the process may have exited already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Adds the thing `urn:example:t` on the topic `t`, waits until `normal` is observed, and arms an alarm at 8 °C.
+async fn add_with_alarm(testbed: &CliTestbed, dir: &Path, rule: Value, normal: &str) -> eyre::Result<(B256, Address)> {
+    let file = dir.join("mapping.json");
+    fs::write(&file, json!({"format": "Json", "observations": [rule]}).to_string())?;
+    let mapping = format!("--mapping {} --model models/climate/model.json", file.display());
+    let added = testbed.run(&format!("thing add urn:example:t --mqtt BROKER/t {mapping}"))?;
+    let (thing, model) = (printed_id(&added, "thing")?, printed_id(&added, "model")?);
+    testbed.publish_until_observed(thing, "t", normal).await?;
+    let alarm =
+        testbed.client().await?.deploy(include_str!("../../../contracts/Alarm.hex"), Vec::new(), U256::ZERO).await?;
+    testbed.run(&format!("thing grant urn:example:t {alarm}"))?;
+    let arm = armCall { thing, model, property: TEMPERATURE.into(), limit: I256::try_from(8)? };
+    testbed.client().await?.call(alarm, &arm, parse_ether("1")?).await?;
+    Ok((thing, alarm))
+}
+
+async fn watch(testbed: &CliTestbed, file: &Path) -> eyre::Result<Process> {
+    let watch = Process(testbed.command("thing watch urn:example:t")?.stdout(fs::File::create(file)?).spawn()?);
+    wait_for_text(file, "watching").await?;
+    Ok(watch)
+}
+
+async fn wait_for_text(file: &Path, text: &str) -> eyre::Result<()> {
+    wait_until(text, async || Ok(fs::read_to_string(file)?.contains(text))).await
+}
+
+async fn wait_for_alarms(testbed: &CliTestbed, alarm: Address, count: u64) -> eyre::Result<()> {
+    let client = testbed.client().await?;
+    wait_until("the alarms", async || Ok(client.view(alarm, &alarmsCall {}).await? == U256::from(count))).await
+}
+
+async fn wait_for_offline(testbed: &CliTestbed, thing: B256, offline: bool) -> eyre::Result<()> {
+    let (client, call) = (testbed.client().await?, IThings::isOfflineCall { thing });
+    wait_until("the presence", async || Ok(client.view(THINGS_ADDRESS, &call).await? == offline)).await
+}
+
+fn mosquitto(program: &str, testbed: &CliTestbed, topic: &str) -> Command {
+    let mut command = Command::new(program);
+    command.args(["-h", "127.0.0.1", "-p", &testbed.broker.port().to_string(), "-q", "1", "-t", topic]);
+    command
+}
+
+/// Connects a client with a retained will, and cuts its connection.
+async fn die(testbed: &CliTestbed, dir: &Path, topic: &str, will: &str) -> eyre::Result<()> {
+    let file = dir.join("received");
+    let mut client = mosquitto("mosquitto_sub", testbed, "ping");
+    client.args(["--will-topic", topic, "--will-payload", will, "--will-qos", "1", "--will-retain"]);
+    let _client = Process(client.stdin(Stdio::null()).stdout(fs::File::create(&file)?).spawn()?);
+    wait_until("the client", async || {
+        testbed.publish("ping", "connected").await?;
+        Ok(fs::read_to_string(&file)?.contains("connected"))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clock_that_falls_to_1970_still_raises_the_alarm_and_is_reported() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let rule = json!({"property": TEMPERATURE, "value": "$.t", "time": {"path": "$.ts", "format": "unix-s"}});
+    let reading = |seconds: u64, degrees: i64| json!({"ts": seconds, "t": degrees}).to_string();
+    let (thing, alarm) = add_with_alarm(&testbed, dir.path(), rule, &reading(now_ms() / 1_000 - 10, 4)).await?;
+    let file = dir.path().join("watched");
+    let _watch = watch(&testbed, &file).await?;
+    for payload in [reading(4, 25), reading(304, 26)] {
+        testbed.publish("t", payload).await?;
+    }
+    wait_for_alarms(&testbed, alarm, 1).await?;
+    wait_for_text(&file, "26").await?;
+    wait_for_text(&file, "missing or implausible").await?;
+    let recorded = testbed.temperatures(thing).await?;
+    let sources = [recorded.first(), recorded.last()].map(|entry| entry.unwrap()["observation"]["timeSource"].clone());
+    assert_eq!(sources, ["payload", "fallback"]);
+    assert!(testbed.run("thing show urn:example:t")?.contains("missing or implausible"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn devices_in_one_message_have_their_own_alarms() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let rule = json!({"property": TEMPERATURE, "each": "$", "value": "@.t", "subject": "@.id"});
+    let (_, alarm) = add_with_alarm(&testbed, dir.path(), rule, r#"[{"id":"a","t":4}]"#).await?;
+    let file = dir.path().join("watched");
+    let _watch = watch(&testbed, &file).await?;
+    for _ in 0..3 {
+        testbed.publish("t", r#"[{"id":"a","t":4},{"id":"b","t":12}]"#).await?;
+    }
+    testbed.publish("t", r#"[{"id":"c","t":15}]"#).await?;
+    wait_for_text(&file, &format!("Cel  subject {}", keccak256("c"))).await?;
+    wait_for_alarms(&testbed, alarm, 2).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_will_marks_a_thing_offline_until_its_next_message() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let added = testbed.run(
+        "fleet add urn:example:{{N}} --mqtt BROKER/tele/{{N}}/SENSOR --will-topic tele/{{N}}/LWT --admit 1 \
+         --mapping models/climate/json-sensor.mapping.json",
+    )?;
+    let thing = instance_name(printed_id(&added, "fleet")?, "urn:example:plug");
+    testbed.publish_until_observed(thing, "tele/plug/SENSOR", r#"{"temperature": 1}"#).await?;
+    for (topic, payload) in [("tele/plug/LWT", "Online"), ("tele/plug/SENSOR", r#"{"temperature": 2}"#)] {
+        die(&testbed, dir.path(), "tele/plug/LWT", "Offline").await?;
+        wait_for_offline(&testbed, thing, true).await?;
+        testbed.publish(topic, payload).await?;
+        wait_for_offline(&testbed, thing, false).await?;
+    }
+    // The broker still retains the will. What it queues comes before that, and the second rejection after both.
+    testbed.restart().await?;
+    for messages in 1..=2 {
+        testbed.publish("tele/plug/SENSOR", "no JSON").await?;
+        wait_until("a rejection", async || {
+            let status = testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?;
+            Ok(status["rejections"][0]["messages"] == messages)
+        })
+        .await?;
+    }
+    assert!(!testbed.client().await?.view(THINGS_ADDRESS, &IThings::isOfflineCall { thing }).await?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owntracks_will_needs_no_options() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let topic = "owntracks/jane/phone";
+    let mapping = "--mapping models/position/owntracks.mapping.json";
+    let thing =
+        printed_id(&testbed.run(&format!("thing add urn:example:t --mqtt BROKER/{topic} {mapping}"))?, "thing")?;
+    let now = now_ms() / 1_000;
+    die(&testbed, dir.path(), topic, &json!({"_type": "lwt", "tst": now}).to_string()).await?;
+    wait_for_offline(&testbed, thing, true).await?;
+    testbed.publish(topic, json!({"_type": "location", "tst": now, "lat": 52, "lon": 10}).to_string()).await?;
+    wait_for_offline(&testbed, thing, false).await
+}
+
+#[test]
+fn mapping_run_warns_about_a_time_that_is_not_found() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (mapping, payload) = (dir.path().join("mapping.json"), dir.path().join("payload.json"));
+    let document = json!({"format": "Json", "time": {"path": "$.timestmap", "format": "unix-s"},
+        "observations": [{"property": TEMPERATURE, "value": "$.t"}]});
+    fs::write(&mapping, document.to_string())?;
+    fs::write(&payload, r#"{"timestamp": 1800000000, "t": 4}"#)?;
+    let model = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts/models/climate/model.json");
+    let mut run = Command::new(pervade_tests::harness::pervade_binary()?);
+    let output = run.args(["mapping", "run"]).args([&mapping, &payload]).arg("--model").arg(model).output()?;
+    let (printed, warned) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+    assert!(printed.contains(r#""timeSource":"fallback""#), "{printed}");
+    assert!(warned.contains("the time was not found") && warned.contains("$.timestmap"), "{warned}");
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! What readers can do with private readings, and how readings are erased.
+use crate::private::{
+    Scene,
+    devices::Reading,
+    network::{Member, now},
+    search::Haystack,
+};
+use alloy_primitives::U256;
+use eyre::ensure;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IPrivateStreams, IThings};
+use pervade_tests::{cluster::LocalCluster, gateway::wait_until};
+use std::{fs, time::Duration};
+
+/// The number of blocks that must be decided while a reader is offline.
+const OUTAGE_BLOCKS: u64 = 4;
+
+/// Checks that the commands for public things work by device ID on the retailer's node.
+pub async fn commands(scene: &Scene) -> eyre::Result<()> {
+    let (retailer, device, id) = (&scene.retailer, &scene.other, &scene.other.id);
+    device.publish(&scene.broker, [Reading::cold(now())]).await?;
+    scene.wait_for_history(retailer, device).await?;
+    let watched = scene.root.join("watched");
+    let _watch = retailer.command(&format!("thing watch {id}"))?.stdout(fs::File::create(&watched)?).spawn()?;
+    wait_until("the watch to start", async || Ok(fs::read_to_string(&watched)?.contains("watching"))).await?;
+    device.publish(&scene.broker, [Reading::cold(now())]).await?;
+    let values: Vec<_> = device.sent().iter().map(|sent| sent.odometer.to_string()).collect();
+    let (first, last) = (&values[0], &values[values.len() - 1]);
+    wait_until("the watch to show the reading", async || Ok(fs::read_to_string(&watched)?.contains(last))).await?;
+    ensure!(!fs::read_to_string(&watched)?.contains(first), "the watch shows an old reading");
+
+    let stream = scene.north_fleet.stream;
+    for (line, text) in [
+        (format!("thing latest {id}"), last),
+        (format!("thing history {stream}"), first),
+        (format!("readings export - --thing {id}"), first),
+        (format!("thing show {id}"), id),
+        ("thing list".to_owned(), id),
+        (format!("fleet show {stream}"), id),
+        (format!("private reader list {stream}"), &"retailer may read the whole stream".to_owned()),
+    ] {
+        let output = retailer.read(&line).await?;
+        ensure!(output.contains(text), "pervade {line} does not show {text}: {output}");
+    }
+    retailer.fails(&format!("thing history {id} --rpc {}", retailer.anonymous.url()), "").await?;
+    scene.south.fails(&format!("thing history {id}"), "").await.map(drop)
+}
+
+/// Makes the auditor a reader of one device for the time so far, and checks its proof bundle.
+pub async fn audit(scene: &Scene) -> eyre::Result<()> {
+    let (auditor, device) = (&scene.auditor, &scene.honest);
+    scene.wait_for_history(&scene.north, device).await?;
+    let (stream, id, until) = (scene.north_fleet.stream, &device.id, now() + 1);
+    scene.north.run(&format!("private reader add {stream} auditor --device {id} --from start --until {until}")).await?;
+    scene.wait_for_history(auditor, device).await?;
+    let messages = device.sent().len();
+    *scene.audited.lock() = messages;
+
+    tokio::time::sleep(Duration::from_secs((until + 1).saturating_sub(now()))).await;
+    device.publish(&scene.broker, [Reading::cold(now())]).await?;
+    scene.wait_for_history(&scene.retailer, device).await?;
+    auditor.catch_up_with(&scene.retailer).await?;
+    let until = pervade_semantics::write_rfc3339(until * 1_000);
+    let report = prove(auditor, "audit.bundle", &format!("--thing {id} --to {until}")).await?;
+    ensure!(report.contains(&format!("{} readings", 3 * messages)) && report.contains("complete"), "{report}");
+    auditor.fails(&format!("readings prove other.bundle --thing {}", scene.other.id), "").await.map(drop)
+}
+
+/// Writes a proof bundle from a member's node, and returns the report of its offline verification.
+async fn prove(member: &Member, file: &str, selection: &str) -> eyre::Result<String> {
+    // The command fails while the node is still fetching a batch of the period.
+    member.wait_for_output(&format!("readings prove {file} {selection}"), |_| true).await?;
+    member.read(&format!("verify {file} --from-genesis genesis.json")).await
+}
+
+/// Kills the retailer's node while readings are committed, and checks that it catches up.
+pub async fn outage(scene: &Scene, cluster: &mut LocalCluster) -> eyre::Result<()> {
+    let (north, retailer) = (&scene.north, &scene.retailer);
+    cluster.kill(retailer.index)?;
+    let offline = async {
+        let wanted = north.height().await? + OUTAGE_BLOCKS;
+        scene.other.publish(&scene.broker, [Reading::cold(now() - 1), Reading::cold(now())]).await?;
+        scene.wait_for_history(north, &scene.other).await?;
+        wait_until("blocks without the reader", async || Ok(north.height().await? >= wanted)).await
+    };
+    let offline = offline.await;
+    cluster.restart_in_place(retailer.index).await?;
+    offline?;
+    scene.wait_for_history(retailer, &scene.other).await
+}
+
+/// Orders the erasure of the honest shipment's device, which has to wait for its open triggers.
+pub async fn order_erasure(scene: &Scene) -> eyre::Result<()> {
+    let (north, device) = (&scene.north, &scene.honest);
+    let erase = format!("private erase {} --device {}", scene.north_source.id, device.id);
+    north.fails(&erase, "--yes").await?;
+    let output = north.run(&format!("{erase} --yes")).await?;
+    ensure!(output.contains("pending"), "{output}");
+    north.wait_for_output("private status", |text| text.contains(&format!("erasure 1 of {}", device.id))).await?;
+    scene.wait_for_history(north, device).await?;
+    let audited = device.sent()[..*scene.audited.lock()].to_vec();
+    for holder in [north, &scene.retailer, &scene.auditor] {
+        let mut files = Haystack::default();
+        files.add_files(&holder.store())?;
+        let markers = device.stored_markers(|sent| audited.iter().any(|it| it.payload == sent.payload));
+        files.has_all(&markers).map_err(|error| error.wrap_err(holder.name))?;
+    }
+    Ok(())
+}
+
+/// Ends the last trigger that holds the erasure back while the auditor's node is offline, and then starts that node.
+pub async fn complete_erasure(scene: &Scene, cluster: &mut LocalCluster, geofence: Option<U256>) -> eyre::Result<()> {
+    let (north, retailer, auditor) = (&scene.north, &scene.retailer, &scene.auditor);
+    let is_applied = |text: &str| text.contains("1 of 1 applied");
+    cluster.stop(auditor.index).await?;
+    let offline = async {
+        let call = IPrivateStreams::privateStreamOfCall { stream: scene.north_fleet.stream };
+        ensure!(
+            north.view(THINGS_ADDRESS, &call).await?.tombstones == 0,
+            "the erasure did not wait for the open trigger"
+        );
+        if let Some(id) = geofence {
+            retailer.send(scene.watcher, &IThings::deleteTriggerCall { triggerId: id }, U256::ZERO).await?;
+        }
+        north.wait_for_output("private status", is_applied).await?;
+        retailer.wait_for_output("private status", is_applied).await
+    };
+    let offline = offline.await;
+    cluster.restart_in_place(auditor.index).await?;
+    offline?;
+    auditor.wait_for_output("private status", is_applied).await.map(drop)
+}
+
+/// Checks that the erasure has left the proofs of other devices valid, and that a backup has them too.
+pub async fn proofs_after_erasure(scene: &Scene) -> eyre::Result<()> {
+    let (retailer, device) = (&scene.retailer, &scene.other);
+    let report = prove(retailer, "after.bundle", &format!("--thing {}", device.id)).await?;
+    ensure!(
+        report.contains(&format!("{} readings", 3 * device.sent().len())) && report.contains("complete"),
+        "{report}"
+    );
+    retailer.read("verify audit.bundle --from-genesis genesis.json").await?;
+
+    retailer.read(&format!("private backup backup --ipcpath node{}/pervade.ipc", retailer.index)).await?;
+    let mut backup = Haystack::default();
+    backup.add_files(&scene.root.join("backup"))?;
+    backup.has_all(&device.stored_markers(|_| true))?;
+    backup.has_none(&scene.honest.markers(|_| true))
+}
