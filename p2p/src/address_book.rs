@@ -124,11 +124,6 @@ impl AddressBook {
         }
     }
 
-    /// Returns the number of consecutive failures of a peer.
-    pub(crate) fn failures(&self, peer: &PeerId) -> u32 {
-        self.peers.get(peer).map_or(0, |known| known.failures)
-    }
-
     /// Handles a peer that is banned or on another chain. A learned peer is removed, and any other gets a long backoff.
     pub(crate) fn mark_unusable(&mut self, peer: &PeerId, now: Instant) {
         let Some(known) = self.peers.get_mut(peer) else { return };

@@ -2,7 +2,7 @@
 //! DNS take effect without a restart.
 use libp2p::{
     Multiaddr, Transport,
-    core::transport::{Boxed, DialOpts, ListenerId, TransportError, TransportEvent},
+    core::transport::{Boxed, DialOpts, ListenerId, PortUse, TransportError, TransportEvent},
     multiaddr::Protocol,
 };
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ const ADDRESSES_PER_NAME_MAX: usize = 16;
 
 type Lookup = Pin<Box<dyn Future<Output = io::Result<Vec<IpAddr>>> + Send>>;
 
-/// A transport wrapper that resolves DNS names before dialing.
+/// A transport wrapper that resolves DNS names and chooses the local port before dialing.
 pub(crate) struct DnsTransport<O> {
     direct: Arc<Mutex<Boxed<O>>>,
     lookup: fn(String) -> Lookup,
@@ -47,6 +47,7 @@ impl<O: Send + 'static> Transport for DnsTransport<O> {
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<io::Error>> {
+        let options = DialOpts { port_use: port_use(&address), ..options };
         let Some(name) = name_of(&address) else { return self.direct.lock().dial(address, options) };
         let (found, direct) = ((self.lookup)(name), self.direct.clone());
         Ok(Box::pin(async move {
@@ -75,6 +76,14 @@ impl<O: Send + 'static> Transport for DnsTransport<O> {
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
         Pin::new(&mut *self.direct.lock()).poll(context)
     }
+}
+
+/// Returns whether a dial comes from the listening port.
+///
+/// QUIC shares the listener's socket. libp2p-tcp 0.45 would bind a second socket to that port on the wildcard address,
+/// which fails while any other socket has the same port on any local address.
+fn port_use(address: &Multiaddr) -> PortUse {
+    if address.iter().any(|part| matches!(part, Protocol::Tcp(_))) { PortUse::New } else { PortUse::Reuse }
 }
 
 fn resolve(name: String) -> Lookup {

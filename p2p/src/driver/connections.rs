@@ -260,13 +260,7 @@ impl Driver {
         due.extend(self.book.due(now, free_slots.min(limits::CONNECTIONS_PENDING_OUT_MAX), skip));
         for (peer, addresses) in due {
             self.resolve_trusted(&peer);
-            let mut dial =
-                DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
-            // libp2p-tcp 0.45 dials from the listening port on the wildcard address. That fails for as long as another
-            // socket has the same port on any local address, so every other retry uses a new port.
-            if self.book.failures(&peer) % 2 == 1 {
-                dial = dial.allocate_new_port();
-            }
+            let dial = DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
             if let Err(error) = self.swarm.dial(dial.build()) {
                 self.on_dial_error(peer, &error);
             }

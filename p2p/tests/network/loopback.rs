@@ -64,6 +64,16 @@ async fn dials_although_another_program_has_the_listening_port_on_another_addres
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_tcp_dial_does_not_depend_on_the_listening_port() {
+    let (node, peer) = (TestNode::start().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let port = peer.local_addr().unwrap().port();
+    let address = format!("/ip4/127.0.0.1/tcp/{port}/p2p/{}", pervade_p2p::PeerId::random());
+    node.handle.add_peer(address.parse().unwrap()).await.unwrap();
+    let (_, source) = within("the node dials", peer.accept()).await.unwrap();
+    assert_ne!(source.port(), node.tcp_port());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forwards_only_accepted_messages() {
     let (mut first, mut middle, mut last) = (TestNode::start().await, TestNode::start().await, TestNode::start().await);
     first.connect(&mut middle).await;
