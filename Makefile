@@ -4,6 +4,10 @@ SHELL := bash
 .DEFAULT_GOAL := help
 
 TARGET_DIR = $(if $(CARGO_TARGET_DIR),$(CARGO_TARGET_DIR),target)
+# The tests reuse the compiled dependencies of the release build, but their binaries go to a directory of their own.
+TEST_FLAGS = --workspace --release --config .cargo/test.toml --target-dir $(TARGET_DIR)/test
+TEST_BIN = $(abspath $(TARGET_DIR))/test/release
+TEST_CARGO = CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) PERVADE_BIN=$(or $(PERVADE_BIN),$(TEST_BIN)/pervade) cargo
 NEXTEST := $(shell cargo nextest --version > /dev/null 2>&1 && echo yes)
 # The directory that contains the conformance fixtures, in any layout.
 FIXTURES ?=
@@ -28,19 +32,21 @@ demo: ## Run the paper's use cases and a cold-chain pilot on four validators, wi
 
 ##@ Testing
 .PHONY: test test-slow test-upgrade test-delivery test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
-test: test-deps build ## Run the fast tests
+# A substring of the names of the tests to run.
+ONLY ?=
+test: test-deps build ## Run the fast tests, or some of them: make test ONLY=admission
 ifeq ($(NEXTEST),yes)
-	cargo nextest run --workspace
-	cargo test --workspace --doc
+	$(TEST_CARGO) nextest run $(TEST_FLAGS) $(ONLY)
+	$(TEST_CARGO) test $(TEST_FLAGS) --doc $(ONLY)
 else
-	cargo test --workspace --no-fail-fast -- --skip slow_
+	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- --skip slow_ $(ONLY)
 endif
 
 test-slow: test-deps build ## Run the slow tests: crashes, power losses and large states
 ifeq ($(NEXTEST),yes)
-	cargo nextest run --workspace --profile slow --no-capture
+	$(TEST_CARGO) nextest run $(TEST_FLAGS) --profile slow --no-capture
 else
-	cargo test --workspace --no-fail-fast -- slow_ --nocapture --test-threads 1
+	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- slow_ --nocapture --test-threads 1
 endif
 
 # The size of the delivery test, and a comma-separated list of its scenarios. The default is all of them.
@@ -52,17 +58,17 @@ test-delivery: test-deps ## Check that messages reach the chain once and in orde
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
-	tests/sinks/run.sh $(TARGET_DIR)/debug/pervade
+	tests/sinks/run.sh $(TEST_BIN)/pervade
 
 KILLS ?= 100
 test-sink-kills: test-deps build ## Check the sinks' guarantees while they, the node and their targets are killed: KILLS=100 SEED=N
-	tests/sinks/run.sh $(TARGET_DIR)/debug/pervade kills --kills $(KILLS) $(if $(SEED),--seed $(SEED))
+	tests/sinks/run.sh $(TEST_BIN)/pervade kills --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
-	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test it -- trigger_model::slow_ --nocapture
+	TRIGGER_SEED=$(SEED) $(TEST_CARGO) test $(TEST_FLAGS) --test it -- trigger_model::slow_ --nocapture
 
 test-upgrade: test-deps build ## Take four validators under load to the next protocol version, and sync nodes across it
-	cargo test --workspace --test it -- upgrade::slow_ --nocapture
+	$(TEST_CARGO) test $(TEST_FLAGS) --test it -- upgrade::slow_ --nocapture
 
 # The Debian releases to test on.
 RELEASES ?= bookworm trixie
@@ -97,17 +103,17 @@ fuzz: deps ## Run the fuzzers: make fuzz FUZZ=payload FUZZ_SECONDS=600
 	done
 
 clients: build ## Test third-party clients: ethers, viem, web3.py, Foundry, Hardhat, Safe, node-wot, wotpy
-	tests/clients/run.sh $(TARGET_DIR)/debug/pervade
+	tests/clients/run.sh $(TEST_BIN)/pervade
 
 clients-more: build ## Test the larger clients (Ape, Ponder) and compare 1,000 traces with anvil
-	tests/clients/more.sh $(TARGET_DIR)/debug/pervade
+	tests/clients/more.sh $(TEST_BIN)/pervade
 
 # A directory in which to save a screenshot of each view.
 PICTURES ?=
 browser: build ## Test the explorer in Chromium against four validators
 	tests/clients/run.sh --install
-	PERVADE_BIN=$(abspath $(TARGET_DIR))/debug/pervade PICTURES=$(abspath $(PICTURES)) \
-		$(TARGET_DIR)/debug/demo --port 0 shipping tracking --then node tests/clients/browser.mjs
+	PERVADE_BIN=$(TEST_BIN)/pervade PICTURES=$(abspath $(PICTURES)) \
+		$(TEST_BIN)/demo --port 0 shipping tracking --then node tests/clients/browser.mjs
 
 screenshots: ## Replace the pictures in docs/pictures with new ones from the browser tests
 	mkdir -p $(TARGET_DIR)/pictures && $(MAKE) --no-print-directory browser PICTURES=$(TARGET_DIR)/pictures
@@ -117,9 +123,9 @@ conformance: ## Run the Ethereum conformance tests: make conformance FIXTURES=DI
 	@[ -n "$(FIXTURES)" ] || { echo "specify the fixture directory: make conformance FIXTURES=DIR"; exit 1; }
 	cargo run --release --package pervade-tests --bin ef-tests -- $(FIXTURES)
 
-conformance-iot: ## Run third-party test suites for IoT formats: make conformance-iot FIXTURES=DIR
+conformance-iot: build ## Run third-party test suites for IoT formats: make conformance-iot FIXTURES=DIR
 	@[ -n "$(FIXTURES)" ] || { echo "specify the fixture directory: make conformance-iot FIXTURES=DIR"; exit 1; }
-	cargo run --package pervade-tests --bin iot-tests -- $(FIXTURES)
+	$(TEST_BIN)/iot-tests $(FIXTURES)
 
 ##@ Benchmarks
 # A comma-separated list of: transfers, erc20, fresh-slots, reads, traces.
@@ -131,7 +137,7 @@ BENCHES = scaling components compare cluster gateway client scheduled gas explor
 BASELINE ?=
 BENCH_OPTIONS ?=
 bench: bench-build ## Check the speed targets against anvil and an older binary: make bench BASELINE=FILE
-	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/release/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
+	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/maxperf/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
 
 bench-all: bench-build ## Run all other benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
@@ -142,70 +148,73 @@ bench-all: bench-build ## Run all other benchmarks
 	[ -z "$$failed" ] || { echo "these benchmarks failed:$$failed"; exit 1; }
 
 bench-build: deps
-	cargo build --release --package pervade-cli --package pervade-tests --bins
+	cargo build --profile maxperf --package pervade-cli --package pervade-tests --bins
 
 bench-scaling: bench-build ## Measure blocks with 4 to 32 validators, at round-trip times of 1 to 150 ms
-	$(TARGET_DIR)/release/bench scaling
+	$(TARGET_DIR)/maxperf/bench scaling
 
 bench-components: bench-build ## Measure sender recovery, execution, state root and commit
-	$(TARGET_DIR)/release/bench components
+	$(TARGET_DIR)/maxperf/bench components
 
 # The number of accounts in the state and of rows in the large table.
 ACCOUNTS ?= 1000000
 bench-gas: bench-build ## Measure time and disk use per unit of gas for every precompile function
-	$(TARGET_DIR)/release/bench gas --accounts $(ACCOUNTS) --rows $(ACCOUNTS)
+	$(TARGET_DIR)/maxperf/bench gas --accounts $(ACCOUNTS) --rows $(ACCOUNTS)
 
 bench-compare: bench-build ## Compare with anvil under the same load
-	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/release/bench compare \
-		--pervade $(TARGET_DIR)/release/pervade --anvil "$$anvil" --workloads $(WORKLOADS) --runs $(RUNS)
+	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/maxperf/bench compare \
+		--pervade $(TARGET_DIR)/maxperf/pervade --anvil "$$anvil" --workloads $(WORKLOADS) --runs $(RUNS)
 
 bench-cluster: bench-build ## Compare four validators with a single node
-	$(TARGET_DIR)/release/bench cluster --workloads $(WORKLOADS)
+	$(TARGET_DIR)/maxperf/bench cluster --workloads $(WORKLOADS)
 
 bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls waiting and 50,000 due at once
-	$(TARGET_DIR)/release/bench scheduled
+	$(TARGET_DIR)/maxperf/bench scheduled
 
 bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
-	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/release/gateway throughput
+	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/maxperf/gateway throughput
 
 # The duration of the soak test.
 MINUTES ?= 30
 bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
-	$(TARGET_DIR)/release/bench fleet $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
+	$(TARGET_DIR)/maxperf/bench fleet $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
 
-bench-sink: test-deps release ## Compare the PostgreSQL sink with a script on BASELINE, the binary of commit 5ae3473
-	tests/sinks/run.sh $(TARGET_DIR)/release/pervade bench $(BASELINE:%=--baseline %)
+bench-sink: test-deps maxperf ## Compare the PostgreSQL sink with a script on BASELINE, a binary without sinks
+	tests/sinks/run.sh $(TARGET_DIR)/maxperf/pervade bench $(BASELINE:%=--baseline %)
 
 bench-fleet-soak: bench-build ## Run 100,000 devices for MINUTES, and check backlog, fees, memory and state growth
-	$(TARGET_DIR)/release/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
+	$(TARGET_DIR)/maxperf/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
 
 bench-fleet-private: bench-build ## Run 1,000,000 private devices on one gateway and one validator for ten minutes
-	$(TARGET_DIR)/release/bench fleet-private $(BENCH_OPTIONS)
+	$(TARGET_DIR)/maxperf/bench fleet-private $(BENCH_OPTIONS)
 
 bench-explorer: test-deps bench-build ## Measure the explorer with 100,000 things and 1,200,000 readings
 	tests/clients/run.sh --install
-	$(TARGET_DIR)/release/bench explorer -- node tests/clients/explorer_load.mjs
+	$(TARGET_DIR)/maxperf/bench explorer -- node tests/clients/explorer_load.mjs
 
 bench-client: deps ## Measure the code size, heap and stack of the C SDK
 	sdk/c/check.sh
 
 ##@ Building
-.PHONY: build release dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help
+.PHONY: build release maxperf dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help
 # Includes the tests, because a different set of targets would rebuild the dependencies with different features.
 build: deps ## Build all binaries and tests
-	cargo build --workspace --all-targets
+	$(TEST_CARGO) build $(TEST_FLAGS) --bins --tests --examples
 
 release: deps ## Build the release binary
 	cargo build --package pervade-cli --release
 
-dist: release ## Build the tarball, Debian package, SBOM and checksums in target/dist
+maxperf: deps ## Build target/maxperf/pervade with whole-program optimization
+	cargo build --package pervade-cli --profile maxperf
+
+dist: maxperf ## Build the tarball, Debian package, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist
 	@scripts/dist.sh
 
 # The SDKs to package.
 SDKS ?= rust javascript python
 sdk-packages: test-deps build ## Package the SDKs into target/sdk-packages, install each package and run its example
-	scripts/sdk-packages.sh $(TARGET_DIR)/debug/pervade $(SDKS)
+	scripts/sdk-packages.sh $(TEST_BIN)/pervade $(SDKS)
 
 deps: ## Install missing build dependencies with apt
 	@scripts/install-deps.sh
@@ -231,13 +240,13 @@ audit: ## Check the licenses, sources and advisories of dependencies
 	scripts/audit.sh
 
 reference: deps ## Regenerate openrpc.json, and the tables in the reference and the specification
-	REWRITE=1 cargo test --workspace --test frozen --test server --test bindings reference::
+	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test frozen --test server --test bindings reference::
 
 replay-record: deps ## Record all unreleased segments of the replay chains again
-	REPLAY=record cargo test --workspace --test it -- --exact replay::released_files_are_unchanged --nocapture
+	REPLAY=record $(TEST_CARGO) test $(TEST_FLAGS) --test it -- --exact replay::released_files_are_unchanged --nocapture
 
 replay-release: deps ## Mark all recorded segments of the replay chains as released, which makes them permanent
-	REPLAY=release cargo test --workspace --test it -- --exact replay::released_files_are_unchanged
+	REPLAY=release $(TEST_CARGO) test $(TEST_FLAGS) --test it -- --exact replay::released_files_are_unchanged
 
 findings: ## Regenerate findings/README.md
 	scripts/index-findings.py

@@ -7,8 +7,8 @@ COPY . .
 ARG COMMIT=unknown
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     scripts/install-deps.sh \
-    && PERVADE_COMMIT=$COMMIT cargo build --locked --package pervade-cli --release \
-    && strip --strip-all -o /pervade target/release/pervade
+    && PERVADE_COMMIT=$COMMIT cargo build --locked --package pervade-cli --profile maxperf \
+    && strip --strip-all -o /pervade target/maxperf/pervade
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates libstdc++6 && rm -rf /var/lib/apt/lists/* \

@@ -3,7 +3,7 @@
 #
 #     docs/test-commands.sh [PERVADE [FILE...]]
 #
-# PERVADE is the binary (default: target/debug/pervade). FILE selects a document (default: all).
+# PERVADE is the binary (default: target/test/release/pervade). FILE selects a document (default: all).
 #
 # The ports 8545 (node), 8090 (webhooks), 1883 (mosquitto) and 1884 in the documents are replaced with free ports.
 # The blocks can use the repository's `contracts` and `tests` directories and the tools that tests/clients/run.sh installs: npm
@@ -16,7 +16,7 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
-binary=$(realpath "${1:-$root/target/debug/pervade}")
+binary=$(realpath "${1:-$root/target/test/release/pervade}")
 work=$(mktemp -d)
 node= broker= servers=
 stop_node() {

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Packages the release binary into target/dist: a tarball, a Debian package, an SBOM (CycloneDX) and checksums. `make
+# Packages the maxperf binary into target/dist: a tarball, a Debian package, an SBOM (CycloneDX) and checksums. `make
 # dist` builds the binary first. The same binary and commit always produce identical packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
-binary=$target/release/pervade
+binary=$target/maxperf/pervade
 out=$target/dist
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"/\1/p' Cargo.toml)
 name=pervade-$version-$(rustc -vV | sed -n 's/^host: //p')

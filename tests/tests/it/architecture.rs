@@ -10,7 +10,10 @@
 //! contracts <- private <- gateway, rpc
 //! ```
 use serde_json::Value;
-use std::{collections::BTreeMap, process::Command};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::Command,
+};
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
 const LAYERS: [&str; 23] = [
@@ -137,21 +140,24 @@ fn every_layer_exists() {
     }
 }
 
-/// Returns the transitive dependencies of a crate, one per line.
-fn linked(name: &str) -> String {
+/// Returns the name, version and features of each crate that `cargo tree` lists with these arguments.
+fn tree(arguments: &[&str]) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--offline", "--edges", "normal", "--prefix", "none", "--format", "{p}", "--package", name])
+        .args(["tree", "--offline", "--prefix", "none", "--format", "{p} {f}"])
+        .args(arguments)
         .arg("--manifest-path")
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
         .output()
         .expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    String::from_utf8_lossy(&output.stdout).lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 #[test]
 fn protocol_crates_link_neither_evm_nor_database() {
-    let links = |name: &str, library: &str| linked(name).lines().any(|line| line.split(' ').next() == Some(library));
+    let links = |name: &str, library: &str| {
+        tree(&["--edges", "normal", "--package", name]).iter().any(|line| line.split(' ').next() == Some(library))
+    };
     for library in HEAVY_LIBRARIES {
         assert!(links("pervade-evm-ext", library), "the check must detect {library} in pervade-evm-ext");
         for name in PROTOCOL_CRATES {
@@ -161,4 +167,23 @@ fn protocol_crates_link_neither_evm_nor_database() {
             );
         }
     }
+}
+
+/// Without an entry, a crate would be tested with the settings of the release profile.
+#[test]
+fn every_crate_is_tested_with_assertions_and_overflow_checks() {
+    let settings = include_str!("../../../.cargo/test.toml");
+    for name in dependencies().keys() {
+        let entry = settings.lines().find(|line| line.starts_with(&format!("{name} = "))).unwrap_or_default();
+        assert!(entry.contains("debug-assertions = true, overflow-checks = true"), "add {name} to .cargo/test.toml");
+    }
+}
+
+/// A feature that only tests enable would make `make test` compile the library and its dependents a second time.
+#[test]
+fn tests_use_the_dependencies_of_the_node_with_the_same_features() {
+    let tests = tree(&["--workspace", "--edges", "normal,build,dev"]);
+    let node = tree(&["--package", "pervade-cli", "--edges", "normal,build"]);
+    let different: Vec<_> = node.difference(&tests).filter(|line| !line.starts_with("pervade-")).collect();
+    assert!(different.is_empty(), "the tests enable more features of {different:#?}; enable them for the node too");
 }
