@@ -196,7 +196,7 @@ bench-client: deps ## Measure the code size, heap and stack of the C SDK
 	sdk/c/check.sh
 
 ##@ Building
-.PHONY: build release maxperf dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help
+.PHONY: build release maxperf dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help help-all
 # Includes the tests, because a different set of targets would rebuild the dependencies with different features.
 build: deps ## Build all binaries and tests
 	$(TEST_CARGO) build $(TEST_FLAGS) --bins --tests --examples
@@ -263,5 +263,9 @@ packages: ## Regenerate the SDKs' ABIs and rebuild the JavaScript SDK (needs Nod
 	node sdk/interfaces.mjs
 	cd sdk/javascript && npm ci --silent && npm run --silent build
 
-help: ## Show this list
-	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+COMMON = devnet dev demo test lint format dist help-all
+help:
+	@for target in $(COMMON); do $(MAKE) --no-print-directory help-all | grep "^  make $$target "; done
+
+help-all: ## List all targets, including other test suites, benchmarks and generators
+	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
