@@ -1,5 +1,5 @@
 //! `pervade fund`: sends funds to accounts.
-use super::{block_on, device::amount, governance::format_wei, print_field};
+use super::{amount::amount, block_on, governance::format_wei, print_field};
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::{Address, Bytes, U256};
 use clap::Args;

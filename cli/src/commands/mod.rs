@@ -1,5 +1,6 @@
 //! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
 pub mod admin;
+mod amount;
 pub mod checkpoint;
 pub mod datadir;
 pub mod device;
@@ -12,6 +13,7 @@ pub mod governance;
 pub mod import;
 pub mod keys;
 pub mod mapping;
+mod names;
 pub mod new_contract;
 pub mod node;
 pub mod private;

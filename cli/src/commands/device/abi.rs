@@ -1,7 +1,7 @@
 //! Parses and formats function signatures, arguments and results in the notation of Foundry's `cast`.
-use alloy_dyn_abi::{DynSolType, DynSolValue, EventExt, FunctionExt, JsonAbiExt, Specifier};
+use alloy_dyn_abi::{DynSolValue, EventExt, FunctionExt, JsonAbiExt, Specifier};
 use alloy_json_abi::{Event, Function};
-use alloy_primitives::{Log, U256, hex};
+use alloy_primitives::{Log, hex};
 use pervade_node::NodeError;
 
 pub(super) fn function(text: &str) -> Result<Function, &'static str> {
@@ -12,11 +12,6 @@ pub(super) fn function(text: &str) -> Result<Function, &'static str> {
 pub(super) fn event(text: &str) -> Result<Event, &'static str> {
     let event = Event::parse(text).ok().filter(|event| event.resolve().is_ok());
     event.ok_or("expected a signature such as 'Opened(address indexed by, uint256 door)'")
-}
-
-pub(crate) fn amount(text: &str) -> Result<U256, &'static str> {
-    let amount = DynSolType::Uint(256).coerce_str(text).ok().and_then(|amount| amount.as_uint());
-    amount.map(|(wei, _)| wei).ok_or("expected an amount such as 0.01ether, 5gwei or 100")
 }
 
 pub(super) fn calldata(function: &Function, arguments: &[String]) -> Result<Vec<u8>, NodeError> {
@@ -80,6 +75,7 @@ fn call_error(function: &Function, reason: &str) -> NodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::amount::amount;
     use alloy_primitives::{Address, B256};
     use alloy_sol_types::{SolCall, SolValue, sol};
 

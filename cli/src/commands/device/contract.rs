@@ -1,5 +1,6 @@
 //! `pervade device send` and `pervade device call`: invoke any contract function by its signature.
 use super::{DeviceArgs, PayerArgs, abi};
+use crate::commands::amount::amount;
 use alloy_json_abi::Function;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
@@ -26,7 +27,7 @@ pub struct SendArgs {
     #[arg(allow_negative_numbers = true)]
     pub arguments: Vec<String>,
     /// Amount to send, such as 0.01ether, 5gwei or a number of wei
-    #[arg(long, value_name = "AMOUNT", default_value = "0", value_parser = abi::amount)]
+    #[arg(long, value_name = "AMOUNT", default_value = "0", value_parser = amount)]
     pub value: U256,
     /// The account that sends the transaction.
     #[command(flatten)]

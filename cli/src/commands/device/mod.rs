@@ -8,7 +8,6 @@ mod show;
 mod simulate;
 mod watch;
 
-pub(crate) use abi::amount;
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
 use file::DeviceFile;

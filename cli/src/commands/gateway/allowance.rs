@@ -1,7 +1,7 @@
 //! `pervade gateway allowance`: lets the owner of things pay a gateway for the gas of their messages.
 use crate::{
     account::{Account, AccountArgs},
-    commands::{device::amount, governance::format_wei, print_field},
+    commands::{amount::amount, governance::format_wei, print_field},
 };
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;

@@ -1,4 +1,5 @@
 //! `pervade mapping`: checks and runs mappings offline, and defines them on chain.
+pub(super) mod definitions;
 mod files;
 mod init;
 mod run;
@@ -127,7 +128,7 @@ pub fn run(command: MappingCommand) -> Result<(), NodeError> {
         MappingCommand::Wrap(args) => wrap(&args),
         MappingCommand::Define(args) => super::block_on(async {
             let account = Account::open(&args.account).await?;
-            super::thing::define(&account, &args.mapping.file, args.mapping.model.as_deref()).await.map(drop)
+            definitions::define(&account, &args.mapping.file, args.mapping.model.as_deref()).await.map(drop)
         })?,
     }
 }

@@ -1,6 +1,6 @@
 //! Checks what a node offers for private streams, and resolves the names of streams, devices and members.
 use crate::{
-    commands::{governance::all_members, thing::names},
+    commands::{governance::all_members, names},
     remote::Remote,
 };
 use alloy_primitives::B256;

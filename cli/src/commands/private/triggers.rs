@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
-    commands::{governance::format_duration, thing::names},
+    commands::{governance::format_duration, names},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::U256;

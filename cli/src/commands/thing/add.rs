@@ -3,7 +3,7 @@ use super::{
     Operation,
     check::{self, CheckArgs},
     definitions::define,
-    description::{self, BrokerEndpoint},
+    description::{self, BrokerEndpoint, WillArgs},
     grant, names,
     plant::{self, PlantArgs},
     print_field,
@@ -117,21 +117,6 @@ impl AddArgs {
             }),
         }
     }
-}
-
-/// The arguments that describe a device's MQTT last will.
-#[derive(Debug, Default, Args)]
-pub struct WillArgs {
-    /// Topic of the device's last will, which marks the thing as offline, such as tele/plug/LWT [default: the topic of
-    /// --mqtt]
-    #[arg(long, value_name = "TOPIC", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
-    pub will_topic: Option<String>,
-    /// Payload of the last will, or the value of --will-field [default: offline, false, 0, lost or disconnected]
-    #[arg(long, value_name = "TEXT", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
-    pub will_payload: Option<String>,
-    /// Member of a JSON payload that identifies the last will
-    #[arg(long, value_name = "NAME", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
-    pub will_field: Option<String>,
 }
 
 /// The minimum trust level for a thing's unsigned messages.

@@ -1,6 +1,7 @@
 //! Builds Thing Descriptions from command line arguments.
-use super::{add::WillArgs, names::is_fleet};
+use super::names::is_fleet;
 use alloy_primitives::B256;
+use clap::Args;
 use pervade_contracts::fleet;
 use pervade_gateway::{
     CIPHER_TERM, DEVICE_FIELD_TERM, DEVICE_TERM, MAPPING_TERM, NAME_LEVELS_TERM, Operation, Scheme, Thing,
@@ -9,6 +10,21 @@ use pervade_gateway::{
 use pervade_node::NodeError;
 use serde_json::{Value, json};
 use std::path::Path;
+
+/// The arguments that describe a device's MQTT last will.
+#[derive(Debug, Default, Args)]
+pub struct WillArgs {
+    /// Topic of the device's last will, which marks the thing as offline, such as tele/plug/LWT [default: the topic of
+    /// --mqtt]
+    #[arg(long, value_name = "TOPIC", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
+    pub will_topic: Option<String>,
+    /// Payload of the last will, or the value of --will-field [default: offline, false, 0, lost or disconnected]
+    #[arg(long, value_name = "TEXT", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
+    pub will_payload: Option<String>,
+    /// Member of a JSON payload that identifies the last will
+    #[arg(long, value_name = "NAME", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook"])]
+    pub will_field: Option<String>,
+}
 
 /// The broker endpoint of a thing that has no Thing Description of its own.
 pub(super) struct BrokerEndpoint<'a> {

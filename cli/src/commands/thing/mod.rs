@@ -1,11 +1,9 @@
 //! `pervade thing`: manages things as their owner, and shows their data.
 mod add;
 mod check;
-mod definitions;
 pub(super) mod description;
 pub mod fleet;
 mod history;
-pub(super) mod names;
 mod plant;
 mod private;
 mod rejections;
@@ -14,14 +12,14 @@ mod transfer;
 mod watch;
 mod webhook;
 
+pub use add::AddArgs;
 pub(super) use add::register_station;
-pub use add::{AddArgs, WillArgs};
-pub(super) use definitions::{define, define_text};
+pub use description::WillArgs;
 pub use history::{HistoryArgs, LatestArgs};
 pub(super) use history::{parse_expiry, parse_time};
 pub use show::ListArgs;
 
-use super::print_field;
+use super::{mapping::definitions, names, print_field};
 use crate::{
     account::{Account, AccountArgs},
     remote::Remote,

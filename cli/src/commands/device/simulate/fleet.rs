@@ -2,10 +2,7 @@
 use super::{SimulateArgs, truck::Truck};
 use crate::{
     account::Account,
-    commands::{
-        print_field,
-        thing::{define_text, register_station},
-    },
+    commands::{mapping::definitions::define_text, print_field, thing::register_station},
     remote::describe_error,
 };
 use alloy_primitives::{Address, B256, U64, keccak256};

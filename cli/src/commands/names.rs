@@ -15,14 +15,14 @@ const LOG_BLOCKS_MAX: u64 = 100_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::commands) struct Log {
-    pub(in crate::commands) topics: Vec<B256>,
+pub(super) struct Log {
+    pub(super) topics: Vec<B256>,
     pub(super) data: Bytes,
     pub(super) transaction_hash: B256,
 }
 
 /// Returns whether a URI has a placeholder and therefore identifies a fleet.
-pub(in crate::commands) fn is_fleet(id: &str) -> bool {
+pub(super) fn is_fleet(id: &str) -> bool {
     pervade_contracts::fleet::split_placeholder(id).is_some()
 }
 
@@ -37,13 +37,13 @@ pub(super) fn has_devices(thing: &RegisteredThing) -> bool {
 }
 
 /// Returns the ID of a thing, a private stream or a private device, if the node shows it to this client.
-pub(in crate::commands) async fn id_of(node: &Remote, thing: B256) -> Result<Option<String>, NodeError> {
+pub(super) async fn id_of(node: &Remote, thing: B256) -> Result<Option<String>, NodeError> {
     let ids: Vec<Option<String>> = node.call("pervade_getThingIds", json!([[thing], true])).await?;
     Ok(ids.into_iter().flatten().next())
 }
 
 /// Parses a 0x-prefixed on-chain identifier or tag.
-pub(in crate::commands) fn parse_identifier(name: &str) -> Option<B256> {
+pub(super) fn parse_identifier(name: &str) -> Option<B256> {
     name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok())
 }
 
@@ -79,7 +79,7 @@ async fn listed(node: &Remote, mut filter: Value) -> Result<Vec<ThingSummary>, N
 }
 
 /// Returns the logs of the Things precompile that match `topics`, from all blocks that the node has.
-pub(in crate::commands) async fn logs(node: &Remote, topics: &Value) -> Result<Vec<Log>, NodeError> {
+pub(super) async fn logs(node: &Remote, topics: &Value) -> Result<Vec<Log>, NodeError> {
     let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
     let mut logs = Vec::new();
     for from in (node.oldest_log_block().await?..=head).step_by(usize::try_from(LOG_BLOCKS_MAX).unwrap_or(usize::MAX)) {

@@ -1,6 +1,6 @@
 //! Defines models and mappings on chain, and reads them back.
-use super::print_field;
-use crate::{account::Account, commands::mapping::load, remote::Remote};
+use super::files::load;
+use crate::{account::Account, commands::print_field, remote::Remote};
 use alloy_primitives::B256;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
@@ -38,7 +38,7 @@ pub(in crate::commands) async fn define_text(
     define_compiled(account, name, &mapping, program.to_vec()).await
 }
 
-pub(super) async fn define_compiled(
+pub(in crate::commands) async fn define_compiled(
     account: &Account,
     name: &str,
     mapping: &Mapping,
@@ -71,7 +71,7 @@ pub(super) async fn define_compiled(
 }
 
 /// Reads a mapping and its model from the chain and compiles them.
-pub(super) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
+pub(in crate::commands) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
     let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
     let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
     compile_mapping(&mapping, model).ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
