@@ -18,7 +18,7 @@ use pervade_chainspec::ChainSpec;
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -155,8 +155,7 @@ impl DataDir {
         fs::create_dir_all(self.database())?;
         fs::create_dir_all(self.txpool())?;
         File::open(&self.root)?.sync_all()?;
-        let parent = self.root.parent().filter(|parent| !parent.as_os_str().is_empty());
-        File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+        pervade_fs::sync_parent(&self.root)
     }
 
     /// Starts or resumes restoring the state after the given block.
@@ -188,12 +187,5 @@ impl DataDir {
 
 /// Writes a file atomically, so that a crash leaves either the complete file or none.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
-    let temporary = path.with_extension("tmp");
-    let written = File::create(&temporary).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        File::open(path.parent().unwrap_or(Path::new(".")))?.sync_all()
-    });
-    written.map_err(NodeError::file("write", path))
+    pervade_fs::replace(path, bytes).map_err(NodeError::file("write", path))
 }

@@ -22,12 +22,7 @@ use crate::{
 };
 use bytes::{Buf, BufMut};
 use libp2p::{Multiaddr, PeerId};
-use std::{
-    fs,
-    io::{self, Write},
-    path::Path,
-    time::Instant,
-};
+use std::{fs, io, path::Path, time::Instant};
 use tracing::warn;
 
 const MAGIC: &[u8; 8] = b"pervaddr";
@@ -72,16 +67,9 @@ pub(crate) fn load(file: &Path, now: Instant) -> Result<AddressBook, NetworkErro
 /// # Errors
 /// Returns [`NetworkError::File`] if I/O fails.
 pub(crate) fn save(file: &Path, encoded: &[u8]) -> Result<(), NetworkError> {
-    let write = || {
-        let directory = file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        fs::create_dir_all(directory)?;
-        let temporary = file.with_extension("new");
-        let mut handle = fs::File::create(&temporary)?;
-        handle.write_all(encoded)?;
-        handle.sync_all()?;
-        fs::rename(&temporary, file)
-    };
-    write().map_err(|error| NetworkError::File { file: file.to_owned(), error })
+    fs::create_dir_all(pervade_fs::parent(file))
+        .and_then(|()| pervade_fs::replace(file, encoded))
+        .map_err(|error| NetworkError::File { file: file.to_owned(), error })
 }
 
 /// Encodes the address book, omitting peers that have no address or have never been connected.

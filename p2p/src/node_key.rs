@@ -8,12 +8,7 @@
 //! ```
 use crate::NetworkError;
 use libp2p::identity::{Keypair, ed25519};
-use std::{
-    fs,
-    io::{self, Write},
-    os::unix::fs::{MetadataExt, OpenOptionsExt},
-    path::Path,
-};
+use std::{fs, io, os::unix::fs::MetadataExt, path::Path};
 
 /// The maximum file size, in bytes. A valid file has about 133.
 const FILE_BYTES_MAX: u64 = 1_024;
@@ -78,15 +73,8 @@ fn parse(bytes: &[u8]) -> Result<Keypair, &'static str> {
 
 /// Writes the key file atomically, through a temporary file.
 fn write(file: &Path, key: &ed25519::Keypair) -> io::Result<()> {
-    let directory = file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(directory)?;
-    let temporary = file.with_extension("new");
-    let mut options = fs::OpenOptions::new();
-    let mut handle = options.write(true).create(true).truncate(true).mode(FILE_MODE).open(&temporary)?;
-    handle.write_all(text(key).as_bytes())?;
-    handle.sync_all()?;
-    fs::rename(&temporary, file)?;
-    fs::File::open(directory)?.sync_all()
+    fs::create_dir_all(pervade_fs::parent(file))?;
+    pervade_fs::replace_with_mode(file, text(key).as_bytes(), FILE_MODE)
 }
 
 #[cfg(test)]

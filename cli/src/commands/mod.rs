@@ -40,8 +40,7 @@ use pervade_node::{
 };
 use pervade_storage::StorageOptions;
 use std::{
-    fs::{self, File},
-    io,
+    fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
@@ -160,9 +159,7 @@ fn write_new<T>(file: &Path, write: impl FnOnce(&Path) -> Result<T, NodeError>) 
         // Report the write error even if the cleanup fails.
         let _ = fs::remove_file(&unfinished);
     })?;
-    fs::rename(&unfinished, file).map_err(NodeError::file("write", file))?;
-    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(NodeError::file("write", file))?;
+    pervade_fs::persist(&unfinished, file).map_err(NodeError::file("write", file))?;
     Ok(written)
 }
 

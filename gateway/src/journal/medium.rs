@@ -80,10 +80,8 @@ impl Medium for Directory {
             let new = path.with_extension("new");
             File::create(&new)?;
             builder.create(&new)?.close()?;
-            fs::rename(new, &path)?;
-            for directory in self.path.ancestors().take(2) {
-                File::open(directory)?.sync_all()?;
-            }
+            pervade_fs::persist(&new, &path)?;
+            pervade_fs::sync_parent(&self.path)?;
         }
         // After a failed fsync, Linux keeps pages in its cache that never reached the disk. Evict them, so that
         // recovery sees what is really stored.

@@ -8,12 +8,14 @@
 //! light <- rpc-types <- client <- gateway, sinks, cli, examples           |
 //! chainspec, light <- p2p, consensus <------------------------------------+
 //! contracts <- private <- gateway, rpc
+//! fs <- txpool, p2p, gateway, sinks, node, cli
 //! ```
 use serde_json::Value;
 use std::{collections::BTreeMap, process::Command};
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 23] = [
+const LAYERS: [&str; 24] = [
+    "pervade-fs",
     "pervade-rules",
     "pervade-contracts",
     "pervade-light",
@@ -40,7 +42,8 @@ const LAYERS: [&str; 23] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 13] = [
+const STANDALONE: [(&str, &[&str]); 14] = [
+    ("pervade-fs", &[]),
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
@@ -58,12 +61,13 @@ const STANDALONE: [(&str, &[&str]); 13] = [
             "pervade-attestation",
             "pervade-semantics",
             "pervade-private-streams",
+            "pervade-fs",
         ],
     ),
-    ("pervade-sinks", &["pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
+    ("pervade-sinks", &["pervade-fs", "pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
     ("pervade-semantics", &["pervade-rules"]),
     ("pervade-attestation", &["pervade-rules"]),
-    ("pervade-p2p", &["pervade-chainspec"]),
+    ("pervade-p2p", &["pervade-fs", "pervade-chainspec"]),
     ("pervade-consensus", &["pervade-chainspec", "pervade-light"]),
 ];
 

@@ -9,7 +9,7 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -70,12 +70,7 @@ impl CursorFile {
 }
 
 fn write(path: &Path, contents: &Contents) -> io::Result<()> {
-    let unfinished = path.with_added_extension("part");
-    let mut file = File::create(&unfinished)?;
-    file.write_all(&serde_json::to_vec(contents)?)?;
-    file.sync_all()?;
-    fs::rename(&unfinished, path)?;
-    File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+    pervade_fs::replace(path, &serde_json::to_vec(contents)?)
 }
 
 #[cfg(test)]

@@ -94,8 +94,7 @@ impl JournalFile {
             journal.write_record(&mut buffer)?;
         }
         journal.file.sync_all()?;
-        std::fs::rename(&new_path, path)?;
-        sync_directory(path)?;
+        pervade_fs::persist(&new_path, path)?;
         Ok(journal)
     }
 
@@ -317,11 +316,6 @@ fn corrupt(path: &Path, offset: u64, reason: &'static str) -> PoolError {
 
 fn new_path(path: &Path) -> PathBuf {
     path.with_extension("new")
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(directory)?.sync_all()
 }
 
 /// Returns a random salt, derived from the OS-seeded keys of the standard library's hash maps.
