@@ -8,10 +8,10 @@
 //!
 //! Bindings can only open sockets to an [`Admitted`] target. They never resolve host names or follow redirects.
 use crate::{
-    binding::MessageDelivery,
     config::{Credential, CredentialEntry, GatewayConfig, HostPattern},
     error::Failure,
     limits,
+    profile::MessageDelivery,
     target::{Target, TargetHost, path_matches},
     tenant::Scope,
     thing::{Form, Security},
@@ -79,7 +79,7 @@ impl Policy {
 
     /// Returns the policy for a form, which is stricter if the form overrides the request method.
     pub(crate) fn for_form(&self, target: &Target, form: &Form) -> Self {
-        Self { scope: self.scope.with_method(target.scheme.binding().method(form)), ..self.clone() }
+        Self { scope: self.scope.with_method(form.method(target.scheme.profile())), ..self.clone() }
     }
 
     /// Checks a target against the policy and pins its address.

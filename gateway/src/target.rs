@@ -2,15 +2,7 @@
 //!
 //! The allow list is matched against the target's path. Each binding therefore moves the names that a form provides in
 //! binding terms into the path. See [`crate::binding::Binding::locate`].
-use crate::{
-    binding::Scheme,
-    error::Failure,
-    filter::TopicFilter,
-    limits,
-    template::expand,
-    thing::{Form, Operation, Thing},
-};
-use serde_json::{Map, Value};
+use crate::{error::Failure, filter::TopicFilter, limits, profile::Protocol, scheme::Scheme};
 use std::{fmt, net::IpAddr};
 use url::{Host, Url};
 
@@ -89,33 +81,12 @@ impl Target {
         let host = url.host_str().and_then(TargetHost::parse);
         let host = host.ok_or_else(|| Failure::malformed(format!("{href}: URL has no host")))?;
         let path = if url.path().is_empty() { "/" } else { url.path() };
-        scheme.binding().check_url(&url)?;
+        check_url(scheme, &url)?;
         let port = url.port().unwrap_or(scheme.default_port());
         if port == 0 {
             return Err(Failure::malformed(format!("{href}: port 0 is invalid")));
         }
         Ok(Self { scheme, host, port, path: path.to_owned(), query: url.query().map(str::to_owned) })
-    }
-
-    /// Returns the target of a form after expanding `variables`. For a Thing Model, this also sets the form's topic
-    /// filter.
-    ///
-    /// # Errors
-    /// Returns the errors of [`Self::parse`], and those with which the binding rejects the form.
-    pub(crate) fn from_form(
-        thing: &Thing,
-        operation: Operation,
-        form: &mut Form,
-        variables: &Map<String, Value>,
-    ) -> Result<Self, Failure> {
-        let mut target = Self::parse(&expand(&form.href, variables)?, thing.base())?;
-        let binding = target.scheme.binding();
-        match thing.is_model() {
-            false => binding.locate(&mut target, form, operation)?,
-            true if operation.is_subscription() => binding.locate_fleet(&mut target, form)?,
-            true => return Err(Failure::unsupported("a whole fleet supports only subscriptions")),
-        }
-        Ok(target)
     }
 
     /// Sets the path to a list of names, each of which becomes one percent-encoded segment.
@@ -297,9 +268,28 @@ fn segment_matches(pattern: &str, segment: &str) -> bool {
     true
 }
 
+/// Rejects a URL that the gateway and the server could read differently.
+fn check_url(scheme: Scheme, url: &Url) -> Result<(), Failure> {
+    let protocol = scheme.profile().protocol;
+    if protocol == Protocol::Amqp {
+        // The default virtual host is named `/`, so a leading `%2F` is legitimate.
+        let lower = url.path().to_ascii_lowercase();
+        return check_encoding(lower.strip_prefix("/%2f").unwrap_or(&lower));
+    }
+    check_encoding(url.path())?;
+    if protocol == Protocol::Mqtt && url.fragment().is_some() {
+        return Err(Failure::malformed("a URL cannot contain the # wildcard; put the topic in mqv:filter"));
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        registry::binding,
+        thing::{Form, Operation},
+    };
     use serde_json::json;
 
     #[test]
@@ -323,7 +313,7 @@ mod tests {
         let serde_json::Value::Object(terms) = terms else { unreachable!() };
         let form = Form { href: href.to_owned(), terms, ..Form::default() };
         let mut target = Target::parse(href, None)?;
-        target.scheme.binding().locate(&mut target, &form, Operation::ReadProperty)?;
+        binding(target.scheme.profile()).locate(&mut target, &form, Operation::ReadProperty)?;
         Ok(target.path)
     }
 

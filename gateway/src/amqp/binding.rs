@@ -6,14 +6,14 @@ use super::{
     short_string,
 };
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    binding::{Binding, Call},
     device_field::{DEVICE_FIELD_TERM, DeviceField},
     error::Failure,
     exchange::BindingResponse,
     limits,
     policy::Policy,
     subscription::SubscriptionSink,
-    target::{Target, check_encoding},
+    target::Target,
     thing::{Form, Operation, Security},
 };
 use async_trait::async_trait;
@@ -23,21 +23,6 @@ use lapin::{
     types::FieldTable,
 };
 use std::convert::Infallible;
-use url::Url;
-
-static PROFILE: Profile = Profile {
-    name: "AMQP 0-9-1",
-    messages: MessageDelivery::Queued,
-    commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
-    schemes: &[
-        SchemeSpec { name: "amqp", default_port: 5672, has_tls: false },
-        SchemeSpec { name: "amqps", default_port: 5671, has_tls: true },
-    ],
-    prefix: "amqv",
-    vocabularies: &[],
-    section: None,
-};
 
 /// Returns whether a queue has the name that a gateway gives to the queue of a subscription, or to its count of
 /// acknowledgments. Anyone can derive these names from the chain.
@@ -51,16 +36,6 @@ pub(crate) struct AmqpBinding;
 
 #[async_trait]
 impl Binding for AmqpBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
-    fn check_url(&self, url: &Url) -> Result<(), Failure> {
-        // The default virtual host is named `/`, so a leading `%2F` is legitimate.
-        let lower = url.path().to_ascii_lowercase();
-        check_encoding(lower.strip_prefix("/%2f").unwrap_or(&lower))
-    }
-
     fn locate(&self, target: &mut Target, form: &Form, _: Operation) -> Result<(), Failure> {
         let written = target.names()?;
         let vhost = written.first().filter(|vhost| !vhost.is_empty()).map_or("/", String::as_str);

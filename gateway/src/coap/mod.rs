@@ -7,11 +7,12 @@ mod observation;
 mod socket;
 
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    binding::{Binding, Call},
     error::{Failure, FailureCode},
     exchange::{BindingResponse, Exchange},
     limits,
     policy::Admitted,
+    profile,
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
     thing::{Form, Operation},
@@ -28,36 +29,13 @@ const BLOCK_BYTES: usize = 1_024;
 /// The maximum number of blocks in a body, enough for the largest response in 64-byte blocks.
 const BLOCKS_MAX: usize = limits::RESPONSE_BYTES_MAX / 64;
 
-static PROFILE: Profile = Profile {
-    name: "CoAP",
-    messages: MessageDelivery::Latest,
-    commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
-    schemes: &[SchemeSpec { name: "coap", default_port: 5683, has_tls: false }],
-    prefix: "cov",
-    vocabularies: &[
-        "https://www.w3.org/2019/wot/cov#",
-        "https://www.w3.org/2019/wot/coap#",
-        "http://www.example.org/coap-binding#",
-    ],
-    section: None,
-};
-
 /// The CoAP binding. It supports no security scheme, because CoAP cannot authenticate without DTLS or OSCORE.
 pub(crate) struct CoapBinding;
 
 #[async_trait]
 impl Binding for CoapBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn locate(&self, target: &mut Target, _: &Form, _: Operation) -> Result<(), Failure> {
         check_traversal(target)
-    }
-
-    fn method<'a>(&self, form: &'a Form) -> Option<&'a str> {
-        form.term("cov:method").or_else(|| form.term("cov:methodName"))
     }
 
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
@@ -111,7 +89,7 @@ async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResp
 }
 
 fn method(exchange: &Exchange) -> Result<RequestType, Failure> {
-    let named = CoapBinding.method(&exchange.form);
+    let named = exchange.form.method(&profile::COAP);
     Ok(match (named, exchange.operation) {
         (Some("GET"), _) | (None, Operation::ReadProperty) => RequestType::Get,
         (Some("PUT"), _) | (None, Operation::WriteProperty) => RequestType::Put,

@@ -2,7 +2,6 @@
 use super::{host, invalid_field, read};
 use crate::{
     error::GatewayError,
-    http::is_reserved_header,
     target::TargetHost,
     tenant::{Audience, Permission, Tenant},
 };
@@ -144,4 +143,15 @@ impl KeyPlacement {
             _ => Err(invalid_field(field, "", "an API key needs either header or query, with the name to send it as")),
         }
     }
+}
+
+/// Returns whether a header affects the destination, method, framing or identity of a request. Servers and proxies
+/// honor several headers that would take a request outside of its allow rule.
+pub(crate) fn is_reserved_header(name: &HeaderName) -> bool {
+    const NAMES: [&str; 6] =
+        ["host", "content-length", "transfer-encoding", "connection", "idempotency-key", "forwarded"];
+    const PREFIXES: [&str; 5] = ["x-forwarded-", "x-original-", "x-rewrite-", "x-http-method", "x-method-"];
+    // CGI and WSGI servers do not distinguish underscores from hyphens.
+    let name = name.as_str().replace('_', "-");
+    NAMES.contains(&name.as_str()) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

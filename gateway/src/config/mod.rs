@@ -45,23 +45,24 @@
 mod credential;
 mod private;
 
-pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret};
+pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret, is_reserved_header};
 pub(crate) use private::{PrivateSettings, Split};
 
 use crate::{
-    binding::{BINDINGS, CommandDelivery, Scheme, Settings},
     error::GatewayError,
-    http, limits,
+    limits,
+    profile::{CommandDelivery, Profile, Protocol},
+    scheme::Scheme,
     target::{Target, TargetHost},
     telegram::{KeyFile, RawKeyFile},
     tenant::{Audience, Permission, RawTenant, Tenant},
-    webhook::{WEBHOOK_BASE, WebhookSettings},
 };
 use credential::RawCredential;
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{
+    any::Any,
     fs,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -69,6 +70,12 @@ use std::{
 
 /// The top-level fields that belong to no binding.
 const COMMON_FIELDS: &str = "ca, attempt_ms, fees, private, allow, alias, credential, ipfs, keys, tenant";
+
+/// The parsed configuration section of a binding, which [`GatewayConfig::settings`] finds by its type.
+pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
+
+/// A function that parses the section of a profile's binding. Files are relative to the given directory.
+type SectionParser = fn(&Profile, toml::Value, &Path) -> Result<Settings, GatewayError>;
 
 /// A validated gateway configuration. The default configuration allows nothing.
 #[derive(Debug, Clone)]
@@ -78,7 +85,7 @@ pub struct GatewayConfig {
     pub(crate) allow: Vec<AllowRule>,
     pub(crate) aliases: Vec<(TargetHost, IpAddr)>,
     /// The parsed sections of the bindings.
-    sections: Vec<Settings>,
+    pub(crate) sections: Vec<Settings>,
     /// Whether every target is allowed. Only [`crate::Bindings::probe_directly`] sets this.
     pub(crate) is_unrestricted: bool,
     pub(crate) credentials: Vec<CredentialEntry>,
@@ -224,22 +231,6 @@ impl GatewayConfig {
         Ok(())
     }
 
-    /// Receives the webhooks of `tenants` over plain HTTP on `address`, in place of a `[webhook]` section.
-    ///
-    /// # Errors
-    /// Returns [`GatewayError::Field`] if there are no tenants or the file has such a section.
-    pub fn listen_for_webhooks(&mut self, address: SocketAddr, tenants: &[Tenant]) -> Result<(), GatewayError> {
-        if self.settings::<WebhookSettings>().is_some() {
-            return Err(invalid_field(
-                "webhooks".to_owned(),
-                address,
-                "the file has a [webhook] section; use only one",
-            ));
-        }
-        self.sections.push(Arc::new(WebhookSettings::plain(address)));
-        self.allow_url(WEBHOOK_BASE, tenants)
-    }
-
     /// Returns the section that a binding has parsed into the type `T`, if the configuration has it.
     pub(crate) fn settings<T: 'static>(&self) -> Option<&T> {
         self.sections.iter().find_map(|section| section.downcast_ref())
@@ -250,11 +241,8 @@ impl GatewayConfig {
         self.has_default_budget = false;
     }
 
-    /// Reads and validates a configuration file and the files that it refers to.
-    ///
-    /// # Errors
-    /// Returns a [`GatewayError`] that names the invalid field.
-    pub fn read(file: &Path) -> Result<Self, GatewayError> {
+    /// Implements [`Self::read`]. `parse` parses the sections that belong to bindings.
+    pub(crate) fn read_with(file: &Path, parse: SectionParser) -> Result<Self, GatewayError> {
         let text = read(String::new(), file)?;
         let parsed: RawConfig = toml::from_str(&text)
             .map_err(|error| GatewayError::Syntax { file: file.to_owned(), problem: error.to_string() })?;
@@ -312,7 +300,7 @@ impl GatewayConfig {
             sections: parsed
                 .sections
                 .into_iter()
-                .map(|(name, value)| configure(file, &name, value))
+                .map(|(name, value)| configure(file, &name, value, parse))
                 .collect::<Result<_, _>>()?,
             is_unrestricted: false,
             credentials: parsed
@@ -387,7 +375,7 @@ impl RawAlias {
 impl RawIpfsGateway {
     fn check(self, field: String) -> Result<Target, GatewayError> {
         let target = Target::parse(&self.url, None).ok();
-        let target = target.filter(|target| http::is_profile(target.scheme.profile()));
+        let target = target.filter(|target| target.scheme.profile().protocol == Protocol::Http);
         let target = target.filter(|target| crate::target::check_traversal(target).is_ok());
         target
             .filter(|target| target.query.is_none())
@@ -396,16 +384,16 @@ impl RawIpfsGateway {
 }
 
 /// Has the binding that owns the section `name` parse it.
-fn configure(file: &Path, name: &str, value: toml::Value) -> Result<Settings, GatewayError> {
-    let Some(binding) = BINDINGS.iter().find(|binding| binding.profile().section == Some(name)) else {
-        let sections: Vec<_> = BINDINGS.iter().filter_map(|binding| binding.profile().section).collect();
+fn configure(file: &Path, name: &str, value: toml::Value, parse: SectionParser) -> Result<Settings, GatewayError> {
+    let Some(profile) = Profile::all().find(|profile| profile.section == Some(name)) else {
+        let sections: Vec<_> = Profile::all().filter_map(|profile| profile.section).collect();
         let problem = format!("unknown field `{name}`, expected one of {COMMON_FIELDS}, {}", sections.join(", "));
         return Err(GatewayError::Syntax { file: file.to_owned(), problem });
     };
     if let Some(entries) = value.as_array().filter(|entries| entries.len() > limits::CONFIGURED_MAX) {
         return Err(invalid_field(name.to_owned(), entries.len(), "at most 1,024 entries are allowed"));
     }
-    binding.configure(value, file.parent().unwrap_or(Path::new(".")))
+    parse(profile, value, file.parent().unwrap_or(Path::new(".")))
 }
 
 /// Deserializes the section of a binding.

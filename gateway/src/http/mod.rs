@@ -6,12 +6,13 @@
 mod long_poll;
 
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
-    config::{Credential, KeyPlacement, Secret},
+    binding::{Binding, Call},
+    config::{Credential, KeyPlacement, Secret, is_reserved_header},
     error::{Failure, FailureCode, innermost},
     exchange::{BindingContext, BindingResponse, Exchange},
     limits,
     policy::{Admitted, Policy},
+    profile,
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
     thing::{Form, Operation, Security},
@@ -33,41 +34,14 @@ use std::{convert::Infallible, pin::pin};
 use tokio::io::AsyncReadExt;
 use url::form_urlencoded;
 
-static PROFILE: Profile = Profile {
-    name: "HTTP",
-    messages: MessageDelivery::Latest,
-    commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
-    schemes: &[
-        SchemeSpec { name: "http", default_port: 80, has_tls: false },
-        SchemeSpec { name: "https", default_port: 443, has_tls: true },
-    ],
-    prefix: "htv",
-    vocabularies: &["http://www.w3.org/2011/http#"],
-    section: None,
-};
-
-/// Returns whether a profile is that of this binding.
-pub(crate) fn is_profile(profile: &Profile) -> bool {
-    std::ptr::eq(profile, &PROFILE)
-}
-
 /// The HTTP binding.
 pub(crate) struct HttpBinding;
 
 #[async_trait]
 impl Binding for HttpBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
         method(form, operation)?;
         check_traversal(target)
-    }
-
-    fn method<'a>(&self, form: &'a Form) -> Option<&'a str> {
-        form.term("htv:methodName")
     }
 
     fn check_security(&self, policy: &Policy, target: &Target, security: &[Security]) -> Result<(), Failure> {
@@ -159,7 +133,7 @@ fn header(text: &str) -> Result<HeaderValue, Failure> {
 /// # Errors
 /// Returns an `UnsupportedForm` failure for an unsupported method or subprotocol.
 fn method(form: &Form, operation: Operation) -> Result<Method, Failure> {
-    let named = HttpBinding.method(form);
+    let named = form.method(&profile::HTTP);
     let default = match operation {
         Operation::ReadProperty => Method::GET,
         Operation::WriteProperty => Method::PUT,
@@ -262,17 +236,6 @@ fn authorize(
         }
     }
     Ok(())
-}
-
-/// Returns whether a header affects the destination, method, framing or identity of a request. Servers and proxies
-/// honor several headers that would take a request outside of its allow rule.
-pub(crate) fn is_reserved_header(name: &HeaderName) -> bool {
-    const NAMES: [&str; 6] =
-        ["host", "content-length", "transfer-encoding", "connection", "idempotency-key", "forwarded"];
-    const PREFIXES: [&str; 5] = ["x-forwarded-", "x-original-", "x-rewrite-", "x-http-method", "x-method-"];
-    // CGI and WSGI servers do not distinguish underscores from hyphens.
-    let name = name.as_str().replace('_', "-");
-    NAMES.contains(&name.as_str()) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Converts a secret into a header value that is marked as sensitive, so that it is not logged.

@@ -9,7 +9,7 @@ mod value;
 pub use point::{ABSENT_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
 
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    binding::{Binding, Call},
     error::{Failure, FailureCode},
     exchange::BindingResponse,
     sampling::{
@@ -28,26 +28,11 @@ use tokio::time::{Instant, sleep};
 
 const POLLING_TERM: &str = "modv:pollingTime";
 
-static PROFILE: Profile = Profile {
-    name: "Modbus TCP",
-    messages: MessageDelivery::Latest,
-    commands: CommandDelivery::Unkeyed,
-    corroboration: Corroboration::OwnSamples,
-    schemes: &[SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false }],
-    prefix: "modv",
-    vocabularies: &["https://www.w3.org/2019/wot/modbus#", "https://www.w3.org/2019/wot/modbus"],
-    section: None,
-};
-
 /// The Modbus TCP binding.
 pub(crate) struct ModbusBinding;
 
 #[async_trait]
 impl Binding for ModbusBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
         if operation == Operation::SubscribeEvent {
             return Err(Failure::unsupported("Modbus has no events; use an observable property"));

@@ -8,57 +8,28 @@ use super::{
     will::Will,
 };
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec, Settings},
+    binding::{Binding, Call},
+    config::Settings,
     error::{Failure, GatewayError},
     exchange::BindingResponse,
     filter::{NameRules, TopicFilter},
     limits,
     policy::Policy,
     subscription::SubscriptionSink,
-    target::{Target, check_encoding},
+    target::Target,
     thing::{Form, Operation, Security},
 };
 use async_trait::async_trait;
 use serde_json::Value;
 use std::{convert::Infallible, path::Path, sync::Arc};
-use url::Url;
-
-/// The WebSocket schemes are not called `ws` and `wss`, because descriptions use those for other protocols too.
-static PROFILE: Profile = Profile {
-    name: "MQTT",
-    messages: MessageDelivery::Queued,
-    commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
-    schemes: &[
-        SchemeSpec { name: "mqtt", default_port: 1883, has_tls: false },
-        SchemeSpec { name: "mqtts", default_port: 8883, has_tls: true },
-        SchemeSpec { name: "mqtt+ws", default_port: 80, has_tls: false },
-        SchemeSpec { name: "mqtt+wss", default_port: 443, has_tls: true },
-    ],
-    prefix: "mqv",
-    vocabularies: &["https://www.w3.org/2019/wot/mqtt#", "http://www.example.org/mqtt-binding#"],
-    section: Some("broker"),
-};
 
 /// The MQTT binding.
 pub(crate) struct MqttBinding;
 
 #[async_trait]
 impl Binding for MqttBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn configure(&self, section: toml::Value, _: &Path) -> Result<Settings, GatewayError> {
         Ok(Arc::new(BrokerSections::parse(section)?))
-    }
-
-    fn check_url(&self, url: &Url) -> Result<(), Failure> {
-        check_encoding(url.path())?;
-        match url.fragment() {
-            Some(_) => Err(Failure::malformed("a URL cannot contain the # wildcard; put the topic in mqv:filter")),
-            None => Ok(()),
-        }
     }
 
     fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {

@@ -10,7 +10,8 @@ mod security;
 mod value;
 
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec, Settings},
+    binding::{Binding, Call},
+    config::Settings,
     error::{Failure, GatewayError},
     exchange::BindingResponse,
     policy::Policy,
@@ -35,26 +36,11 @@ use value::ValueType;
 /// The form term for the minimum time in milliseconds between two reported changes of an OPC UA variable.
 pub const INTERVAL_TERM: &str = "pervade:interval";
 
-static PROFILE: Profile = Profile {
-    name: "OPC UA",
-    messages: MessageDelivery::Latest,
-    commands: CommandDelivery::Unkeyed,
-    corroboration: Corroboration::OwnSamples,
-    schemes: &[SchemeSpec { name: "opc.tcp", default_port: 4840, has_tls: false }],
-    prefix: "uav",
-    vocabularies: &["http://opcfoundation.org/UA/WoT-Binding/"],
-    section: Some("opcua"),
-};
-
 /// The OPC UA binding.
 pub(crate) struct OpcUaBinding;
 
 #[async_trait]
 impl Binding for OpcUaBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn configure(&self, section: toml::Value, directory: &Path) -> Result<Settings, GatewayError> {
         Ok(Arc::new(OpcUaSettings::parse(section, directory)?))
     }

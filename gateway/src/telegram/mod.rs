@@ -24,11 +24,13 @@ use crate::{
     error::{Failure, FailureCode},
     target::Target,
     tenant::Scope,
+    thing::Form,
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
 use keys::MeterKeys;
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use std::sync::Arc;
 
 /// The Thing Description term that selects the telegram cipher of a property or event: `wmbus` or `dlms`.
@@ -66,7 +68,7 @@ pub(crate) struct Decryptor {
 
 impl Decryptor {
     /// Returns the decryptor for an affordance, or `None` if the affordance has no cipher or the operation is a
-    /// command.
+    /// command. `locate` returns the target of a form.
     ///
     /// # Errors
     /// Returns a `Malformed` failure for an unknown cipher, or `NotAllowed` if no key file covers the thing.
@@ -76,6 +78,7 @@ impl Decryptor {
         operation: Operation,
         affordance: &str,
         input: &Input,
+        locate: fn(&Thing, Operation, &mut Form, &Map<String, Value>) -> Result<Target, Failure>,
     ) -> Result<Option<Self>, Failure> {
         let Some(term) = thing.term(operation, affordance, CIPHER_TERM).filter(|_| !operation.is_command()) else {
             return Ok(None);
@@ -90,7 +93,7 @@ impl Decryptor {
         // Each connection may use a different form, so every form must match the source.
         let variables = thing.variables(operation, affordance, &input.variables);
         for mut form in thing.forms(operation, affordance)? {
-            let target = Target::from_form(thing, operation, &mut form, &variables)?;
+            let target = locate(thing, operation, &mut form, &variables)?;
             files.retain(|file| file.has_source(&target));
             if files.is_empty() {
                 return Err(Failure::not_allowed(format!(

@@ -186,8 +186,14 @@ fn restricts_keys_to_listed_accounts_and_source() {
         let description = json!({"id": "urn:m", "events": {"e": {CIPHER_TERM: cipher, "forms": forms}}});
         let mut thing = Thing::parse(description.to_string().as_bytes()).unwrap();
         thing.origin = origin;
-        let decryptor =
-            Decryptor::for_affordance(&config.keys, &thing, Operation::SubscribeEvent, "e", &Input::default());
+        let decryptor = Decryptor::for_affordance(
+            &config.keys,
+            &thing,
+            Operation::SubscribeEvent,
+            "e",
+            &Input::default(),
+            crate::registry::locate,
+        );
         decryptor.map(|decryptor| decryptor.is_some()).map_err(|failure| failure.code)
     };
     let (own, denied) = (json!([{"href": "mqtt://b.example/meters/1"}]), Err(FailureCode::NotAllowed));

@@ -7,10 +7,11 @@ mod input;
 pub use input::Input;
 
 use crate::{
-    binding::{MessageDelivery, Profile, Scheme},
     error::Failure,
     filter::TopicFilter,
     limits,
+    profile::{MessageDelivery, Profile, Protocol},
+    scheme::Scheme,
     tenant::Principal,
 };
 use alloy_primitives::{Address, B256};
@@ -88,6 +89,12 @@ pub(crate) struct Form {
 }
 
 impl Form {
+    /// Returns the request method that the form specifies, which may need a further permission. See
+    /// [`crate::tenant::Scope::with_method`].
+    pub(crate) fn method(&self, profile: &Profile) -> Option<&str> {
+        profile.method_terms.iter().find_map(|term| self.term(term))
+    }
+
     /// Returns the value of a binding term if it is a string.
     pub(crate) fn term(&self, name: &str) -> Option<&str> {
         self.terms.get(name).and_then(Value::as_str)
@@ -263,7 +270,7 @@ impl Thing {
             .take(limits::FORMS_MAX)
             .collect();
         // Long polling can miss messages, so try HTTP forms last.
-        let is_http = |form: &Form| self.profile(form).is_some_and(crate::http::is_profile);
+        let is_http = |form: &Form| self.profile(form).is_some_and(|profile| profile.protocol == Protocol::Http);
         forms.sort_by_key(|form| operation.is_subscription() && is_http(form));
         let members = found.iter().filter(|(name, _)| *name != "forms");
         let schema: Map<_, _> = members.map(|(name, value)| (name.clone(), value.clone())).collect();

@@ -19,7 +19,8 @@ pub use sender::{SENDER_TERM, WebhookSender};
 pub(crate) use server::WebhookSettings;
 
 use crate::{
-    binding::{Binding, Call, CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec, Settings},
+    binding::{Binding, Call},
+    config::Settings,
     error::{Failure, GatewayError},
     exchange::{BindingContext, BindingResponse},
     filter::{TopicFilter, Variables},
@@ -40,27 +41,11 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 /// The start of a webhook form's URL. Its host stands for whichever gateway serves the thing.
 pub const WEBHOOK_BASE: &str = "webhook://gateway";
 
-static PROFILE: Profile = Profile {
-    name: "Webhook",
-    messages: MessageDelivery::Pushed,
-    commands: CommandDelivery::None,
-    corroboration: Corroboration::SameMessages,
-    // The port only serves to match allow rules. The operator chooses the one to listen on.
-    schemes: &[SchemeSpec { name: "webhook", default_port: 443, has_tls: false }],
-    prefix: "pervade",
-    vocabularies: &[],
-    section: Some("webhook"),
-};
-
 /// The webhook binding.
 pub(crate) struct WebhookBinding;
 
 #[async_trait]
 impl Binding for WebhookBinding {
-    fn profile(&self) -> &'static Profile {
-        &PROFILE
-    }
-
     fn configure(&self, section: toml::Value, directory: &Path) -> Result<Settings, GatewayError> {
         Ok(Arc::new(WebhookSettings::parse(section, directory)?))
     }

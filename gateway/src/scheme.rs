@@ -1,28 +1,18 @@
 //! The URL schemes of the registered bindings.
-use super::{BINDINGS, Binding, Profile};
+use crate::profile::{Profile, SchemeSpec};
 use serde::{Deserialize, Deserializer, de::Error};
 use std::fmt;
-
-/// A binding's declaration of a URL scheme.
-#[derive(Debug)]
-pub(crate) struct SchemeSpec {
-    /// The name in URLs and in the configuration.
-    pub(crate) name: &'static str,
-    pub(crate) default_port: u16,
-    /// Whether [`crate::transport::connect`] performs a TLS handshake.
-    pub(crate) has_tls: bool,
-}
 
 /// A URL scheme that the gateway supports.
 #[derive(Clone, Copy)]
 pub struct Scheme {
     spec: &'static SchemeSpec,
-    binding: &'static dyn Binding,
+    profile: &'static Profile,
 }
 
 impl Scheme {
     fn all() -> impl Iterator<Item = Self> {
-        BINDINGS.iter().flat_map(|&binding| binding.profile().schemes.iter().map(move |spec| Self { spec, binding }))
+        Profile::all().flat_map(|profile| profile.schemes.iter().map(move |spec| Self { spec, profile }))
     }
 
     /// Returns the scheme with the given name, if a binding supports it.
@@ -47,16 +37,12 @@ impl Scheme {
 
     /// Returns the properties of the scheme's binding.
     pub fn profile(self) -> &'static Profile {
-        self.binding.profile()
+        self.profile
     }
 
     /// Returns whether the scheme uses TLS.
     pub(crate) const fn has_tls(self) -> bool {
         self.spec.has_tls
-    }
-
-    pub(crate) const fn binding(self) -> &'static dyn Binding {
-        self.binding
     }
 }
 

@@ -1,5 +1,5 @@
-//! The interface between the gateway and its protocols. A protocol is a module that implements [`Binding`], and one
-//! line in [`BINDINGS`].
+//! The interface between the gateway and its protocols. A protocol is a module that implements [`Binding`], a
+//! [`crate::Profile`], and one line in [`crate::registry::binding`].
 //!
 //! ```text
 //!  form ──► scheme ──► Binding::locate ──► allow list, DNS ──► Binding::check_security ──► Binding::perform
@@ -7,43 +7,20 @@
 //!                                                                                      └─► Binding::probe
 //! ```
 //!
-//! [`Bindings`] does everything that the protocols have in common: it selects the form, applies the operator's policy,
-//! limits the time of an attempt, reconnects subscriptions, and unpacks and decrypts payloads.
-mod dispatch;
-mod profile;
-mod scheme;
-
-pub use dispatch::{Bindings, ProbeReport};
-pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
-pub use scheme::Scheme;
-pub(crate) use scheme::SchemeSpec;
-
+//! [`crate::Bindings`] does everything that the protocols have in common: it selects the form, applies the operator's
+//! policy, limits the time of an attempt, reconnects subscriptions, and unpacks and decrypts payloads.
 use crate::{
+    config::Settings,
     error::{Failure, GatewayError},
     exchange::{BindingContext, BindingResponse, Exchange},
     policy::{Admitted, Policy},
     subscription::SubscriptionSink,
-    target::{self, Target},
+    target::Target,
     thing::{Form, Operation, Security},
     transport,
 };
 use async_trait::async_trait;
-use std::{any::Any, convert::Infallible, path::Path, sync::Arc};
-use url::Url;
-
-/// The registered bindings.
-pub(crate) static BINDINGS: &[&dyn Binding] = &[
-    &crate::http::HttpBinding,
-    &crate::webhook::WebhookBinding,
-    &crate::coap::CoapBinding,
-    &crate::mqtt::MqttBinding,
-    &crate::amqp::AmqpBinding,
-    &crate::modbus::ModbusBinding,
-    &crate::opcua::OpcUaBinding,
-];
-
-/// The parsed configuration section of a binding, which [`crate::GatewayConfig::settings`] finds by its type.
-pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
+use std::{convert::Infallible, path::Path, sync::Arc};
 
 /// An operation whose form has been selected and whose target has passed the operator's policy.
 #[derive(Clone, Copy)]
@@ -62,23 +39,12 @@ pub(crate) struct Call<'a> {
 /// [`BindingContext::state`]. Every future may be dropped at any await point.
 #[async_trait]
 pub(crate) trait Binding: Sync {
-    /// Returns the binding's schemes, vocabularies and guarantees.
-    fn profile(&self) -> &'static Profile;
-
-    /// Parses the configuration section that [`Profile::section`] names. Files are relative to `directory`.
+    /// Parses the configuration section that [`crate::Profile::section`] names. Files are relative to `directory`.
     ///
     /// # Errors
     /// Returns an error that names the invalid field.
     fn configure(&self, _section: toml::Value, _directory: &Path) -> Result<Settings, GatewayError> {
         Ok(Arc::new(()))
-    }
-
-    /// Rejects a URL that the gateway and the server could read differently.
-    ///
-    /// # Errors
-    /// By default, returns a `NotAllowed` failure if the path has encoded slashes or dots.
-    fn check_url(&self, url: &Url) -> Result<(), Failure> {
-        target::check_encoding(url.path())
     }
 
     /// Validates a form, and moves every name that selects a resource into the target's path, which the allow list is
@@ -95,12 +61,6 @@ pub(crate) trait Binding: Sync {
     fn locate_fleet(&self, target: &mut Target, _form: &mut Form) -> Result<(), Failure> {
         let scheme = target.scheme.name();
         Err(Failure::unsupported(format!("a whole fleet cannot be subscribed to over {scheme}")))
-    }
-
-    /// Returns the request method that a form specifies, which may need a further permission. See
-    /// [`crate::tenant::Scope::with_method`].
-    fn method<'a>(&self, _form: &'a Form) -> Option<&'a str> {
-        None
     }
 
     /// Checks that the binding supports a form's security schemes and that their credentials are configured.

@@ -1,7 +1,8 @@
 //! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
-use super::{BINDINGS, Call, CommandDelivery, MessageDelivery, Profile};
 use crate::{
-    DescriptionOrigin, Input, Operation, Thing, compression,
+    DescriptionOrigin, Input, Operation, Thing,
+    binding::Call,
+    compression,
     config::GatewayConfig,
     device_field::DeviceField,
     error::{Failure, FailureCode, GatewayError},
@@ -10,6 +11,8 @@ use crate::{
     ipfs::{self, IpfsContent},
     mqtt,
     policy::{Admitted, Policy, Resolve, SystemResolver},
+    profile::{CommandDelivery, MessageDelivery, Profile},
+    registry::{binding, locate},
     subscription::{Subscription, SubscriptionSink},
     target::Target,
     telegram::Decryptor,
@@ -87,7 +90,7 @@ impl Bindings {
     /// once if none is configured.
     pub async fn serve(&self, announce: impl Fn(String) + Sync) {
         let context = self.context(None, Operation::SubscribeEvent);
-        join_all(BINDINGS.iter().map(|binding| binding.serve(&context, &announce))).await;
+        join_all(Profile::all().map(|profile| binding(profile).serve(&context, &announce))).await;
     }
 
     /// Checks that an operation would work, without commanding the device or consuming a message.
@@ -100,7 +103,8 @@ impl Bindings {
             let context = self.context_of(thing, operation);
             let (admitted, exchange) = context.choose(thing, operation, affordance, &Input::default(), [0; 32]).await?;
             let (target, context) = (admitted.target(), &context.for_form(admitted.target(), &exchange.form));
-            let warnings = target.scheme.binding().probe(Call { context, admitted: &admitted, exchange: &exchange });
+            let warnings =
+                binding(target.scheme.profile()).probe(Call { context, admitted: &admitted, exchange: &exchange });
             Ok(ProbeReport { url: target.to_string(), profile: target.scheme.profile(), warnings: warnings.await? })
         };
         let probe = Box::pin(tokio::time::timeout(self.config.attempt_timeout, probe));
@@ -137,10 +141,7 @@ impl Bindings {
             let (operation, input) = (Operation::ReadProperty, Input::default());
             let context = &self.context_of(thing, operation);
             let (admitted, exchange) = context.choose(thing, operation, property, &input, [0; 32]).await?;
-            admitted
-                .target()
-                .scheme
-                .binding()
+            binding(admitted.target().scheme.profile())
                 .discover(Call { context, admitted: &admitted, exchange: &exchange })
                 .await
         };
@@ -156,7 +157,7 @@ impl Bindings {
         DeviceField::of(thing, operation, affordance)?;
         let (variables, mut failures) = (thing.variables(operation, affordance, &Default::default()), Vec::new());
         for mut form in thing.forms(operation, affordance)? {
-            match Target::from_form(thing, operation, &mut form, &variables) {
+            match locate(thing, operation, &mut form, &variables) {
                 Ok(_) => return Ok(()),
                 Err(failure) => failures.push(failure),
             }
@@ -209,7 +210,8 @@ impl Bindings {
         key: [u8; 32],
     ) -> Result<BindingResponse, Failure> {
         let context = &self.context_of(thing, operation);
-        let decryptor = Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input)?;
+        let decryptor =
+            Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input, locate)?;
         let deadline = Instant::now() + self.config.attempt_timeout;
         // The future contains the resolver's state. Box it to keep the callers' futures small.
         let chosen = Box::pin(timeout_at(deadline, context.choose(thing, operation, affordance, input, key))).await;
@@ -219,7 +221,7 @@ impl Bindings {
         if is_shared && operation == Operation::ReadProperty {
             return Err(Failure::unsupported("a topic or queue that several devices share cannot be read"));
         }
-        let attempt = scheme.binding().perform(Call { context, admitted: &admitted, exchange: &exchange });
+        let attempt = binding(scheme.profile()).perform(Call { context, admitted: &admitted, exchange: &exchange });
         let mut response = timeout_at(deadline, attempt).await.unwrap_or_else(|_| {
             // The device may have executed the command, and would execute it again.
             let is_final = operation.is_command() && scheme.profile().commands == CommandDelivery::Unkeyed;
@@ -310,7 +312,8 @@ impl Bindings {
             return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
         }
         self.check(thing, operation, affordance).await?;
-        let decryptor = Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default())?;
+        let decryptor =
+            Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default(), locate)?;
         let context = Arc::new(self.context_of(thing, operation));
         let device_field = DeviceField::of(thing, operation, affordance)?;
         let decompresses = compression::is_enabled(thing, operation, affordance);
@@ -352,9 +355,9 @@ impl BindingContext {
         let url = admitted.target().to_string();
         sink.connection.endpoint = fingerprint([url.as_str(), will_topic, session].map(str::as_bytes));
         sink.connection.is_resumed = false;
-        sink.connection.is_exclusive = admitted.target().scheme.profile().messages == super::MessageDelivery::Pushed;
+        sink.connection.is_exclusive = admitted.target().scheme.profile().messages == MessageDelivery::Pushed;
         let call = Call { context, admitted: &admitted, exchange: &exchange };
-        match admitted.target().scheme.binding().subscribe(call, session, sink).await {
+        match binding(admitted.target().scheme.profile()).subscribe(call, session, sink).await {
             // An oversized message must not end the subscription.
             Err(failure) if failure.code == FailureCode::TooLarge => Failure { transient: true, ..failure },
             Err(failure) => failure,
@@ -392,18 +395,14 @@ impl BindingContext {
         let mut best_failure: Option<Failure> = None;
         for mut form in thing.forms(operation, affordance)? {
             let chosen = async {
-                let target = Target::from_form(
-                    thing,
-                    operation,
-                    &mut form,
-                    &thing.variables(operation, affordance, &input.variables),
-                )?;
+                let target =
+                    locate(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;
                 let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
                 let data = input.data.clone().filter(|_| operation.is_command());
                 let exchange = Exchange { operation, form, body, data, key };
                 let policy = self.policy.for_form(&target, &exchange.form);
                 let admitted = admit(policy.clone(), target.clone()).await?;
-                target.scheme.binding().check_security(&policy, &target, &exchange.form.security)?;
+                binding(target.scheme.profile()).check_security(&policy, &target, &exchange.form.security)?;
                 Ok::<_, Failure>((admitted, exchange))
             };
             match chosen.await {
