@@ -1,5 +1,5 @@
 //! Error types: failures of device requests, and errors of the gateway itself.
-use crate::filter::Variables;
+use crate::identity::Variables;
 use std::path::PathBuf;
 
 /// The reason why a request produced no result. These codes are part of the protocol and are visible to contracts.
@@ -137,7 +137,7 @@ pub enum GatewayError {
     },
     /// The journal cannot be used.
     #[error(transparent)]
-    Journal(#[from] crate::JournalError),
+    Journal(#[from] JournalError),
     /// A configuration field has an invalid value.
     #[error("{field}: {value}: {problem}")]
     Field {
@@ -148,6 +148,34 @@ pub enum GatewayError {
         /// A description of the problem.
         problem: &'static str,
     },
+}
+
+/// An error of the gateway's journal.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JournalError {
+    /// Another process has opened the journal.
+    #[error("the journal in {} is in use by another process; give each gateway its own directory", .0.display())]
+    Locked(PathBuf),
+    /// The journal was created for another chain or account.
+    #[error("the journal belongs to {field} {stored}, not {expected}; use another directory, or delete this one")]
+    Mismatch {
+        /// The name of the property that differs.
+        field: &'static str,
+        /// The journal's value.
+        stored: String,
+        /// The gateway's value.
+        expected: String,
+    },
+    /// The journal has a format that this program does not support.
+    #[error("the journal has format version {0}; run the version of Pervade that wrote it until it is empty")]
+    Version(u64),
+    /// A record of the given kind cannot be decoded.
+    #[error("the journal has a corrupt {0} record; move its directory away to start with an empty journal")]
+    Corrupt(&'static str),
+    /// The disk or the database failed.
+    #[error("the journal cannot be written: {0}; free disk space or repair the disk")]
+    Storage(String),
 }
 
 /// Returns the root cause of an error, which is usually the most specific one.

@@ -1,6 +1,6 @@
 //! MQTT topic filters with placeholders, such as a fleet's `application/+/device/{{EUI}}/event/up`. The topic of a
 //! single thing is a filter without wildcards.
-use crate::{error::Failure, limits::NAME_LEVELS_MAX, thing::Form};
+use crate::{error::Failure, identity::Variables, limits::NAME_LEVELS_MAX, thing::Form};
 use pervade_contracts::fleet::split_placeholder;
 use serde::Deserialize;
 
@@ -10,9 +10,6 @@ pub const NAME_LEVELS_TERM: &str = "pervade:nameLevels";
 pub const IGNORED_LEVELS_TERM: &str = "pervade:ignoredLevels";
 /// The levels that are ignored in names that may span several: those that zigbee2mqtt uses for other purposes.
 const IGNORED_LEVELS: [&str; 4] = ["bridge", "set", "get", "availability"];
-
-/// Placeholder names and the values that they have in a topic.
-pub type Variables = Vec<(String, String)>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Level {

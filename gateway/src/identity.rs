@@ -86,3 +86,6 @@ pub(crate) fn fingerprint<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 
     }
     hasher.finalize().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
+
+/// Placeholder names and the values that they have in a topic.
+pub type Variables = Vec<(String, String)>;

@@ -25,6 +25,7 @@ mod sealed;
 mod transaction;
 mod writer;
 
+pub(crate) use crate::error::JournalError;
 pub(crate) use entry::{Entry, EntryKind, FleetDevice};
 pub(crate) use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
 pub(crate) use private::{PrivateBacklog, PrivateEntry};
@@ -39,7 +40,7 @@ use parking_lot::Mutex;
 use pervade_contracts::Rules;
 use std::{
     collections::BTreeMap,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, mpsc},
     thread::JoinHandle,
 };
@@ -57,34 +58,6 @@ const EMPTY_APPEND_BYTES: u64 = 256;
 const SPARE_ENTRIES: u64 = Rules::LATEST.limits.batch_messages_max as u64 * 5 / 4;
 /// The most by which such entries may exceed a share. For a small share, the limit is half of the share.
 const SPARE_BYTES_MAX: u64 = 64 << 20;
-
-/// An error of the gateway's journal.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum JournalError {
-    /// Another process has opened the journal.
-    #[error("the journal in {} is in use by another process; give each gateway its own directory", .0.display())]
-    Locked(PathBuf),
-    /// The journal was created for another chain or account.
-    #[error("the journal belongs to {field} {stored}, not {expected}; use another directory, or delete this one")]
-    Mismatch {
-        /// The name of the property that differs.
-        field: &'static str,
-        /// The journal's value.
-        stored: String,
-        /// The gateway's value.
-        expected: String,
-    },
-    /// The journal has a format that this program does not support.
-    #[error("the journal has format version {0}; run the version of Pervade that wrote it until it is empty")]
-    Version(u64),
-    /// A record of the given kind cannot be decoded.
-    #[error("the journal has a corrupt {0} record; move its directory away to start with an empty journal")]
-    Corrupt(&'static str),
-    /// The disk or the database failed.
-    #[error("the journal cannot be written: {0}; free disk space or repair the disk")]
-    Storage(String),
-}
 
 macro_rules! storage_errors {
     ($($error:ty),*) => {$(

@@ -2,7 +2,8 @@
 use super::{binding::check_unshared, connection::MqttConnection, packets::MqttMessage, will::Will};
 use crate::{
     error::Failure,
-    filter::{NameRules, TopicFilter, Variables},
+    filter::{NameRules, TopicFilter},
+    identity::Variables,
     limits,
     policy::Policy,
     sparkplug::{self, SEQUENCE_TERM, SparkplugEvent, SparkplugHost, TopicScope},

@@ -15,8 +15,7 @@ pub(crate) use schedule::{Schedule, until_next};
 use crate::{
     error::Failure,
     exchange::BindingResponse,
-    filter::Variables,
-    identity::Identity,
+    identity::{Identity, Variables},
     limits,
     subscription::{AckWindow, InboundMessage, SubscriptionSink},
     thing::Form,

@@ -1,6 +1,12 @@
 //! Handles one request to the webhook server.
 use super::{Hub, Post, Route, SecretHash};
-use crate::{Tenant, error::Failure, filter::Variables, identity::fingerprint, limits, target::percent_decoded};
+use crate::{
+    Tenant,
+    error::Failure,
+    identity::{Variables, fingerprint},
+    limits,
+    target::percent_decoded,
+};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
