@@ -27,6 +27,7 @@ pub mod status;
 pub mod tables;
 pub mod testnet;
 pub mod thing;
+mod time;
 pub mod verify;
 mod verify_bundle;
 

@@ -2,7 +2,7 @@
 use super::{
     print_field,
     sink::{PAGE_TIMEOUT, sink_error},
-    thing::parse_time,
+    time::parse_time,
     write_new,
 };
 use crate::remote::{Remote, RemoteArgs};

@@ -2,7 +2,7 @@
 use super::{access::Stream, confirm, format_time, now, print_field};
 use crate::{
     account::{Account, AccountArgs},
-    commands::thing::parse_time,
+    commands::time::parse_time,
 };
 use alloy_primitives::U256;
 use alloy_sol_types::{SolCall, SolEvent};

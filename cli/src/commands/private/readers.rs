@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
-    commands::thing::{parse_expiry, parse_time},
+    commands::time::{parse_expiry, parse_time},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::B256;

@@ -16,10 +16,9 @@ pub use add::AddArgs;
 pub(super) use add::register_station;
 pub use description::WillArgs;
 pub use history::{HistoryArgs, LatestArgs};
-pub(super) use history::{parse_expiry, parse_time};
 pub use show::ListArgs;
 
-use super::{mapping::definitions, names, print_field};
+use super::{mapping::definitions, names, print_field, time::parse_expiry};
 use crate::{
     account::{Account, AccountArgs},
     remote::Remote,
@@ -89,7 +88,7 @@ pub struct GrantArgs {
     pub operations: Vec<Operation>,
     /// Expiry of the grant: a duration from now such as 1h or 30d, a date such as 2027-03-01, a time such as
     /// 2027-03-01T12:00:00Z, or Unix seconds [default: never]
-    #[arg(long, value_name = "TIME", value_parser = history::parse_expiry, default_value_t = u64::MAX, hide_default_value = true)]
+    #[arg(long, value_name = "TIME", value_parser = parse_expiry, default_value_t = u64::MAX, hide_default_value = true)]
     pub until: u64,
     /// Make the grant binding: until it expires, you cannot revoke it, or change, transfer or retire the thing
     #[arg(long, requires = "until")]

@@ -1,0 +1,59 @@
+//! Parses the times and durations in arguments.
+use pervade_semantics::parse_rfc3339;
+use std::{num::NonZeroU64, time::UNIX_EPOCH};
+
+/// The length of a Unix time in milliseconds. Other numbers are more likely to be seconds, or durations without a unit.
+const UNIX_MS_DIGITS: usize = 13;
+/// The units of a duration, in milliseconds.
+const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
+
+/// Parses a duration such as `15m` into milliseconds.
+pub(super) fn parse_duration(text: &str) -> Result<NonZeroU64, String> {
+    let in_unit =
+        |(unit, ms): &(char, u64)| NonZeroU64::new(text.strip_suffix(*unit)?.parse::<u64>().ok()?.checked_mul(*ms)?);
+    UNITS.iter().find_map(in_unit).ok_or_else(|| "use a positive whole number followed by s, m, h or d".to_owned())
+}
+
+/// Parses a date, a time or a duration before now into Unix milliseconds.
+pub(super) fn parse_time(text: &str) -> Result<u64, String> {
+    if let Ok(ago_ms) = parse_duration(text) {
+        let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+        return Ok(now_ms.saturating_sub(ago_ms.get()));
+    }
+    let time_ms = parse_rfc3339(&text.replace(" UTC", "Z"))
+        .or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")))
+        .or_else(|| text.parse().ok().filter(|_| text.len() == UNIX_MS_DIGITS));
+    let time_ms = time_ms.and_then(|time_ms| u64::try_from(time_ms).ok());
+    time_ms.ok_or_else(|| {
+        "use a date such as 2026-03-01, a time such as 2026-03-01T12:00:00Z, or a duration such as 24h".into()
+    })
+}
+
+/// Parses a duration after now, a date, a time or a number into Unix seconds.
+pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
+    if let Ok(ahead_ms) = parse_duration(text) {
+        return Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_add(ahead_ms.get() / 1_000));
+    }
+    text.parse().or_else(|_| parse_time(text).map(|time_ms| time_ms / 1_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_times_and_durations() {
+        assert_eq!(parse_time("2023-11-14"), Ok(1_699_920_000_000));
+        assert_eq!(parse_time("2023-11-14T23:13:20+01:00"), Ok(1_700_000_000_000));
+        assert_eq!(["2023-11-14 22:13:20 UTC", "1700000000000"].map(parse_time), [const { Ok(1_700_000_000_000) }; 2]);
+        assert!(parse_time("2d").unwrap() < parse_time("47h").unwrap());
+        assert_eq!([parse_expiry("2023-11-14"), parse_expiry("1699920000")], [Ok(1_699_920_000), Ok(1_699_920_000)]);
+        assert!(
+            (7_200..7_260).contains(&(parse_expiry("1h").unwrap().abs_diff(parse_time("1h").unwrap() / 1_000) + 1))
+        );
+        assert_eq!(parse_duration("15m").unwrap().get(), 900_000);
+        for invalid in ["", "0h", "1.5h", "15", "1700000000", "1w", "99999999999999999d", "1969-12-31"] {
+            assert!(parse_time(invalid).is_err(), "{invalid}");
+        }
+    }
+}
