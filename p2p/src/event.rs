@@ -17,7 +17,7 @@ use crate::{
     handle::Responder,
     limits,
     metrics::count_dropped,
-    topic::{Topic, Verdict},
+    topic::{GossipVerdict, Topic},
 };
 use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId, gossipsub::MessageId};
@@ -79,7 +79,7 @@ pub struct GossipMessage {
     pub token: MessageToken,
 }
 
-/// A token that identifies a gossip message in its verdict. Dropping it is equivalent to [`Verdict::Ignore`].
+/// A token that identifies a gossip message in its verdict. Dropping it is equivalent to [`GossipVerdict::Ignore`].
 #[derive(Debug, Clone)]
 pub struct MessageToken {
     pub(crate) id: MessageId,
@@ -267,15 +267,15 @@ pub(crate) fn queues() -> (EventSink, NetworkEvents) {
 }
 
 impl EventSink {
-    /// Enqueues a gossip message. Returns [`Verdict::Ignore`] if its queue is full.
-    pub(crate) fn message(&self, message: GossipMessage) -> Option<Verdict> {
+    /// Enqueues a gossip message. Returns [`GossipVerdict::Ignore`] if its queue is full.
+    pub(crate) fn message(&self, message: GossipMessage) -> Option<GossipVerdict> {
         let queue_for = match message.topic {
             Topic::Consensus | Topic::BlockParts => &self.consensus,
             Topic::Gateway => &self.gateway,
             Topic::Streams => &self.streams,
             Topic::Transactions => &self.transactions,
         };
-        (!queue_for.push(NetworkEvent::Message(message))).then_some(Verdict::Ignore)
+        (!queue_for.push(NetworkEvent::Message(message))).then_some(GossipVerdict::Ignore)
     }
 
     /// Enqueues a request. If the queue is full, the request and its responder are dropped.

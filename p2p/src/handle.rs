@@ -6,7 +6,7 @@ use crate::{
     metrics::count_dropped,
     reputation::Offense,
     request::Protocol,
-    topic::{Topic, Verdict},
+    topic::{GossipVerdict, Topic},
 };
 use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId, request_response::ResponseChannel};
@@ -68,7 +68,7 @@ impl NetworkHandle {
     }
 
     /// Reports the verdict on a gossip message without waiting. If the command queue is full, the message is ignored.
-    pub fn validate(&self, token: MessageToken, verdict: Verdict) {
+    pub fn validate(&self, token: MessageToken, verdict: GossipVerdict) {
         self.send_urgent("verdicts", Command::Validate { token, verdict });
     }
 
@@ -271,7 +271,7 @@ impl Responder {
 #[derive(Debug)]
 pub(crate) enum Command {
     Publish { topic: Topic, data: Bytes },
-    Validate { token: MessageToken, verdict: Verdict },
+    Validate { token: MessageToken, verdict: GossipVerdict },
     Request { peer: PeerId, protocol: Protocol, data: Bytes, reply: oneshot::Sender<Result<Bytes, RequestError>> },
     Respond { protocol: Protocol, channel: ResponseChannel<Bytes>, data: Bytes },
     Report { peer: PeerId, offense: Offense },

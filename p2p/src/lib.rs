@@ -20,14 +20,14 @@
 //!
 //! ```no_run
 //! # async fn example(spec: pervade_chainspec::ChainSpec) -> Result<(), pervade_p2p::NetworkError> {
-//! use pervade_p2p::{ChainIdentity, NetworkConfig, NetworkEvent, PeerHead, Topic, Verdict};
+//! use pervade_p2p::{ChainIdentity, NetworkConfig, NetworkEvent, PeerHead, Topic, GossipVerdict};
 //!
 //! let config = NetworkConfig::new("data/nodekey".into());
 //! let (network, mut events) = pervade_p2p::start(config, ChainIdentity::new(&spec), PeerHead::default())?;
 //! network.publish(Topic::Transactions, "a batch".into()).await?;
 //! while let Some(event) = events.recv().await {
 //!     match event {
-//!         NetworkEvent::Message(message) => network.validate(message.token, Verdict::Accept),
+//!         NetworkEvent::Message(message) => network.validate(message.token, GossipVerdict::Accept),
 //!         NetworkEvent::Request(request) => request.responder.respond("a response".into())?,
 //!         NetworkEvent::PeerConnected { peer, status, .. } => println!("{peer} is at {}", status.head.number),
 //!         NetworkEvent::PeerStatus { .. } | NetworkEvent::PeerDisconnected { .. } => {}
@@ -99,4 +99,4 @@ pub use peer_exchange::PEERS_VERSION;
 pub use reputation::{BAN_SCORE, Offense, RECOVERY_PER_POINT};
 pub use request::Protocol;
 pub use status::{PeerHead, STATUS_BYTES, STATUS_VERSION, Status};
-pub use topic::{GOSSIP_VERSION, Topic, Verdict};
+pub use topic::{GOSSIP_VERSION, GossipVerdict, Topic};

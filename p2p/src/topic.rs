@@ -77,7 +77,7 @@ impl Topic {
 
 /// The consumer's validation result for a gossip message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum GossipVerdict {
     /// The message is valid and new, and is forwarded.
     Accept,
     /// The message is stale, a duplicate or cannot be validated now. It is dropped without a penalty.

@@ -119,7 +119,7 @@ impl<'a> Origin<'a> {
 }
 
 /// An entry of a batch.
-pub(crate) enum Entry<'a> {
+pub(crate) enum BatchItem<'a> {
     Call(Request<'a>),
     /// A notification, which is ignored.
     Notification,
@@ -227,7 +227,7 @@ impl Dispatcher {
     /// Handles a batch.
     pub(crate) async fn batch<'a, F>(
         &self,
-        entries: Vec<Entry<'a>>,
+        entries: Vec<BatchItem<'a>>,
         origin: &Origin<'_>,
         handler: impl Fn(Request<'a>) -> F,
     ) -> MethodResponse
@@ -242,7 +242,7 @@ impl Dispatcher {
 
     async fn entries<'a, F>(
         &self,
-        entries: Vec<Entry<'a>>,
+        entries: Vec<BatchItem<'a>>,
         origin: &Origin<'_>,
         handler: impl Fn(Request<'a>) -> F,
         mut guard: Option<&mut CallGuard>,
@@ -261,7 +261,7 @@ impl Dispatcher {
             }
             let entry = if running.len() < BATCH_CONCURRENCY { entries.next() } else { None };
             let done = match entry {
-                Some((index, Entry::Call(request))) => match self.start(request, origin) {
+                Some((index, BatchItem::Call(request))) => match self.start(request, origin) {
                     ControlFlow::Break(response) => Some((index, response)),
                     ControlFlow::Continue(deferred) => {
                         running.push(deferred.run(origin, &handler).map(move |response| (index, response)));
@@ -269,8 +269,8 @@ impl Dispatcher {
                         running.next().now_or_never().flatten()
                     }
                 },
-                Some((index, Entry::Invalid(response))) => Some((index, response)),
-                Some((_, Entry::Notification)) => {
+                Some((index, BatchItem::Invalid(response))) => Some((index, response)),
+                Some((_, BatchItem::Notification)) => {
                     notified = true;
                     None
                 }
@@ -350,11 +350,11 @@ where
         // All valid entries have the same extensions.
         let extensions = batch.iter().flatten().next().map(|entry| entry.extensions().clone()).unwrap_or_default();
         let entries = batch.into_iter().map(|entry| match entry {
-            Ok(BatchEntry::Call(request)) => Entry::Call(request),
-            Ok(BatchEntry::Notification(_)) => Entry::Notification,
+            Ok(BatchEntry::Call(request)) => BatchItem::Call(request),
+            Ok(BatchEntry::Notification(_)) => BatchItem::Notification,
             Err(error) => {
                 let (error, id) = error.into_parts();
-                Entry::Invalid(MethodResponse::error(id, error))
+                BatchItem::Invalid(MethodResponse::error(id, error))
             }
         });
         let entries: Vec<_> = entries.collect();

@@ -5,7 +5,7 @@
 //! [`Dispatcher`]. It passes WebSocket upgrades and requests that are not JSON-RPC on to jsonrpsee.
 use crate::{
     http::is_upgrade,
-    middleware::{Dispatcher, Entry, Origin},
+    middleware::{BatchItem, Dispatcher, Origin},
 };
 use futures_util::future::{BoxFuture, Either, ready};
 use hyper::Method;
@@ -147,12 +147,12 @@ fn parse(json: &[u8]) -> Result<Option<Request<'_>>, serde_json::Error> {
     Ok(id.map(|id| Request { jsonrpc, id, method, params: params.map(Cow::Borrowed), extensions: Default::default() }))
 }
 
-fn batch_entry(json: &RawValue) -> Entry<'_> {
+fn batch_entry(json: &RawValue) -> BatchItem<'_> {
     let json = json.get().as_bytes();
     match parse(json) {
-        Ok(Some(request)) => Entry::Call(request),
-        Ok(None) => Entry::Notification,
-        Err(_) => Entry::Invalid(MethodResponse::error(prepare_error(json).0, ErrorCode::InvalidRequest)),
+        Ok(Some(request)) => BatchItem::Call(request),
+        Ok(None) => BatchItem::Notification,
+        Err(_) => BatchItem::Invalid(MethodResponse::error(prepare_error(json).0, ErrorCode::InvalidRequest)),
     }
 }
 

@@ -9,7 +9,7 @@ use pervade_consensus::{CommitCertificate, DecidedBlock, Secp256k1Verifier};
 use pervade_node::{
     NodeError,
     keys::compressed_public_key,
-    ledger::{Certificates, ClusterLedger, Ledger, Trust, Verdict, validators},
+    ledger::{BlockValidation, Certificates, ClusterLedger, Ledger, Trust, validators},
     shutdown::Shutdown,
 };
 use pervade_storage::{Block, STAGED_BLOCKS_MAX};
@@ -42,7 +42,7 @@ fn imported_chain_reproduces_validator_changes() {
     // The importing node accepts the next valid block, and can serve the whole chain with verifiable certificates.
     let block = propose(&mut voted.cluster, Vec::new());
     let verdict = follower.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
-    assert!(matches!(verdict, Verdict::Valid { .. }), "{verdict:?}");
+    assert!(matches!(verdict, BlockValidation::Valid { .. }), "{verdict:?}");
     let proof = certificate(&voted.spec, next, block.hash, CHANGES);
     follower.decide(block.hash, &block.bytes, proof, &no_known_senders).unwrap();
     let storage = follower.ledger().storage();

@@ -36,7 +36,7 @@ impl FleetDevice {
 
 /// A message that the gateway has received and that is not on chain yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct JournaledMessage {
     /// The position in the order of arrival, which the journal assigns. Numbers start at 1 and are never reused.
     pub(crate) number: u64,
     pub(crate) kind: EntryKind,
@@ -65,7 +65,7 @@ pub(crate) struct Entry {
     pub(crate) is_possible_duplicate: bool,
 }
 
-/// The Protocol Buffers encoding of an [`Entry`]. Fields with their usual value are left out.
+/// The Protocol Buffers encoding of an [`JournaledMessage`]. Fields with their usual value are left out.
 #[derive(Message)]
 struct EntryRecord {
     #[prost(bool, tag = "1")]
@@ -103,10 +103,10 @@ struct EntryRecord {
     feed: u32,
 }
 
-/// The subscription that delivered an entry: its [`Entry::source`] and [`Entry::feed`].
+/// The subscription that delivered an entry: its [`JournaledMessage::source`] and [`JournaledMessage::feed`].
 pub(super) type Origin = alloy_primitives::FixedBytes<36>;
 
-impl Entry {
+impl JournaledMessage {
     pub(super) fn origin(&self) -> Origin {
         self.source.concat_const(self.feed.to_be_bytes().into())
     }

@@ -26,7 +26,7 @@ mod transaction;
 mod writer;
 
 pub(crate) use crate::error::JournalError;
-pub(crate) use entry::{Entry, EntryKind, FleetDevice};
+pub(crate) use entry::{EntryKind, FleetDevice, JournaledMessage};
 pub(crate) use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
 pub(crate) use private::{PrivateBacklog, PrivateEntry};
 pub(crate) use transaction::{Backlog, Page, Row, Table, Transaction};
@@ -75,7 +75,7 @@ storage_errors!(redb::CommitError, redb::DatabaseError, redb::CompactionError);
 /// A message to commit, with the changes to the state of its subscription.
 pub(crate) struct Append {
     /// The entry, or `None` if the message is not to be published. The journal assigns its number.
-    pub(crate) entry: Option<Entry>,
+    pub(crate) entry: Option<JournaledMessage>,
     pub(crate) feed: Option<FeedUpdate>,
     /// Called on the journal's thread once this append and all earlier ones are durable.
     pub(crate) on_synced: Box<dyn FnOnce() + Send>,
@@ -212,7 +212,7 @@ impl Journal {
     /// different subscriptions, and each gateway would wait for confirmations that the others have no space to give.
     pub(crate) async fn append_for_quorum(&self, tenant: Tenant, append: Append) {
         let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
-        let origin = append.entry.as_ref().map(Entry::origin);
+        let origin = append.entry.as_ref().map(JournaledMessage::origin);
         self.enqueue(QueuedAppend { append, private: None, tenant, bytes, origin }).await;
     }
 

@@ -1,6 +1,6 @@
 //! The journal's tables, and the operations of one atomic transaction.
 use super::{
-    Entry, EntryKind, JournalError, PrivateBacklog,
+    EntryKind, JournalError, JournaledMessage, PrivateBacklog,
     entry::{Origin, charged_bytes, decode_tenant, encode_tenant},
     keyring::Keyring,
 };
@@ -99,25 +99,30 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns an entry, unless it has been removed.
-    pub(crate) fn entry(&self, number: u64) -> Result<Option<Entry>, JournalError> {
-        self.entries.get(number)?.map(|bytes| Entry::decode(number, bytes.value())).transpose()
+    pub(crate) fn entry(&self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
+        self.entries.get(number)?.map(|bytes| JournaledMessage::decode(number, bytes.value())).transpose()
     }
 
     /// Returns a page of the entries of all kinds and sources.
-    pub(crate) fn entries(&self, page: Page) -> Result<Vec<Entry>, JournalError> {
+    pub(crate) fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
         let rows = self.entries.range(page.after.saturating_add(1)..)?;
         self.load(page, rows.map(|row| Ok(row?.0.value())))
     }
 
     /// Returns a page of the entries of one kind that the subscriptions of a thing or fleet delivered.
-    pub(crate) fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<Entry>, JournalError> {
+    pub(crate) fn of_source(
+        &self,
+        kind: EntryKind,
+        source: B256,
+        page: Page,
+    ) -> Result<Vec<JournaledMessage>, JournalError> {
         let key = |number| (kind as u8, &source.0, number);
         let rows = self.by_source.range(key(page.after.saturating_add(1))..=key(u64::MAX))?;
         self.load(page, rows.map(|row| Ok(row?.0.value().2)))
     }
 
     /// Returns a page of a thing's unsigned entries.
-    pub(crate) fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>, JournalError> {
+    pub(crate) fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
         let rows = self.by_thing.range((&thing.0, page.after.saturating_add(1))..=(&thing.0, u64::MAX))?;
         self.load(page, rows.map(|row| Ok(row?.0.value().1)))
     }
@@ -126,7 +131,7 @@ impl<'a> Transaction<'a> {
         &self,
         page: Page,
         numbers: impl Iterator<Item = Result<u64, JournalError>>,
-    ) -> Result<Vec<Entry>, JournalError> {
+    ) -> Result<Vec<JournaledMessage>, JournalError> {
         let (mut entries, mut bytes) = (Vec::new(), 0_usize);
         for number in numbers.take(page.limit) {
             let entry = self.entry(number?)?.ok_or(JournalError::Corrupt("index"))?;
@@ -140,9 +145,9 @@ impl<'a> Transaction<'a> {
     }
 
     /// Removes an entry that is on chain or permanently rejected. Returns it, unless it was removed before.
-    pub(crate) fn remove(&mut self, number: u64) -> Result<Option<Entry>, JournalError> {
+    pub(crate) fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
         let (entry, bytes) = match self.entries.remove(number)? {
-            Some(encoded) => (Entry::decode(number, encoded.value())?, charged_bytes(encoded.value())),
+            Some(encoded) => (JournaledMessage::decode(number, encoded.value())?, charged_bytes(encoded.value())),
             None => return Ok(None),
         };
         self.by_source.remove((entry.kind as u8, &entry.source.0, number))?;
@@ -154,7 +159,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Inserts an entry under a number that is not in use.
-    pub(super) fn insert(&mut self, entry: &Entry) -> Result<(), JournalError> {
+    pub(super) fn insert(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
         let encoded = entry.encode();
         self.entries.insert(entry.number, encoded.as_slice())?;
         self.by_source.insert((entry.kind as u8, &entry.source.0, entry.number), ())?;

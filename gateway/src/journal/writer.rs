@@ -1,7 +1,7 @@
 //! The thread that owns the database. It groups appends into commits and recovers from storage failures.
 use super::{
-    Append, Entry, JournalError, Page, PrivateEntry, Shared, Table, Transaction, entry::Origin, feeds::Novelty,
-    keyring::Keyring, medium::Medium,
+    Append, JournalError, JournaledMessage, Page, PrivateEntry, Shared, Table, Transaction, entry::Origin,
+    feeds::Novelty, keyring::Keyring, medium::Medium,
 };
 use crate::Tenant;
 use alloy_primitives::{Address, hex};
@@ -288,7 +288,7 @@ fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend], now_ms: u6
         if let Some(entry) = entry.as_ref().filter(|_| novelty != Novelty::Known) {
             number = number.saturating_add(1);
             let is_possible_duplicate = entry.is_possible_duplicate || novelty == Novelty::Uncertain;
-            transaction.insert(&Entry { number, is_possible_duplicate, ..entry.clone() })?;
+            transaction.insert(&JournaledMessage { number, is_possible_duplicate, ..entry.clone() })?;
         }
     }
     let private = appends.iter().filter_map(|queued| Some((queued.tenant, queued.private.as_ref()?)));

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     NodeError,
-    ledger::{ClusterLedger, Verdict},
+    ledger::{BlockValidation, ClusterLedger},
     metrics,
     pacing::{Pacing, next_base_fee, unix_seconds, work_due_s},
     signer::SignerClient,
@@ -138,15 +138,15 @@ impl Executor {
             metrics::block_validated(started.elapsed());
             verdict
         } else {
-            Verdict::Invalid { reason: "the height is already decided".into() }
+            BlockValidation::Invalid { reason: "the height is already decided".into() }
         };
         let verdict = match verdict {
-            Verdict::Valid { timestamp_s, author } => BlockVerdict::Valid { timestamp_s, author },
-            Verdict::Mismatch { reason } => {
+            BlockValidation::Valid { timestamp_s, author } => BlockVerdict::Valid { timestamp_s, author },
+            BlockValidation::Mismatch { reason } => {
                 tracing::warn!(height, %block_hash, reason, "block does not match the expected hash");
                 BlockVerdict::Mismatch
             }
-            Verdict::Invalid { reason } => {
+            BlockValidation::Invalid { reason } => {
                 tracing::warn!(height, %block_hash, reason, "block is invalid");
                 BlockVerdict::Invalid
             }

@@ -10,7 +10,8 @@ use crate::{NodeError, metrics, shutdown::Shutdown};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{B256, Bytes, keccak256};
 use pervade_p2p::{
-    EventQueue, GossipMessage, NetworkEvent, NetworkHandle, Topic, Verdict, limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
+    EventQueue, GossipMessage, GossipVerdict, NetworkEvent, NetworkHandle, Topic,
+    limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
 };
 use pervade_txpool::{PoolError, TxPool};
 use std::{
@@ -198,18 +199,18 @@ pub(super) fn spawn_receiver(
         .map_err(|e| NodeError::Stopped { part: "transaction gossip", reason: e.to_string() })
 }
 
-fn admit(message: &GossipMessage, pool: &TxPool) -> Verdict {
-    let Some(transactions) = batch::decode(&message.data) else { return Verdict::Reject };
-    let mut verdict = Verdict::Ignore;
+fn admit(message: &GossipMessage, pool: &TxPool) -> GossipVerdict {
+    let Some(transactions) = batch::decode(&message.data) else { return GossipVerdict::Reject };
+    let mut verdict = GossipVerdict::Ignore;
     for encoded in transactions {
         match pool.admit_gossip(encoded) {
             Ok(_) => {
                 metrics::transactions_received(1);
-                verdict = Verdict::Accept;
+                verdict = GossipVerdict::Accept;
             }
             Err(error) if is_senders_fault(&error) => {
                 tracing::debug!(peer = %message.peer, %error, "peer sent an invalid transaction");
-                return Verdict::Reject;
+                return GossipVerdict::Reject;
             }
             // The transaction is already known or is not acceptable to this pool now. A fatal pool error stops the node
             // elsewhere.

@@ -42,7 +42,7 @@ pub struct ProposedBlock {
 
 /// The result of validating a candidate block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum BlockValidation {
     /// The block is valid, and its execution result is cached.
     Valid {
         /// The block's timestamp in Unix seconds. It has not been checked against the clock.
@@ -100,17 +100,22 @@ impl ClusterLedger {
     /// # Errors
     /// Returns an error only for local failures, such as unreadable state. Problems with the block are reported in the
     /// verdict.
-    pub fn validate(&mut self, hash: B256, bytes: &[u8], known: KnownSenders<'_>) -> Result<Verdict, NodeError> {
+    pub fn validate(
+        &mut self,
+        hash: B256,
+        bytes: &[u8],
+        known: KnownSenders<'_>,
+    ) -> Result<BlockValidation, NodeError> {
         if !self.ledger.fits_checkpoint(self.ledger.head().number().saturating_add(1), hash)? {
-            return Ok(Verdict::Mismatch { reason: "the block does not lead to the checkpoint".to_owned() });
+            return Ok(BlockValidation::Mismatch { reason: "the block does not lead to the checkpoint".to_owned() });
         }
         let block = match decode(bytes) {
             Ok(block) => block,
-            Err(reason) => return Ok(Verdict::Mismatch { reason }),
+            Err(reason) => return Ok(BlockValidation::Mismatch { reason }),
         };
         let found = block.header.hash_slow();
         if found != hash {
-            return Ok(Verdict::Mismatch { reason: format!("hash: the header hashes to {found}") });
+            return Ok(BlockValidation::Mismatch { reason: format!("hash: the header hashes to {found}") });
         }
         // The hash does not prove that these bytes have the cached block's body.
         if let Some(cached) = self.candidates.get(&hash).filter(|cached| cached.block.block == block) {
@@ -130,8 +135,8 @@ impl ClusterLedger {
                 valid
             }
             // A peer may have attached a different body to a valid header.
-            Err(reason) if body_matches_header(bytes) => Ok(Verdict::Invalid { reason }),
-            Err(reason) => Ok(Verdict::Mismatch { reason }),
+            Err(reason) if body_matches_header(bytes) => Ok(BlockValidation::Invalid { reason }),
+            Err(reason) => Ok(BlockValidation::Mismatch { reason }),
         }
     }
 
@@ -189,7 +194,7 @@ impl ClusterLedger {
     }
 
     /// Returns the verdict for a valid block with this header.
-    fn valid(&self, header: &Header) -> Result<Verdict, NodeError> {
+    fn valid(&self, header: &Header) -> Result<BlockValidation, NodeError> {
         let rule = self.ledger.spec().pervade().map(|pervade| pervade.beneficiary);
         let author = match HeaderVersions::announcement_in(header) {
             // Validation has checked that an announcement is the beneficiary's.
@@ -202,7 +207,7 @@ impl ClusterLedger {
             }
             None => None,
         };
-        Ok(Verdict::Valid { timestamp_s: header.timestamp, author })
+        Ok(BlockValidation::Valid { timestamp_s: header.timestamp, author })
     }
 }
 

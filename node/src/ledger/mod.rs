@@ -17,7 +17,7 @@ mod proof;
 mod recovery;
 mod validators;
 
-pub use cluster::{ClusterLedger, ProposedBlock, Verdict};
+pub use cluster::{BlockValidation, ClusterLedger, ProposedBlock};
 pub use importer::{Importer, Trust};
 pub use proof::Certificates;
 pub use recovery::replay_lost_state;

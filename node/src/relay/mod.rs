@@ -24,7 +24,7 @@ use pervade_contracts::{
     limits::{RELAY_BODY_BYTES_MAX, RELAY_LIFETIME_MS},
 };
 use pervade_evm_ext::things;
-use pervade_p2p::{EventQueue, NetworkEvent, NetworkHandle, Topic, Verdict};
+use pervade_p2p::{EventQueue, GossipVerdict, NetworkEvent, NetworkHandle, Topic};
 use pervade_rpc::{GatewayRelay, RelayedMessage, RelayedMessages, SignedStreamMessage};
 use pervade_storage::Storage;
 use std::sync::{Arc, OnceLock};
@@ -63,10 +63,10 @@ impl RelayError {
     }
 
     /// Penalizes a peer only for faults that depend neither on its clock nor on its state.
-    fn verdict(self) -> Verdict {
+    fn verdict(self) -> GossipVerdict {
         match self {
-            Self::TooLarge | Self::Forged => Verdict::Reject,
-            Self::NotRecent | Self::UnknownStream | Self::StateUnavailable => Verdict::Ignore,
+            Self::TooLarge | Self::Forged => GossipVerdict::Reject,
+            Self::NotRecent | Self::UnknownStream | Self::StateUnavailable => GossipVerdict::Ignore,
         }
     }
 }
@@ -134,12 +134,12 @@ impl StreamRelay {
         });
     }
 
-    fn on_gossip(&self, encoded: &[u8]) -> Verdict {
+    fn on_gossip(&self, encoded: &[u8]) -> GossipVerdict {
         match wire::decode(encoded).map(|message| self.receive(&message)) {
-            Some(Ok(true)) => Verdict::Accept,
-            Some(Ok(false)) => Verdict::Ignore,
+            Some(Ok(true)) => GossipVerdict::Accept,
+            Some(Ok(false)) => GossipVerdict::Ignore,
             Some(Err(error)) => error.verdict(),
-            None => Verdict::Reject,
+            None => GossipVerdict::Reject,
         }
     }
 

@@ -20,7 +20,7 @@ use pervade_evm_ext::{
     things::{self, RequestRecord},
 };
 use pervade_gateway::service::GatewayResponse;
-use pervade_p2p::{EventQueue, NetworkEvent, NetworkHandle, Topic, Verdict};
+use pervade_p2p::{EventQueue, GossipVerdict, NetworkEvent, NetworkHandle, Topic};
 use pervade_rpc::GatewayResponseStore;
 use pervade_storage::Storage;
 use std::{
@@ -118,22 +118,22 @@ impl ResponsePool {
         });
     }
 
-    fn on_gossip(&self, message: &[u8]) -> Verdict {
-        let Some(response) = GatewayResponse::decode(message) else { return Verdict::Reject };
+    fn on_gossip(&self, message: &[u8]) -> GossipVerdict {
+        let Some(response) = GatewayResponse::decode(message) else { return GossipVerdict::Reject };
         match self.validate(&response) {
             Validity::Valid(gateway) => {
                 if !self.store.lock().insert(gateway, response) {
-                    return Verdict::Ignore;
+                    return GossipVerdict::Ignore;
                 }
                 self.new_response.notify_one();
-                Verdict::Accept
+                GossipVerdict::Accept
             }
             Validity::Early => {
                 self.buffer_early(response);
-                Verdict::Ignore
+                GossipVerdict::Ignore
             }
-            Validity::Late | Validity::Unacceptable | Validity::StateUnavailable => Verdict::Ignore,
-            Validity::Forged => Verdict::Reject,
+            Validity::Late | Validity::Unacceptable | Validity::StateUnavailable => GossipVerdict::Ignore,
+            Validity::Forged => GossipVerdict::Reject,
         }
     }
 

@@ -8,7 +8,7 @@ use pervade_node::{
     NodeError,
     checkpoint::{Ancestry, Checkpoint},
     datadir::DataDir,
-    ledger::{ClusterLedger, Ledger, Verdict},
+    ledger::{BlockValidation, ClusterLedger, Ledger},
     shutdown::Shutdown,
 };
 use tokio::time::timeout;
@@ -47,9 +47,9 @@ fn decided(ledger: &Ledger, number: u64) -> DecidedBlock {
 
 fn accepts(node: &mut ClusterLedger, block: &DecidedBlock) -> bool {
     match node.validate(block.certificate.block_hash, &block.body, &no_known_senders).unwrap() {
-        Verdict::Valid { .. } => true,
-        Verdict::Mismatch { .. } => false,
-        Verdict::Invalid { reason } => panic!("the node would stop instead of asking another peer: {reason}"),
+        BlockValidation::Valid { .. } => true,
+        BlockValidation::Mismatch { .. } => false,
+        BlockValidation::Invalid { reason } => panic!("the node would stop instead of asking another peer: {reason}"),
     }
 }
 

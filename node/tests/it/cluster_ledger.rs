@@ -7,7 +7,7 @@ use pervade_evm_ext::{ProposalAttributes, ProposalTransaction};
 use pervade_node::{
     NodeError,
     dev::DevNetwork,
-    ledger::{ClusterLedger, ProposedBlock, Verdict},
+    ledger::{BlockValidation, ClusterLedger, ProposedBlock},
 };
 use pervade_storage::{Block, Transaction};
 use std::{path::Path, sync::Arc, time::Duration};
@@ -39,18 +39,18 @@ fn propose(cluster: &mut ClusterLedger, network: &DevNetwork, timestamp: u64) ->
 }
 
 /// Validates an encoded block against the hash of its own header.
-fn validate(cluster: &mut ClusterLedger, bytes: &[u8]) -> Verdict {
+fn validate(cluster: &mut ClusterLedger, bytes: &[u8]) -> BlockValidation {
     let hash = Block::decode(&mut &bytes[..]).map_or(B256::ZERO, |block| block.header.hash_slow());
     cluster.validate(hash, bytes, &no_known_senders).unwrap()
 }
 
-fn invalid(verdict: Verdict) -> String {
-    let Verdict::Invalid { reason } = verdict else { panic!("{verdict:?}") };
+fn invalid(verdict: BlockValidation) -> String {
+    let BlockValidation::Invalid { reason } = verdict else { panic!("{verdict:?}") };
     reason
 }
 
-fn mismatch(verdict: Verdict) -> String {
-    let Verdict::Mismatch { reason } = verdict else { panic!("{verdict:?}") };
+fn mismatch(verdict: BlockValidation) -> String {
+    let BlockValidation::Mismatch { reason } = verdict else { panic!("{verdict:?}") };
     reason
 }
 
@@ -75,7 +75,7 @@ fn proposed_block_validates_and_commits_on_all_nodes() {
         let block = propose(&mut proposer, &network, NOW);
         assert_eq!(block.transactions, 1);
         let verdict = validator.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
-        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
+        assert_eq!(verdict, BlockValidation::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
         for cluster in [&mut proposer, &mut validator, &mut follower] {
             // The follower commits the block without having validated it first.
             let executed = cluster.decide(block.hash, &block.bytes, certificate.clone(), &no_known_senders).unwrap();
@@ -140,7 +140,7 @@ fn wrong_body_is_mismatch_and_does_not_invalidate_block() {
             assert!(reason.contains(expected), "{expected}: {reason}");
         }
         let verdict = cluster.validate(block.hash, &block.bytes, &no_known_senders).unwrap();
-        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
+        assert_eq!(verdict, BlockValidation::Valid { timestamp_s: NOW, author: Some(network.validator.address()) });
     }
 }
 

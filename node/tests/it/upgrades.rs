@@ -10,7 +10,7 @@ use pervade_evm_ext::{ProposalAttributes, ProposalTransaction};
 use pervade_node::{
     NodeError,
     dev::DevNetwork,
-    ledger::{ClusterLedger, Ledger, Verdict},
+    ledger::{BlockValidation, ClusterLedger, Ledger},
 };
 use pervade_storage::Transaction;
 use pervade_txpool::{MemoryJournal, PoolConfig, TxPool};
@@ -65,7 +65,7 @@ fn consensus_learns_whose_version_a_block_announces() {
         let block =
             cluster.propose(&attributes(&network, supported), &mut FixedSource(Vec::new().into_iter())).unwrap();
         let verdict = cluster.validate(block.hash, &block.bytes, &|_| None).unwrap();
-        assert_eq!(verdict, Verdict::Valid { timestamp_s: NOW, author });
+        assert_eq!(verdict, BlockValidation::Valid { timestamp_s: NOW, author });
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     limits,
     metrics::count_gossip,
     reputation::Offense,
-    topic::{self, Topic, Verdict},
+    topic::{self, GossipVerdict, Topic},
 };
 use bytes::Bytes;
 use libp2p::{
@@ -115,14 +115,14 @@ impl Driver {
         let admitted = self.peers.get_mut(&peer).is_some_and(|peer| peer.admit_gossip(topic, Instant::now()));
         if !admitted {
             count_gossip(topic, "flood", bytes);
-            self.validate(&token, Verdict::Ignore);
+            self.validate(&token, GossipVerdict::Ignore);
             self.penalize(peer, Offense::Flood);
             return;
         }
         // Decompression comes after the rate limit, so that a flood costs no work.
         let Some(data) = topic::content(topic, message.data.into()) else {
             count_gossip(topic, "malformed", bytes);
-            self.validate(&token, Verdict::Reject);
+            self.validate(&token, GossipVerdict::Reject);
             return;
         };
         count_gossip(topic, "received", bytes);
@@ -131,18 +131,18 @@ impl Driver {
         }
     }
 
-    pub(super) fn validate(&mut self, token: &MessageToken, verdict: Verdict) {
+    pub(super) fn validate(&mut self, token: &MessageToken, verdict: GossipVerdict) {
         let (acceptance, outcome) = match verdict {
-            Verdict::Accept => (MessageAcceptance::Accept, "accepted"),
-            Verdict::Ignore => (MessageAcceptance::Ignore, "ignored"),
-            Verdict::Reject => (MessageAcceptance::Reject, "rejected"),
+            GossipVerdict::Accept => (MessageAcceptance::Accept, "accepted"),
+            GossipVerdict::Ignore => (MessageAcceptance::Ignore, "ignored"),
+            GossipVerdict::Reject => (MessageAcceptance::Reject, "rejected"),
         };
         count_gossip(token.topic, outcome, 0);
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         if !gossip.report_message_validation_result(&token.id, &token.peer, acceptance) {
             trace!(topic = token.topic.name(), "verdict arrived too late to forward the message");
         }
-        if verdict == Verdict::Reject {
+        if verdict == GossipVerdict::Reject {
             self.penalize(token.peer, Offense::Invalid);
         }
     }

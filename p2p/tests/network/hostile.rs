@@ -3,7 +3,7 @@
 use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, within};
 use crate::raw_peer::{RawOutcome, RawPeer, frame, status};
 use libp2p::{Multiaddr, PeerId};
-use pervade_p2p::{NetworkEvent, Topic, Verdict, limits};
+use pervade_p2p::{GossipVerdict, NetworkEvent, Topic, limits};
 use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
 use std::{
     sync::{
@@ -68,13 +68,13 @@ impl HonestPair {
                     match victim.events.recv().await.unwrap() {
                         NetworkEvent::Message(message) if message.peer == validator.id() => {
                             let is_latest = message.data[..] == number.to_be_bytes();
-                            victim.handle.validate(message.token, Verdict::Accept);
+                            victim.handle.validate(message.token, GossipVerdict::Accept);
                             if is_latest {
                                 break;
                             }
                         }
                         // Reject every message from the attackers.
-                        NetworkEvent::Message(message) => victim.handle.validate(message.token, Verdict::Reject),
+                        NetworkEvent::Message(message) => victim.handle.validate(message.token, GossipVerdict::Reject),
                         NetworkEvent::Request(request) => drop(request.responder),
                         _ => {}
                     }

@@ -3,7 +3,8 @@ use crate::node::{TestNode, eventually, unreachable, within};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
-    BAN_SCORE, Multiaddr, NetworkError, NetworkEvent, Offense, PeerHead, Protocol, RequestError, Topic, Verdict, limits,
+    BAN_SCORE, GossipVerdict, Multiaddr, NetworkError, NetworkEvent, Offense, PeerHead, Protocol, RequestError, Topic,
+    limits,
 };
 use std::{
     collections::BTreeSet,
@@ -36,7 +37,7 @@ async fn gossip_reaches_indirect_peers() {
         let received = received.clone();
         tasks.spawn(async move {
             loop {
-                let message = node.message(Verdict::Accept).await;
+                let message = node.message(GossipVerdict::Accept).await;
                 assert_eq!((message.topic, &message.data[..]), (Topic::Consensus, &b"vote"[..]));
                 received.send(node.id()).await.unwrap();
             }
@@ -73,17 +74,17 @@ async fn forwards_only_accepted_messages() {
     first.publish(Topic::Gateway, "ignored").await;
     first.publish(Topic::Gateway, "accepted").await;
     loop {
-        let message = middle.message(Verdict::Ignore).await;
+        let message = middle.message(GossipVerdict::Ignore).await;
         if message.data[..] == *b"accepted" {
-            middle.handle.validate(message.token, Verdict::Accept);
+            middle.handle.validate(message.token, GossipVerdict::Accept);
             break;
         }
     }
     // A second verdict has no effect, so send a new message.
     first.publish(Topic::Gateway, "accepted at once").await;
-    while middle.message(Verdict::Accept).await.data[..] != *b"accepted at once" {}
+    while middle.message(GossipVerdict::Accept).await.data[..] != *b"accepted at once" {}
     loop {
-        let message = last.message(Verdict::Accept).await;
+        let message = last.message(GossipVerdict::Accept).await;
         assert_ne!(message.data[..], *b"ignored");
         if message.data[..] == *b"accepted at once" {
             break;
@@ -99,12 +100,12 @@ async fn rebroadcast_is_delivered_again() {
         a.publish_until_received(topic, b"ready", &mut b).await;
         for _ in 0..3 {
             a.publish(topic, "vote").await;
-            while b.message(Verdict::Ignore).await.data[..] != *b"vote" {}
+            while b.message(GossipVerdict::Ignore).await.data[..] != *b"vote" {}
         }
     }
     // A node that only received the message can rebroadcast it too.
     b.publish(Topic::Consensus, "vote").await;
-    while a.message(Verdict::Accept).await.data[..] != *b"vote" {}
+    while a.message(GossipVerdict::Accept).await.data[..] != *b"vote" {}
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -115,7 +116,7 @@ async fn enforces_gossip_size_limit() {
         a.publish_until_received(topic, b"ready", &mut b).await;
         let largest = Bytes::from(vec![9; topic.bytes_max()]);
         a.publish(topic, largest.clone()).await;
-        while b.message(Verdict::Accept).await.data != largest {}
+        while b.message(GossipVerdict::Accept).await.data != largest {}
         let error = a.handle.publish(topic, vec![9; topic.bytes_max() + 1].into()).await.unwrap_err();
         assert!(matches!(error, NetworkError::TooLarge { .. }), "{error}");
     }
@@ -152,7 +153,7 @@ async fn votes_do_not_wait_behind_transactions() {
     a.publish(Topic::Consensus, "vote").await;
     let mut transactions = 0;
     let mut queue = b.events.take_topic(Topic::Transactions);
-    while b.message(Verdict::Accept).await.data[..] != *b"vote" {}
+    while b.message(GossipVerdict::Accept).await.data[..] != *b"vote" {}
     while let Ok(Some(event)) = tokio::time::timeout(Duration::from_millis(300), queue.recv()).await {
         assert!(matches!(event, NetworkEvent::Message(_)));
         transactions += 1;
@@ -258,7 +259,7 @@ async fn rejected_messages_lead_to_temporary_ban() {
         let NetworkEvent::Message(message) = victim.wait("an invalid message", is_invalid).await else {
             unreachable!()
         };
-        victim.handle.validate(message.token, Verdict::Reject);
+        victim.handle.validate(message.token, GossipVerdict::Reject);
         if offense < offenses {
             eventually("the score falls", || async {
                 victim.handle.peers().await.unwrap()[0].score == -Offense::Invalid.points() * offense
@@ -335,7 +336,7 @@ async fn killed_and_restarted_peer_gossips_promptly() {
         });
         (runtime, killed)
     });
-    node.message(Verdict::Accept).await;
+    node.message(GossipVerdict::Accept).await;
     received.send(()).unwrap();
     let (runtime, killed) = killed.await.unwrap();
 

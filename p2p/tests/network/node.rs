@@ -2,8 +2,8 @@
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
-    ChainIdentity, GossipMessage, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerHead,
-    PeerId, Topic, Verdict,
+    ChainIdentity, GossipMessage, GossipVerdict, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle,
+    PeerHead, PeerId, Topic,
 };
 use std::{future::Future, net::Ipv4Addr, path::Path, time::Duration};
 use tempfile::TempDir;
@@ -119,7 +119,7 @@ impl TestNode {
     }
 
     /// Returns the next gossip message, after reporting `verdict` for it.
-    pub async fn message(&mut self, verdict: Verdict) -> GossipMessage {
+    pub async fn message(&mut self, verdict: GossipVerdict) -> GossipMessage {
         let event = self.wait("a message", |event| matches!(event, NetworkEvent::Message(_))).await;
         let NetworkEvent::Message(message) = event else { unreachable!() };
         self.handle.validate(message.token.clone(), verdict);
@@ -138,7 +138,7 @@ impl TestNode {
             loop {
                 tokio::select! {
                     _ = ticker.tick() => self.publish(topic, data).await,
-                    message = other.message(Verdict::Accept) => if message.topic == topic { return message },
+                    message = other.message(GossipVerdict::Accept) => if message.topic == topic { return message },
                 }
             }
         };

@@ -1,7 +1,7 @@
 //! Groups the positions of things into the cells of a grid, so that a map has a bounded number of markers.
 use super::{
     rows::{Counts, Selection},
-    table::{Catalog, Entry},
+    table::{Catalog, CatalogEntry},
     values::Position,
 };
 use serde::{Deserialize, Serialize};
@@ -66,7 +66,7 @@ pub(super) struct Cluster<'a> {
     pub(super) bounds: Bounds,
     pub(super) counts: Counts,
     /// One of the things.
-    pub(super) first: &'a Entry,
+    pub(super) first: &'a CatalogEntry,
 }
 
 /// The visible part of a map, and the number of cells along its sides.

@@ -4,7 +4,7 @@ use super::{
     map::{self, Bounds, Cluster, Grid},
     private,
     rows::{self, Counts, Order, Selection, SortKey},
-    table::{Catalog, Entry, Status},
+    table::{Catalog, CatalogEntry, Status},
     values::{LatestValue, Position, ValueJson},
 };
 use crate::{
@@ -153,7 +153,7 @@ struct NameJson<'a> {
 }
 
 impl<'a> NameJson<'a> {
-    fn of(Entry { thing, registration: known, .. }: &'a Entry) -> Self {
+    fn of(CatalogEntry { thing, registration: known, .. }: &'a CatalogEntry) -> Self {
         Self { thing: *thing, id: &known.id, title: known.title.as_deref(), owner: known.owner, fleet: known.fleet }
     }
 }
@@ -207,7 +207,7 @@ struct FleetsJson<'a> {
 fn fleets(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let query = Query::parse(arguments, &["offset", "limit"])?;
     let (catalog, selection) = (read(api)?, query.selection());
-    let is_listed = |entry: &&Entry| {
+    let is_listed = |entry: &&CatalogEntry| {
         entry.registration.is_fleet
             && selection.fleet.is_none_or(|fleet| fleet == entry.thing)
             && selection.owner.is_none_or(|owner| owner == entry.registration.owner)

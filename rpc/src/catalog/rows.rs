@@ -1,7 +1,7 @@
 //! Filters, counts and sorts the things of the catalog.
 use super::{
     map::Bounds,
-    table::{Catalog, Entry, Status},
+    table::{Catalog, CatalogEntry, Status},
     values::Reading,
 };
 use alloy_primitives::{Address, B256};
@@ -25,7 +25,7 @@ pub(super) struct Selection {
 
 impl Selection {
     /// Returns whether a thing meets all criteria other than those on its status and alarms.
-    pub(super) fn covers(&self, entry: &Entry) -> bool {
+    pub(super) fn covers(&self, entry: &CatalogEntry) -> bool {
         let registration = &entry.registration;
         !registration.is_fleet
             && self.thing.is_none_or(|thing| thing == entry.thing)
@@ -35,7 +35,7 @@ impl Selection {
             && (self.text.is_empty() || entry.search.contains(&self.text))
     }
 
-    pub(super) fn accepts_state(&self, entry: &Entry) -> bool {
+    pub(super) fn accepts_state(&self, entry: &CatalogEntry) -> bool {
         self.status.is_none_or(|status| status == entry.status(self.recent_ms))
             && (!self.only_alarmed || entry.open_alarms > 0)
     }
@@ -54,7 +54,7 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn add(&mut self, entry: &Entry, recent_ms: u64) {
+    pub(super) fn add(&mut self, entry: &CatalogEntry, recent_ms: u64) {
         self.things += 1;
         self.alarmed += u32::from(entry.open_alarms > 0);
         self.located += u32::from(entry.values.position.is_some());
@@ -91,13 +91,13 @@ pub(super) struct Order {
 
 /// A thing with the value by which it is sorted.
 struct Keyed<'a> {
-    entry: &'a Entry,
+    entry: &'a CatalogEntry,
     rank: Option<u64>,
     reading: Option<&'a Reading>,
 }
 
 impl Order {
-    fn keyed<'a>(&self, entry: &'a Entry, recent_ms: u64) -> Keyed<'a> {
+    fn keyed<'a>(&self, entry: &'a CatalogEntry, recent_ms: u64) -> Keyed<'a> {
         let (rank, reading) = match &self.key {
             SortKey::Name => (None, None),
             SortKey::Status => (Some(entry.status(recent_ms) as u64), None),
@@ -123,7 +123,7 @@ impl Order {
     }
 }
 
-pub(super) fn by_name(one: &Entry, other: &Entry) -> Ordering {
+pub(super) fn by_name(one: &CatalogEntry, other: &CatalogEntry) -> Ordering {
     one.order.cmp(&other.order).then_with(|| one.thing.cmp(&other.thing))
 }
 
@@ -148,7 +148,7 @@ pub(super) struct Rows<'a> {
     pub(super) counts: Counts,
     /// The number of matching things on all pages.
     pub(super) total: usize,
-    pub(super) entries: Vec<&'a Entry>,
+    pub(super) entries: Vec<&'a CatalogEntry>,
 }
 
 pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {

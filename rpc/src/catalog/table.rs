@@ -34,7 +34,7 @@ pub(super) enum Status {
 
 /// A thing or fleet.
 #[derive(Debug, Default)]
-pub(super) struct Entry {
+pub(super) struct CatalogEntry {
     pub(super) thing: B256,
     pub(super) registration: Registration,
     /// The title and the ID in lowercase.
@@ -47,7 +47,7 @@ pub(super) struct Entry {
     silences: u32,
 }
 
-impl Entry {
+impl CatalogEntry {
     /// Returns the status, given the time from which a reading is recent.
     pub(super) const fn status(&self, recent_ms: u64) -> Status {
         match self.values.last_time_ms {
@@ -77,7 +77,7 @@ fn natural_order(text: &str) -> Box<[u8]> {
 #[derive(Debug)]
 pub(super) struct Catalog {
     /// The entries in no particular order. A scan of a vector is several times faster than one of a map.
-    entries: Vec<Entry>,
+    entries: Vec<CatalogEntry>,
     places: B256Map<usize>,
     things_max: usize,
     pub(super) alarms: Alarms,
@@ -99,15 +99,15 @@ impl Catalog {
         Self { entries, places, things_max, alarms, is_loading: true, is_truncated: false }
     }
 
-    pub(super) fn entries(&self) -> &[Entry] {
+    pub(super) fn entries(&self) -> &[CatalogEntry] {
         &self.entries
     }
 
-    pub(super) fn get(&self, thing: &B256) -> Option<&Entry> {
+    pub(super) fn get(&self, thing: &B256) -> Option<&CatalogEntry> {
         self.entries.get(*self.places.get(thing)?)
     }
 
-    fn get_mut(&mut self, thing: &B256) -> Option<&mut Entry> {
+    fn get_mut(&mut self, thing: &B256) -> Option<&mut CatalogEntry> {
         self.entries.get_mut(*self.places.get(thing)?)
     }
 
@@ -119,7 +119,7 @@ impl Catalog {
                 return;
             }
             self.places.insert(thing, self.entries.len());
-            self.entries.push(Entry { thing, ..Entry::default() });
+            self.entries.push(CatalogEntry { thing, ..CatalogEntry::default() });
         }
         let Some(entry) = self.get_mut(&thing) else { return };
         let Registration { id, title, .. } = &registration;

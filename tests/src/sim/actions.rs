@@ -17,7 +17,7 @@ use pervade_consensus::{
     Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offense, RoundStep,
 };
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
-use pervade_node::ledger::Verdict;
+use pervade_node::ledger::BlockValidation;
 use pervade_storage::{ExecutedBlock, StateView};
 use std::{collections::VecDeque, time::Duration};
 
@@ -207,16 +207,16 @@ impl SimNode {
             world.coverage.hit(CoveragePoint::CaughtUp);
         }
         let verdict = match found {
-            Ok(Verdict::Valid { timestamp_s, author }) => BlockVerdict::Valid { timestamp_s, author },
+            Ok(BlockValidation::Valid { timestamp_s, author }) => BlockVerdict::Valid { timestamp_s, author },
             Ok(_) if accepts_any_block => {
                 BlockVerdict::Valid { timestamp_s: world.schedule.now() / 1_000_000, author: None }
             }
-            Ok(Verdict::Mismatch { reason }) => {
+            Ok(BlockValidation::Mismatch { reason }) => {
                 trace!(world, "n{} rejects a body that does not match {}: {reason}", self.node_id, short(&block_hash));
                 world.coverage.hit(CoveragePoint::MismatchedBodyRejected);
                 BlockVerdict::Mismatch
             }
-            Ok(Verdict::Invalid { reason }) => {
+            Ok(BlockValidation::Invalid { reason }) => {
                 trace!(world, "n{} rejects {} as invalid: {reason}", self.node_id, short(&block_hash));
                 world.coverage.hit(CoveragePoint::InvalidProposalRejected);
                 BlockVerdict::Invalid

@@ -49,13 +49,13 @@ pub(in crate::commands) async fn stream_on_chain(
 }
 
 /// A stream that the node's member owns or reads.
-pub(super) struct Stream {
+pub(super) struct StreamAccess {
     pub(super) identifier: B256,
     pub(super) on_chain: PrivateStream,
     pub(super) status: PrivateStreamStatus,
 }
 
-impl Stream {
+impl StreamAccess {
     /// Finds a stream by its ID or identifier. If a retired stream had the same ID, the active one is meant.
     pub(super) async fn find(node: &Remote, name: &str) -> Result<Self, NodeError> {
         check_chain(node).await?;

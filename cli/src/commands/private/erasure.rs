@@ -1,5 +1,5 @@
 //! `pervade private erase` and `pervade private retention`.
-use super::{access::Stream, confirm, format_time, now, print_field};
+use super::{access::StreamAccess, confirm, format_time, now, print_field};
 use crate::{
     account::{Account, AccountArgs},
     commands::time::parse_time,
@@ -71,7 +71,7 @@ pub(super) fn describe_days(first: u32, last: u32) -> String {
 
 pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let stream = Stream::find(&account.node, &args.stream).await?;
+    let stream = StreamAccess::find(&account.node, &args.stream).await?;
     let call = IPrivateStreams::eraseCall {
         stream: stream.identifier,
         device: stream.device(&account.node, args.device.as_deref()).await?,
@@ -98,7 +98,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
 
 pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let stream = Stream::find(&account.node, &args.stream).await?;
+    let stream = StreamAccess::find(&account.node, &args.stream).await?;
     let call = IPrivateStreams::setRetentionCall { stream: stream.identifier, retentionDays: args.days };
     account.view(THINGS_ADDRESS, &call).await?;
     let current = stream.on_chain.retentionDays;

@@ -14,7 +14,7 @@ use super::{
     print_field,
 };
 use crate::remote::{Remote, RemoteArgs};
-use access::Stream;
+use access::StreamAccess;
 use clap::{Args, Subcommand};
 use pervade_node::NodeError;
 use pervade_rpc_types::PrivateBackup;
@@ -97,7 +97,7 @@ pub fn run(command: &PrivateCommand) -> Result<(), NodeError> {
 
 async fn tag(args: &TagArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.remote.rpc);
-    let stream = Stream::find(&node, &args.stream).await?;
+    let stream = StreamAccess::find(&node, &args.stream).await?;
     let tag = stream.device(&node, args.device.as_deref()).await?;
     println!("{}", if tag.is_zero() { stream.identifier } else { tag });
     Ok(())

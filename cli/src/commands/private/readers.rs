@@ -1,6 +1,6 @@
 //! `pervade private reader`.
 use super::{
-    access::{Members, Stream, describe_device},
+    access::{Members, StreamAccess, describe_device},
     format_time, now, print_field,
 };
 use crate::{
@@ -93,7 +93,7 @@ pub(super) async fn run(command: &ReaderCommand) -> Result<(), NodeError> {
         ReaderCommand::Remove(args) => change(&args.reader, |span| shortened(span, args.after)).await,
         ReaderCommand::List(args) => {
             let node = Remote::new(&args.remote.rpc);
-            let (stream, members) = (Stream::find(&node, &args.stream).await?, Members::read(&node).await?);
+            let (stream, members) = (StreamAccess::find(&node, &args.stream).await?, Members::read(&node).await?);
             print_field("owner", &format!("{} may read everything", members.name(stream.on_chain.member)));
             print_readers(&node, &stream.status, &members).await
         }
@@ -122,7 +122,7 @@ async fn change(
     new_span: impl FnOnce(Range<u64>) -> Result<Range<u64>, NodeError>,
 ) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let stream = Stream::find(&account.node, &args.stream).await?;
+    let stream = StreamAccess::find(&account.node, &args.stream).await?;
     let member = Members::read(&account.node).await?.id(&args.member)?;
     let device = stream.device(&account.node, args.device.as_deref()).await?;
     let span = set_reader(&account, stream.identifier, member, device, new_span).await?;

@@ -1,6 +1,6 @@
 //! `pervade private triggers`, `approve` and `prove`.
 use super::{
-    access::{Members, Stream, check_chain, describe_device, node_status},
+    access::{Members, StreamAccess, check_chain, describe_device, node_status},
     confirm, format_time, now, print_field,
     terms::{self, Quantity},
 };
@@ -118,7 +118,7 @@ impl Trigger {
 pub(super) async fn list(args: &TriggersArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.remote.rpc);
     let streams = match &args.stream {
-        Some(name) => vec![Stream::find(&node, name).await?.status],
+        Some(name) => vec![StreamAccess::find(&node, name).await?.status],
         None => {
             check_chain(&node).await?;
             node_status(&node).await?.streams

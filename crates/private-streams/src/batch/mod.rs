@@ -94,7 +94,7 @@ impl fmt::Debug for SaltedMessage {
 
 /// The messages of one device in a batch.
 #[derive(Clone)]
-pub(crate) struct Entry {
+pub(crate) struct DeviceMessages {
     pub device: Device,
     pub seed: Seed,
     pub messages: Vec<Message>,
@@ -118,7 +118,7 @@ impl Evidence {
 /// A batch, or its part for some devices.
 #[derive(Clone, Default)]
 pub(crate) struct Contents {
-    pub entries: Vec<Entry>,
+    pub entries: Vec<DeviceMessages>,
     pub evidence: Evidence,
 }
 
@@ -144,7 +144,7 @@ impl Contents {
                 None => {
                     let device = definition.device_in(stream, device_id);
                     device.check(stream)?;
-                    contents.entries.push(Entry { device, seed: rand::random(), messages: vec![message] });
+                    contents.entries.push(DeviceMessages { device, seed: rand::random(), messages: vec![message] });
                 }
             }
         }
@@ -177,7 +177,7 @@ impl Contents {
     /// Converts contents whose scope is exactly `device`.
     pub fn into_proof(mut self, commitment: Commitment, device: B256) -> DeviceProof {
         let presence = match (self.entries.pop(), self.evidence.erased.remove(&device)) {
-            (Some(Entry { device, seed, messages }), _) => {
+            (Some(DeviceMessages { device, seed, messages }), _) => {
                 let (salts, leaves): (Vec<_>, Vec<_>) = salted_leaves(&seed, &messages).unzip();
                 let value = hashes::device_value(&leaves);
                 let salted = salts.into_iter().zip(leaves).zip(messages);

@@ -88,7 +88,7 @@ fn encodings_have_the_golden_bytes() {
 #[test]
 fn salts_are_the_hmac_of_the_index_under_a_fresh_seed() {
     let (_, contents) = build(example_messages()).unwrap();
-    let Entry { seed, messages, .. } = &contents.entries[0];
+    let DeviceMessages { seed, messages, .. } = &contents.entries[0];
     for ((salt, _), index) in salted_leaves(seed, messages).zip(0..) {
         Hmac::<Sha256>::new_from_slice(seed).unwrap().chain_update([index]).verify_slice(salt.as_slice()).unwrap();
     }

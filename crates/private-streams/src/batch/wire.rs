@@ -1,5 +1,5 @@
 //! The encoding in which nodes exchange batches. It is not compressed, so its size bounds the work of decoding it.
-use super::{Contents, Entry, Evidence};
+use super::{Contents, DeviceMessages, Evidence};
 use crate::{
     Device, Invalid,
     codec::{Put, Reader},
@@ -48,7 +48,7 @@ impl Contents {
             // An empty message has three bytes here but far more in memory, so this check cannot wait.
             count += messages.len();
             Invalid::check("the number of messages", count, BATCH_MESSAGES_MAX)?;
-            Ok(Entry { device, seed, messages })
+            Ok(DeviceMessages { device, seed, messages })
         })?;
         let evidence = Evidence::read(&mut reader)?;
         reader.finish()?;

@@ -7,7 +7,7 @@ use super::{
     index::PartRef,
     part::{self, Encoded, Kind, Label, Part},
     segment::Segment,
-    stream::Stream,
+    stream::StreamStore,
 };
 use crate::{
     Error, Tombstone,
@@ -16,7 +16,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-impl Stream {
+impl StreamStore {
     pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
         let _eraser = self.eraser.lock();
         self.complete_erasure()?;

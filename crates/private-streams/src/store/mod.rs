@@ -48,7 +48,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-use stream::{Loaded, Stream};
+use stream::{Loaded, StreamStore};
 
 const FORMAT: &[u8] = b"pervade private store 1\n";
 const FORMAT_FILE: &str = "FORMAT";
@@ -117,7 +117,7 @@ struct Shared {
     tuning: Tuning,
     /// Held while a stream or a definition is created.
     creator: Mutex<()>,
-    streams: RwLock<BTreeMap<B256, Arc<Stream>>>,
+    streams: RwLock<BTreeMap<B256, Arc<StreamStore>>>,
     _lock: File,
 }
 
@@ -162,7 +162,7 @@ impl Store {
         let mut streams = BTreeMap::new();
         for name in files::list(&streams_path)? {
             if let Ok(id) = name.parse() {
-                streams.insert(id, Arc::new(Stream::open(id, streams_path.join(name), tuning)?));
+                streams.insert(id, Arc::new(StreamStore::open(id, streams_path.join(name), tuning)?));
             }
         }
         let (directory, streams) = (directory.to_owned(), RwLock::new(streams));
@@ -353,11 +353,11 @@ impl Store {
         self.0.directory.join(DEFINITIONS_DIRECTORY).join(format!("{hash:x}"))
     }
 
-    fn stream(&self, id: B256) -> Option<Arc<Stream>> {
+    fn stream(&self, id: B256) -> Option<Arc<StreamStore>> {
         self.0.streams.read().get(&id).cloned()
     }
 
-    fn stream_or_create(&self, id: B256) -> Result<Arc<Stream>, Error> {
+    fn stream_or_create(&self, id: B256) -> Result<Arc<StreamStore>, Error> {
         if let Some(stream) = self.stream(id) {
             return Ok(stream);
         }
@@ -365,7 +365,7 @@ impl Store {
         if let Some(stream) = self.stream(id) {
             return Ok(stream);
         }
-        let stream = Arc::new(Stream::open(id, stream_path(&self.0.directory, id), self.0.tuning)?);
+        let stream = Arc::new(StreamStore::open(id, stream_path(&self.0.directory, id), self.0.tuning)?);
         self.0.streams.write().insert(id, stream.clone());
         Ok(stream)
     }

@@ -5,7 +5,7 @@ use super::{
     index::{PartRef, Summary},
     part::Part,
     ranges::overlap,
-    stream::{Loaded, Stream},
+    stream::{Loaded, StreamStore},
 };
 use crate::{Commitment, Device, Error, Message, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
 use alloy_primitives::{Address, B256};
@@ -177,7 +177,7 @@ struct Filter {
     batches: RangeInclusive<u64>,
 }
 
-impl Stream {
+impl StreamStore {
     /// Passes the matching parts to `collect`, except those that cannot improve `found`.
     ///
     /// `bound` returns the smallest key that a span of times and of batch numbers can have.

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Commitment, Error,
-    batch::{Contents, Entry},
+    batch::{Contents, DeviceMessages},
     error::At,
 };
 use alloy_primitives::B256;
@@ -30,7 +30,7 @@ const STAGED_DIRECTORY: &str = "staged";
 ///
 /// Only the holder of `writer` locks `state` for writing, and only to publish what it has already written. It may
 /// therefore keep `state` locked for reading during slow I/O without delaying other readers.
-pub struct Stream {
+pub struct StreamStore {
     pub directory: PathBuf,
     pub tuning: Tuning,
     /// Held during an erasure, which replaces files, and during a backup, which relies on files only growing.
@@ -58,7 +58,7 @@ pub struct Loaded {
     pub contents: Contents,
 }
 
-impl Stream {
+impl StreamStore {
     /// Opens or creates a stream, and completes whatever a crash interrupted.
     pub fn open(id: B256, directory: PathBuf, tuning: Tuning) -> Result<Self, Error> {
         files::create_directory(&directory)?;
@@ -132,10 +132,10 @@ impl Stream {
     }
 
     /// Turns entries into rows, and adds their new devices to the table.
-    fn number_devices(&self, entries: Vec<Entry>) -> Result<Vec<Row>, Error> {
+    fn number_devices(&self, entries: Vec<DeviceMessages>) -> Result<Vec<Row>, Error> {
         let (mut rows, mut new_devices) = (Vec::with_capacity(entries.len()), Vec::new());
         let state = self.state.read();
-        for Entry { device, seed, messages } in entries {
+        for DeviceMessages { device, seed, messages } in entries {
             let next = state.devices.next_number() + new_devices.len() as u32;
             let number = state.devices.number(device.tag).unwrap_or(next);
             if number == next {
@@ -252,7 +252,7 @@ impl State {
             let (rows, evidence) = (part.rows()?, part.evidence()?);
             let devices = self.devices.read(rows.iter().map(|row| row.device))?;
             let entries = rows.into_iter().zip(devices);
-            contents.entries.extend(entries.map(|(Row { seed, messages, .. }, device)| Entry {
+            contents.entries.extend(entries.map(|(Row { seed, messages, .. }, device)| DeviceMessages {
                 device,
                 seed,
                 messages,

@@ -23,7 +23,7 @@ impl Journal {
     }
 
     /// Appends an entry and returns its number once it is durable.
-    pub(crate) async fn push(&self, entry: Entry) -> u64 {
+    pub(crate) async fn push(&self, entry: JournaledMessage) -> u64 {
         self.append(entry.tenant, Append { entry: Some(entry), feed: None, on_synced: Box::new(|| {}) }).await;
         self.flush().await;
         self.last_number()
@@ -53,7 +53,7 @@ impl Journal {
     }
 
     /// Returns all entries, including those that are still being committed.
-    pub(crate) async fn all(&self) -> Vec<Entry> {
+    pub(crate) async fn all(&self) -> Vec<JournaledMessage> {
         self.flush().await;
         self.transact(|transaction| transaction.entries(ALL)).await.unwrap()
     }
@@ -94,8 +94,12 @@ fn open(disk: &Disk, bytes_max: u64) -> Journal {
 /// Returns the append of the message `index`, which stores its index in `acknowledged` once it is durable.
 fn numbered(index: u64, acknowledged: &Arc<AtomicU64>) -> Append {
     let (thing, acknowledged) = (B256::with_last_byte(index as u8 % 3), acknowledged.clone());
-    let entry =
-        Entry { thing, arrived_at_ms: index, payload: vec![7; index as usize % 700].into(), ..Entry::default() };
+    let entry = JournaledMessage {
+        thing,
+        arrived_at_ms: index,
+        payload: vec![7; index as usize % 700].into(),
+        ..JournaledMessage::default()
+    };
     let state = FeedState {
         next_receipt: index,
         first_receipt: index.saturating_sub(10),
@@ -194,7 +198,7 @@ async fn acknowledges_nothing_while_disk_is_broken_or_full_and_then_recovers() {
 #[tokio::test]
 async fn full_tenant_waits_for_space_without_blocking_others() {
     let (greedy, other) = (Tenant::Account(ACCOUNT), Tenant::Anyone);
-    let entry = |tenant| Entry { tenant, ..Entry::default() };
+    let entry = |tenant| JournaledMessage { tenant, ..JournaledMessage::default() };
     let bytes = entry::charged_bytes(&entry(greedy).encode());
     let journal = open(&Disk::new(0), 2 * 3 * bytes);
     journal.set_tenants(2);
@@ -212,7 +216,7 @@ async fn full_tenant_waits_for_space_without_blocking_others() {
 
 #[tokio::test]
 async fn full_share_takes_one_batch_of_each_subscription_with_a_quorum() {
-    let entry = |feed| Entry { feed, ..Entry::default() };
+    let entry = |feed| JournaledMessage { feed, ..JournaledMessage::default() };
     let append = |feed| Append { entry: Some(entry(feed)), feed: None, on_synced: Box::new(|| {}) };
     let (disk, share) = (Disk::new(0), 3 * SPARE_ENTRIES);
     let reopen = || open(&disk, share * entry::charged_bytes(&entry(1).encode()));
@@ -266,7 +270,7 @@ async fn messages_that_arrive_together_share_a_sync() {
 #[tokio::test]
 async fn failed_transaction_changes_nothing() {
     let journal = Journal::in_memory();
-    let number = journal.push(Entry::default()).await;
+    let number = journal.push(JournaledMessage::default()).await;
     let work = move |transaction: &mut Transaction<'_>| {
         transaction.remove(number)?;
         transaction.put(Table("cursors"), b"a", b"1")?;
@@ -286,13 +290,13 @@ async fn directory_belongs_to_one_process_account_chain_and_format() {
     journal.bind(B256::repeat_byte(1)).await.unwrap();
     let tomorrow = journal.now_ms() / 1_000 + 86_400;
     journal.see_block(tomorrow);
-    journal.push(Entry::default()).await;
+    journal.push(JournaledMessage::default()).await;
     drop(journal);
     assert!(matches!(open(Address::ZERO), Err(JournalError::Mismatch { field: "account", .. })));
     let journal = open(ACCOUNT).unwrap();
     assert!(matches!(journal.bind(B256::ZERO).await, Err(JournalError::Mismatch { field: "genesis", .. })));
     assert!(journal.now_ms() >= tomorrow * 1_000, "the clock ran backward");
-    assert_eq!(journal.push(Entry::default()).await, 2);
+    assert_eq!(journal.push(JournaledMessage::default()).await, 2);
     let next = writer::FORMAT_VERSION + 1;
     journal.transact(move |transaction| transaction.put(Table::META, b"version", &next.to_be_bytes())).await.unwrap();
     drop(journal);
@@ -306,7 +310,10 @@ async fn flags_retained_messages_of_topics_beyond_the_limit() {
         let latest = Some(LatestValue { topic, digest: 0, repetition: Repetition::Retained });
         let feed = Some(FeedUpdate { id: FeedId::default(), state: FeedState::default(), receipt: None, latest });
         journal
-            .append(Tenant::Anyone, Append { entry: Some(Entry::default()), feed, on_synced: Box::new(|| {}) })
+            .append(
+                Tenant::Anyone,
+                Append { entry: Some(JournaledMessage::default()), feed, on_synced: Box::new(|| {}) },
+            )
             .await;
     }
     let flags = journal.all().await.into_iter().map(|entry| entry.is_possible_duplicate);
@@ -315,7 +322,7 @@ async fn flags_retained_messages_of_topics_beyond_the_limit() {
 
 #[tokio::test]
 async fn format_version_1_is_stable() {
-    let entry = Entry {
+    let entry = JournaledMessage {
         number: 1,
         kind: EntryKind::Signed,
         tenant: Tenant::Account(Address::repeat_byte(0x11)),

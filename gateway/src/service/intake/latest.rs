@@ -1,7 +1,7 @@
 //! Remembers the last message of each topic of a private subscription, for protocols whose messages have no identity.
 //!
 //! The journal does this for public subscriptions. Here the hashes stay in memory, because they would outlive an erasure.
-use super::redelivery::Verdict;
+use super::redelivery::DeliveryStatus;
 use crate::{
     journal::{LatestValue, Repetition},
     service::limits::PRIVATE_TOPICS_MAX,
@@ -21,14 +21,14 @@ impl LatestValues {
     }
 
     /// Remembers a message as the last one of its topic, and compares it with the previous one.
-    pub(super) fn replace(&mut self, LatestValue { topic, digest, repetition }: LatestValue) -> Verdict {
+    pub(super) fn replace(&mut self, LatestValue { topic, digest, repetition }: LatestValue) -> DeliveryStatus {
         let previous = self.digests.peek(&topic).copied();
         let verdict = match (repetition, previous) {
-            (Repetition::New, _) => Verdict::New,
-            (_, Some(previous)) if previous == digest => Verdict::Duplicate,
-            (_, None) if self.is_incomplete => Verdict::Uncertain,
-            (Repetition::Retained, Some(_)) => Verdict::Uncertain,
-            (Repetition::Retained | Repetition::Last, _) => Verdict::New,
+            (Repetition::New, _) => DeliveryStatus::New,
+            (_, Some(previous)) if previous == digest => DeliveryStatus::Duplicate,
+            (_, None) if self.is_incomplete => DeliveryStatus::Uncertain,
+            (Repetition::Retained, Some(_)) => DeliveryStatus::Uncertain,
+            (Repetition::Retained | Repetition::Last, _) => DeliveryStatus::New,
         };
         self.is_incomplete |= previous.is_none() && self.digests.len() >= PRIVATE_TOPICS_MAX as usize;
         self.digests.insert(topic, digest);

@@ -21,7 +21,7 @@ use crate::{
     Delivery, InboundMessage, MessageId, Presence, StreamPosition,
     identity::fingerprint,
     journal::{
-        Append, Entry, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, LatestValue, PrivateEntry,
+        Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, PrivateEntry,
         Transaction,
     },
 };
@@ -31,7 +31,7 @@ use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_private_streams::{DeviceMessage, Message};
-use redelivery::{Decision, Delivered, Redeliveries, Verdict};
+use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
 use std::sync::{Arc, atomic::Ordering};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
@@ -46,7 +46,7 @@ const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
 /// A message in the form in which the journal keeps it.
 #[allow(clippy::large_enum_variant, reason = "it only passes through the stack")]
 enum Converted {
-    Public(Entry),
+    Public(JournaledMessage),
     Private(DeviceMessage),
 }
 
@@ -164,9 +164,9 @@ impl Intake {
         let earliest_ms = self.gaps.on_message(arrived_ms, now_ms);
         count_messages(
             match verdict {
-                Verdict::New => "received",
-                Verdict::Uncertain => "possible-duplicate",
-                Verdict::Duplicate => "duplicate",
+                DeliveryStatus::New => "received",
+                DeliveryStatus::Uncertain => "possible-duplicate",
+                DeliveryStatus::Duplicate => "duplicate",
             },
             1,
         );
@@ -180,12 +180,12 @@ impl Intake {
             drop(unsynced);
         });
         let (append, tenant) = (Append { entry: None, feed: Some(update), on_synced }, self.feed.tenant);
-        let is_possible_duplicate = verdict == Verdict::Uncertain;
+        let is_possible_duplicate = verdict == DeliveryStatus::Uncertain;
         match converted {
-            _ if verdict == Verdict::Duplicate => self.to.journal.append(tenant, append).await,
+            _ if verdict == DeliveryStatus::Duplicate => self.to.journal.append(tenant, append).await,
             Converted::Public(entry) => {
                 let earliest_ms = if is_retained { 0 } else { earliest_ms };
-                let entry = Some(Entry { earliest_ms, is_possible_duplicate, ..entry });
+                let entry = Some(JournaledMessage { earliest_ms, is_possible_duplicate, ..entry });
                 let append = Append { entry, ..append };
                 match self.feed.needs_quorum.load(Ordering::Relaxed) {
                     true => {
@@ -243,14 +243,14 @@ impl Intake {
     ///
     /// # Errors
     /// Returns the reason why the chain would never accept the message.
-    fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<Entry, String> {
+    fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<JournaledMessage, String> {
         let feed = &self.feed;
         let id = feed.is_fleet.then(|| fleet::instance_id(&feed.id, &message.variables)).transpose();
         let id = id.map_err(|reason| {
             rejected("rejected", format!("the topic does not identify a device of the fleet: {reason}"))
         })?;
         let (payload, mapping) = self.content(message);
-        let entry = Entry {
+        let entry = JournaledMessage {
             tenant: feed.tenant,
             owner: feed.owner,
             source: feed.source,
@@ -262,7 +262,7 @@ impl Intake {
             payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
-            ..Entry::default()
+            ..JournaledMessage::default()
         };
         if message.presence != Some(Presence::Online) {
             // A death certificate replaces the cached value, so that reads are no longer served from it.
@@ -275,7 +275,7 @@ impl Intake {
             Ok(signed) if is_far_ahead(signed.observedAtMs, arrived_at_ms) => {
                 Err(rejected("rejected", FAR_AHEAD.into()))
             }
-            Ok(_) => Ok(Entry { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry }),
+            Ok(_) => Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry }),
             Err(reason) if !feed.accepts_unsigned.load(Ordering::Relaxed) => {
                 let advice =
                     "the message must be signed unless the owner allows gateway attestations (setMinTrustLevel)";

@@ -20,7 +20,7 @@ const ID_STEP_MAX: u16 = u16::MAX / 2;
 
 /// The relation of a delivery to the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum DeliveryStatus {
     New,
     /// The message may be new or a duplicate.
     Uncertain,
@@ -45,7 +45,7 @@ pub(super) struct Delivered {
 /// The verdict on a delivery, and what the journal has to remember of it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Decision {
-    pub(super) verdict: Verdict,
+    pub(super) verdict: DeliveryStatus,
     pub(super) receipt: Option<Receipt>,
     /// For a message without an identity, the way in which it is compared with the last one of its topic.
     pub(super) repetition: Option<Repetition>,
@@ -189,7 +189,7 @@ impl Redeliveries {
         connection.has_loss |= message.follows_loss;
         let (digest, is_redelivered) = (message.digest, message.identity.is_redelivered);
         let anonymous = |repetition| Decision {
-            verdict: Verdict::New,
+            verdict: DeliveryStatus::New,
             receipt: None,
             repetition: Some(if message.is_retained { repetition } else { Repetition::New }),
         };
@@ -207,38 +207,41 @@ impl Redeliveries {
                 // The redeliveries start with the journaled messages. Later ones can have IDs of the previous cycle.
                 let is_past_history = are_ids_reliable && connection.packet_distance > u64::from(ID_STEP_MAX);
                 let history = connection.history.as_ref().filter(|_| is_redelivered && !is_past_history);
-                (receipt, history.map_or(Verdict::New, |history| packet_verdict(history, receipt, are_ids_reliable)))
+                (
+                    receipt,
+                    history.map_or(DeliveryStatus::New, |history| packet_verdict(history, receipt, are_ids_reliable)),
+                )
             }
             MessageId::Queued { id, position } => {
                 let receipt = Receipt { id: id.unwrap_or_default(), digest };
                 let history = connection.history.as_mut().filter(|_| is_redelivered);
-                let verdict = history.map_or(Verdict::New, |history| queued_verdict(history, receipt));
+                let verdict = history.map_or(DeliveryStatus::New, |history| queued_verdict(history, receipt));
                 (receipt, settle_by_position(state, position, is_redelivered, verdict))
             }
             MessageId::Keyed(id) => {
                 let receipt = Receipt { id, digest };
                 let is_new = connection.history.get_or_insert_default().receipts.insert(receipt);
-                (receipt, if is_new { Verdict::New } else { Verdict::Duplicate })
+                (receipt, if is_new { DeliveryStatus::New } else { DeliveryStatus::Duplicate })
             }
             MessageId::Offset(offset) => {
                 let receipt = Receipt { id: offset, digest };
                 if connection.history.as_ref().is_some_and(|history| history.receipts.contains(&receipt)) {
-                    return Decision { verdict: Verdict::Duplicate, receipt: None, repetition: None };
+                    return Decision { verdict: DeliveryStatus::Duplicate, receipt: None, repetition: None };
                 }
                 state.offset = Some(offset);
-                (receipt, Verdict::New)
+                (receipt, DeliveryStatus::New)
             }
         };
-        if verdict == Verdict::Duplicate {
+        if verdict == DeliveryStatus::Duplicate {
             return Decision { verdict, receipt: None, repetition: None };
         }
         if is_redelivered && connection.history.as_ref().is_some_and(|history| history.is_incomplete) {
-            verdict = Verdict::Uncertain;
+            verdict = DeliveryStatus::Uncertain;
         }
         if message.is_retained && connection.is_known {
             // A session that the broker has kept delivers every QoS 1 message, so a retained one is a second copy.
             let is_copy = connection.id.is_resumed && !connection.has_loss && !is_redelivered;
-            verdict = if is_copy { Verdict::Duplicate } else { Verdict::Uncertain };
+            verdict = if is_copy { DeliveryStatus::Duplicate } else { DeliveryStatus::Uncertain };
         }
         state.next_receipt = state.next_receipt.saturating_add(1);
         if message.is_in_backlog {
@@ -270,15 +273,15 @@ fn is_forward(earlier: u16, later: u16) -> bool {
 }
 
 /// Decides on an MQTT message with the DUP flag. It has the packet ID of its first attempt (MQTT 5, section 4.4).
-fn packet_verdict(history: &History, receipt: Receipt, are_ids_reliable: bool) -> Verdict {
+fn packet_verdict(history: &History, receipt: Receipt, are_ids_reliable: bool) -> DeliveryStatus {
     // The last ID is not the highest if uncertain redeliveries were journaled again.
     let is_later = is_forward(history.last_packet_id, receipt.id as u16) && !history.receipts.contains(&receipt);
     if are_ids_reliable && history.recent_packets.contains(&receipt) {
-        Verdict::Duplicate
+        DeliveryStatus::Duplicate
     } else if are_ids_reliable && is_later || !history.digests.contains(&receipt.digest) {
-        Verdict::New
+        DeliveryStatus::New
     } else {
-        Verdict::Uncertain
+        DeliveryStatus::Uncertain
     }
 }
 
@@ -287,32 +290,36 @@ fn settle_by_position(
     state: &mut FeedState,
     position: Option<QueuePosition>,
     is_redelivered: bool,
-    mut verdict: Verdict,
-) -> Verdict {
+    mut verdict: DeliveryStatus,
+) -> DeliveryStatus {
     if let Some(QueuePosition { epoch, number }) = position.filter(|_| state.queue_epoch != 0) {
         let is_journaled = epoch == state.queue_epoch && number <= state.queue_number;
         match verdict {
-            Verdict::Uncertain => verdict = if is_journaled { Verdict::Duplicate } else { Verdict::New },
+            DeliveryStatus::Uncertain => {
+                verdict = if is_journaled { DeliveryStatus::Duplicate } else { DeliveryStatus::New }
+            }
             // The place contradicts the receipts. Either these are gone, or the queue has dropped messages.
-            Verdict::New if is_redelivered && is_journaled => return Verdict::Uncertain,
-            Verdict::New | Verdict::Duplicate => {}
+            DeliveryStatus::New if is_redelivered && is_journaled => return DeliveryStatus::Uncertain,
+            DeliveryStatus::New | DeliveryStatus::Duplicate => {}
         }
     }
     match (verdict, position) {
-        (Verdict::Duplicate, _) => {}
-        (Verdict::New, Some(position)) => (state.queue_epoch, state.queue_number) = (position.epoch, position.number),
-        (Verdict::New | Verdict::Uncertain, _) => state.queue_epoch = 0,
+        (DeliveryStatus::Duplicate, _) => {}
+        (DeliveryStatus::New, Some(position)) => {
+            (state.queue_epoch, state.queue_number) = (position.epoch, position.number)
+        }
+        (DeliveryStatus::New | DeliveryStatus::Uncertain, _) => state.queue_epoch = 0,
     }
     verdict
 }
 
 /// Decides on an AMQP message with the `redelivered` flag.
-fn queued_verdict(history: &mut History, receipt: Receipt) -> Verdict {
+fn queued_verdict(history: &mut History, receipt: Receipt) -> DeliveryStatus {
     match receipt.id {
-        0 if history.continues_run(receipt.digest) => Verdict::Uncertain,
-        0 => Verdict::New,
-        _ if !history.receipts.contains(&receipt) => Verdict::New,
-        _ if history.has_unique_ids => Verdict::Duplicate,
-        _ => Verdict::Uncertain,
+        0 if history.continues_run(receipt.digest) => DeliveryStatus::Uncertain,
+        0 => DeliveryStatus::New,
+        _ if !history.receipts.contains(&receipt) => DeliveryStatus::New,
+        _ if history.has_unique_ids => DeliveryStatus::Duplicate,
+        _ => DeliveryStatus::Uncertain,
     }
 }

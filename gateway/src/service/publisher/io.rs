@@ -1,6 +1,6 @@
 //! The input and output of a step of the publisher.
 use super::{PeerMessage, Start};
-use crate::{Tenant, journal::Entry};
+use crate::{Tenant, journal::JournaledMessage};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use pervade_contracts::batch::{Batch, Stream};
 use pervade_rpc_types::HoldReason;
@@ -161,7 +161,7 @@ pub(crate) struct Outgoing {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Dropped {
-    pub(crate) entry: Entry,
+    pub(crate) entry: JournaledMessage,
     pub(crate) cause: DropCause,
 }
 

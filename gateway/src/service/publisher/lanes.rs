@@ -8,7 +8,7 @@ use super::{
     matching::Pending,
     store::{Result, Store, next_of_thing, read, write},
 };
-use crate::journal::{Entry, Table};
+use crate::journal::{JournaledMessage, Table};
 use alloy_primitives::B256;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    pub(super) fn of(entry: &Entry) -> Self {
+    pub(super) fn of(entry: &JournaledMessage) -> Self {
         Self { thing: entry.thing, feed: entry.feed }
     }
 
@@ -45,7 +45,7 @@ pub(super) struct Mark {
 
 impl Mark {
     /// Returns whether an entry is older than the mark's message, or could be dated before it.
-    fn affects(&self, entry: &Entry) -> bool {
+    fn affects(&self, entry: &JournaledMessage) -> bool {
         entry.number < self.number || entry.earliest_ms < self.time_ms.saturating_add(TOLERANCE_MS)
     }
 }
@@ -75,14 +75,20 @@ impl Lanes {
     }
 
     /// Saves the mark of a new entry's lane if it affects the entry.
-    pub(super) fn admit(&self, store: &mut dyn Store, entry: &Entry) -> Result<()> {
+    pub(super) fn admit(&self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
         let lane = Lane::of(entry);
         let mark = self.recent.get(&lane).filter(|mark| mark.affects(entry));
         mark.map_or(Ok(()), |mark| write(store, MARKS, &lane.key(), mark))
     }
 
     /// Records that `entry`, which has left the journal, is on chain with the time `time_ms`.
-    pub(super) fn advance(&mut self, store: &mut dyn Store, entry: &Entry, time_ms: u64, now_ms: u64) -> Result<()> {
+    pub(super) fn advance(
+        &mut self,
+        store: &mut dyn Store,
+        entry: &JournaledMessage,
+        time_ms: u64,
+        now_ms: u64,
+    ) -> Result<()> {
         let lane = Lane::of(entry);
         let before = self.mark(store, lane)?;
         let mut mark = before;

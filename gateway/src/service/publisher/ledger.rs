@@ -18,7 +18,7 @@ use super::{
     matching::{ChainEntry, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
     store::{Result, Store, decode, next_of_source, read, write},
 };
-use crate::journal::{Entry, EntryKind, JournalError, Page, Table};
+use crate::journal::{EntryKind, JournalError, JournaledMessage, Page, Table};
 use alloy_primitives::B256;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
@@ -243,7 +243,7 @@ impl Ledger {
         Ok(self.position.admitted < until)
     }
 
-    fn admit_entry(&mut self, store: &mut dyn Store, entry: &Entry) -> Result<()> {
+    fn admit_entry(&mut self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
         if let Some(reception) = self.reception.get_mut(&entry.source) {
             reception.advanced_at_ms = self.now_ms;
         }
@@ -352,7 +352,7 @@ impl Ledger {
     }
 
     /// Removes an admitted entry from the journal.
-    pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<Entry>> {
+    pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<JournaledMessage>> {
         let Some(entry) = store.remove(number)? else { return Ok(None) };
         Pending::delete(store, &entry)?;
         let source = self.source_mut(entry.source);

@@ -9,7 +9,7 @@ use super::{
     limits::{CANDIDATES_MAX, TOLERANCE_MS},
     store::{Result, Store, decode, read, write},
 };
-use crate::journal::{Entry, JournalError, Row, Table};
+use crate::journal::{JournalError, JournaledMessage, Row, Table};
 use alloy_primitives::{B256, Keccak256};
 use pervade_contracts::batch::{self, Device};
 use prost::Message;
@@ -49,7 +49,7 @@ pub(super) struct Key {
 }
 
 impl Key {
-    pub(super) fn of(entry: &Entry) -> Self {
+    pub(super) fn of(entry: &JournaledMessage) -> Self {
         let content = content(entry.thing, entry.mapping, &entry.payload);
         Self { content, time_ms: entry.arrived_at_ms, number: entry.number }
     }
@@ -140,7 +140,7 @@ pub(super) struct Match {
 }
 
 impl Pending {
-    pub(super) fn load(store: &dyn Store, entry: &Entry) -> Result<Self> {
+    pub(super) fn load(store: &dyn Store, entry: &JournaledMessage) -> Result<Self> {
         let key = Key::of(entry);
         Ok(Self { key, state: read(store, PENDING, &key.encode())?.ok_or(JournalError::Corrupt(PENDING.0))? })
     }
@@ -149,7 +149,7 @@ impl Pending {
         write(store, PENDING, &self.key.encode(), &self.state)
     }
 
-    pub(super) fn delete(store: &mut dyn Store, entry: &Entry) -> Result<()> {
+    pub(super) fn delete(store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
         store.delete(PENDING, &Key::of(entry).encode())
     }
 

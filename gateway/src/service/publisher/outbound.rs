@@ -17,13 +17,13 @@ pub(super) struct Member {
 }
 
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum SignerReply {
     Confirmed(FixedBytes<65>),
     /// For each entry, the time with which the gateway would confirm it, or 0.
     Objected(Vec<u64>),
 }
 
-impl Verdict {
+impl SignerReply {
     fn supports(&self, index: usize) -> bool {
         match self {
             Self::Confirmed(_) => true,
@@ -49,7 +49,7 @@ pub(super) struct Outbound {
     pub(super) answered_at_ms: Option<u64>,
     /// The last member of each source.
     reach: BTreeMap<B256, u64>,
-    verdicts: BTreeMap<Address, Verdict>,
+    verdicts: BTreeMap<Address, SignerReply>,
     propose_at_ms: u64,
     /// For each gateway, the number of revisions of this batch that counted on it and were not confirmed by it.
     reneges: BTreeMap<Address, u32>,
@@ -98,9 +98,9 @@ impl Outbound {
 
     /// Returns the signatures with which the batch can be submitted, if there are enough.
     pub(super) fn confirmations(&self) -> Option<Vec<FixedBytes<65>>> {
-        let signature = |verdict: &Verdict| match verdict {
-            Verdict::Confirmed(signature) => Some(*signature),
-            Verdict::Objected(_) => None,
+        let signature = |verdict: &SignerReply| match verdict {
+            SignerReply::Confirmed(signature) => Some(*signature),
+            SignerReply::Objected(_) => None,
         };
         let signatures: Vec<_> = self.verdicts.values().filter_map(signature).take(self.needed()).collect();
         (signatures.len() == self.needed()).then_some(signatures)
@@ -115,8 +115,8 @@ impl Outbound {
     }
 
     /// Records a verdict. A confirmation is final, but an objection can be withdrawn.
-    pub(super) fn record(&mut self, gateway: Address, mut verdict: Verdict, now_ms: u64) {
-        if let Verdict::Objected(times_ms) = &mut verdict {
+    pub(super) fn record(&mut self, gateway: Address, mut verdict: SignerReply, now_ms: u64) {
+        if let SignerReply::Objected(times_ms) = &mut verdict {
             for (time_ms, entry) in times_ms.iter_mut().zip(&self.batch.entries) {
                 let is_possible =
                     (earliest_ms(entry).saturating_sub(SIGNING_TOLERANCE_MS)..=entry.time_ms).contains(time_ms);
@@ -129,7 +129,7 @@ impl Outbound {
                 times_ms.clear();
             }
         }
-        if !matches!(self.verdicts.get(&gateway), Some(Verdict::Confirmed(_))) {
+        if !matches!(self.verdicts.get(&gateway), Some(SignerReply::Confirmed(_))) {
             self.verdicts.insert(gateway, verdict);
         }
         if self.verdicts.len() >= self.needed() {
@@ -170,8 +170,8 @@ impl Outbound {
     /// Returns the time with which a gateway would confirm an entry.
     fn time_of(&self, gateway: &Address, index: usize) -> Option<u64> {
         match self.verdicts.get(gateway)? {
-            Verdict::Confirmed(_) => self.batch.entries.get(index).map(|entry| entry.time_ms),
-            Verdict::Objected(times_ms) => times_ms.get(index).copied(),
+            SignerReply::Confirmed(_) => self.batch.entries.get(index).map(|entry| entry.time_ms),
+            SignerReply::Objected(times_ms) => times_ms.get(index).copied(),
         }
     }
 
@@ -194,7 +194,7 @@ impl Outbound {
 
     /// Leaves out the entries without a quorum, and ends the batch where one set of signers no longer suffices.
     pub(super) fn revise(&self) -> Revision {
-        let mut signers: Vec<(&Address, &Verdict)> = self.verdicts.iter().collect();
+        let mut signers: Vec<(&Address, &SignerReply)> = self.verdicts.iter().collect();
         let mut revision = Revision::default();
         for index in 0..self.members.len() {
             if self.supporters(index) < self.needed() {
@@ -209,7 +209,7 @@ impl Outbound {
         }
         // Prefer the gateways that have kept their word, and then those that change the times least.
         signers.sort_by_cached_key(|(gateway, verdict)| {
-            let reneges = self.reneges.get(*gateway).copied().filter(|_| matches!(verdict, Verdict::Objected(_)));
+            let reneges = self.reneges.get(*gateway).copied().filter(|_| matches!(verdict, SignerReply::Objected(_)));
             let times_ms = revision.kept.iter().filter_map(|index| self.time_of(gateway, *index));
             (reneges, Reverse(times_ms.map(u128::from).sum::<u128>()))
         });
@@ -242,7 +242,7 @@ mod tests {
             Outbound::new(Batch { stream, parent: B256::ZERO, entries: vec![entry; 4] }, members, false, 0);
         for (gateway, bitmap) in gateways[1..].iter().zip(bitmaps) {
             let times_ms = (0..4).map(|index| u64::from(bitmap >> index & 1) * TIME_MS).collect();
-            outbound.record(*gateway, Verdict::Objected(times_ms), 0);
+            outbound.record(*gateway, SignerReply::Objected(times_ms), 0);
         }
         outbound
     }
@@ -266,7 +266,7 @@ mod tests {
         for (gateway, times_ms) in
             [[first_ms, first_ms - 1, 1, 1], [70_000, 70_000, 1, 1], [50_000, 0, 1, 1]].iter().enumerate()
         {
-            outbound.record(outbound.batch.stream.gateways[gateway + 1], Verdict::Objected(times_ms.to_vec()), 0);
+            outbound.record(outbound.batch.stream.gateways[gateway + 1], SignerReply::Objected(times_ms.to_vec()), 0);
         }
         assert_eq!((outbound.revise().kept, outbound.revise().skipped), (vec![0], vec![1, 2, 3]));
         let revised = outbound.revised(&outbound.revise(), 0).batch.entries.remove(0);
@@ -277,7 +277,7 @@ mod tests {
     fn object_to_time(outbound: &mut Outbound, gateway: u8, index: usize, time_ms: u64) {
         let mut times_ms: Vec<_> = outbound.batch.entries.iter().map(|entry| entry.time_ms).collect();
         times_ms[index] = time_ms;
-        outbound.record(Address::repeat_byte(gateway), Verdict::Objected(times_ms), 0);
+        outbound.record(Address::repeat_byte(gateway), SignerReply::Objected(times_ms), 0);
     }
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
     fn stops_counting_on_a_gateway_that_keeps_objecting() {
         let mut outbound = objected(&[]);
         for round in 0..=RENEGES_MAX + 1 {
-            outbound.record(Address::repeat_byte(1), Verdict::Confirmed(FixedBytes::ZERO), 0);
+            outbound.record(Address::repeat_byte(1), SignerReply::Confirmed(FixedBytes::ZERO), 0);
             object_to_time(&mut outbound, 2, 3, TIME_MS - 1 - u64::from(round));
             let revision = outbound.revise();
             assert_eq!(revision.kept.is_empty(), round > RENEGES_MAX);

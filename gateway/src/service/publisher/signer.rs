@@ -10,7 +10,7 @@ use super::{
     matching::{ChainEntry, Content, Key, Pending},
     store::{Result, next_of_thing},
 };
-use crate::journal::Entry;
+use crate::journal::JournaledMessage;
 use alloy_primitives::{B256, Bytes};
 use pervade_contracts::batch::{self, Batch, Device, Stream};
 use std::collections::BTreeMap;
@@ -204,7 +204,7 @@ fn acceptable_time(pending: &Pending, mark: Mark, proposed_ms: u64) -> Option<u6
 
 /// Returns whether no earlier message of the same lane must be published first. Those that this gateway has proposed
 /// without success, and those that may be repeats, can be passed.
-fn is_next(cx: &Context<'_>, entry: &Entry, mark: Mark) -> Result<bool> {
+fn is_next(cx: &Context<'_>, entry: &JournaledMessage, mark: Mark) -> Result<bool> {
     let mut after = mark.number.max(cx.ledger.tried_until(entry.source));
     for _ in 0..PAGE_ROWS * PIPELINE_MAX {
         let Some(earlier) = next_of_thing(cx.store, entry.thing, after)?.filter(|one| one.number < entry.number) else {

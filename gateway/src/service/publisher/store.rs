@@ -1,5 +1,5 @@
 //! The publisher's view of the journal.
-use crate::journal::{Entry, EntryKind, JournalError, Page, Row, Table, Transaction};
+use crate::journal::{EntryKind, JournalError, JournaledMessage, Page, Row, Table, Transaction};
 use alloy_primitives::B256;
 use prost::Message;
 
@@ -7,12 +7,12 @@ pub(super) type Result<T> = std::result::Result<T, JournalError>;
 
 /// The operations of a journal [`Transaction`], which documents them. The simulation implements them in memory.
 pub(crate) trait Store {
-    fn entry(&self, number: u64) -> Result<Option<Entry>>;
-    fn entries(&self, page: Page) -> Result<Vec<Entry>>;
+    fn entry(&self, number: u64) -> Result<Option<JournaledMessage>>;
+    fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>>;
     /// Returns a page of a source's unsigned entries.
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<Entry>>;
-    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>>;
-    fn remove(&mut self, number: u64) -> Result<Option<Entry>>;
+    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>>;
+    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>>;
+    fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>>;
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>>;
     fn rows(&self, table: Table, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Row>>;
     fn count(&self, table: Table) -> Result<u64>;
@@ -36,33 +36,33 @@ pub(super) fn write(store: &mut dyn Store, table: Table, key: &[u8], value: &imp
 }
 
 /// Returns a source's first unsigned entry after the number `after`.
-pub(super) fn next_of_source(store: &dyn Store, source: B256, after: u64) -> Result<Option<Entry>> {
+pub(super) fn next_of_source(store: &dyn Store, source: B256, after: u64) -> Result<Option<JournaledMessage>> {
     Ok(store.of_source(source, Page { after, limit: 1 })?.pop())
 }
 
 /// Returns a thing's first unsigned entry after the number `after`.
-pub(super) fn next_of_thing(store: &dyn Store, thing: B256, after: u64) -> Result<Option<Entry>> {
+pub(super) fn next_of_thing(store: &dyn Store, thing: B256, after: u64) -> Result<Option<JournaledMessage>> {
     Ok(store.of_thing(thing, Page { after, limit: 1 })?.pop())
 }
 
 impl Store for Transaction<'_> {
-    fn entry(&self, number: u64) -> Result<Option<Entry>> {
+    fn entry(&self, number: u64) -> Result<Option<JournaledMessage>> {
         Transaction::entry(self, number)
     }
 
-    fn entries(&self, page: Page) -> Result<Vec<Entry>> {
+    fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>> {
         Transaction::entries(self, page)
     }
 
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<Entry>> {
+    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
         Transaction::of_source(self, EntryKind::Unsigned, source, page)
     }
 
-    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>> {
+    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>> {
         Transaction::of_thing(self, thing, page)
     }
 
-    fn remove(&mut self, number: u64) -> Result<Option<Entry>> {
+    fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>> {
         Transaction::remove(self, number)
     }
 

@@ -8,7 +8,7 @@
 use super::{ServiceState, Session};
 use crate::{
     GatewayError,
-    journal::{Entry, EntryKind, FleetDevice, Page},
+    journal::{EntryKind, FleetDevice, JournaledMessage, Page},
     service::{
         intake::ONLINE_PAYLOAD,
         limits::{ENTRIES_CHECKED_MAX, INSTANCES_MAX},
@@ -83,7 +83,7 @@ impl Fleets {
     /// Checks an entry whose device and fleet have been looked up.
     fn admit(
         &mut self,
-        entry: &Entry,
+        entry: &JournaledMessage,
         device: &FleetDevice,
         rule: Option<&IThings::enrollmentQuotaOfReturn>,
     ) -> Admission {
@@ -166,7 +166,7 @@ impl Session {
     async fn look_up_devices(
         &self,
         fleets: &mut Fleets,
-        entries: &[Entry],
+        entries: &[JournaledMessage],
     ) -> Result<BTreeMap<B256, IThings::enrollmentQuotaOfReturn>, GatewayError> {
         let of_fleets = || entries.iter().filter(|entry| entry.device.is_some());
         // Read the rules before the devices. Otherwise a device that takes the last place in between would look like
@@ -196,7 +196,7 @@ impl Session {
 
     /// Lists the device of a dropped entry as waiting for the owner. Keeping such entries would let anyone who can
     /// publish to the fleet's topics fill the journal.
-    pub(super) fn mark_waiting(&self, entry: &Entry) {
+    pub(super) fn mark_waiting(&self, entry: &JournaledMessage) {
         let Some(FleetDevice { id, variables }) = entry.device.clone() else { return };
         count_messages("unenrolled", 1);
         let device = WaitingDevice { fleet: entry.source, id, values: variables.into_iter().collect(), messages: 1 };

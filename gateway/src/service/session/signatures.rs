@@ -9,7 +9,7 @@
 use super::{ServiceState, Session};
 use crate::{
     GatewayError, Tenant, Tenants,
-    journal::{Entry, EntryKind, Journal, JournalError, Page},
+    journal::{EntryKind, Journal, JournalError, JournaledMessage, Page},
     service::{
         envelope,
         limits::{CHECK_TIME, CLOCK_SKEW_MAX, INCOMING_MAX, KEYS_READ_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
@@ -78,7 +78,7 @@ impl SignedMessages {
     }
 
     /// Notes a signed entry that has been checked. Entries must be noted in order.
-    pub(super) fn note(&mut self, entry: &Entry) {
+    pub(super) fn note(&mut self, entry: &JournaledMessage) {
         let first = Unloaded { tenant: entry.tenant, after: entry.number.saturating_sub(1), until: 0 };
         self.unloaded.entry(entry.source).or_insert(first).until = entry.number;
     }

@@ -17,8 +17,8 @@ use pervade_consensus::{
     PeerId as ConsensusPeerId, Topic, Verdict,
 };
 use pervade_p2p::{
-    MessageToken, NetworkEvent, NetworkEvents, NetworkHandle, Offense as NetworkOffense, PeerHead, PeerId, Protocol,
-    Responder, Topic as NetworkTopic, Verdict as NetworkVerdict,
+    GossipVerdict, MessageToken, NetworkEvent, NetworkEvents, NetworkHandle, Offense as NetworkOffense, PeerHead,
+    PeerId, Protocol, Responder, Topic as NetworkTopic,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -183,7 +183,7 @@ impl Driver {
                     NetworkTopic::BlockParts => Topic::BlockParts,
                     // The driver does not handle other topics.
                     _ => {
-                        self.network.validate(message.token, NetworkVerdict::Ignore);
+                        self.network.validate(message.token, GossipVerdict::Ignore);
                         return Ok(());
                     }
                 };
@@ -459,11 +459,11 @@ fn to_network_id(to_consensus_id: &ConsensusPeerId) -> Option<PeerId> {
     PeerId::from_bytes(to_consensus_id.as_bytes()).ok()
 }
 
-fn network_verdict(verdict: Verdict) -> NetworkVerdict {
+fn network_verdict(verdict: Verdict) -> GossipVerdict {
     match verdict {
-        Verdict::Accept => NetworkVerdict::Accept,
-        Verdict::Ignore => NetworkVerdict::Ignore,
-        Verdict::Reject => NetworkVerdict::Reject,
+        Verdict::Accept => GossipVerdict::Accept,
+        Verdict::Ignore => GossipVerdict::Ignore,
+        Verdict::Reject => GossipVerdict::Reject,
     }
 }
 

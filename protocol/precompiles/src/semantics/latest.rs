@@ -10,7 +10,7 @@
 use super::{
     ISemantics, LATEST, models,
     observations::to_abi,
-    page::{Entry, PAGE_PROPERTIES, PAGE_WORDS_MAX, Page, Stamp},
+    page::{PAGE_PROPERTIES, PAGE_WORDS_MAX, Page, PageEntry, Stamp},
 };
 use crate::{
     Frame, PrecompileError,
@@ -104,7 +104,7 @@ impl<'a> LatestValues<'a> {
                 number = I256::try_from(observation.data.len()).unwrap_or_default();
             }
             let stamp = Stamp { time_ms: observation.time_ms, time_source: observation.time_source as u8, trust_level };
-            *entry = Some(Entry { stamp, number });
+            *entry = Some(PageEntry { stamp, number });
         }
         // Surplus words are not cleared, so a page that grows and shrinks pays for each new slot only once.
         for (position, word) in page.encode(self.properties_of(number)).into_iter().enumerate() {
@@ -127,7 +127,7 @@ impl<'a> LatestValues<'a> {
     }
 
     /// Returns the entry of the property at `index`, or reverts with `NoValue`.
-    fn entry(&self, frame: &mut Frame<'_>, index: usize) -> Result<Entry, PrecompileError> {
+    fn entry(&self, frame: &mut Frame<'_>, index: usize) -> Result<PageEntry, PrecompileError> {
         let number = index / PAGE_PROPERTIES;
         let page = Page::decode(&self.load_words(frame, number)?, self.properties_of(number));
         page.entries.get(index % PAGE_PROPERTIES).copied().flatten().ok_or_else(no_value)
@@ -168,7 +168,7 @@ fn has_data(kind: ValueKind) -> bool {
     matches!(kind, ValueKind::Text | ValueKind::Bytes)
 }
 
-fn data_length(entry: Entry) -> usize {
+fn data_length(entry: PageEntry) -> usize {
     entry.number.into_raw().saturating_to()
 }
 

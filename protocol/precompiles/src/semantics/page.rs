@@ -36,7 +36,7 @@ pub(super) struct Stamp {
 
 /// The latest value of one property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(super) struct PageEntry {
     pub(super) stamp: Stamp,
     /// The value, or the length of a Text or Bytes.
     pub(super) number: I256,
@@ -45,7 +45,7 @@ pub(super) struct Entry {
 /// The latest values of consecutive properties of a model.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Page {
-    pub(super) entries: [Option<Entry>; PAGE_PROPERTIES],
+    pub(super) entries: [Option<PageEntry>; PAGE_PROPERTIES],
 }
 
 impl Page {
@@ -78,7 +78,7 @@ impl Page {
         let stamp = Stamp { time_ms, time_source: flags & 3, trust_level: flags >> 2 };
         for ((entry, property), bit) in self.entries.iter_mut().zip(properties).zip(0u32..) {
             if members.wrapping_shr(bit) & 1 == 1 {
-                *entry = Some(Entry { stamp, number: read_value(bytes, property.kind)? });
+                *entry = Some(PageEntry { stamp, number: read_value(bytes, property.kind)? });
             }
         }
         Some(time_ms)
@@ -172,7 +172,7 @@ mod tests {
     fn golden_bytes() {
         let entry = |time_ms, trust_level, number: i64| {
             let stamp = Stamp { time_ms, time_source: 1, trust_level };
-            Some(Entry { stamp, number: I256::try_from(number).unwrap() })
+            Some(PageEntry { stamp, number: I256::try_from(number).unwrap() })
         };
         let page =
             Page { entries: [entry(300, 1, -1), entry(297, 3, 64), None, entry(300, 1, 1), None, None, None, None] };
@@ -189,7 +189,7 @@ mod tests {
             for number in [I256::MIN, I256::MAX, I256::MINUS_ONE, I256::ZERO, halves] {
                 let entry = |index: usize| {
                     let stamp = Stamp { time_ms: u64::MAX / 7 * index as u64, time_source: 2, trust_level: 3 };
-                    Some(Entry { stamp, number })
+                    Some(PageEntry { stamp, number })
                 };
                 let page = Page { entries: std::array::from_fn(entry) };
                 let words = page.encode(&properties(kind));

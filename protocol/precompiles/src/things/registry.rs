@@ -6,7 +6,7 @@ use super::{
     IThings, Result, TrustLevel, custom, description,
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
-    private::Stream,
+    private::StreamRecord,
     signatures::{digest_in, key_type, parse_key, signed_by},
     triggers::changes,
 };
@@ -171,7 +171,7 @@ pub(super) fn retire(frame: &mut Frame<'_>, call: IThings::retireCall) -> Result
         thing.settings().check_not_offered(frame)?;
     }
     if thing.is_private() {
-        Stream::load(frame, call.thing)?.check_not_held(frame)?;
+        StreamRecord::load(frame, call.thing)?.check_not_held(frame)?;
     }
     thing.release_locks(frame)?;
     if thing.kind() == EntryKind::Fleet {

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::{SignedProposal, SignedStep, SignedVote, VoteKind};
-use pervade_p2p::{ChainIdentity, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead, Verdict};
+use pervade_p2p::{ChainIdentity, GossipVerdict, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead};
 use std::{collections::BTreeMap, net::Ipv4Addr, path::Path, sync::Arc};
 
 /// The signed content at each consensus position.
@@ -47,7 +47,7 @@ impl SignatureObserver {
                     if let Some((position, content)) = signature(&message.data, validator) {
                         shared.lock().record(position, content);
                     }
-                    handle.validate(message.token, Verdict::Accept);
+                    handle.validate(message.token, GossipVerdict::Accept);
                 }
             }
         });

@@ -5,7 +5,7 @@ use eyre::ContextCompat;
 use parking_lot::Mutex;
 use pervade_node::private::{Request, decode_response};
 use pervade_p2p::{
-    ChainIdentity, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead, PeerId, Protocol, Verdict,
+    ChainIdentity, GossipVerdict, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead, PeerId, Protocol,
     load_or_create_node_key,
 };
 use pervade_private_streams::Scope;
@@ -42,7 +42,7 @@ impl Spy {
                 match event {
                     NetworkEvent::Message(message) => {
                         record.lock().extend_from_slice(&message.data);
-                        handle.validate(message.token, Verdict::Ignore);
+                        handle.validate(message.token, GossipVerdict::Ignore);
                     }
                     NetworkEvent::Request(request) => record.lock().extend_from_slice(&request.data),
                     _ => {}

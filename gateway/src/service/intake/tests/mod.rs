@@ -23,7 +23,7 @@ async fn intake(journal: &Journal) -> Intake {
 
 /// Returns the journal's payloads. A flagged one ends with a question mark.
 async fn payloads(journal: &Journal) -> String {
-    let show = |entry: &Entry| {
+    let show = |entry: &JournaledMessage| {
         String::from_utf8_lossy(&entry.payload).into_owned() + if entry.is_possible_duplicate { "?" } else { "" }
     };
     journal.all().await.iter().map(show).collect::<Vec<_>>().join(" ")

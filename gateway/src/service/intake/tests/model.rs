@@ -1,5 +1,5 @@
 //! Tests of the recognition of redeliveries against models of brokers.
-use super::super::redelivery::{Delivered, PACKET_RECEIPTS_MAX, RECEIPT_MS_MIN, Redeliveries, Verdict};
+use super::super::redelivery::{Delivered, DeliveryStatus, PACKET_RECEIPTS_MAX, RECEIPT_MS_MIN, Redeliveries};
 use crate::{
     ConnectionId, Identity, MessageId, QueuePosition,
     journal::{FeedState, Receipt},
@@ -43,7 +43,7 @@ impl Gateway {
         (self.redeliveries, self.connection) = (Redeliveries::new(self.redeliveries.state), self.connection + 1);
     }
 
-    fn receive(&mut self, id: MessageId, is_redelivered: bool, digest: u64) -> Verdict {
+    fn receive(&mut self, id: MessageId, is_redelivered: bool, digest: u64) -> DeliveryStatus {
         let connection =
             ConnectionId { number: self.connection, endpoint: 1, is_resumed: self.connection > 0, is_exclusive: false };
         let identity = Identity { connection, id, is_redelivered };
@@ -100,9 +100,9 @@ fn simulate(broker: Broker, rng: &mut StdRng) -> usize {
                 };
                 let is_redelivered = index < redelivered_until;
                 match gateway.receive(id, is_redelivered, payloads[index]) {
-                    Verdict::New => assert_eq!(index, journaled, "{broker:?}: an unflagged duplicate"),
-                    Verdict::Duplicate => assert!(index < journaled, "{broker:?}: message {index} was lost"),
-                    Verdict::Uncertain => {
+                    DeliveryStatus::New => assert_eq!(index, journaled, "{broker:?}: an unflagged duplicate"),
+                    DeliveryStatus::Duplicate => assert!(index < journaled, "{broker:?}: message {index} was lost"),
+                    DeliveryStatus::Uncertain => {
                         assert!(is_redelivered, "{broker:?}: message {index} was not in flight during a fault");
                         flagged += 1;
                     }
@@ -150,7 +150,7 @@ fn door_that_reopens_during_a_crash_ends_up_open() {
     gateway.receive(packet(8), false, closed);
     gateway.restart();
     let verdicts = [(7, open), (8, closed), (9, open)].map(|(id, payload)| gateway.receive(packet(id), true, payload));
-    assert_eq!(verdicts, [Verdict::Duplicate, Verdict::Duplicate, Verdict::New]);
+    assert_eq!(verdicts, [DeliveryStatus::Duplicate, DeliveryStatus::Duplicate, DeliveryStatus::New]);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn packet_id_from_previous_cycle_proves_nothing() {
         gateway.receive(packet(id), false, 1);
     }
     gateway.restart();
-    assert_eq!(gateway.receive(packet(7), true, 1), Verdict::Uncertain);
+    assert_eq!(gateway.receive(packet(7), true, 1), DeliveryStatus::Uncertain);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn interrupted_redelivery_does_not_make_later_duplicates_look_new() {
     }
     for id in [1, 3] {
         gateway.restart();
-        assert_eq!(gateway.receive(packet(id), true, 1), Verdict::Uncertain);
+        assert_eq!(gateway.receive(packet(id), true, 1), DeliveryStatus::Uncertain);
     }
 }
 
@@ -183,7 +183,10 @@ fn amqp_redeliveries_are_new_from_where_they_leave_the_journaled_order() {
     }
     gateway.restart();
     let verdicts = [2, 1, 2, 2].map(|payload| gateway.receive(queued(None), true, payload));
-    assert_eq!(verdicts, [Verdict::Uncertain, Verdict::Uncertain, Verdict::New, Verdict::New]);
+    assert_eq!(
+        verdicts,
+        [DeliveryStatus::Uncertain, DeliveryStatus::Uncertain, DeliveryStatus::New, DeliveryStatus::New]
+    );
 }
 
 #[test]
@@ -193,10 +196,10 @@ fn queue_position_decides_only_if_the_last_journaled_message_had_one() {
         gateway.receive(counted(1, number), false, 1);
     }
     gateway.restart();
-    assert_eq!(gateway.receive(counted(2, 1), true, 1), Verdict::New);
+    assert_eq!(gateway.receive(counted(2, 1), true, 1), DeliveryStatus::New);
     gateway.receive(queued(None), false, 1);
     gateway.restart();
-    assert_eq!([1, 2].map(|number| gateway.receive(counted(2, number), true, 1)), [Verdict::Uncertain; 2]);
+    assert_eq!([1, 2].map(|number| gateway.receive(counted(2, number), true, 1)), [DeliveryStatus::Uncertain; 2]);
 }
 
 #[test]
@@ -208,7 +211,7 @@ fn slowly_journaled_backlog_is_recognized_if_none_of_its_acknowledgments_arrived
     }
     gateway.restart();
     for number in 1..=1_100 {
-        let expected = if number <= 1_000 { Verdict::Duplicate } else { Verdict::New };
+        let expected = if number <= 1_000 { DeliveryStatus::Duplicate } else { DeliveryStatus::New };
         assert_eq!(gateway.receive(counted(1, number), true, number % 2), expected, "message {number}");
     }
 }
@@ -221,7 +224,7 @@ fn redelivery_is_flagged_if_its_queue_position_contradicts_the_receipts() {
     }
     gateway.restart();
     let verdicts = [2, 3, 4].map(|number| gateway.receive(counted(1, number), true, 10 + number));
-    assert_eq!(verdicts, [Verdict::Uncertain, Verdict::Uncertain, Verdict::New]);
+    assert_eq!(verdicts, [DeliveryStatus::Uncertain, DeliveryStatus::Uncertain, DeliveryStatus::New]);
 }
 
 /// Mosquitto 2.0.11 sends a further window with each acknowledgment, so its whole queue can be in flight.
@@ -231,10 +234,10 @@ fn redeliveries_beyond_the_window_are_neither_lost_nor_repeated() {
     for journaled in [1, UNSETTLED_MAX as u64 + 1, PACKET_RECEIPTS_MAX] {
         for acknowledged in [0, journaled] {
             let mut gateway = Gateway::new();
-            assert!((0..journaled).all(|index| gateway.receive(id(index), false, 1) == Verdict::New));
+            assert!((0..journaled).all(|index| gateway.receive(id(index), false, 1) == DeliveryStatus::New));
             gateway.restart();
             for index in acknowledged..100_000 {
-                let expected = if index < journaled { Verdict::Duplicate } else { Verdict::New };
+                let expected = if index < journaled { DeliveryStatus::Duplicate } else { DeliveryStatus::New };
                 assert_eq!(gateway.receive(id(index), true, 1), expected, "{journaled} {acknowledged} {index}");
             }
         }
@@ -250,7 +253,10 @@ fn stream_offset_identifies_a_message_unless_the_stream_was_replaced() {
     gateway.restart();
     let messages = [(1, 1), (2, 1), (3, 1), (0, 2)];
     let verdicts = messages.map(|(offset, payload)| gateway.receive(MessageId::Offset(offset), false, payload));
-    assert_eq!(verdicts, [Verdict::Duplicate, Verdict::Duplicate, Verdict::New, Verdict::New]);
+    assert_eq!(
+        verdicts,
+        [DeliveryStatus::Duplicate, DeliveryStatus::Duplicate, DeliveryStatus::New, DeliveryStatus::New]
+    );
     assert_eq!(gateway.redeliveries.state.offset, Some(0));
 }
 

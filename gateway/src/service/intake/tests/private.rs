@@ -47,7 +47,7 @@ async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
     intake.receive(from(&mut window, "marked-device/..", body, packet(1, 8, false))).await;
     intake.receive(from(&mut window, device, &body.repeat(2_000), packet(1, 9, false))).await;
     // The same search finds a public message.
-    journal.push(Entry { payload: b"public-payload".into(), ..Entry::default() }).await;
+    journal.push(JournaledMessage { payload: b"public-payload".into(), ..JournaledMessage::default() }).await;
     assert_eq!(private_payloads(&journal).await, "marked-payload marked-payload");
 
     let files = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());

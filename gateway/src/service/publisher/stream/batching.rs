@@ -1,7 +1,7 @@
 //! Builds a stream's next batch from the journal.
 use super::StreamState;
 use crate::{
-    journal::Entry,
+    journal::JournaledMessage,
     service::publisher::{
         Context, TRANSFERRED,
         gas::BATCH_GAS,
@@ -83,7 +83,7 @@ impl StreamState {
         spans: &mut BTreeMap<B256, Span>,
         is_retry: bool,
     ) -> Result<Option<Outbound>> {
-        let next = |cx: &Context<'_>, source: B256, span: &Span| -> Result<Option<(u64, Entry)>> {
+        let next = |cx: &Context<'_>, source: B256, span: &Span| -> Result<Option<(u64, JournaledMessage)>> {
             let entry = next_of_source(cx.store, source, span.after)?;
             let until = span.until.min(cx.ledger.position.admitted).min(cx.input.vetted_until);
             Ok(entry.filter(|entry| entry.number <= until).map(|entry| (entry.number, entry)))
@@ -131,7 +131,7 @@ impl StreamState {
         Ok((!members.is_empty()).then(|| Outbound::new(batch, members, is_retry, cx.input.now_ms)))
     }
 
-    fn entry_for_batch(&self, cx: &Context<'_>, entry: &Entry) -> Result<batch::Entry> {
+    fn entry_for_batch(&self, cx: &Context<'_>, entry: &JournaledMessage) -> Result<batch::Entry> {
         let pending = Pending::load(cx.store, entry)?;
         let mut time_ms = entry.arrived_at_ms;
         if entry.number <= cx.ceiling.number {

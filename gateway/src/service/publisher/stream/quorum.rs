@@ -11,7 +11,7 @@ use super::{StreamState, batching::Span};
 use crate::service::publisher::{
     Context, PeerMessage,
     limits::{ABSENT_AFTER_MS, RETRY_MS, RETRY_MS_MAX},
-    outbound::Verdict,
+    outbound::SignerReply,
     signer::Proposals,
     store::Result,
 };
@@ -64,8 +64,8 @@ impl StreamState {
     ) {
         self.quorum.absent.remove(&sender);
         let (batch, verdict) = match message {
-            PeerMessage::Confirmation { batch, signature } => (batch, Verdict::Confirmed(*signature)),
-            PeerMessage::Objection { batch, times_ms } => (batch, Verdict::Objected(times_ms.clone())),
+            PeerMessage::Confirmation { batch, signature } => (batch, SignerReply::Confirmed(*signature)),
+            PeerMessage::Objection { batch, times_ms } => (batch, SignerReply::Objected(times_ms.clone())),
             PeerMessage::Proposal(encoded) if self.needs_confirmations() => {
                 let proposals = self.quorum.proposals.entry(sender).or_default();
                 return proposals.receive(encoded, &self.stream, bytes_max, now_ms);

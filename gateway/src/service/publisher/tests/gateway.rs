@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Tenant,
-    journal::{Entry, FleetDevice},
+    journal::{FleetDevice, JournaledMessage},
     service::publisher::{
         Capacity, Dropped, Hold, Incoming, Input, Outgoing, Publisher, Refusal, Route, RouteUpdate, Start, Submission,
     },
@@ -78,7 +78,7 @@ impl Gateway {
                 Device::Thing(thing) => (thing, None),
                 Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() })),
             };
-            self.store.push(Entry {
+            self.store.push(JournaledMessage {
                 owner,
                 source,
                 thing: sent.thing(),
@@ -87,7 +87,7 @@ impl Gateway {
                 arrived_at_ms: now_ms,
                 earliest_ms: self.drained_at_ms.saturating_sub(1_000),
                 is_possible_duplicate: self.redelivered > 0,
-                ..Entry::default()
+                ..JournaledMessage::default()
             });
             self.redelivered = self.redelivered.saturating_sub(1);
             self.journaled.push_back(sent);

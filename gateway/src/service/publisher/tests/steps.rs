@@ -2,7 +2,7 @@
 use super::store::MemoryStore;
 use crate::{
     Tenant,
-    journal::Entry,
+    journal::JournaledMessage,
     service::publisher::{
         Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start,
         limits::{ABSENT_AFTER_MS, WAITING_MS_MAX},
@@ -23,9 +23,17 @@ fn open(store: &mut MemoryStore) -> Publisher {
     Publisher::open(store, OWN, Box::new(|_| FixedBytes::ZERO), Start { block: 1, time_ms: 2 }, NOW_MS).unwrap()
 }
 
-fn entry(thing: u8, owner: Address, payload: &'static str) -> Entry {
+fn entry(thing: u8, owner: Address, payload: &'static str) -> JournaledMessage {
     let (thing, payload) = (B256::repeat_byte(thing), Bytes::from_static(payload.as_bytes()));
-    Entry { owner, source: thing, thing, payload, arrived_at_ms: NOW_MS, earliest_ms: NOW_MS - 1, ..Entry::default() }
+    JournaledMessage {
+        owner,
+        source: thing,
+        thing,
+        payload,
+        arrived_at_ms: NOW_MS,
+        earliest_ms: NOW_MS - 1,
+        ..JournaledMessage::default()
+    }
 }
 
 /// Returns the input of a gateway that is up to date and can send one transaction.
@@ -71,7 +79,7 @@ fn late_flagged_entry_of_a_quorum_does_not_settle_the_next_message_of_a_backlog(
     let mut store = MemoryStore::default();
     let mut publisher = open(&mut store);
     let stream = Stream { owner: Address::ZERO, gateways: vec![OWN, Address::repeat_byte(0xa2)], is_quorum: true };
-    (0..2).for_each(|_| store.push(Entry { earliest_ms: 10_000, ..entry(1, Address::ZERO, "open") }));
+    (0..2).for_each(|_| store.push(JournaledMessage { earliest_ms: 10_000, ..entry(1, Address::ZERO, "open") }));
     let published = |time_ms, possible_duplicate| batch::Entry {
         device: Device::Thing(B256::repeat_byte(1)),
         mapping: B256::ZERO,

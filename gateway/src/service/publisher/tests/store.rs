@@ -1,6 +1,6 @@
 //! A journal in memory, which is much faster than a database. A test compares the two.
 use crate::{
-    journal::{Entry, Journal, Page, Row, Table},
+    journal::{Journal, JournaledMessage, Page, Row, Table},
     service::publisher::store::{Result, Store},
 };
 use alloy_primitives::{B256, hex};
@@ -11,7 +11,7 @@ use std::{
 
 #[derive(Debug, Default)]
 pub(super) struct MemoryStore {
-    pub(super) entries: BTreeMap<u64, Entry>,
+    pub(super) entries: BTreeMap<u64, JournaledMessage>,
     pub(super) last_number: u64,
     /// A number of rows that each table pretends to have in addition to its own.
     pub(super) ballast: u64,
@@ -21,11 +21,11 @@ pub(super) struct MemoryStore {
 }
 
 impl MemoryStore {
-    pub(super) fn push(&mut self, entry: Entry) {
+    pub(super) fn push(&mut self, entry: JournaledMessage) {
         self.last_number += 1;
         self.by_source.insert((entry.source, self.last_number));
         self.by_thing.insert((entry.thing, self.last_number));
-        self.entries.insert(self.last_number, Entry { number: self.last_number, ..entry });
+        self.entries.insert(self.last_number, JournaledMessage { number: self.last_number, ..entry });
     }
 
     /// Returns all rows of all tables as lines of hexadecimal keys and values.
@@ -34,30 +34,30 @@ impl MemoryStore {
         rows.map(|(name, (key, value))| format!("{name} {} {}\n", hex::encode(key), hex::encode(value))).collect()
     }
 
-    fn page(&self, index: &BTreeSet<(B256, u64)>, key: B256, page: Page) -> Vec<Entry> {
+    fn page(&self, index: &BTreeSet<(B256, u64)>, key: B256, page: Page) -> Vec<JournaledMessage> {
         let numbers = index.range((key, page.after + 1)..=(key, u64::MAX));
         numbers.take(page.limit).map(|(_, number)| self.entries[number].clone()).collect()
     }
 }
 
 impl Store for MemoryStore {
-    fn entry(&self, number: u64) -> Result<Option<Entry>> {
+    fn entry(&self, number: u64) -> Result<Option<JournaledMessage>> {
         Ok(self.entries.get(&number).cloned())
     }
 
-    fn entries(&self, page: Page) -> Result<Vec<Entry>> {
+    fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>> {
         Ok(self.entries.range(page.after + 1..).take(page.limit).map(|(_, entry)| entry.clone()).collect())
     }
 
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<Entry>> {
+    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
         Ok(self.page(&self.by_source, source, page))
     }
 
-    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<Entry>> {
+    fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>> {
         Ok(self.page(&self.by_thing, thing, page))
     }
 
-    fn remove(&mut self, number: u64) -> Result<Option<Entry>> {
+    fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>> {
         Ok(self.entries.remove(&number).inspect(|entry| {
             self.by_source.remove(&(entry.source, number));
             self.by_thing.remove(&(entry.thing, number));
@@ -112,8 +112,11 @@ fn exercise(store: &mut dyn Store) -> Result<String> {
 async fn behaves_like_the_journal() {
     let (journal, mut memory) = (Journal::in_memory(), MemoryStore::default());
     for number in 0..12 {
-        let entry =
-            Entry { source: B256::repeat_byte(number % 2), thing: B256::repeat_byte(number % 3), ..Entry::default() };
+        let entry = JournaledMessage {
+            source: B256::repeat_byte(number % 2),
+            thing: B256::repeat_byte(number % 3),
+            ..JournaledMessage::default()
+        };
         memory.push(entry.clone());
         journal.push(entry).await;
     }

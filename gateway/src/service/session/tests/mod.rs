@@ -4,7 +4,7 @@ mod tenants;
 use super::*;
 use crate::{
     GatewayConfig, SystemResolver,
-    journal::{Entry, EntryKind, FleetDevice},
+    journal::{EntryKind, FleetDevice, JournaledMessage},
     service::{
         chain::RegisteredThing,
         limits::{KEYS_READ_MAX, MAILBOX_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
@@ -184,7 +184,14 @@ impl SessionFixture {
         let source = if tenant == Tenant::Anyone { self.thing } else { B256::with_last_byte(9) };
         for message in messages {
             let (payload, arrived_at_ms) = (message.abi_encode().into(), self.state.journal.now_ms());
-            let entry = Entry { kind: EntryKind::Signed, tenant, source, payload, arrived_at_ms, ..Entry::default() };
+            let entry = JournaledMessage {
+                kind: EntryKind::Signed,
+                tenant,
+                source,
+                payload,
+                arrived_at_ms,
+                ..JournaledMessage::default()
+            };
             let append = crate::journal::Append { entry: Some(entry), feed: None, on_synced: Box::new(|| {}) };
             self.state.journal.append(tenant, append).await;
         }
@@ -335,7 +342,11 @@ async fn keeps_messages_of_admissible_devices_until_they_are_enrolled() {
         [("ours1", B256::ZERO), ("other", B256::ZERO), ("ours2", OFFLINE_MAPPING), ("ours1", OFFLINE_MAPPING)];
     for (id, mapping) in messages {
         let device = Some(FleetDevice { id: id.to_owned(), variables: Vec::new() });
-        fixture.state.journal.push(Entry { thing: keccak256(id), device, mapping, ..Entry::default() }).await;
+        fixture
+            .state
+            .journal
+            .push(JournaledMessage { thing: keccak256(id), device, mapping, ..JournaledMessage::default() })
+            .await;
     }
     fixture.session.check_entries(&mut fixture.state).await.unwrap();
     assert_eq!((fixture.remaining().await, fixture.state.fleets.checked_until()), (vec![1, 4], 4));

@@ -1,6 +1,6 @@
 //! Commitments to batches.
 use super::{
-    Stream, abi, rule,
+    StreamRecord, abi, rule,
     table::{load_pair, store_pair},
 };
 use crate::{
@@ -30,7 +30,7 @@ const SEQUENCES: u64 = 6;
 /// The sequence number of a gateway's last batch, and the gateway's index.
 const SEQUENCE_BITS: [usize; 2] = [64, 24];
 
-impl Stream {
+impl StreamRecord {
     /// Loads the header of a batch, or reverts.
     pub(in crate::things) fn batch(&self, frame: &mut Frame<'_>, number: u64) -> Result<BatchHeader> {
         if number == 0 || number > self.counters(frame)?.batches {
@@ -115,7 +115,7 @@ fn check(frame: &Frame<'_>, call: &abi::commitCall) -> Result<()> {
 pub(super) fn commit(frame: &mut Frame<'_>, call: abi::commitCall, inbox: &mut Inbox) -> Result<u64> {
     let mut refunds = Refunds::start(frame, calldata_gas(frame, &call.abi_encode()));
     let (gateway, now) = (frame.call().caller, frame.call().block_timestamp);
-    let stream = Stream::registered(frame, call.stream)?;
+    let stream = StreamRecord::registered(frame, call.stream)?;
     if !stream.entry.gateways(frame)?.contains(&gateway) {
         return Err(not_authorized(gateway));
     }
@@ -147,7 +147,7 @@ pub(super) fn commit(frame: &mut Frame<'_>, call: abi::commitCall, inbox: &mut I
 /// # Errors
 /// Returns an error if it does not exist or the state cannot be read.
 pub fn batch(frame: &mut Frame<'_>, stream: B256, number: u64) -> Result<BatchHeader> {
-    Stream::load(frame, stream)?.batch(frame, number)
+    StreamRecord::load(frame, stream)?.batch(frame, number)
 }
 
 /// Returns the sequence number of a gateway's last batch, or zero.
@@ -155,7 +155,7 @@ pub fn batch(frame: &mut Frame<'_>, stream: B256, number: u64) -> Result<BatchHe
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn sequence(frame: &mut Frame<'_>, stream: B256, gateway: Address) -> Result<u64> {
-    let stream = Stream::load(frame, stream)?;
+    let stream = StreamRecord::load(frame, stream)?;
     let slot = frame.mapping_of_account(stream.slot(SEQUENCES), gateway)?;
     let [sequence, _] = unpack(SEQUENCE_BITS, frame.load(THINGS_ADDRESS, slot)?);
     Ok(sequence)

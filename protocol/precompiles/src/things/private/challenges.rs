@@ -2,7 +2,7 @@
 //!
 //! Each trigger has its own response time. The owner can create triggers in any counterparty's name, so a trigger with
 //! a long response time must not delay the notices of the others.
-use super::{Hold, Key, Row, Stream, Table, abi, calling_member, check_passed, rule};
+use super::{Hold, Key, Row, StreamRecord, Table, abi, calling_member, check_passed, rule};
 use crate::{
     Frame,
     error::check_limit,
@@ -56,7 +56,7 @@ impl Row for Challenge {
     }
 }
 
-impl Stream {
+impl StreamRecord {
     fn challenge_table(&self) -> Table<Challenge> {
         Table::at(self.slot(CHALLENGES))
     }
@@ -92,7 +92,7 @@ impl Stream {
 }
 
 pub(super) fn challenge(frame: &mut Frame<'_>, call: abi::challengeCall) -> Result<abi::challengeReturn> {
-    let (stream, member) = (Stream::load(frame, call.stream)?, calling_member(frame)?);
+    let (stream, member) = (StreamRecord::load(frame, call.stream)?, calling_member(frame)?);
     let (header, table) = (stream.batch(frame, call.batch)?, stream.challenge_table());
     if !stream.may_read(frame, member, call.device, &header)? {
         return Err(custom(&abi::NotReader { member }));
@@ -117,7 +117,7 @@ pub(super) fn withdraw(
     frame: &mut Frame<'_>,
     call: abi::withdrawChallengeCall,
 ) -> Result<abi::withdrawChallengeReturn> {
-    let (stream, member) = (Stream::load(frame, call.stream)?, calling_member(frame)?);
+    let (stream, member) = (StreamRecord::load(frame, call.stream)?, calling_member(frame)?);
     stream.close_challenge(frame, member, call.batch)?;
     stream.revise(frame)?;
     frame.emit(THINGS_ADDRESS, &abi::ChallengeWithdrawn { stream: stream.name, member, batch: call.batch })?;
@@ -125,7 +125,7 @@ pub(super) fn withdraw(
 }
 
 pub(super) fn declare_dispute(frame: &mut Frame<'_>, call: abi::declareDisputeCall) -> Result<bool> {
-    let (stream, member, batch) = (Stream::load(frame, call.stream)?, call.member, call.batch);
+    let (stream, member, batch) = (StreamRecord::load(frame, call.stream)?, call.member, call.batch);
     let found = stream.challenge_table().get(frame, key_of(member, batch))?;
     let challenge = found.ok_or_else(|| custom(&abi::NotOpen { member }))?;
     check_passed(frame, challenge.deadline)?;
@@ -156,7 +156,7 @@ pub(super) fn declare_dispute(frame: &mut Frame<'_>, call: abi::declareDisputeCa
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn challenges(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Challenge>> {
-    Stream::load(frame, stream)?.challenge_table().rows(frame)
+    StreamRecord::load(frame, stream)?.challenge_table().rows(frame)
 }
 
 /// Returns whether a member's challenge of a batch has ever become a dispute.
@@ -164,6 +164,6 @@ pub fn challenges(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Challenge>>
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn is_disputed(frame: &mut Frame<'_>, stream: B256, member: u32, batch: u64) -> Result<bool> {
-    let slot = Stream::load(frame, stream)?.dispute_slot(frame, member, batch)?;
+    let slot = StreamRecord::load(frame, stream)?.dispute_slot(frame, member, batch)?;
     Ok(!frame.load(THINGS_ADDRESS, slot)?.is_zero())
 }

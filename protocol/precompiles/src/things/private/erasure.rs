@@ -1,6 +1,6 @@
 //! Erasures, the retention period, and the tombstones that both produce.
 use super::{
-    Hold, Key, Row, Stream, Table, abi, rule,
+    Hold, Key, Row, StreamRecord, Table, abi, rule,
     table::{load_pair, store_pair},
 };
 use crate::{
@@ -66,7 +66,7 @@ impl Erasure {
     }
 }
 
-impl Stream {
+impl StreamRecord {
     fn erasure_table(&self) -> Table<Erasure> {
         Table::at(self.slot(PENDING_ERASURES))
     }
@@ -123,7 +123,7 @@ impl Stream {
 }
 
 pub(super) fn set_retention(frame: &mut Frame<'_>, call: abi::setRetentionCall) -> Result<abi::setRetentionReturn> {
-    let stream = Stream::owned(frame, call.stream)?;
+    let stream = StreamRecord::owned(frame, call.stream)?;
     let mut settings = stream.settings(frame)?;
     settings.retention_days = call.retentionDays;
     stream.set_settings(frame, settings)?;
@@ -133,7 +133,7 @@ pub(super) fn set_retention(frame: &mut Frame<'_>, call: abi::setRetentionCall) 
 
 pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::eraseReturn> {
     let abi::eraseCall { firstDay, lastDay, .. } = call;
-    let stream = Stream::owned(frame, call.stream)?;
+    let stream = StreamRecord::owned(frame, call.stream)?;
     let device = stream.selection(frame, call.device)?;
     if firstDay > lastDay {
         return Err(custom(&abi::InvalidDays {}));
@@ -156,7 +156,7 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
 }
 
 pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) -> Result<abi::completeErasureReturn> {
-    let stream = Stream::load(frame, call.stream)?;
+    let stream = StreamRecord::load(frame, call.stream)?;
     let (table, key) = (stream.erasure_table(), (U256::from(call.erasure), B256::ZERO));
     let erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
     if let Some(hold) = erasure.held_by(&stream.holds(frame)?) {
@@ -169,7 +169,7 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
 }
 
 pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi::expireReturn> {
-    let stream = Stream::load(frame, call.stream)?;
+    let stream = StreamRecord::load(frame, call.stream)?;
     let days = stream.expired_days(frame)?;
     if days.is_empty() {
         return Err(custom(&abi::NothingExpired {}));
@@ -183,7 +183,7 @@ pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi
 }
 
 pub(super) fn tombstone_of(frame: &mut Frame<'_>, call: abi::tombstoneOfCall) -> Result<Tombstone> {
-    let stream = Stream::load(frame, call.stream)?;
+    let stream = StreamRecord::load(frame, call.stream)?;
     if call.index < stream.counters(frame)?.tombstones { stream.tombstone(frame, call.index) } else { Err(no_value()) }
 }
 
@@ -192,7 +192,7 @@ pub(super) fn tombstone_of(frame: &mut Frame<'_>, call: abi::tombstoneOfCall) ->
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn tombstones(frame: &mut Frame<'_>, stream: B256, skip: u64) -> Result<Vec<Tombstone>> {
-    let stream = Stream::load(frame, stream)?;
+    let stream = StreamRecord::load(frame, stream)?;
     (skip..stream.counters(frame)?.tombstones).map(|index| stream.tombstone(frame, index)).collect()
 }
 
@@ -201,7 +201,7 @@ pub fn tombstones(frame: &mut Frame<'_>, stream: B256, skip: u64) -> Result<Vec<
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PendingErasure>> {
-    let stream = Stream::load(frame, stream)?;
+    let stream = StreamRecord::load(frame, stream)?;
     let erasures = stream.erasure_table().rows(frame)?;
     let holds = if erasures.is_empty() { Vec::new() } else { stream.holds(frame)? };
     let pending = |erasure: &Erasure| {
@@ -216,5 +216,5 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn can_expire(frame: &mut Frame<'_>, stream: B256) -> Result<bool> {
-    Ok(!Stream::load(frame, stream)?.expired_days(frame)?.is_empty())
+    Ok(!StreamRecord::load(frame, stream)?.expired_days(frame)?.is_empty())
 }

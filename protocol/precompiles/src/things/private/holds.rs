@@ -1,7 +1,7 @@
 //! [`Hold`]: what an open trigger demands of its stream.
 //!
 //! A hold repeats the terms of its trigger in two words, so that one transaction can check all holds of a stream.
-use super::{Key, Row, Stream, Table, abi, rule};
+use super::{Key, Row, StreamRecord, Table, abi, rule};
 use crate::{
     Frame, PrecompileError,
     error::check_limit,
@@ -74,7 +74,7 @@ impl Hold {
     }
 }
 
-impl Stream {
+impl StreamRecord {
     pub(super) fn hold_table(&self) -> Table<Hold> {
         Table::at(self.slot(HOLDS))
     }

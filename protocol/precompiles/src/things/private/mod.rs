@@ -31,7 +31,7 @@ pub use decoder::Decoder;
 pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
 pub(super) use holds::Hold;
 pub use readers::{Reader, Scope, readers, scope};
-pub(super) use stream::Stream;
+pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};
 

@@ -1,5 +1,5 @@
 //! The members that may read a private stream.
-use super::{Key, Row, Stream, Table, abi, rule};
+use super::{Key, Row, StreamRecord, Table, abi, rule};
 use crate::{
     Frame,
     error::check_limit,
@@ -78,7 +78,7 @@ pub fn scope(stream: &PrivateStream, readers: &[Reader], member: u32, batch: &Ba
     }
 }
 
-impl Stream {
+impl StreamRecord {
     fn reader_table(&self) -> Table<Reader> {
         Table::at(self.slot(READERS))
     }
@@ -142,7 +142,7 @@ impl Stream {
 
 pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Result<abi::setReaderReturn> {
     let abi::setReaderCall { member, fromTime, toTime, .. } = call;
-    let stream = Stream::owned(frame, call.stream)?;
+    let stream = StreamRecord::owned(frame, call.stream)?;
     governance::check_member(frame, member)?;
     let device = stream.selection(frame, call.device)?;
     let (table, reader) = (stream.reader_table(), Reader { member, device, from_time: fromTime, to_time: toTime });
@@ -162,7 +162,7 @@ pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Res
 }
 
 pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Result<abi::readerOfReturn> {
-    let stream = Stream::load(frame, call.stream)?;
+    let stream = StreamRecord::load(frame, call.stream)?;
     let key = (U256::from(call.member), stream.selection(frame, call.device)?);
     let (from, to) = stream.reader_table().get(frame, key)?.map_or((0, 0), |reader| (reader.from_time, reader.to_time));
     Ok(abi::readerOfReturn { fromTime: from, toTime: to })
@@ -173,5 +173,5 @@ pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Resul
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
-    Stream::load(frame, stream)?.reader_table().rows(frame)
+    StreamRecord::load(frame, stream)?.reader_table().rows(frame)
 }

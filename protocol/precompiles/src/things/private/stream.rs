@@ -1,4 +1,4 @@
-//! [`Stream`]: a private stream, and its registration.
+//! [`StreamRecord`]: a private stream, and its registration.
 //!
 //! In the registry, a stream is a single thing without a key or description, even if it stands for a fleet. It has only
 //! one generation, so its batch numbers never restart and its tombstones apply forever.
@@ -40,7 +40,7 @@ pub(in crate::things) struct Settings {
 
 /// A private stream.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::things) struct Stream {
+pub(in crate::things) struct StreamRecord {
     pub(in crate::things) name: B256,
     pub(in crate::things) entry: Thing,
     slot: U256,
@@ -53,7 +53,7 @@ impl Thing {
     }
 }
 
-impl Stream {
+impl StreamRecord {
     /// Loads a stream that may be retired, or reverts.
     pub(in crate::things) fn load(frame: &mut Frame<'_>, name: B256) -> Result<Self> {
         let entry = Thing::at(frame, name)?;
@@ -139,7 +139,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: abi::registerPrivateCall) ->
     entry.set_private(frame)?;
     registry::check_gateways(frame, &entry, &gateways)?;
     write_accounts(frame, offset(entry.slot, GATEWAYS), &gateways)?;
-    let stream = Stream::load(frame, name)?;
+    let stream = StreamRecord::load(frame, name)?;
     stream.set_settings(frame, Settings { member, is_fleet: isFleet, ..Settings::default() })?;
     frame.store(THINGS_ADDRESS, stream.slot(DEFINITION), word(definitionHash))?;
     let count: u64 = frame.load(THINGS_ADDRESS, PRIVATE_STREAM_LIST)?.saturating_to();
@@ -155,7 +155,7 @@ pub(super) fn update_definition(
     frame: &mut Frame<'_>,
     call: abi::updateDefinitionCall,
 ) -> Result<abi::updateDefinitionReturn> {
-    let stream = Stream::registered(frame, call.stream)?;
+    let stream = StreamRecord::registered(frame, call.stream)?;
     stream.entry.check_owner(frame)?;
     stream.entry.check_unlocked(frame)?;
     frame.store(THINGS_ADDRESS, stream.slot(DEFINITION), word(call.definitionHash))?;
@@ -180,7 +180,7 @@ pub fn streams(frame: &mut Frame<'_>, skip: u64) -> Result<Vec<B256>> {
 /// # Errors
 /// Returns an error if it does not exist or the state cannot be read.
 pub fn stream(frame: &mut Frame<'_>, name: B256) -> Result<PrivateStream> {
-    let stream = Stream::load(frame, name)?;
+    let stream = StreamRecord::load(frame, name)?;
     let (settings, counters) = (stream.settings(frame)?, stream.counters(frame)?);
     Ok(PrivateStream {
         owner: stream.entry.owner(),
@@ -202,6 +202,6 @@ pub fn stream(frame: &mut Frame<'_>, name: B256) -> Result<PrivateStream> {
 /// # Errors
 /// Returns an error if it does not exist or the state cannot be read.
 pub fn gateways(frame: &mut Frame<'_>, name: B256) -> Result<Vec<Address>> {
-    let stream = Stream::load(frame, name)?;
+    let stream = StreamRecord::load(frame, name)?;
     read_accounts(frame, offset(stream.entry.slot, GATEWAYS))
 }

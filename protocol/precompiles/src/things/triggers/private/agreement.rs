@@ -8,7 +8,7 @@ use crate::{
         IThings::{self, FiringKind, TriggerKind, TriggerStatus},
         Result, TrustLevel, custom,
         observations::load_decoder,
-        private::{Hold, Stream, rule},
+        private::{Hold, StreamRecord, rule},
         triggers::{functions, record::Trigger, timers, to_ms},
     },
 };
@@ -127,8 +127,8 @@ impl Agreement {
         Ok(())
     }
 
-    pub(super) fn stream(&self, frame: &mut Frame<'_>) -> Result<Stream> {
-        Stream::load(frame, self.trigger.config.thing)
+    pub(super) fn stream(&self, frame: &mut Frame<'_>) -> Result<StreamRecord> {
+        StreamRecord::load(frame, self.trigger.config.thing)
     }
 
     pub(super) fn save(&mut self, frame: &mut Frame<'_>) -> Result<()> {
@@ -176,7 +176,7 @@ pub(in crate::things) fn create(frame: &mut Frame<'_>, call: abi::createPrivateT
         config.startTime = frame.call().block_timestamp;
     }
     let id = functions::admit(frame, &config)?;
-    let stream = Stream::registered(frame, config.thing)?;
+    let stream = StreamRecord::registered(frame, config.thing)?;
     let settings = stream.settings(frame)?;
     terms.device = match stream.selection(frame, terms.device)? {
         device if !device.is_zero() => device,
@@ -210,7 +210,7 @@ pub(in crate::things) fn approve(
 ) -> Result<abi::approveTriggerReturn> {
     let mut agreement = Agreement::load(frame, call.triggerId)?;
     let trigger = &agreement.trigger;
-    let stream = Stream::registered(frame, trigger.config.thing)?;
+    let stream = StreamRecord::registered(frame, trigger.config.thing)?;
     stream.entry.check_owner(frame)?;
     agreement.check_not_ended(frame)?;
     if trigger.is_open {
@@ -277,6 +277,6 @@ pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<PrivateTrigger> {
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn open_triggers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PrivateTrigger>> {
-    let holds = Stream::load(frame, stream)?.holds(frame)?;
+    let holds = StreamRecord::load(frame, stream)?.holds(frame)?;
     holds.iter().map(|hold| trigger(frame, hold.trigger)).collect()
 }
