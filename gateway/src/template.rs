@@ -1,34 +1,18 @@
 //! URI template expansion (RFC 6570, up to level 3) for the forms of Thing Descriptions.
 use crate::{error::Failure, limits};
+use iri_string::{
+    spec::UriSpec,
+    template::{UriTemplateStr, simple_context::SimpleContext},
+};
 use serde_json::{Map, Value};
 
-/// The expansion rules of an expression, selected by its first character.
-struct Operator {
-    first: &'static str,
-    separator: char,
-    named: bool,
-    /// Whether a variable with an empty value is still followed by `=`.
-    empty_equals: bool,
-    reserved: bool,
-}
-
-fn operator(prefix: Option<char>) -> Option<(Operator, bool)> {
-    let plain =
-        |first, separator, named, empty_equals, reserved| Operator { first, separator, named, empty_equals, reserved };
-    Some(match prefix? {
-        '+' => (plain("", ',', false, false, true), true),
-        '#' => (plain("#", ',', false, false, true), true),
-        '.' => (plain(".", '.', false, false, false), true),
-        '/' => (plain("/", '/', false, false, false), true),
-        ';' => (plain(";", ';', true, false, false), true),
-        '?' => (plain("?", '&', true, true, false), true),
-        '&' => (plain("&", '&', true, true, false), true),
-        '=' | ',' | '!' | '@' | '|' => return None,
-        _ => (plain("", ',', false, false, false), false),
-    })
-}
+/// A hyphen in a variable name. Thing Descriptions use hyphens, which RFC 6570 allows only in this form.
+const ENCODED_HYPHEN: &str = "%2D";
 
 /// Expands a URI template. Undefined variables are omitted.
+///
+/// Text outside expressions is copied. Topics and node IDs can contain spaces, quotes and non-ASCII characters, which
+/// `iri-string` rejects.
 ///
 /// # Errors
 /// Returns a `Malformed` failure if the template is not a valid level 3 template, a value is not a string, number or
@@ -39,7 +23,7 @@ pub(crate) fn expand(template: &str, variables: &Map<String, Value>) -> Result<S
     while let Some((before, after)) = rest.split_once('{') {
         expanded.push_str(before);
         let (expression, after) = after.split_once('}').ok_or_else(|| invalid_template(template))?;
-        expand_expression(expression, variables, &mut expanded).ok_or_else(|| invalid_template(template))?;
+        expanded += &expand_expression(expression, variables).ok_or_else(|| invalid_template(template))?;
         rest = after;
         if expanded.len() > limits::HREF_BYTES_MAX {
             return Err(Failure::malformed("expanded URL is too long"));
@@ -59,52 +43,28 @@ fn invalid_template(template: &str) -> Failure {
     Failure::malformed(format!("{template}: invalid URI template (RFC 6570, level 3) or variable value"))
 }
 
-fn expand_expression(expression: &str, variables: &Map<String, Value>, expanded: &mut String) -> Option<()> {
-    let (operator, has_prefix) = operator(expression.chars().next())?;
-    let names = if has_prefix { expression.get(1..)? } else { expression };
-    let mut first = true;
-    for name in names.split(',') {
-        let allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '_' | '.' | '-');
-        if name.is_empty() || !name.chars().all(allowed) {
-            return None;
-        }
-        let value = match variables.get(name) {
+/// Expands the text between a pair of braces.
+fn expand_expression(expression: &str, variables: &Map<String, Value>) -> Option<String> {
+    // Level 4 modifiers and percent-encoded names are not supported.
+    if !expression.is_ascii() || expression.contains([':', '*', '%']) {
+        return None;
+    }
+    let template = format!("{{{}}}", expression.replace('-', ENCODED_HYPHEN));
+    let template = UriTemplateStr::new(&template).ok()?;
+    let mut context = SimpleContext::new();
+    for name in template.variables() {
+        let value = match variables.get(&name.as_str().replace(ENCODED_HYPHEN, "-")) {
             None | Some(Value::Null) => continue,
+            // These operators copy percent-encoded bytes, which would let a value carry control characters.
+            Some(Value::String(text)) if expression.starts_with(['+', '#']) => text.replace('%', "%25"),
             Some(Value::String(text)) => text.clone(),
-            Some(Value::Number(number)) => number.to_string(),
-            Some(Value::Bool(flag)) => flag.to_string(),
             Some(Value::Array(_) | Value::Object(_)) => return None,
+            Some(scalar) => scalar.to_string(),
         };
-        if first {
-            expanded.push_str(operator.first);
-        } else {
-            expanded.push(operator.separator);
-        }
-        first = false;
-        if operator.named {
-            expanded.push_str(name);
-            if !value.is_empty() || operator.empty_equals {
-                expanded.push('=');
-            }
-        }
-        encode(&value, operator.reserved, expanded);
+        context.insert(name.as_str(), value);
     }
-    Some(())
-}
-
-/// Percent-encodes all characters except the unreserved ones of RFC 3986 and, if `reserved` is set, the reserved ones.
-fn encode(value: &str, reserved: bool, encoded: &mut String) {
-    for byte in value.bytes() {
-        let character = char::from(byte);
-        if character.is_ascii_alphanumeric()
-            || "-._~".contains(character)
-            || (reserved && ":/?#[]@!$&'()*+,;=".contains(character))
-        {
-            encoded.push(character);
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
+    let expanded = template.expand_dynamic_to_string::<UriSpec, _>(&mut context).ok()?;
+    Some(expanded.replace(ENCODED_HYPHEN, "-"))
 }
 
 #[cfg(test)]
@@ -168,6 +128,20 @@ mod tests {
     fn values_cannot_inject_query_path_or_host() {
         let variables = Map::from_iter([("v".to_owned(), json!("a/../b?c#d@e&f=g\r\nH: i"))]);
         assert_eq!(expand("x{?v}", &variables).unwrap(), "x?v=a%2F..%2Fb%3Fc%23d%40e%26f%3Dg%0D%0AH%3A%20i");
+    }
+
+    #[test]
+    fn percent_signs_in_values_are_always_encoded() {
+        let variables = Map::from_iter([("v".to_owned(), json!("%2e%0A%2D%é"))]);
+        for (template, prefix) in [("{v}", ""), ("{+v}", ""), ("{#v}", "#")] {
+            assert_eq!(expand(template, &variables).unwrap(), format!("{prefix}%252e%250A%252D%25%C3%A9"));
+        }
+    }
+
+    #[test]
+    fn accepts_hyphens_in_names_and_any_text_outside_expressions() {
+        let variables = Map::from_iter([("unit-id".to_owned(), json!("a-b"))]);
+        assert_eq!(expand("Kühlraum 1/%aé{?unit-id}", &variables).unwrap(), "Kühlraum 1/%aé?unit-id=a-b");
     }
 
     #[test]
