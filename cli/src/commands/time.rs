@@ -4,14 +4,13 @@ use std::{num::NonZeroU64, time::UNIX_EPOCH};
 
 /// The length of a Unix time in milliseconds. Other numbers are more likely to be seconds, or durations without a unit.
 const UNIX_MS_DIGITS: usize = 13;
-/// The units of a duration, in milliseconds.
-const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
 
 /// Parses a duration such as `15m` into milliseconds.
 pub(super) fn parse_duration(text: &str) -> Result<NonZeroU64, String> {
-    let in_unit =
-        |(unit, ms): &(char, u64)| NonZeroU64::new(text.strip_suffix(*unit)?.parse::<u64>().ok()?.checked_mul(*ms)?);
-    UNITS.iter().find_map(in_unit).ok_or_else(|| "use a positive whole number followed by s, m, h or d".to_owned())
+    pervade_node::config::parse_duration(text)
+        .filter(|duration| duration.subsec_nanos() == 0 && !text.contains('.'))
+        .and_then(|duration| NonZeroU64::new(duration.as_secs().checked_mul(1_000)?))
+        .ok_or_else(|| "use a positive whole number followed by s, m, h or d".to_owned())
 }
 
 /// Parses a date, a time or a duration before now into Unix milliseconds.

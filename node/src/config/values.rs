@@ -1,5 +1,6 @@
 //! Value types that have the same syntax on the command line, in the environment and in the configuration file.
 use clap::ValueEnum;
+use jiff::{SpanRelativeTo, fmt::friendly::SpanParser};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, net::IpAddr, str::FromStr, time::Duration};
 
@@ -45,6 +46,27 @@ impl<'de> Deserialize<'de> for List {
     }
 }
 
+/// Parses a duration with units of up to days, such as `250ms`, `1.5h`, `1h30m` or `7d`. A day has 24 hours.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    // jiff would read `12:00:00` as twelve hours, and `1,500s` as one and a half seconds.
+    if text.contains([':', ',']) {
+        return None;
+    }
+    let parse = |text: &str| {
+        let span = SpanParser::new().parse_span(text).ok().filter(|span| span.get_weeks() == 0)?;
+        Duration::try_from(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?).ok()
+    };
+    match text.strip_suffix('d').filter(|days| is_plain_number(days.trim_end())) {
+        // jiff has fractions of hours, but not of days.
+        Some(days) => parse(&format!("{days}h"))?.checked_mul(24),
+        None => parse(text),
+    }
+}
+
+fn is_plain_number(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_digit() || c == '.')
+}
+
 /// A duration such as `250ms`, `5s`, `2m` or `3h`. A plain number (`1`, `0.5`) means seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Period(pub Duration);
@@ -63,17 +85,12 @@ impl FromStr for Period {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
-        let number_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-        let (number, unit) = text.split_at(number_end);
-        let unit_seconds = match unit.trim() {
-            "" | "s" => 1.0,
-            "ms" => 0.001,
-            "m" => 60.0,
-            "h" => 3600.0,
-            other => return Err(format!("unknown unit `{other}`: use ms, s, m or h")),
+        let period = if is_plain_number(text) {
+            text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+        } else {
+            parse_duration(text)
         };
-        let number: f64 = number.parse().map_err(|_| format!("`{text}` is not a duration such as 500ms or 2s"))?;
-        let period = Duration::try_from_secs_f64(number * unit_seconds).map_err(|e| e.to_string())?;
+        let period = period.ok_or_else(|| format!("`{text}` is not a duration such as 500ms, 2s, 5m, 3h or 7d"))?;
         if period > PERIOD_MAX {
             return Err(format!("`{text}` is longer than a year"));
         }
@@ -191,6 +208,16 @@ mod tests {
         }
         for text in ["", "ms", "5 weeks", "-1", "1e3", "9999999999999h"] {
             assert!(text.parse::<Period>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn duration_has_units_and_only_one_reading() {
+        for (text, seconds) in [("1h30m", 5_400), ("1.5 h", 5_400), ("1.5d", 129_600), ("1d12h", 129_600)] {
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(seconds)), "{text}");
+        }
+        for text in ["5", "d", "12:00:00", "1,500s", "-1s", "1h ago", "1mo", "2026-03-01"] {
+            assert_eq!(parse_duration(text), None, "{text}");
         }
     }
 

@@ -73,14 +73,6 @@ fn compare_event(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
 
 /// Parses a UTC timestamp with whole seconds into Unix milliseconds, independently of the parser under test.
 fn parse_utc_time(text: &str) -> Option<u64> {
-    let (date, rest) = text.split_once('T')?;
-    let time = rest.strip_suffix('Z').filter(|time| time.len() == 8)?;
-    let mut parts = date.split('-').chain(time.split(':')).map(|part| part.parse::<u64>().ok());
-    let mut next = || parts.next().flatten();
-    let (year, month, day, hour, minute, second) = (next()?, next()?, next()?, next()?, next()?, next()?);
-    let leap = |year: u64| year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    let years: u64 = (1970..year).map(|year| if leap(year) { 366 } else { 365 }).sum();
-    let lengths = [31, if leap(year) { 29 } else { 28 }, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let months: u64 = lengths.iter().take(usize::try_from(month).ok()?.saturating_sub(1)).sum();
-    Some(((((years + months + day - 1) * 24 + hour) * 60 + minute) * 60 + second) * 1_000)
+    text.split_once('T')?.1.strip_suffix('Z').filter(|time| time.len() == 8)?;
+    u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok()
 }

@@ -1,4 +1,6 @@
 //! Parses and formats parameter values with units, such as `5s`, `60M`, `20%` and `0.01ether`.
+use pervade_node::config::parse_duration;
+use std::time::Duration;
 
 /// The on-chain unit of a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,14 +24,9 @@ pub(super) const PARAMETERS: [(&str, Unit); 8] = [
     ("quotaGas", Unit::Gas),
 ];
 
-/// The time units as suffix, length in milliseconds and display name, longest first.
-const TIMES: [(&str, u64, &str); 5] = [
-    ("d", 86_400_000, "days"),
-    ("h", 3_600_000, "hours"),
-    ("m", 60_000, "minutes"),
-    ("s", 1_000, "s"),
-    ("ms", 1, "ms"),
-];
+/// The time units as length in milliseconds and display name, longest first.
+const TIMES: [(u64, &str); 5] =
+    [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1_000, "s"), (1, "ms")];
 /// The currency denominations and their decimals.
 const DENOMINATIONS: [(&str, usize); 3] = [("ether", 18), ("gwei", 9), ("wei", 0)];
 /// The maximum number of decimals in a formatted amount.
@@ -117,18 +114,15 @@ fn time_ms(number: &str, unit: &str) -> Option<u64> {
     if unit.is_empty() {
         return Some(0).filter(|_| decimal(number, 0) == Some(0));
     }
-    let (_, length_ms, _) = TIMES.iter().find(|(name, ..)| *name == unit)?;
-    match length_ms {
-        1 => decimal(number, 0),
-        _ => decimal(number, 3)?.checked_mul(length_ms / 1_000),
-    }
+    let duration = parse_duration(&format!("{number}{unit}"))?;
+    u64::try_from(duration.as_millis()).ok().filter(|ms| Duration::from_millis(*ms) == duration)
 }
 
 fn time(ms: u64) -> String {
-    let unit = TIMES.iter().find(|(_, length_ms, _)| ms > 0 && ms.is_multiple_of(*length_ms));
+    let unit = TIMES.iter().find(|(length_ms, _)| ms > 0 && ms.is_multiple_of(*length_ms));
     unit.map_or_else(
         || "0 s".to_owned(),
-        |(_, length_ms, name)| match (ms / length_ms, *name) {
+        |(length_ms, name)| match (ms / length_ms, *name) {
             (1, "days" | "hours" | "minutes") => format!("1 {}", name.trim_end_matches('s')),
             (count, name) => format!("{count} {name}"),
         },
@@ -188,6 +182,7 @@ mod tests {
     fn rejects_ambiguous_value_with_format_hint() {
         for (unit, text, expected) in [
             (Unit::Milliseconds, "5", "500ms, 2s or 5m"),
+            (Unit::Milliseconds, "0.5ms", "500ms, 2s or 5m"),
             (Unit::Seconds, "1500ms", "whole seconds"),
             (Unit::Wei, "1", "0.01ether"),
             (Unit::Wei, "0.1wei", "0.01ether"),
