@@ -1,6 +1,9 @@
 //! Compresses large responses for clients that accept gzip. JSON with hex data compresses well.
 //!
 //! A body is compressed in chunks while it is sent, so it is never in memory twice and other tasks can run in between.
+//!
+//! The layer of `tower-http` does not fit. It does not report how much input it has consumed, which the budgets of
+//! clients need, and it never yields while input is ready.
 use crate::clients::{Caller, Exchange};
 use flate2::{Compression, write::GzEncoder};
 use hyper::{
