@@ -17,27 +17,36 @@ const NUMBER_BITS_MAX: usize = 320;
 /// A page of aggregates. Each observation counts on exactly one page, so several pages can contribute to one interval.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct AggregatePage {
     /// The first block that was searched.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub from_block: U64,
     /// The last block that was searched. Pass it as `toBlock` for the following pages.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub to_block: U64,
     /// The start of the node's history, or `None` if it has the whole chain.
     pub retained: Option<RetainedHistory>,
     /// The parts of the range that the node cannot serve. Only the pages of a private stream have this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<HistoryGap>"))]
     pub gaps: Option<Vec<HistoryGap>>,
     /// The aggregates of the intervals that are not empty, in time order.
+    #[cfg_attr(feature = "schemars", schemars(length(max = 4096)))]
     pub aggregates: Vec<Aggregate>,
     /// The cursor of the next page, or `None` on the last page.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Bytes>"))]
     pub next: Option<Bytes>,
 }
 
 /// The summary of the observations in one interval that have the same property, unit and scale.
 ///
 /// The numbers are in units of `10^exponent`. In JSON they are decimal strings, such as `"21.50"`.
+///
+/// They are exact, except that `mean` is rounded half to even after six more digits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "AggregateJson", try_from = "AggregateJson")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Aggregate {
     /// The start of the interval, in Unix milliseconds.
     pub start_time_ms: u64,
@@ -115,8 +124,11 @@ fn parse_decimal(text: &str, exponent: i8) -> Option<I512> {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 struct AggregateJson {
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     start_time_ms: U64,
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     property: B256,
     iri: Option<String>,
     unit: String,

@@ -65,26 +65,36 @@ pub struct EventFilter {
 }
 
 /// The events of a range of blocks.
+///
+/// It has all matches from `fromBlock` or `fromEvent` up to but not including `nextEvent`, which is in `nextBlock`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct EventPage {
     /// The hash of the chain's genesis block.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub genesis_hash: B256,
     /// The first block of the range.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub from_block: U64,
     /// The block in which the next page starts.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub next_block: U64,
     /// The position at which the next page starts.
     #[serde(default)]
+    #[cfg_attr(feature = "schemars", schemars(with = "String"))]
     pub next_event: EventId,
     /// The private stream whose batch at that position the node has not received yet, if the page ends for that reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub waiting_for: Option<B256>,
     /// The latest block whose events the node can return.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub head: U64,
     /// The sources and subjects to which readings refer.
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Hash>"))]
     pub names: Vec<B256>,
-    /// The IDs of the devices with private readings, each after the index of its tag in [`Self::names`].
+    /// The IDs of the devices with private readings, each after the index of its tag in `names`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub device_ids: Vec<(usize, String)>,
     /// The fields to which readings refer.
@@ -96,10 +106,13 @@ pub struct EventPage {
 /// The events of one block.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct BlockEvents {
     /// The block number.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub number: U64,
     /// The block's timestamp, in Unix seconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub timestamp: U64,
     /// The readings, in chain order.
     pub readings: Vec<CompactReading>,
@@ -112,8 +125,10 @@ pub struct BlockEvents {
 
 /// Readings of one batch of a private stream.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct BatchReadings {
     /// The number of the batch in its stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub batch: U64,
     /// The UTC day of the batch's messages, counted from 1970. Erasures refer to it.
     pub day: u32,
@@ -125,6 +140,7 @@ pub struct BatchReadings {
 /// The type of a reading's value (`ISemantics.ValueKind`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub enum ReadingKind {
     /// A decimal number.
     Number,
@@ -194,12 +210,16 @@ fn format_decimal(number: I256, exponent: i8) -> String {
 /// The attributes that many readings have in common.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct ReadingField {
     /// The mapping that decoded the reading.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub mapping_id: B256,
     /// The fleet of the source, if it is an instance.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
     pub fleet: Option<B256>,
     /// The keccak-256 hash of the property's IRI.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub property: B256,
     /// The property's IRI, or `None` if the mapping's model is not available.
     pub iri: Option<String>,
@@ -217,6 +237,8 @@ pub struct ReadingField {
 
 /// A reading, which is an array of its members in JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schemars", schemars(with = "(u32, Option<u32>, u32, usize, usize, usize, u64, String)"))]
 pub struct CompactReading {
     /// The index of the transaction in the block.
     pub transaction: u32,
@@ -246,38 +268,47 @@ impl Serialize for CompactReading {
 /// An event that corresponds to one log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct LoggedEvent {
     /// The index of the transaction in the block.
     pub transaction: u32,
     /// The index of the log in the block.
     pub log: u32,
     /// The hash of the transaction.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub transaction_hash: B256,
     /// The thing that the event concerns, if any.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
     pub thing: Option<B256>,
     /// The contents of the event.
     pub detail: EventDetail,
 }
 
-/// The contents of a [`LoggedEvent`].
+/// The contents of a `LoggedEvent`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub enum EventDetail {
     /// A call of a trigger's action, with a firing or a notice.
     Firing {
         /// The trigger.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         trigger_id: U256,
         /// The `IThings.FiringKind` in lower case, such as `triggered`.
         kind: String,
         /// The number of the firing, or zero for a notice.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         number: U64,
         /// The number of firings that were dropped since the previous call.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         dropped: U64,
         /// The subject, if the firing has one.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
         subject: Option<B256>,
         /// The value, as a decimal number.
         value: String,
         /// The time of the firing, in Unix milliseconds.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         time_ms: U64,
         /// Whether the reading was older than one that the trigger had already seen.
         late: bool,
@@ -287,8 +318,10 @@ pub enum EventDetail {
     /// A new status of a request that is no longer open.
     Request {
         /// The request.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         request_id: U256,
         /// The contract that created the request.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
         requester: Address,
         /// The operation.
         operation: RequestOperation,
@@ -299,41 +332,53 @@ pub enum EventDetail {
         /// The failure code, or zero.
         code: u16,
         /// The keccak-256 hash of the result that the callback receives.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
         result_hash: B256,
         /// The response before any mapping, if the transaction is the `report` call that settled the request.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Bytes>"))]
         response: Option<Bytes>,
     },
     /// A tombstone of a private stream. The readings that it covers must be deleted.
     Erasure {
         /// The stream.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
         stream: B256,
         /// The tag of the device, or `None` for all devices.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
         device: Option<B256>,
         /// The first UTC day of the erased messages, counted from 1970.
         first_day: u32,
         /// The last such day.
         last_day: u32,
         /// The last batch that the tombstone covers.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         through_batch: U64,
     },
     /// The commitment to a batch whose readings are left out, because it was not delivered and is disputed.
     Gap {
         /// The stream.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
         stream: B256,
         /// The number of the batch.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         batch: U64,
         /// The time of the batch's first message, in Unix milliseconds.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         first_time_ms: U64,
         /// The time of its last message.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         last_time_ms: U64,
     },
     /// A log of a contract.
     Contract {
         /// The contract.
+        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
         address: Address,
         /// The log's topics.
+        #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Hash>"))]
         topics: Vec<B256>,
         /// The log's data, or `None` if it is too large.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Bytes>"))]
         data: Option<Bytes>,
     },
 }

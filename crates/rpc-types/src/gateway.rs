@@ -63,10 +63,13 @@ impl GatewayStatus {
 
 /// The response of `pervade_getGatewayStreams`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct GatewayStreams {
     /// The private streams that name the gateway, oldest first.
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Hash>", length(max = 1024)))]
     pub streams: Vec<B256>,
     /// The cursor of the next page, or `None` on the last page.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Quantity>"))]
     pub next: Option<U64>,
 }
 

@@ -40,6 +40,8 @@ mod proofs;
 mod protocol;
 #[cfg(feature = "serde")]
 mod relay;
+#[cfg(feature = "schemars")]
+pub mod schema;
 #[cfg(feature = "serde")]
 mod sinks;
 #[cfg(feature = "serde")]

@@ -7,12 +7,17 @@ use serde::{Deserialize, Serialize};
 pub const PRIVATE_SUBMISSION_BYTES_MAX: usize = 2_500_000;
 
 /// The parameter of `pervade_putPrivateDefinition`, and the result of `pervade_getPrivateDefinition`.
+///
+/// The definition includes the stream's secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateDefinition {
     /// The ID of the stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub stream: B256,
     /// The encoded definition, which includes the stream's secret.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Bytes"))]
     pub definition: Bytes,
 }
 
@@ -33,26 +38,32 @@ pub struct PrivateSubmission {
 /// The result of `pervade_submitPrivateBatch`: the values that the gateway commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateBatchHeader {
     /// The root of the batch's trie.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub root: B256,
     /// The number of messages.
     pub count: u32,
     /// The time of the earliest message, in Unix milliseconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub first_ms: U64,
     /// The time of the latest message, in Unix milliseconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub last_ms: U64,
 }
 
 /// The result of `pervade_privateStatus`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateStatus {
     /// The ID of the member that lists this node's key, unless it has been expelled.
     pub member: Option<u32>,
     /// Whether the node has caught up with the chain and applied all erasures. Until then, it serves no private data.
     pub is_synced: bool,
     /// The account with which the node endorses, challenges and erases, if it has one.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
     pub account: Option<Address>,
     /// The reason why the node sends no transactions, or why its last one failed.
     pub agent_problem: Option<String>,
@@ -61,10 +72,15 @@ pub struct PrivateStatus {
 }
 
 /// The state of one private stream on a node.
+///
+/// `erased` counts tombstones. Up to `completeBlock`, every batch that the member may read is stored, erased or
+/// disputed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateStreamStatus {
     /// The ID of the stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub stream: B256,
     /// The ID of the thing or fleet, if the node has the definition.
     pub id: Option<String>,
@@ -85,10 +101,12 @@ pub struct PrivateStreamStatus {
     /// The number of tombstones that the node has applied.
     pub erased: u64,
     /// The last block up to which every batch that the member may read is stored, erased or disputed.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub complete_block: U64,
     /// The readers on chain, in addition to the owner's member.
     pub readers: Vec<PrivateReader>,
     /// The IDs of the triggers that are approved and have not ended.
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Quantity>"))]
     pub open_triggers: Vec<U256>,
     /// The erasures that have not taken effect yet.
     pub pending_erasures: Vec<PendingPrivateErasure>,
@@ -97,24 +115,31 @@ pub struct PrivateStreamStatus {
 /// A member's permission to read a private stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateReader {
     /// The ID of the member.
     pub member: u32,
     /// The tag of the device, or `None` for the whole stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
     pub device: Option<B256>,
     /// The start of the time span, in Unix seconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub from_time: U64,
     /// The end of the time span, in Unix seconds. It is exclusive.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub to_time: U64,
 }
 
 /// An erasure that waits for an open trigger, or for a transaction that completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PendingPrivateErasure {
     /// The number of the erasure within its stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub erasure: U64,
     /// The tag of the device, or `None` for the whole stream.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
     pub device: Option<B256>,
     /// The first UTC day, counted from the Unix epoch.
     pub first_day: u32,
@@ -125,12 +150,15 @@ pub struct PendingPrivateErasure {
 /// The result of `pervade_getPrivateDisclosures`: the fewest messages that establish the facts that a trigger lacks.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateDisclosures {
     /// The ID of the trigger.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub trigger_id: U256,
     /// The messages that the calls make public, in order of time.
     pub messages: Vec<DisclosedMessage>,
     /// The calldata of each `disclose` transaction to the Things precompile. It is empty if no fact is missing.
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Bytes>"))]
     pub calls: Vec<Bytes>,
     /// Whether more facts are missing than one response can establish. Send the calls, and then repeat the request.
     pub has_more: bool,
@@ -139,12 +167,16 @@ pub struct PrivateDisclosures {
 /// A message that a disclosure makes public.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct DisclosedMessage {
     /// The number of its batch.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub batch: U64,
     /// The time of the message, in Unix milliseconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub time_ms: U64,
     /// The payload.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Bytes"))]
     pub payload: Bytes,
 }
 

@@ -2,11 +2,12 @@
 use super::{
     MethodDoc, cost_name,
     failures::{DocumentedError, FAILURES, GENERAL},
-    notation::Fault,
+    notation::{Fault, format_schema},
     others::{NODES, reason},
     sections, types,
 };
 use crate::{api::Cost, methods};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The markers that enclose a generated section.
@@ -29,7 +30,7 @@ pub fn fill(text: &str) -> Result<String, Fault> {
                 table(["Cost", "Behavior"], COSTS.iter().map(|cost| [cost_name(*cost).into(), meaning(*cost).into()]))
             }
             "methods" => methods()?,
-            "types" => table(["Type", "Description"], types()?.iter().map(|(name, texts, _)| type_row(name, texts))),
+            "types" => table(["Type", "Description"], types()?.iter().map(|(name, schema)| type_row(name, schema))),
             "errors" => table(["Name", "Code", "Example", "Cause"], GENERAL.iter().chain(&FAILURES).map(error_row)),
             "others" => others()?,
             _ => return Err(format!("unknown section `{part}`")),
@@ -95,8 +96,10 @@ fn method_row(method: &MethodDoc<'_>) -> [String; 5] {
     ]
 }
 
-fn type_row(name: &str, [definition, description]: &[&str; 2]) -> [String; 2] {
-    [code(name), format!("{description} {}", code(definition))]
+fn type_row(name: &str, schema: &Value) -> [String; 2] {
+    let description =
+        schema["description"].as_str().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
+    [code(name), format!("{description} {}", code(&format_schema(schema)))]
 }
 
 fn error_row(failure: &DocumentedError) -> [String; 4] {

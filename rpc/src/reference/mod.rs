@@ -3,12 +3,14 @@
 //! ```text
 //!  registration: names, arguments, costs ──┐
 //!  methods.txt, types.txt: descriptions ───┼─> openrpc ──> rpc_discover, docs/reference/openrpc.json
+//!  pervade-rpc-types: derived schemas ─────┤
 //!  RpcError: codes and messages ───────────┤
 //!  others: methods of geth, reth, Besu ────┴─> markdown ─> the marked sections of docs/reference/json-rpc.md
 //! ```
 //!
 //! Every registered method must be described, and every described method must be registered. `make reference` writes
 //! the files in `docs`, and a test checks that they are up to date.
+mod derived;
 mod failures;
 mod markdown;
 mod notation;
@@ -26,7 +28,7 @@ use serde_json::{Map, Value, json};
 
 /// The descriptions of the methods, grouped into sections.
 const METHODS: &str = include_str!("methods.txt");
-/// The definitions of the types that methods refer to.
+/// The definitions of the types whose schemas are not derived, such as arguments with several accepted forms.
 const TYPES: &str = include_str!("types.txt");
 
 /// A group of related methods.
@@ -58,7 +60,7 @@ struct MethodDoc<'a> {
 pub fn openrpc() -> Result<Value, Fault> {
     let module = methods::module().map_err(|error| error.to_string())?;
     let methods = sections(&module)?.iter().flat_map(|section| &section.methods).map(method).collect::<Vec<_>>();
-    let schemas = types()?.into_iter().map(|(name, _, schema)| (name.to_owned(), schema)).collect::<Map<_, _>>();
+    let schemas = types()?;
     Ok(json!({
         "openrpc": "1.3.2",
         "info": {
@@ -174,22 +176,21 @@ impl<'a> MethodDoc<'a> {
     }
 }
 
-/// Parses `types.txt`. Returns each type's name, its definition and description, and its JSON Schema.
-fn types() -> Result<Vec<(&'static str, [&'static str; 2], Value)>, Fault> {
-    let mut types: Vec<(&str, [&str; 2], Value)> = Vec::new();
-    for line in TYPES.lines() {
-        match (line.strip_prefix("    "), line.split_once(" = ")) {
-            (Some(description), _) => {
-                let (_, [_, text], schema) = types.last_mut().ok_or("types.txt must start with a definition")?;
-                *text = description;
-                schema["description"] = description.into();
-            }
-            (None, Some((name, definition))) => {
-                let mut parser = NotationParser::new(definition);
-                let schema = parser.schema().and_then(|schema| parser.end().map(|()| schema));
-                types.push((name, [definition, ""], schema.map_err(|fault| format!("types.txt: {name}: {fault}"))?));
-            }
-            (None, None) => return Err(format!("types.txt: `{line}` is not a definition")),
+/// Returns the derived schemas and those of `types.txt`, by name.
+fn types() -> Result<Map<String, Value>, Fault> {
+    let mut types = derived::schemas();
+    let mut lines = TYPES.lines();
+    while let Some(line) = lines.next() {
+        let (name, definition) =
+            line.split_once(" = ").ok_or_else(|| format!("types.txt: `{line}` is not a definition"))?;
+        let in_type = |fault: &str| format!("types.txt: {name}: {fault}");
+        let mut parser = NotationParser::new(definition);
+        let schema = parser.schema().and_then(|schema| parser.end().map(|()| schema));
+        let mut schema = schema.map_err(|fault| in_type(&fault))?;
+        let description = lines.next().and_then(|line| line.strip_prefix("    "));
+        schema["description"] = description.ok_or_else(|| in_type("the description is missing"))?.into();
+        if types.insert(name.to_owned(), schema).is_some() {
+            return Err(in_type("the type is already defined"));
         }
     }
     Ok(types)

@@ -1,9 +1,9 @@
-//! Translates the type notation of `methods.txt` and `types.txt` to JSON Schema.
+//! Translates the type notation of `methods.txt` and `types.txt` to JSON Schema, and back.
 //!
 //! ```text
 //!  type    = term ( "|" term )*
 //!  term    = "any" | "bool" | "int" | "null" | "number" | "object" | "string"  a JSON type
-//!          | Name                                                              a type from types.txt
+//!          | Name                                                              a derived type, or one from types.txt
 //!          | "literal"                                                         exactly this string
 //!          | /pattern/                                                         a matching string; extends to the last slash
 //!          | [ type ]  | [ type ; max ]                                        an array, with an optional maximum length
@@ -148,6 +148,45 @@ fn object(fields: &[Field], is_open: bool) -> Value {
     schema
 }
 
+/// Formats a schema in the notation. A tuple is written as `[type, type]`.
+pub(super) fn format_schema(schema: &Value) -> String {
+    let list = |key: &str, show: &dyn Fn(&Value) -> String| {
+        schema[key].as_array().map(|terms| terms.iter().map(show).collect::<Vec<_>>().join(" | "))
+    };
+    // schemars uses `allOf` only to wrap a single reference.
+    ["oneOf", "anyOf", "allOf"]
+        .into_iter()
+        .find_map(|key| list(key, &format_schema))
+        .or_else(|| list("enum", &Value::to_string))
+        .or_else(|| schema.get("const").map(Value::to_string))
+        .or_else(|| schema["$ref"].as_str()?.rsplit('/').next().map(str::to_owned))
+        .or_else(|| schema["pattern"].as_str().map(|pattern| format!("/{pattern}/")))
+        .or_else(|| list("type", &|kind: &Value| format_type(kind, schema)))
+        .unwrap_or_else(|| format_type(&schema["type"], schema))
+}
+
+/// Formats one of the JSON types that a schema allows.
+fn format_type(kind: &Value, schema: &Value) -> String {
+    match (kind.as_str().unwrap_or("any"), schema["properties"].as_object()) {
+        ("boolean", _) => "bool".to_owned(),
+        ("integer", _) => "int".to_owned(),
+        ("array", _) => match (&schema["items"], schema.get("maxItems")) {
+            (Value::Array(items), _) => format!("[{}]", items.iter().map(format_schema).collect::<Vec<_>>().join(", ")),
+            (item, Some(max)) => format!("[{}; {max}]", format_schema(item)),
+            (item, None) => format!("[{}]", format_schema(item)),
+        },
+        ("object", Some(properties)) => {
+            let fields = properties.iter().map(|(name, field)| {
+                let is_required = schema["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
+                format!("{name}{}: {}", if is_required { "" } else { "?" }, format_schema(field))
+            });
+            let more = schema.get("additionalProperties").is_none().then(|| "...".to_owned());
+            format!("{{{}}}", fields.chain(more).collect::<Vec<_>>().join(", "))
+        }
+        (name, _) => name.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,6 +219,22 @@ mod tests {
         ] {
             assert_eq!(schema(text), Ok(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn formatting_reverses_parsing() {
+        for text in ["any", "[Hash | null]", r#""a" | "b""#, "/^a$/", "{a: [int; 3]}", "{a: bool, b?: object, ...}"] {
+            assert_eq!(format_schema(&schema(text).unwrap()), text);
+        }
+    }
+
+    #[test]
+    fn derived_schemas_distinguish_absent_and_null_fields() {
+        assert_eq!(
+            format_schema(&crate::reference::derived::schemas()["ThingSummary"]),
+            "{fleet?: Hash, id: string, latest: ObservationEntry | null, owner: Address, thing: Hash, \
+             title: string | null, ...}"
+        );
     }
 
     #[test]

@@ -1,0 +1,29 @@
+//! Derives the schemas of results from the types in `pervade-rpc-types`.
+use pervade_rpc_types::{
+    AggregatePage, EventPage, GatewayStreams, ObservationPage, PrivateBatchHeader, PrivateDefinition,
+    PrivateDisclosures, PrivateStatus, RegisteredThing, RelayedMessages, RequestPage, ThingPage, TypedDataDomain,
+};
+use schemars::generate::SchemaSettings;
+use serde_json::{Map, Value};
+
+/// Returns the schemas of the results and of all types in them, by name.
+pub(super) fn schemas() -> Map<String, Value> {
+    // OpenRPC uses draft 7.
+    let mut settings = SchemaSettings::draft07().for_serialize();
+    settings.definitions_path = "/components/schemas".into();
+    let mut generator = settings.into_generator();
+    generator.subschema_for::<AggregatePage>();
+    generator.subschema_for::<EventPage>();
+    generator.subschema_for::<GatewayStreams>();
+    generator.subschema_for::<ObservationPage>();
+    generator.subschema_for::<PrivateBatchHeader>();
+    generator.subschema_for::<PrivateDefinition>();
+    generator.subschema_for::<PrivateDisclosures>();
+    generator.subschema_for::<PrivateStatus>();
+    generator.subschema_for::<RegisteredThing>();
+    generator.subschema_for::<RelayedMessages>();
+    generator.subschema_for::<RequestPage>();
+    generator.subschema_for::<ThingPage>();
+    generator.subschema_for::<TypedDataDomain>();
+    generator.take_definitions(true)
+}
