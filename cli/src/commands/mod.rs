@@ -1,5 +1,6 @@
 //! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
 pub mod admin;
+mod amount;
 pub mod checkpoint;
 pub mod datadir;
 pub mod device;
@@ -12,6 +13,7 @@ pub mod governance;
 pub mod import;
 pub mod keys;
 pub mod mapping;
+mod names;
 pub mod new_contract;
 pub mod node;
 pub mod private;
@@ -25,6 +27,7 @@ pub mod status;
 pub mod tables;
 pub mod testnet;
 pub mod thing;
+mod time;
 pub mod verify;
 mod verify_bundle;
 
@@ -38,8 +41,7 @@ use pervade_node::{
 };
 use pervade_storage::StorageOptions;
 use std::{
-    fs::{self, File},
-    io,
+    fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
@@ -158,9 +160,7 @@ fn write_new<T>(file: &Path, write: impl FnOnce(&Path) -> Result<T, NodeError>) 
         // Report the write error even if the cleanup fails.
         let _ = fs::remove_file(&unfinished);
     })?;
-    fs::rename(&unfinished, file).map_err(NodeError::file("write", file))?;
-    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(NodeError::file("write", file))?;
+    pervade_fs::persist(&unfinished, file).map_err(NodeError::file("write", file))?;
     Ok(written)
 }
 
