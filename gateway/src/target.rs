@@ -156,7 +156,7 @@ impl fmt::Display for Target {
 ///
 /// # Errors
 /// Returns a `NotAllowed` failure.
-pub(crate) fn check_encoding(path: &str) -> Result<(), Failure> {
+fn check_encoding(path: &str) -> Result<(), Failure> {
     let lower = path.to_ascii_lowercase();
     if ["%2f", "%5c", "%2e", "%00"].iter().any(|encoded| lower.contains(encoded)) {
         return Err(Failure::not_allowed("URL path contains encoded slashes or dots"));

@@ -65,7 +65,7 @@ pub(crate) struct JournaledMessage {
     pub(crate) is_possible_duplicate: bool,
 }
 
-/// The Protocol Buffers encoding of an [`JournaledMessage`]. Fields with their usual value are left out.
+/// The Protocol Buffers encoding of a [`JournaledMessage`]. Fields with their usual value are left out.
 #[derive(Message)]
 struct EntryRecord {
     #[prost(bool, tag = "1")]
