@@ -28,6 +28,7 @@ use crate::commands::{
     thing::{ThingCommand, fleet::FleetCommand},
     verify::VerifyArgs,
 };
+use crate::help;
 use clap::{ArgAction, Parser, Subcommand};
 use pervade_node::config::{LogOptions, VerbosityOptions};
 
@@ -37,7 +38,8 @@ use pervade_node::config::{LogOptions, VerbosityOptions};
 /// additionally reads a TOML file, where that flag is `port` in the `[http]` section. The command line takes precedence
 /// over the environment, and the environment over the file.
 #[derive(Debug, Parser)]
-#[command(name = "pervade", version = env!("PERVADE_VERSION"), propagate_version = true, max_term_width = 120)]
+#[command(name = "pervade", version = env!("PERVADE_VERSION"), propagate_version = true, max_term_width = help::WIDTH_MAX)]
+#[command(help_template = help::template(&Command::augment_subcommands(clap::Command::new("pervade"))))]
 pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
@@ -162,6 +164,19 @@ mod tests {
     #[test]
     fn command_definition_is_valid() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn help_lists_every_command_once_under_a_heading() {
+        let text = Cli::command().render_help().to_string();
+        let groups = text.split_once("\nGet started:\n").unwrap().1.split_once("\nOptions:\n").unwrap().0;
+        let entries = groups.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let mut listed: Vec<_> = entries.filter(|name| !name.is_empty()).collect();
+        let command = Cli::command();
+        let mut defined: Vec<_> = command.get_subcommands().map(clap::Command::get_name).collect();
+        listed.sort_unstable();
+        defined.sort_unstable();
+        assert_eq!(listed, defined, "each command must be in one of the groups in help.rs");
     }
 
     #[test]

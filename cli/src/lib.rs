@@ -18,6 +18,7 @@ pub mod account;
 pub mod cli;
 pub mod commands;
 pub mod exit;
+mod help;
 pub mod remote;
 pub mod rlp_chain;
 pub mod testnet;
