@@ -60,9 +60,9 @@ impl ProtocolVersion {
     pub const V1: Self = Self(1);
     /// The version that adds private streams.
     pub const V2: Self = Self(2);
-    /// The newest released version.
+    /// The newest version that chains can use.
     pub const LATEST: Self = Rules::LATEST.version;
-    /// The version after the newest released one. It only exists to test upgrades, and changes with each release.
+    /// The version after the newest one. It only exists to test upgrades, and changes with each release.
     pub const TEST: Self = Self::LATEST.next();
 
     /// Creates a version from its number.
@@ -136,9 +136,9 @@ impl Rules {
     pub const V1: &'static Self = &v1::RULES;
     /// The rules of version 2.
     pub const V2: &'static Self = &v2::RULES;
-    /// The rules of the newest released version. Consensus code must use the rules of its block instead.
+    /// The rules of the newest version. Consensus code must use the rules of its block instead.
     pub const LATEST: &'static Self = Self::V2;
-    /// The rules of all released versions, oldest first.
+    /// The rules of the released versions and of the one that the next release adds, oldest first.
     pub const RELEASED: &'static [&'static Self] = &[Self::V1, Self::V2];
     /// The rules of [`ProtocolVersion::TEST`].
     pub const TEST: &'static Self = &test_version::RULES;

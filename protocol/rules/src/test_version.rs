@@ -1,6 +1,6 @@
 //! The version that exists only to test upgrades. A node supports it only if the genesis file sets `testVersion`.
 //!
-//! It differs from the newest released version in one price, one function, one format and one limit of mappings.
+//! It differs from the newest version in one price, one function, one format and one limit of mappings.
 use crate::{
     Functions, GasPrices, MappingLimits, ProtocolVersion, Rules,
     v1::{DATABASE, GOVERNANCE, SEMANTICS, THINGS},

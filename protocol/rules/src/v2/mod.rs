@@ -1,4 +1,4 @@
-//! Protocol version 2, which adds private streams. It is released, so no value in this directory may change.
+//! Protocol version 2, which adds private streams. It is not released yet, so its rules may still change.
 use crate::{
     GasPrices, Limits, ProtocolVersion, Rules,
     v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
