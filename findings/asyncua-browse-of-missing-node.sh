@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # asyncua 2.1.0, PyPI.
-# Standard:  OPC UA, OPC 10000-4, the common status codes
+# Standard:  OPC UA
+# Source:    OPC 10000-4, the common status codes
 # Guess:     A well-formed ID of a node that does not exist gives BadNodeIdUnknown, for Read and Browse alike.
 # Behavior:  Browse gives BadNodeIdInvalid, which means that the ID's syntax is wrong.
 # Output:    BadNodeIdUnknown BadNodeIdInvalid

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # pymodbus 3.16.1, PyPI.
-# Standard:  Modbus Application Protocol 1.1b3, section 6.6
+# Standard:  Modbus and SunSpec
+# Source:    Modbus Application Protocol 1.1b3, section 6.6
 # Guess:     The normal response to Write Single Register is an echo of the request, whatever the device then stores.
 # Behavior:  The server answers with the stored value, so a device that limits 150 to 100 sends a response that is no echo.
 # Output:    0600000096 0600000064

@@ -22,6 +22,29 @@ scripts.
 
 To add a finding, copy the header of an existing script and run `make findings`.
 """
+# The `Standard:` headers of the formats and protocols that Pervade reads, in whole or in part. They are listed first.
+READ_BY_PERVADE = {
+    "AMQP",
+    "CBOR and CDDL",
+    "CoAP",
+    "COSE",
+    "DLMS, IEC 62056 and SML",
+    "Ethereum (ABI, EIP-712, RLP)",
+    "GS1 and EPCIS",
+    "IPFS and Merkle trees",
+    "JSONPath",
+    "libp2p",
+    "LoRaWAN and Cayenne LPP",
+    "M-Bus",
+    "Modbus and SunSpec",
+    "MQTT and MQTT-SN",
+    "Number encodings (BCD, LEB128, check digits)",
+    "OPC UA",
+    "SenML and LwM2M",
+    "Sparkplug B",
+    "Units (UCUM and others)",
+    "W3C Web of Things",
+}
 
 
 def index():
@@ -33,8 +56,15 @@ def index():
             sys.exit(f"{script}: the header has no '# Standard:' line")
         packages = text.splitlines()[1].removeprefix("# ")
         by_standard[standard[1]].append(f"- [{script.stem}]({script.name}): {packages}\n")
-    sections = (f"\n## {name}\n\n" + "".join(by_standard[name]) for name in sorted(by_standard, key=str.lower))
-    return INTRODUCTION + "".join(sections)
+    if unused := READ_BY_PERVADE - by_standard.keys():
+        sys.exit(f"READ_BY_PERVADE has standards that no script names: {sorted(unused)}")
+
+    def part(title, names):
+        sections = (f"\n### {name}\n\n" + "".join(by_standard[name]) for name in sorted(names, key=str.lower))
+        return f"\n## {title}\n" + "".join(sections)
+
+    others = by_standard.keys() - READ_BY_PERVADE
+    return INTRODUCTION + part("Formats and protocols that Pervade reads", READ_BY_PERVADE) + part("Others", others)
 
 
 def main():
