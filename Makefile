@@ -258,10 +258,9 @@ contracts: ## Recompile the contracts in tests/contracts (needs Node.js)
 explorer: ## Rebuild rpc/explorer/bundle (needs Node.js)
 	cd rpc/explorer && npm ci --silent && npm run --silent check && npm run --silent build
 
-packages: ## Regenerate the SDKs' ABIs and rebuild the JavaScript SDK (needs Node.js)
+packages: ## Regenerate the SDKs' ABIs (needs Node.js)
 	tests/clients/run.sh --install
 	node sdk/interfaces.mjs
-	cd sdk/javascript && npm ci --silent && npm run --silent build
 
 COMMON = devnet dev demo test lint format dist help-all
 help:

@@ -58,7 +58,7 @@ END
 }
 
 javascript() {
-  npm pack --silent --pack-destination "$out" "$root/sdk/javascript"
+  "$root/scripts/pack-javascript.sh" "$out"
   echo '{ "private": true }' > package.json
   npm install --silent --ignore-scripts "$out/pervade-client-$version.tgz"
   cmp "$root/LICENSE" node_modules/pervade-client/LICENSE

@@ -19,12 +19,16 @@ install_javascript() {
     npm ci --silent --ignore-scripts || npm ci --ignore-scripts
     cp package-lock.json node_modules/.installed
   fi
-  # Install the SDK as users do, whenever its files have changed.
-  local package=../../sdk/javascript
-  if ! diff --recursive --brief "$package/dist" node_modules/pervade-client/dist > /dev/null 2>&1; then
+  # Install the SDK's package as users do, whenever its sources have changed.
+  local sources package stamp=node_modules/pervade-client/.sources
+  sources=$(cd ../../sdk/javascript && find src ./*.json -type f -exec sha256sum {} + | LC_ALL=C sort)
+  if ! cmp --silent - "$stamp" <<< "$sources"; then
+    package=$(../../scripts/pack-javascript.sh "$(mktemp -d)")
     # npm does not reinstall a package whose version is unchanged.
     rm -rf node_modules/pervade-client
-    npm install --silent --no-save --ignore-scripts --install-links "$package"
+    npm install --silent --no-save --ignore-scripts "$package"
+    rm -r "$(dirname "$package")"
+    echo "$sources" > "$stamp"
   fi
 }
 
@@ -41,10 +45,14 @@ install_python() {
   fi
 }
 
+# Several test suites share the installation, so only one process may change it at a time.
+exec 9< .
+flock 9
 install_python &
 python=$!
 install_javascript
 wait "$python"
+exec 9<&-
 [ "${1:-}" != --install ] || exit 0
 . ./driver.sh
 setup "$@"

@@ -1,4 +1,0 @@
-export declare const errorMessages: Record<string, {
-    message: string;
-    members: Record<string, string[]>;
-}>;
