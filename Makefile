@@ -18,7 +18,7 @@ DEVNET ?= devnet
 VALIDATORS ?= 4
 .PHONY: devnet dev demo
 devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 8548
-	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET)
+	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET) --gateway.webhooks 127.0.0.1:8090
 
 dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev

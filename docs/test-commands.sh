@@ -113,6 +113,11 @@ for file in "${documents[@]}"; do
     ln -s "$root/contracts" "$directory/contracts"
     ln -s "$root/tests" "$directory/tests"
     ln -s "$root/tests/clients/node_modules" "$directory/node_modules"
+    # A document that follows `make devnet` can use the binary and the directory that it creates.
+    if grep -q '^make devnet' "$file"; then
+        mkdir -p "$directory/devnet" "$directory/target/release"
+        ln -s "$binary" "$directory/target/release/pervade"
+    fi
     script="$directory/block.sh" targets=
     start_target "$file" postgres 5432
     start_target "$file" kafka 9092

@@ -114,12 +114,27 @@ impl Account {
     /// # Errors
     /// Returns an error if the transaction reverts, cannot be paid for or is not included in time.
     pub async fn transact(&self, to: Address, value: U256, input: Bytes) -> Result<Value, NodeError> {
+        self.submit(TxKind::Call(to), value, input).await
+    }
+
+    /// Deploys a contract from its creation code, and returns its address.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::transact`].
+    pub async fn deploy(&self, code: Bytes) -> Result<Address, NodeError> {
+        let receipt = self.submit(TxKind::Create, U256::ZERO, code).await?;
+        let address = receipt["contractAddress"].as_str().and_then(|address| address.parse::<Address>().ok());
+        address
+            .ok_or_else(|| self.node.error(format!("transaction {} created no contract", receipt["transactionHash"])))
+    }
+
+    async fn submit(&self, to: TxKind, value: U256, input: Bytes) -> Result<Value, NodeError> {
         // Estimate at the current time, because the latest block of an idle chain can be old.
         let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-        let failed = |error: ClientError| self.node.error(describe_error(&error, to == THINGS_ADDRESS));
+        let failed = |error: ClientError| self.node.error(describe_error(&error, to == TxKind::Call(THINGS_ADDRESS)));
         let client = self.node.client(BLOCK_TIME_MAX)?;
         let sender = TransactionSender::new(&client, PRICING);
-        let mut call = Call { to: TxKind::Call(to), value, input, gas_limit: 0 };
+        let mut call = Call { to, value, input, gas_limit: 0 };
         call.gas_limit = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
         let fees = sender.suggested_fees().await.map_err(failed)?;
         let signed = sender.sign(&self.signer, &call, fees).await.map_err(failed)?;

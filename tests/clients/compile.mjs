@@ -10,7 +10,10 @@ const hex = (code) => code.slice(2) + '\n';
 
 // `deployed` is runtime code for genesis accounts, and `bytecode` is creation code for transactions.
 const { abi, bytecode } = compile(target, 'Token.sol');
+const alarm = compile(library, 'examples/Alarm.sol');
 const outputs = {
+  // `pervade thing alarm` embeds this file.
+  '../../contracts/examples/Alarm.json': JSON.stringify({ abi: alarm.abi, bytecode: alarm.bytecode }) + '\n',
   'Token.json': JSON.stringify({ abi, bytecode }, null, 1) + '\n',
   'StoredBytes.hex': hex(compile(target, 'StoredBytes.sol').deployed),
   'MyContractDB.hex': hex(compile(library, 'examples/MyContractDB.sol').bytecode),

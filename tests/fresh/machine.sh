@@ -23,12 +23,11 @@ until curl --silent --fail --output /dev/null http://localhost:8545/ready; do
   [ $((SECONDS - started)) -lt 7200 ] || { echo 'the network did not start within two hours'; exit 1; }
   sleep 1
 done
-# Run the README's first command after `make devnet`.
-awk '/^```sh,test/ { inside = 1; next } /^```/ { inside = 0 } inside' README.md > /tmp/transfer.sh
-bash -euo pipefail /tmp/transfer.sh | tee /tmp/receipt
-echo
-grep -q '"status":"0x1"' /tmp/receipt
-echo "received the first receipt after $((SECONDS - started)) s"
+# Run the README's example after `make devnet`.
+awk '/^```sh,test/ { inside = 1; next } /^```/ { inside = 0 } inside' README.md > /tmp/example.sh
+bash -euo pipefail /tmp/example.sh | tee /tmp/example.log
+grep -q 'raised the alarm' /tmp/example.log
+echo "received the first alarm after $((SECONDS - started)) s"
 # Make forwards SIGTERM to its child. (Ctrl-C needs no forwarding, because the terminal signals every process.)
 kill -TERM "$network"
 wait "$network" || true

@@ -1,5 +1,6 @@
 //! `pervade thing`: manages things as their owner, and shows their data.
 mod add;
+mod alarm;
 mod check;
 pub(super) mod description;
 pub mod fleet;
@@ -44,6 +45,8 @@ pub enum ThingCommand {
     Latest(LatestArgs),
     /// List or aggregate the past observations of a thing or fleet
     History(HistoryArgs),
+    /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
+    Alarm(alarm::AlarmArgs),
     /// Grant or revoke a contract's access to a thing or a whole fleet
     Grant(GrantArgs),
     /// Offer a thing or fleet to another account, which must accept it
@@ -150,6 +153,7 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::Watch(args) => watch::run(&args).await,
             ThingCommand::Latest(args) => history::latest(&args).await,
             ThingCommand::History(args) => history::history(&args).await,
+            ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
             ThingCommand::Grant(args) => {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;

@@ -1,0 +1,147 @@
+//! `pervade thing alarm`: deploys and arms `contracts/examples/Alarm.sol`, without a Solidity compiler.
+use super::{Operation, grant, names, print_field};
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{amount::amount, register_abi},
+};
+use alloy_primitives::{B256, Bytes, I256, U256};
+use alloy_sol_types::{SolCall, sol};
+use clap::Args;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::ISemantics;
+use pervade_gateway::MAPPING_TERM;
+use pervade_node::NodeError;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+sol! { function arm(bytes32 thing, bytes32 model, string property, int256 limit); }
+
+/// Arguments of `pervade thing alarm`.
+#[derive(Debug, Args)]
+pub struct AlarmArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// IRI of a property of the thing's model, or its last part, such as temperature
+    #[arg(value_name = "PROPERTY")]
+    pub property: String,
+    /// Limit, as a whole number in the property's unit. The alarm resets one unit below it
+    #[arg(long, value_name = "LIMIT", allow_negative_numbers = true, value_parser = I256::from_dec_str)]
+    pub above: I256,
+    /// Amount that pays for the trigger. The contract's disarm() refunds what is left
+    #[arg(long, value_name = "AMOUNT", default_value = "0.1ether", value_parser = amount)]
+    pub value: U256,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// The compiled contract, which `make contracts` generates.
+#[derive(Deserialize)]
+struct Artifact {
+    abi: Value,
+    bytecode: Bytes,
+}
+
+/// A numeric property of one of a thing's models.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct NumericProperty {
+    iri: String,
+    unit: String,
+    model: B256,
+}
+
+/// Deploys the contract, lets it watch the thing, and creates its trigger.
+pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    let properties = numeric_properties(&account, thing).await?;
+    let property = select(&properties, &args.property)?;
+    let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
+        .map_err(|error| NodeError::Call { reason: format!("the bundled Alarm.json is invalid: {error}") })?;
+
+    let contract = account.deploy(artifact.bytecode).await?;
+    print_field("contract", &format!("{contract}  Alarm"));
+    register_abi::register(&account, contract, "Alarm", &artifact.abi).await?;
+    grant(&account, thing, contract, Operation::Watch.bit(), u64::MAX).await?;
+    let arm = armCall { thing, model: property.model, property: property.iri.clone(), limit: args.above };
+    account.transact(contract, args.value, arm.abi_encode().into()).await?;
+    print_field("armed", &format!("{} above {} {}", property.iri, args.above, property.unit));
+    Ok(())
+}
+
+/// Returns the numeric properties of the models that a thing's mappings use. There is at least one.
+async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<NumericProperty>, NodeError> {
+    let invalid = |reason: &str| NodeError::Argument { name: "THING", reason: reason.to_owned() };
+    let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
+    let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
+    if registered.private {
+        return Err(invalid("this contract watches only public things; see `pervade private --help`"));
+    }
+    let mut found = BTreeSet::new();
+    for id in mappings(&registered.description) {
+        let model = account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?.model;
+        for property in account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await?.properties {
+            if matches!(property.kind, ISemantics::ValueKind::Number) {
+                found.insert(NumericProperty { iri: property.iri, unit: property.unit, model });
+            }
+        }
+    }
+    if found.is_empty() {
+        return Err(invalid("it has no numeric values; run `pervade thing add` again with --mapping"));
+    }
+    Ok(found)
+}
+
+/// Returns the mappings that the properties and events of a Thing Description name.
+fn mappings(description: &str) -> BTreeSet<B256> {
+    let document: Value = serde_json::from_str(description).unwrap_or_default();
+    let mut found = BTreeSet::new();
+    for affordances in [&document["properties"], &document["events"]].into_iter().filter_map(Value::as_object) {
+        for named in affordances.values().filter_map(|affordance| affordance.get(MAPPING_TERM)) {
+            let ids = named.as_array().map_or(std::slice::from_ref(named), Vec::as_slice);
+            found.extend(ids.iter().filter_map(|id| id.as_str()?.parse::<B256>().ok()));
+        }
+    }
+    found
+}
+
+/// Returns the only property whose IRI is `name`, or has `name` as its last part, ignoring case.
+fn select<'a>(properties: &'a BTreeSet<NumericProperty>, name: &str) -> Result<&'a NumericProperty, NodeError> {
+    let mut matching = properties.iter().filter(|property| {
+        let last = property.iri.rsplit(['/', '#', ':']).next();
+        property.iri == name || last.is_some_and(|last| last.eq_ignore_ascii_case(name))
+    });
+    let problem = match (matching.next(), matching.next()) {
+        (Some(property), None) => return Ok(property),
+        (Some(_), Some(_)) => "is ambiguous",
+        (None, _) => "is unknown",
+    };
+    let known: Vec<_> = properties.iter().map(|property| property.iri.as_str()).collect();
+    let reason = format!("{name} {problem}; the thing's numeric properties are {}", known.join(", "));
+    Err(NodeError::Argument { name: "PROPERTY", reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn finds_single_and_listed_mappings() {
+        let [a, b, c] = [1, 2, 3].map(B256::repeat_byte);
+        let description = json!({ "properties": { "p": { MAPPING_TERM: a }, "raw": {} }, "events": { "e": { MAPPING_TERM: [b, c] } } });
+        assert_eq!(mappings(&description.to_string()), BTreeSet::from([a, b, c]));
+    }
+
+    #[test]
+    fn name_must_select_exactly_one_property() {
+        let property = |iri: &str| NumericProperty { iri: iri.into(), unit: String::new(), model: B256::ZERO };
+        let properties = BTreeSet::from(["http://a/Temperature", "http://a#Level", "urn:b:level"].map(property));
+        assert_eq!(select(&properties, "temperature").unwrap().iri, "http://a/Temperature");
+        assert_eq!(select(&properties, "urn:b:level").unwrap().iri, "urn:b:level");
+        assert!(select(&properties, "level").unwrap_err().to_string().contains("ambiguous"));
+        assert!(select(&properties, "rature").unwrap_err().to_string().contains("http://a/Temperature"));
+    }
+}
