@@ -74,7 +74,7 @@ def script(node, postgres, schema):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--baseline", required=True, type=os.path.abspath, help="the pervade binary of commit 5ae3473")
+    parser.add_argument("--baseline", required=True, type=os.path.abspath, help="a pervade binary from before sinks existed")
     parser.add_argument("--devices", type=int, default=500)
     parser.add_argument("--messages", type=int, default=60_000, help="with three readings each")
     parser.add_argument("--runs", type=int, default=3)
