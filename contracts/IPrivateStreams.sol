@@ -13,7 +13,7 @@ interface IPrivateStreams is IPrecompile {
     enum CommitmentFault {
         /// A batch must have a root, and a heartbeat must have neither a root nor times.
         Malformed,
-        /// The values of firstMs and lastMs must be in order and within one UTC hour.
+        /// The values of firstMs and lastMs must be in order.
         InvalidSpan
     }
 
@@ -74,8 +74,8 @@ interface IPrivateStreams is IPrecompile {
 
     /// @notice The commitment to a batch.
     /// @param sequence The gateway's own number for the batch.
-    /// @param firstMs The time of the earliest message.
-    /// @param lastMs The time of the latest message.
+    /// @param firstMs The earliest arrival time or event time of the messages.
+    /// @param lastMs The latest such time.
     /// @param blockTime The time of the block that contains the commitment.
     struct BatchHeader {
         uint64 number;

@@ -21,8 +21,8 @@ pub const TOMBSTONES: u64 = 4;
 /// The offset of the gateways that have committed to a stream.
 pub const GATEWAYS: u64 = 5;
 
-const COUNTERS_BITS: [usize; 7] = [40, 40, 40, 40, 24, 32, 32];
-const BATCH_BITS: [usize; 7] = [24, 46, 22, 36, 40, 64, 24];
+const COUNTERS_BITS: [usize; 8] = [40, 40, 40, 40, 24, 24, 24, 24];
+const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
 const TOMBSTONE_BITS: [usize; 4] = [32, 32, 64, 64];
 
 fn mask(bits: usize) -> U256 {
@@ -93,22 +93,33 @@ pub struct Counters {
     pub retained_from_day: u32,
     /// The day after the last such day. There is none if this equals `retained_from_day`.
     pub retained_to_day: u32,
+    /// The most days by which the last day of a batch follows its first. Erasing a day can reach that far.
+    pub max_span_days: u32,
 }
 
 impl Counters {
     /// Decodes the word.
     pub fn from_word(word: U256) -> Self {
-        let [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to] =
+        let [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span] =
             unpack(COUNTERS_BITS, word);
-        let (retained_from_day, retained_to_day) = (narrow(from), narrow(to));
-        Self { batches, last_commit_time, max_delay_seconds, tombstones, gateways, retained_from_day, retained_to_day }
+        let [retained_from_day, retained_to_day, max_span_days] = [from, to, span].map(narrow);
+        Self {
+            batches,
+            last_commit_time,
+            max_delay_seconds,
+            tombstones,
+            gateways,
+            retained_from_day,
+            retained_to_day,
+            max_span_days,
+        }
     }
 
     /// Encodes the word.
     pub fn word(self) -> U256 {
         let Self { batches, last_commit_time, max_delay_seconds, tombstones, gateways, .. } = self;
-        let (from, to) = (self.retained_from_day.into(), self.retained_to_day.into());
-        pack(COUNTERS_BITS, [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to])
+        let [from, to, span] = [self.retained_from_day, self.retained_to_day, self.max_span_days].map(u64::from);
+        pack(COUNTERS_BITS, [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span])
     }
 }
 

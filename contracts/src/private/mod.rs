@@ -24,7 +24,7 @@ use alloy_primitives::{Address, B256, Keccak256};
 pub const ID_PREFIX: &str = "urn:pervade:private:";
 /// The maximum number of messages of one device in a batch. A disclosure lists all of their leaves.
 pub const DEVICE_MESSAGES_MAX: usize = 256;
-/// The length of an hour in milliseconds. The messages of a batch lie within one UTC hour.
+/// The length of an hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
 /// The length of a day in seconds. A UTC day is the unit of erasure.
 pub const DAY_SECONDS: u64 = 86_400;
@@ -145,7 +145,7 @@ pub fn day_of(time: u64) -> u32 {
 }
 
 impl BatchHeader {
-    /// Returns the UTC day of the batch's messages.
+    /// Returns the first UTC day of the batch's time span.
     pub fn day(&self) -> u32 {
         day_of(self.firstMs / 1_000)
     }
@@ -162,12 +162,14 @@ impl BatchHeader {
 }
 
 impl Tombstone {
-    /// Returns whether the tombstone erases the messages of its device, or of all devices, in a batch.
+    /// Returns whether the tombstone can erase messages of its device, or of all devices, in a batch.
     pub fn applies_to(&self, batch: &BatchHeader) -> bool {
-        batch.number <= self.throughBatch && (self.firstDay..=self.lastDay).contains(&batch.day())
+        batch.number <= self.throughBatch
+            && self.firstDay <= day_of(batch.lastMs / 1_000)
+            && batch.day() <= self.lastDay
     }
 
-    /// Returns whether the tombstone erases the messages of this device in a batch.
+    /// Returns whether the tombstone can erase messages of this device in a batch.
     pub fn erases(&self, batch: &BatchHeader, tag: B256) -> bool {
         self.applies_to(batch) && (self.device.is_zero() || self.device == tag)
     }

@@ -106,18 +106,26 @@ fn a_batch_overlaps_every_second_that_it_touches() {
 }
 
 #[test]
+fn a_tombstone_applies_to_every_batch_that_touches_its_days() {
+    let batch = BatchHeader { firstMs: 48 * HOUR_MS - 1, lastMs: 72 * HOUR_MS, ..BatchHeader::default() };
+    let of_day = |day| Tombstone { device: B256::ZERO, firstDay: day, lastDay: day, throughBatch: 0, time: 0 };
+    assert_eq!([0, 1, 2, 3, 4].map(|day| of_day(day).applies_to(&batch)), [false, true, true, true, false]);
+}
+
+#[test]
 fn words_hold_the_largest_values_of_their_fields() {
     let last_ms = (1 << 46) - 1;
     let batch = StoredBatch {
         count: (1 << 24) - 1,
-        first_ms: last_ms - HOUR_MS,
+        first_ms: 1,
         last_ms,
         block_time: (1 << 36) - 1,
         block_number: (1 << 40) - 2,
-        sequence: u64::MAX,
+        sequence: (1 << 40) - 1,
         gateway_index: (1 << 24) - 3,
     };
     assert_eq!(StoredBatch::from_word(batch.word()), batch);
-    let counters = Counters { batches: (1 << 40) - 1, retained_to_day: u32::MAX, gateways: 5, ..Counters::default() };
+    let counters =
+        Counters { batches: (1 << 40) - 1, max_span_days: (1 << 24) - 1, gateways: 5, ..Counters::default() };
     assert_eq!(Counters::from_word(counters.word()), counters);
 }

@@ -55,7 +55,7 @@ export const errorMessages: Record<string, { message: string; members: Record<st
   "GatewayRequired": {"message":"A private stream needs at least one gateway of its own.","members":{}},
   "InvalidDevice": {"message":"Device {device} is not valid here; use a device's tag for a fleet, and zero for a single thing.","members":{}},
   "WrongSequence": {"message":"The gateway's next batch must have sequence number {expected}.","members":{}},
-  "InvalidCommitment": {"message":"The commitment is invalid. {fault}.","members":{"fault":["A batch must have a root, and a heartbeat must have neither a root nor times","The values of firstMs and lastMs must be in order and within one UTC hour"]}},
+  "InvalidCommitment": {"message":"The commitment is invalid. {fault}.","members":{"fault":["A batch must have a root, and a heartbeat must have neither a root nor times","The values of firstMs and lastMs must be in order"]}},
   "UnknownBatch": {"message":"The stream has no batch {batch}.","members":{}},
   "InvalidTerms": {"message":"The private trigger is invalid. {fault}.","members":{"fault":["A private trigger must be a Threshold, Exposure, Geofence or Silence trigger","A Threshold, Exposure or Geofence trigger needs the mappingId of a defined mapping, and that mapping's model","A private Silence trigger counts every message, so its mappingId, property and subject must be zero","Private readings have the trust level Gateway, so minTrustLevel must not be higher","The expiry must be in the future, after startTime, not before endTime, and below 2^37","The value of responseSeconds must be at least 1"]}},
   "NotPrivateTrigger": {"message":"Trigger {triggerId} is not a private trigger.","members":{}},

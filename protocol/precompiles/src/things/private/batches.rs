@@ -21,7 +21,7 @@ use pervade_contracts::{
     IPrecompile::Limit,
     IPrivateStreams::CommitmentFault,
     private::{
-        BatchHeader, HOUR_MS, day_of,
+        BatchHeader, day_of,
         layout::{self, Counters, StoredBatch, pack, unpack},
     },
 };
@@ -89,8 +89,10 @@ impl StreamRecord {
         counters.batches = counters.batches.saturating_add(1);
         counters.max_delay_seconds = counters.max_delay_seconds.max(block_time.saturating_sub(first_time));
         let (day, from, to) = (day_of(first_time), counters.retained_from_day, counters.retained_to_day);
+        let last_day = day_of(call.lastMs / 1_000);
+        counters.max_span_days = counters.max_span_days.max(last_day.saturating_sub(day));
         let (from, to) = if from == to { (day, day) } else { (from.min(day), to) };
-        (counters.retained_from_day, counters.retained_to_day) = (from, to.max(day.saturating_add(1)));
+        (counters.retained_from_day, counters.retained_to_day) = (from, to.max(last_day.saturating_add(1)));
         Ok(())
     }
 }
@@ -101,7 +103,7 @@ fn check(frame: &Frame<'_>, call: &abi::commitCall) -> Result<()> {
     if is_heartbeat != call.root.is_zero() || (is_heartbeat && (call.firstMs, call.lastMs) != (0, 0)) {
         return invalid(CommitmentFault::Malformed);
     }
-    if call.firstMs > call.lastMs || call.firstMs / HOUR_MS != call.lastMs / HOUR_MS {
+    if call.firstMs > call.lastMs {
         return invalid(CommitmentFault::InvalidSpan);
     }
     let limits = &frame.rules().limits;

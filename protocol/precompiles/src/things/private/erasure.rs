@@ -61,8 +61,11 @@ impl Row for Erasure {
 }
 
 impl Erasure {
-    fn held_by<'a>(&self, holds: &'a [Hold]) -> Option<&'a Hold> {
-        holds.iter().find(|hold| hold.is_on(self.device) && hold.covers_days(self.first_day, self.last_day))
+    /// A message is erased as a whole, so holds on the days that it can reach into count too.
+    fn held_by<'a>(&self, holds: &'a [Hold], Counters { max_span_days, .. }: Counters) -> Option<&'a Hold> {
+        let (first_day, last_day) =
+            (self.first_day.saturating_sub(max_span_days), self.last_day.saturating_add(max_span_days));
+        holds.iter().find(|hold| hold.is_on(self.device) && hold.covers_days(first_day, last_day))
     }
 }
 
@@ -118,7 +121,8 @@ impl StreamRecord {
         if retention_days == 0 || days.is_empty() {
             return Ok(0..0);
         }
-        Ok(days.start..self.holds(frame)?.iter().map(|hold| day_of(hold.start_time)).fold(days.end, u32::min))
+        let held_from = |hold: &Hold| day_of(hold.start_time).saturating_sub(counters.max_span_days);
+        Ok(days.start..self.holds(frame)?.iter().map(held_from).fold(days.end, u32::min))
     }
 }
 
@@ -144,7 +148,7 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     let erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay };
     let event = abi::ErasureRequested { stream: stream.name, erasure: erasure.id, device, firstDay, lastDay };
     frame.emit(THINGS_ADDRESS, &event)?;
-    let is_complete = erasure.held_by(&stream.holds(frame)?).is_none();
+    let is_complete = erasure.held_by(&stream.holds(frame)?, stream.counters(frame)?).is_none();
     if is_complete {
         stream.add_tombstone(frame, &erasure)?;
     } else {
@@ -159,7 +163,7 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
     let stream = StreamRecord::load(frame, call.stream)?;
     let (table, key) = (stream.erasure_table(), (U256::from(call.erasure), B256::ZERO));
     let erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
-    if let Some(hold) = erasure.held_by(&stream.holds(frame)?) {
+    if let Some(hold) = erasure.held_by(&stream.holds(frame)?, stream.counters(frame)?) {
         return Err(hold.error());
     }
     table.remove(frame, key)?;
@@ -204,9 +208,10 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
     let stream = StreamRecord::load(frame, stream)?;
     let erasures = stream.erasure_table().rows(frame)?;
     let holds = if erasures.is_empty() { Vec::new() } else { stream.holds(frame)? };
+    let counters = stream.counters(frame)?;
     let pending = |erasure: &Erasure| {
         let Erasure { id, device, first_day, last_day } = *erasure;
-        PendingErasure { id, device, first_day, last_day, is_held: erasure.held_by(&holds).is_some() }
+        PendingErasure { id, device, first_day, last_day, is_held: erasure.held_by(&holds, counters).is_some() }
     };
     Ok(erasures.iter().map(pending).collect())
 }

@@ -52,7 +52,7 @@ fn commitments(chain: &mut Recorder) {
     chain.send(OWNER, fund(OWNER)).value(ETHER);
     chain.send(OWNER, IThings::setAllowanceCall { gateway: GATEWAY.address(), value: ETHER.to() });
     triggers::create(chain, consumer(0), silence(stream));
-    // The batches below stay within one hour.
+    // The last batch below spans two hours.
     chain.wait(3_600 - chain.now % 3_600);
     let now_ms = chain.now * 1_000;
     let batch = |sequence| commitCall { stream, sequence, root: word(7), count: 1, firstMs: now_ms, lastMs: now_ms };
@@ -69,13 +69,12 @@ fn commitments(chain: &mut Recorder) {
         ("CommitmentFault.Malformed", commitCall { root: word(7), ..heartbeat.clone() }),
         ("CommitmentFault.Malformed", commitCall { lastMs: 1, ..heartbeat.clone() }),
         ("CommitmentFault.InvalidSpan", commitCall { firstMs: now_ms + 1, ..batch(2) }),
-        ("CommitmentFault.InvalidSpan", commitCall { firstMs: now_ms - 1, ..batch(2) }),
     ] {
         chain.send(GATEWAY, call).gives(fault);
     }
     chain.limit(GATEWAY, "Limit.PrivateMessages", 1 << 20, |count| commitCall { count: count as u32, ..batch(2) });
     chain.limit(GATEWAY, "Limit.ClockSkewMs", 30_000, |ahead| commitCall { lastMs: now_ms + ahead as u64, ..batch(3) });
-    chain.send(GATEWAY, commitCall { firstMs: now_ms - 3_600_000, lastMs: now_ms - 1, ..batch(4) });
+    chain.send(GATEWAY, commitCall { firstMs: now_ms - 3_600_000, ..batch(4) });
     chain.limit(OTHER, "UnknownBatch", 5, |number| batchOfCall { stream, batch: number as u64 });
     chain.send(OTHER, batchOfCall { stream, batch: 0 }).gives("UnknownBatch");
     chain.send(OTHER, sequenceOfCall { stream, gateway: GATEWAY.address() });

@@ -109,3 +109,20 @@ fn the_retention_period_erases_old_days_up_to_the_first_open_trigger() {
     let backlog = commit_days_ago(&mut fleet, 4);
     assert!(expire(&mut fleet).unwrap().erases(&backlog, TRUCK));
 }
+
+#[test]
+fn a_trigger_also_holds_the_days_from_which_a_message_can_reach_into_its_own() {
+    let mut fleet = Fleet::new();
+    let (stream, first, last) = (fleet.stream, private::day_of(EPOCH), private::day_of(EXPIRY));
+    let id = fleet.open(Fleet::threshold);
+    let [from, to] = [EPOCH - 3 * DAY_SECONDS, EPOCH].map(|time| time * 1_000);
+    fleet.send(RELAYER, &abi::commitCall { stream, sequence: 1, root: TRUCK, count: 1, firstMs: from, lastMs: to });
+    let days = [first - 4, first - 3, last + 3, last + 4];
+    let completed = days.map(|day| fleet.send(OWNER, &erasure(stream, TRUCK, day, day)).isComplete);
+    assert_eq!(completed, [true, false, false, true]);
+    fleet.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
+    assert_eq!(expire(&mut fleet), None);
+    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    fleet.wait(10 * DAY_SECONDS);
+    assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first - 3, first)));
+}

@@ -163,7 +163,6 @@ fn checks_the_size_and_the_times_of_a_batch() {
         (abi::commitCall { count: 0, ..valid }, CommitmentFault::Malformed),
         (abi::commitCall { lastMs: 1, ..heartbeat(valid.stream) }, CommitmentFault::Malformed),
         (spanning(hour + 1, hour), CommitmentFault::InvalidSpan),
-        (spanning(hour - 1, hour), CommitmentFault::InvalidSpan),
     ] {
         fleet.assert_reverts(RELAYER, &call, &abi::InvalidCommitment { fault });
     }
@@ -172,7 +171,7 @@ fn checks_the_size_and_the_times_of_a_batch() {
     let too_many = abi::commitCall { count: most + 1, ..valid };
     fleet.assert_reverts(RELAYER, &too_many, &exceeded(Limit::PrivateMessages, most as usize));
     fleet.send(RELAYER, &abi::commitCall { count: most, ..spanning(hour, latest) });
-    fleet.send(RELAYER, &abi::commitCall { sequence: 2, ..spanning(hour - private::HOUR_MS, hour - 1) });
+    fleet.send(RELAYER, &abi::commitCall { sequence: 2, ..spanning(hour - 100 * private::HOUR_MS, latest) });
 }
 
 #[test]
