@@ -98,6 +98,7 @@ pub use local::LocalCalls;
 pub use pervade_rpc_types::{
     ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, RelayedMessages, SignedStreamMessage,
 };
+pub use private::Mappings;
 pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};

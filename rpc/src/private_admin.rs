@@ -14,7 +14,7 @@ use pervade_rpc_types::{
     PrivateStatus, PrivateSubmission,
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::Arc,
@@ -29,8 +29,10 @@ pub struct PrivateProgress {
     /// Whether the node has caught up with the chain since it started. Until then, the store may hold erased data and
     /// must not be read.
     pub is_synced: bool,
-    /// The last block that has been examined. The store has applied all of its tombstones.
+    /// The last block that has been examined. The store has applied its tombstones, except for `erasing`.
     pub block: u64,
+    /// The streams that still have erased data in the store, and must not be read.
+    pub erasing: BTreeSet<B256>,
     /// A number that grows whenever batches are stored or tombstones are applied.
     pub revision: u64,
     /// The streams that the member owns or may read, or of which the store has batches. Each has the last block up to

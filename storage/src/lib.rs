@@ -94,10 +94,10 @@ pub use error::StorageError;
 pub use maintenance::{CheckProgress, CheckReport, CheckStage, ColumnStats, ContentReport, DatabaseStats, PruneReport};
 pub use memory_disk::MemoryDisk;
 pub use observations::{
-    AGGREGATES_MAX, AggregatePage, AggregateQuery, BindingChange, BlockObservations, Enrollment, IndexedObservation,
-    NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
-    ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery, ObservationRecord,
-    RetainedHistory, SearchedBlocks,
+    AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations, Enrollment,
+    IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate,
+    ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery,
+    ObservationRecord, RetainedHistory, SearchedBlocks,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,

@@ -90,26 +90,39 @@ pub(super) fn run(
 fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selection: &BundleSelection) {
     let Completeness { stream, device, block, block_time_ms, batches, messages, .. } = *proved;
     print_field("stream", &format!("{stream} (private)"));
-    let is_limited = proved.erased_batches > 0 || proved.undecoded > 0 || selection.subject.is_some();
-    let verdict = format!(
-        "The bundle has every message of {} in this period that was committed up to block {block} at {}{}: {messages} \
-         messages in {batches} batches.",
-        name(verifier, &device),
-        format_time(block_time_ms),
-        if is_limited { ", except as noted below" } else { "" },
+    if let Some(key) = &proved.key {
+        print_field("device key", key.as_str());
+    }
+    let device = name(verifier, &device);
+    let about = selection.subject.map(|subject| format!(" about {}", name(verifier, &subject))).unwrap_or_default();
+    let scope = format!(
+        "of {device}{about} with an event time in this period that was committed up to block {block} at {}",
+        format_time(block_time_ms)
     );
-    print_field("complete", &verdict);
+    match proved.erased_batches {
+        0 => print_field(
+            "complete",
+            &format!("The bundle has every reading {scope}: {messages} messages in {batches} batches."),
+        ),
+        erased => print_field(
+            "erased",
+            &format!(
+                "Readings were erased from up to {erased} of {batches} batches. The bundle has every other reading {scope}."
+            ),
+        ),
+    }
+    print_field(
+        "relying on",
+        "the event times that the owner has declared for the messages that the bundle does not show",
+    );
     for (label, count, what) in [
-        ("erased", proved.erased_batches, "batches were erased, and any messages in them are missing"),
-        ("undecoded", proved.undecoded, "messages name a mapping that the bundle lacks, so their readings are missing"),
         ("no readings", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
+        ("rejected", proved.bad_signatures, "messages are not signed with a registered key of the device"),
+        ("replays", proved.replays, "messages repeat an earlier one, and do not count"),
     ] {
         if count > 0 {
             print_field(label, &format!("{count} {what}"));
         }
-    }
-    if let Some(subject) = selection.subject {
-        print_field("only", &format!("the readings of the asset {} are shown", name(verifier, &subject)));
     }
     if selection.to_time_ms.is_none_or(|end_ms| end_ms.to::<u64>() > block_time_ms) {
         print_field("open", "The period had not ended at that block.");

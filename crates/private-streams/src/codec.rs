@@ -5,6 +5,8 @@ use crate::Invalid;
 pub(crate) trait Put {
     fn put_number(&mut self, number: u64);
     fn put_length(&mut self, length: usize);
+    /// Writes the difference of two times in zigzag encoding.
+    fn put_time(&mut self, time_ms: u64, base_ms: u64);
     fn put_bytes(&mut self, bytes: &[u8]);
 }
 
@@ -15,6 +17,11 @@ impl Put for Vec<u8> {
             number >>= 7;
         }
         self.push(number as u8);
+    }
+
+    fn put_time(&mut self, time_ms: u64, base_ms: u64) {
+        let delta = time_ms.wrapping_sub(base_ms).cast_signed();
+        self.put_number(((delta << 1) ^ (delta >> 63)).cast_unsigned());
     }
 
     fn put_length(&mut self, length: usize) {
@@ -73,6 +80,11 @@ impl<'a> Reader<'a> {
             }
         }
         Err(Invalid::Malformed(field))
+    }
+
+    pub fn time(&mut self, field: &'static str, base_ms: u64) -> Result<u64, Invalid> {
+        let zigzag: u64 = self.number(field)?;
+        Ok(base_ms.wrapping_add((zigzag >> 1) ^ (zigzag & 1).wrapping_neg()))
     }
 
     pub fn length(&mut self, field: &'static str, max: usize) -> Result<usize, Invalid> {

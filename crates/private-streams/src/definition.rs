@@ -1,13 +1,17 @@
 //! The definition of a stream, and the devices that it names.
 use crate::{
-    DESCRIPTION_BYTES_MAX, DEVICE_ID_BYTES_MAX, Invalid,
+    DESCRIPTION_BYTES_MAX, DEVICE_ID_BYTES_MAX, DeviceKey, Invalid,
     codec::{Put, Reader},
+    key::KEY_BYTES_MAX,
 };
 use alloy_primitives::{Address, B256};
 use pervade_contracts::private as hashes;
-use std::fmt;
+use serde_json::{Map, Value};
+use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 const VERSION: u8 = 1;
+/// The member of a description that has the keys of the devices by ID.
+const KEYS_TERM: &str = "pervade:deviceKeys";
 
 /// What the owner's nodes and gateways know of a private stream. The chain stores only its [hash](Self::hash).
 ///
@@ -58,7 +62,38 @@ impl Definition {
         };
         reader.finish()?;
         check_id(&definition.id)?;
+        definition.keys()?;
         Ok(definition)
+    }
+
+    /// Returns the keys of the devices that sign their messages, by ID.
+    ///
+    /// # Errors
+    /// Returns [`Invalid::Key`] if the description has an invalid one. [`Self::decode`] rejects such a definition.
+    pub fn keys(&self) -> Result<BTreeMap<String, DeviceKey>, Invalid> {
+        let description =
+            self.description.contains(KEYS_TERM).then(|| serde_json::from_str::<Value>(&self.description));
+        let Some(keys) = description.as_ref().and_then(|parsed| parsed.as_ref().ok()?.get(KEYS_TERM)) else {
+            return Ok(BTreeMap::new());
+        };
+        let parse = |(id, key): (&String, &Value)| Ok((id.clone(), key.as_str().ok_or(Invalid::Key)?.parse()?));
+        keys.as_object().ok_or(Invalid::Key)?.iter().map(parse).collect()
+    }
+
+    /// Writes the keys of devices into the description.
+    ///
+    /// # Errors
+    /// Returns an error if the description is not a JSON object.
+    pub fn set_keys(&mut self, keys: &BTreeMap<String, DeviceKey>) -> Result<(), Invalid> {
+        let mut description: Map<String, Value> =
+            serde_json::from_str(&self.description).map_err(|_| Invalid::Malformed("the description"))?;
+        description.insert(KEYS_TERM.into(), keys.iter().map(|(id, key)| (id.as_str(), key.as_str())).collect());
+        self.description = Value::Object(description).to_string();
+        Ok(())
+    }
+
+    fn key_of(&self, id: &str) -> Option<DeviceKey> {
+        self.keys().ok()?.remove(id)
     }
 
     /// Returns the `definitionHash` of the stream.
@@ -68,7 +103,8 @@ impl Definition {
 
     /// Returns the blinded ID with which the owner registers the stream.
     pub fn blinded_id(&self) -> B256 {
-        hashes::blinded_id(hashes::device_salt(self.secret, &self.id), &self.id)
+        let key = if self.is_fleet { None } else { self.key_of(&self.id) };
+        hashes::blinded_id(hashes::device_salt(self.secret, &self.id), &hashed_name(&self.id, key.as_ref()))
     }
 
     /// Returns the identifier of the stream.
@@ -78,13 +114,13 @@ impl Definition {
 
     /// Returns the device with this ID. The tag of a single thing is the stream, but only for the ID of that thing.
     pub fn device(&self, id: &str) -> Device {
-        self.device_in(self.stream(), id.to_owned())
+        self.device_in(self.stream(), id.to_owned(), self.key_of(id))
     }
 
-    /// Does the same as [`Self::device`], given the result of [`Self::stream`].
-    pub(crate) fn device_in(&self, stream: B256, id: String) -> Device {
+    /// Does the same as [`Self::device`], given the result of [`Self::stream`] and the key.
+    pub(crate) fn device_in(&self, stream: B256, id: String, key: Option<DeviceKey>) -> Device {
         let salt = hashes::device_salt(self.secret, &id);
-        Device::new(stream, (!self.is_fleet).then_some(self.owner), id, salt)
+        Device::new(stream, (!self.is_fleet).then_some(self.owner), id, salt, key)
     }
 }
 
@@ -105,15 +141,33 @@ pub struct Device {
     pub salt: B256,
     /// The owner of a single thing, on which its tag depends. It is `None` for an instance of a fleet.
     pub owner: Option<Address>,
+    /// The key with which the device signs. The tag depends on it, so the owner can neither replace nor deny it.
+    pub key: Option<DeviceKey>,
 }
 
 impl Device {
-    fn new(stream: B256, owner: Option<Address>, id: String, salt: B256) -> Self {
+    fn new(stream: B256, owner: Option<Address>, id: String, salt: B256, key: Option<DeviceKey>) -> Self {
+        let name = hashed_name(&id, key.as_ref());
         let tag = match owner {
-            Some(owner) => hashes::stream_name(owner, hashes::blinded_id(salt, &id)),
-            None => hashes::instance_tag(stream, salt, &id),
+            Some(owner) => hashes::stream_name(owner, hashes::blinded_id(salt, &name)),
+            None => hashes::instance_tag(stream, salt, &name),
         };
-        Self { tag, id, salt, owner }
+        Self { tag, id, salt, owner, key }
+    }
+
+    /// Computes the tag of a device of `stream` from untrusted values.
+    ///
+    /// # Errors
+    /// Returns an error if the ID or the key is invalid, or if the device is the single thing of another stream.
+    pub fn derive(
+        stream: B256,
+        owner: Option<Address>,
+        id: String,
+        salt: B256,
+        key: Option<&str>,
+    ) -> Result<Self, Invalid> {
+        let device = Self::new(stream, owner, id, salt, key.map(str::parse).transpose()?);
+        device.check(stream).map(|()| device)
     }
 
     /// Checks that the device has a valid ID, and is not the single thing of another stream.
@@ -129,6 +183,7 @@ impl Device {
         }
         out.extend(self.salt);
         out.put_bytes(self.id.as_bytes());
+        out.put_bytes(self.key.as_ref().map_or("", DeviceKey::as_str).as_bytes());
     }
 
     /// Reads a device. Its tag is computed rather than read, so it always matches the ID.
@@ -136,9 +191,8 @@ impl Device {
         let owner = reader.flag("the kind of a device")?.then(|| reader.array("an owner")).transpose()?;
         let salt = reader.array("the salt of a device")?.into();
         let id = reader.text("the size of a device ID", DEVICE_ID_BYTES_MAX)?;
-        let device = Self::new(stream, owner.map(Address::new), id, salt);
-        device.check(stream)?;
-        Ok(device)
+        let key = reader.text("the size of a device key", KEY_BYTES_MAX)?;
+        Self::derive(stream, owner.map(Address::new), id, salt, Some(key.as_str()).filter(|key| !key.is_empty()))
     }
 }
 
@@ -146,6 +200,11 @@ impl fmt::Debug for Device {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Device").field("tag", &self.tag).finish_non_exhaustive()
     }
+}
+
+/// Returns the text that a tag hashes. An ID has no line break, so no other ID and key yield the same text.
+fn hashed_name<'a>(id: &'a str, key: Option<&DeviceKey>) -> Cow<'a, str> {
+    key.map_or(id.into(), |key| format!("{id}\n{}", key.as_str()).into())
 }
 
 fn check_id(id: &str) -> Result<(), Invalid> {

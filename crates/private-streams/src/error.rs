@@ -27,9 +27,9 @@ pub enum Invalid {
     /// A submission or a device's entry has no messages.
     #[error("there are no messages; submit at least one")]
     Empty,
-    /// The messages of a batch lie in different UTC hours.
-    #[error("the messages lie in more than one UTC hour; start a new batch on the hour")]
-    SeveralHours,
+    /// A device key cannot be parsed.
+    #[error("a device key is invalid; write it as secp256k1:HEX, p256:HEX or ed25519:HEX")]
+    Key,
     /// An ID is empty or has control characters.
     #[error("an ID is empty or has control characters")]
     Id,
@@ -66,7 +66,7 @@ pub enum Error {
     /// The input is invalid, and retrying with it cannot succeed.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// A peer omitted messages that no known tombstone covers. The peer may be ahead, so retry later or elsewhere.
+    /// A peer omitted readable messages that no known tombstone covers. The peer may be ahead, so retry later or elsewhere.
     #[error("batch {batch} lacks messages that no known tombstone covers")]
     UnknownErasure {
         /// The number of the batch.

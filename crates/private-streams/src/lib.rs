@@ -10,6 +10,7 @@
 //! from the state, and decides who may have which [`Scope`]. It keeps these invariants:
 //!
 //! - A message is readable only if it matches a [`Commitment`].
+//! - Each message has a [`Span`] of event times, which its commitment binds. Queries, [`Access`] and [`Erasure`] use it.
 //! - A call that returns `Ok` has synced its changes. A crash leaves a batch either stored or absent.
 //! - Data that an applied [`Tombstone`] covers is in no file, and is never written again.
 //! - Errors and `Debug` output contain no payloads, device IDs, salts or secrets.
@@ -20,13 +21,20 @@ mod batch;
 mod codec;
 mod definition;
 mod error;
+mod key;
 mod limits;
 mod message;
+mod ranges;
+mod readings;
 mod store;
+mod time;
 
-pub use batch::{Commitment, DeviceProof, Header, Presence, SaltedMessage, Scope, Tombstone};
+pub use batch::{Commitment, DeviceProof, Header, Leaf, Presence, SaltedMessage, Scope, Tombstone, trie_leaves};
 pub use definition::{Definition, Device};
 pub use error::{Error, Invalid};
+pub use key::DeviceKey;
 pub use limits::*;
 pub use message::{DeviceMessage, Message, decode_messages, encode_messages};
+pub use readings::{MessageFault, Readings, SignedId, Signer};
 pub use store::{Cursor, DeviceQuery, Held, Order, Page, Position, Statistics, Store, StoredMessage};
+pub use time::{Access, Erasure, Span};

@@ -3,10 +3,10 @@ use pervade_contracts::{Rules, private};
 
 /// The maximum number of messages in a batch.
 pub const BATCH_MESSAGES_MAX: usize = 65_536;
-/// The maximum number of messages of one device in a batch.
-pub const DEVICE_MESSAGES_MAX: usize = private::DEVICE_MESSAGES_MAX;
+/// The maximum number of messages of one device in a batch. Their spans take the last leaf.
+pub const DEVICE_MESSAGES_MAX: usize = private::DEVICE_MESSAGES_MAX - 1;
 /// The maximum total size in bytes of the device IDs, payloads and signatures in a batch.
-pub const BATCH_BYTES_MAX: usize = 8 << 20;
+pub const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The maximum size in bytes of an encoded submission or an exported batch. Every valid batch fits.
 pub const ENCODED_BYTES_MAX: usize = 16 << 20;
 /// The maximum size in bytes of a device ID.
@@ -26,7 +26,9 @@ pub const PAGE_MESSAGES_MAX: usize = 10_000;
 /// The total size in bytes of payloads and signatures at which a page of results ends.
 pub const PAGE_BYTES_MAX: usize = 8 << 20;
 
-/// The milliseconds in an hour. The messages of a batch lie within one UTC hour.
+/// The most by which a reading can be dated after the arrival of its message. The chain commits no later time.
+pub const AHEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max;
+/// The milliseconds in an hour.
 pub const HOUR_MS: u64 = private::HOUR_MS;
 /// The milliseconds in a day, the unit of erasure.
 pub const DAY_MS: u64 = 24 * HOUR_MS;

@@ -109,8 +109,7 @@ impl MessageCodec {
                 | (u8::from(is_new_mapping) * NEW_MAPPING)
                 | (u8::from(is_signed) * SIGNED),
         );
-        let delta = message.time_ms.wrapping_sub(self.time_ms).cast_signed();
-        out.put_number(((delta << 1) ^ (delta >> 63)).cast_unsigned());
+        out.put_time(message.time_ms, self.time_ms);
         if is_new_mapping {
             out.extend(message.mapping);
         }
@@ -126,8 +125,7 @@ impl MessageCodec {
         if flags & !(POSSIBLE_DUPLICATE | NEW_MAPPING | SIGNED) != 0 {
             return Err(Invalid::Malformed("the flags of a message"));
         }
-        let zigzag: u64 = reader.number("the time of a message")?;
-        self.time_ms = self.time_ms.wrapping_add((zigzag >> 1) ^ (zigzag & 1).wrapping_neg());
+        self.time_ms = reader.time("the time of a message", self.time_ms)?;
         if flags & NEW_MAPPING != 0 {
             self.mapping = reader.array("a mapping ID")?.into();
         }
@@ -143,16 +141,5 @@ impl MessageCodec {
             payload: Bytes::copy_from_slice(payload),
             signature: Bytes::copy_from_slice(signature),
         })
-    }
-
-    /// Writes the messages of one device.
-    pub fn put_list(&mut self, out: &mut Vec<u8>, messages: &[Message]) {
-        out.put_length(messages.len());
-        messages.iter().for_each(|message| self.put(out, message));
-    }
-
-    /// Reads the messages of one device.
-    pub fn read_list(&mut self, reader: &mut Reader<'_>) -> Result<Vec<Message>, Invalid> {
-        reader.list("the number of messages of a device", DEVICE_MESSAGES_MAX, |reader| self.read(reader))
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The version of the bundle format.
 pub const PROOF_BUNDLE_VERSION: u32 = 1;
 /// The version of the format of bundles that have a [`PrivateProof`].
-pub const PRIVATE_BUNDLE_VERSION: u32 = 2;
+pub const PRIVATE_BUNDLE_VERSION: u32 = 3;
 
 /// The argument of `pervade_getProofBundle`. It needs a source, a subject or both.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +92,8 @@ pub struct PrivateProof {
     pub to_batch: U64,
     /// One entry for each of these batches that overlaps the period, in ascending order.
     pub batches: Vec<ProvedBatch>,
+    /// The indexes of the tombstones that have erased messages of the period from these batches.
+    pub tombstones: Vec<U64>,
     /// The documents whose hashes are the IDs of the messages' mappings and of their models.
     pub documents: Vec<Bytes>,
 }
@@ -106,6 +108,8 @@ pub struct ProvedDevice {
     pub salt: B256,
     /// The owner, if the stream is that of a single thing.
     pub owner: Option<Address>,
+    /// The device's public key, if it signs its messages.
+    pub key: Option<String>,
 }
 
 /// The evidence for one device in one batch.
@@ -117,13 +121,24 @@ pub enum ProvedBatch {
         /// The trie nodes from the batch's root to the device, or to the proof of its absence.
         proof: Vec<Bytes>,
         /// The messages, in order.
-        messages: Vec<ProvedMessage>,
+        messages: Vec<ProvedLeaf>,
     },
-    /// Any messages of the device have been erased.
-    Erased {
-        /// The index of the tombstone among those of the stream.
-        tombstone: U64,
-    },
+    /// Every day of the batch has been erased for the device.
+    Erased,
+}
+
+/// One of a device's messages in a batch, with the event times that the owner has declared for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ProvedLeaf {
+    /// The earliest event time, in Unix milliseconds.
+    pub first_ms: U64,
+    /// The latest event time, which is included.
+    pub last_ms: U64,
+    /// The hash of the message and its salt.
+    pub hash: B256,
+    /// The message, unless it lies outside the period or has been erased.
+    pub message: Option<ProvedMessage>,
 }
 
 /// A private message with the salt of its leaf.
@@ -132,7 +147,7 @@ pub enum ProvedBatch {
 pub struct ProvedMessage {
     /// The salt.
     pub salt: B256,
-    /// The time of the message, in Unix milliseconds.
+    /// The time at which the message arrived, in Unix milliseconds.
     pub time_ms: U64,
     /// The mapping that decodes the payload, or zero.
     pub mapping_id: B256,

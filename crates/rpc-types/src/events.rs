@@ -54,6 +54,12 @@ pub struct EventFilter {
     /// Whether to include the private readings that the node holds. With it, a page can end within a block.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub private: bool,
+    /// The members whose private readings to leave out, so that the page does not wait for their batches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub except_owners: Vec<u32>,
+    /// The member whose private readings are the only readings to return.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_owner: Option<u32>,
     /// The last block, or `None` for the head.
     pub to_block: Option<U64>,
     /// The earliest event time of readings, in Unix milliseconds.
@@ -88,6 +94,9 @@ pub struct EventPage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub waiting_for: Option<B256>,
+    /// The member that owns that stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for_owner: Option<u32>,
     /// The latest block whose events the node can return.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub head: U64,
@@ -130,8 +139,6 @@ pub struct BatchReadings {
     /// The number of the batch in its stream.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub batch: U64,
-    /// The UTC day of the batch's messages, counted from 1970. Erasures refer to it.
-    pub day: u32,
     /// The readings, each after the position of its message among those of its device in the batch. Their transaction
     /// and log are those of the commitment, and their index counts the values of the message.
     pub readings: Vec<(u8, CompactReading)>,

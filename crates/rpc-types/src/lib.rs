@@ -55,7 +55,7 @@ pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     bundle::{
         BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
-        PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch, ProvedDevice,
+        PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch, ProvedDevice, ProvedLeaf,
         ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},

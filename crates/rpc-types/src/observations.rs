@@ -99,9 +99,20 @@ pub enum GapReason {
     Erased,
     /// The search for the latest values has stopped at its limit.
     NotSearched,
+    /// The mapping of a message rejects its payload, or is not defined.
+    Undecodable,
+    /// The signature of a message is invalid or missing, or its device has no key.
+    BadSignature,
+    /// A message has readings outside the event times that the owner has declared for it.
+    Misdated,
 }
 
 impl GapReason {
+    /// Returns whether the node has the messages and rejects them. Only the page that passes them reports that.
+    pub const fn is_rejection(self) -> bool {
+        matches!(self, Self::Undecodable | Self::BadSignature | Self::Misdated)
+    }
+
     /// Returns a phrase that describes the missing messages.
     pub const fn describe(self) -> &'static str {
         match self {
@@ -110,6 +121,9 @@ impl GapReason {
             Self::NotReader => "outside the member's time as a reader",
             Self::Erased => "erased",
             Self::NotSearched => "not searched",
+            Self::Undecodable => "rejected by their mapping; try a payload with `pervade mapping check`",
+            Self::BadSignature => "rejected, because they are not signed with the key that --device-key has registered",
+            Self::Misdated => "rejected, because the owner has declared other times for them",
         }
     }
 }

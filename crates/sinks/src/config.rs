@@ -146,12 +146,14 @@ impl ReadingFilter {
         for name in &self.thing {
             let thing = match parse_hash(name) {
                 Some(thing) => thing,
-                None => call(node, "pervade_resolveThing", json!([name, self.owner])).await?,
+                None => call(node, "pervade_resolveThing", json!([name, self.owner, true])).await?,
             };
             // This method also knows retired fleets, whose backlog the sink may not have delivered yet.
             let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[thing]])).await?;
             let record: Option<RegisteredThing> = call(node, "pervade_getThing", json!([thing])).await?;
-            filter.private |= record.as_ref().is_some_and(|record| record.private);
+            // An ID that resolves, but that the chain has never recorded, belongs to a retired private stream.
+            let is_unlisted = parse_hash(name).is_none() && ids.iter().all(Option::is_none);
+            filter.private |= record.as_ref().map_or(is_unlisted, |record| record.private);
             let is_fleet = record.is_some_and(|record| record.private_fleet)
                 || ids.iter().flatten().any(|id| split_placeholder(id).is_some());
             if is_fleet { &mut filter.fleet } else { &mut filter.source }.push(thing);

@@ -56,7 +56,7 @@ pub(crate) struct Reading {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PrivateBatch {
     pub(crate) number: u64,
-    /// The UTC day of its messages, counted from 1970.
+    /// The UTC day of the reading's event time, counted from 1970. Erasures refer to it.
     pub(crate) day: u32,
 }
 

@@ -1,6 +1,6 @@
 //! Reads pages of events from a node and expands them into [`Event`]s.
 use crate::{
-    Event, EventId, SinkError,
+    Cursor, Event, EventId, SinkError,
     contract::ContractAbis,
     event::{Body, PrivateBatch, Reading, RecordKind, Source, format_day},
     format_time,
@@ -8,12 +8,14 @@ use crate::{
 use alloy_primitives::{B256, map::B256Map};
 use async_trait::async_trait;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
+use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
-    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventPage, LoggedEvent, SinkProblem,
+    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
+    SinkProblem,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The maximum number of things in one `pervade_getThingIds` call.
 const THING_IDS_MAX: usize = 1_024;
@@ -57,6 +59,22 @@ pub struct Batch {
     pub next: EventId,
     /// The latest block whose events the node had.
     pub head: u64,
+    /// The members whose private readings are behind `next` after this batch. See [`Cursor::delayed`].
+    pub delayed: BTreeMap<u32, EventId>,
+    /// The member whose private batch at `next` the node has not received yet.
+    pub waiting_for: Option<u32>,
+}
+
+impl Batch {
+    /// Returns a batch without events that ends at `cursor`.
+    pub(crate) fn empty(genesis_hash: B256, Cursor { next, delayed }: Cursor) -> Self {
+        Self { genesis_hash, events: Vec::new(), next, head: next.block, delayed, waiting_for: None }
+    }
+
+    /// Returns the position after this batch.
+    pub fn end(&self) -> Cursor {
+        Cursor { next: self.next, delayed: self.delayed.clone() }
+    }
 }
 
 /// A reader of the events that match a filter.
@@ -92,13 +110,53 @@ impl Feed {
         Ok(call(node, "pervade_getEvents", json!([{}])).await?)
     }
 
-    /// Returns the next events from `from` on. The batch is empty if there are none yet.
+    /// Returns the next events from `from` on. The batch is empty if there are none yet, or if the node still
+    /// lacks the next private batch.
     ///
     /// # Errors
     /// Returns an error if the node does not respond or has pruned the block.
     pub async fn read(&mut self, from: EventId) -> Result<Batch, SinkError> {
-        self.filter.from_event = Some(from);
-        let page: EventPage = call(&*self.node, "pervade_getEvents", json!([self.filter])).await?;
+        self.read_with(self.filter.clone(), from).await
+    }
+
+    /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the
+    /// private readings of a member whose data is missing, and returns them once they have arrived.
+    ///
+    /// # Errors
+    /// See [`Self::read`]. The cursor is then unchanged.
+    pub async fn advance(&mut self, cursor: &mut Cursor) -> Result<Vec<Batch>, SinkError> {
+        let filter = EventFilter { except_owners: cursor.delayed.keys().copied().collect(), ..self.filter.clone() };
+        let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
+        let (mut end, waiting_for) = (main.end(), main.waiting_for);
+        // A node that is behind may still have readings whose erasure has been delivered.
+        let is_current = main.head.saturating_add(1) >= end.next.block;
+        let mut batches = vec![main];
+        for (&owner, &from) in cursor.delayed.iter().filter(|_| is_current) {
+            let (kinds, contract, only_owner) = (vec![EventKind::Reading], Vec::new(), Some(owner));
+            let mut late =
+                self.read_with(EventFilter { kinds, contract, only_owner, ..self.filter.clone() }, from).await?;
+            if late.next == from {
+                continue;
+            }
+            late.events.retain(|event| event.id < end.next);
+            if late.next < end.next {
+                end.delayed.insert(owner, late.next);
+            } else {
+                end.delayed.remove(&owner);
+            }
+            batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
+        }
+        if let Some(owner) = waiting_for {
+            end.delayed.insert(owner, end.next);
+            batches.push(Batch::empty(batches[0].genesis_hash, end.clone()));
+        }
+        *cursor = end;
+        Ok(batches)
+    }
+
+    async fn read_with(&mut self, filter: EventFilter, from: EventId) -> Result<Batch, SinkError> {
+        let filter = EventFilter { from_event: Some(from), ..filter };
+        let page: EventPage = call(&*self.node, "pervade_getEvents", json!([filter])).await?;
         if self.sources.len() > SOURCES_CACHED_MAX {
             self.sources.clear();
         }
@@ -129,16 +187,23 @@ impl Feed {
             for reading in block.readings {
                 events.push(expand(number, reading, None).ok_or_else(invalid)?);
             }
-            for BatchReadings { batch, day, readings } in block.batches {
-                let batch = PrivateBatch { number: batch.to(), day };
+            for BatchReadings { batch, readings } in block.batches {
                 for (message, reading) in readings {
+                    let batch = PrivateBatch { number: batch.to(), day: day_of(reading.time_ms / 1_000) };
                     events.push(expand(number, reading, Some((message, batch))).ok_or_else(invalid)?);
                 }
             }
             events.extend(block.logs.into_iter().map(|log| self.expand(number, block_time_ms, log)));
         }
         events.sort_by_key(|event| event.id);
-        Ok(Batch { genesis_hash: page.genesis_hash, events, next: page.next_event.max(from), head: page.head.to() })
+        Ok(Batch {
+            genesis_hash: page.genesis_hash,
+            events,
+            next: page.next_event.max(from),
+            head: page.head.to(),
+            delayed: BTreeMap::new(),
+            waiting_for: page.waiting_for_owner,
+        })
     }
 
     /// Caches the public IDs of the things on a page. Only readings carry the IDs of private devices.

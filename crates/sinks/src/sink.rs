@@ -3,7 +3,7 @@
 //! A session connects to the target, reads its cursor, and delivers from there on. Any error ends the session, and the
 //! next one starts from the target's cursor again. Recovery from an error is therefore the same as a restart.
 use crate::{
-    Batch, EventId, Feed, NodeClient, SinkConfig, SinkError, StartBlock,
+    Batch, Cursor, EventId, Feed, NodeClient, SinkConfig, SinkError, StartBlock,
     contract::ContractAbis,
     destination::{Destination, Target, other_chain},
     feed::call,
@@ -133,8 +133,8 @@ impl Sink {
         let filter = EventFilter { kinds, to_block: last.map(U64::from), limit, private, ..filter };
         loop {
             let from = self.start(&**node, &mut *target, genesis_hash).await?;
-            self.report(&**node, Some(from.block)).await;
-            if last.is_some_and(|last| from.block > last) {
+            self.report(&**node, Some(from.first_block())).await;
+            if last.is_some_and(|last| from.first_block() > last) {
                 return Ok(());
             }
             let feed = Feed::new(node.clone(), filter.clone()).with_contracts(self.contracts.clone());
@@ -147,14 +147,15 @@ impl Sink {
                 if batch.genesis_hash != genesis_hash {
                     return Err(other_chain(&genesis_hash.to_string(), batch.genesis_hash));
                 }
-                let is_last = last.is_some_and(|last| batch.next.block > last);
+                let (cursor, end) = (target.cursor().unwrap_or_default(), batch.end());
+                let is_last = last.is_some_and(|last| end.first_block() > last);
                 // After a failure, only a successful write shows that the target has recovered.
                 let is_due = is_last || self.failure.is_some() || saved.elapsed() >= EMPTY_SAVE_PERIOD;
-                if !batch.events.is_empty() || (is_due && target.cursor() < Some(batch.next)) {
+                if !batch.events.is_empty() || cursor.delayed != end.delayed || (is_due && cursor.next < end.next) {
                     target.deliver(&batch).await?;
                     saved = Instant::now();
                     // Another instance has overtaken this one, or the target was restored from a backup.
-                    if is_last || target.cursor() != Some(batch.next) {
+                    if is_last || target.cursor() != Some(end) {
                         break;
                     }
                 }
@@ -169,17 +170,24 @@ impl Sink {
         node: &dyn NodeClient,
         target: &mut dyn Target,
         genesis_hash: B256,
-    ) -> Result<EventId, SinkError> {
+    ) -> Result<Cursor, SinkError> {
         let block = match (self.config.from_block.unwrap_or_default(), target.cursor()) {
-            (StartBlock::Number(block), cursor) if cursor < Some(EventId::start_of(block)) => block,
+            (StartBlock::Number(block), cursor)
+                if cursor.as_ref().is_none_or(|cursor| cursor.first_block() < block) =>
+            {
+                block
+            }
             (_, Some(cursor)) => return Ok(cursor),
             (StartBlock::Latest, None) => Feed::extent(node).await?.next_block.to(),
             (_, None) => self.hold_earliest(node).await?,
         };
         tracing::info!(sink = self.name, block, "sink starts at block");
-        let next = EventId::start_of(block);
-        target.deliver(&Batch { genesis_hash, events: Vec::new(), next, head: block }).await?;
-        Ok(target.cursor().unwrap_or(next))
+        let mut cursor = target.cursor().unwrap_or_default();
+        for position in cursor.delayed.values_mut().chain([&mut cursor.next]) {
+            *position = EventId::start_of(block).max(*position);
+        }
+        target.deliver(&Batch::empty(genesis_hash, cursor.clone())).await?;
+        Ok(target.cursor().unwrap_or(cursor))
     }
 
     /// Returns the node's earliest block, once the node has stopped pruning there.
@@ -195,14 +203,14 @@ impl Sink {
         Ok(held.unwrap_or_default())
     }
 
-    async fn note_progress(&mut self, node: &dyn NodeClient, cursor: Option<EventId>) {
+    async fn note_progress(&mut self, node: &dyn NodeClient, cursor: Option<Cursor>) {
         self.retry_delay = RETRY_DELAY_MIN;
         if self.failure.take().is_some() {
             tracing::info!(sink = self.name, "sink has recovered");
             self.last_report = None;
         }
         if self.last_report.is_none_or(|last| last.elapsed() >= REPORT_PERIOD) {
-            self.report(node, cursor.map(|cursor| cursor.block)).await;
+            self.report(node, cursor.map(|cursor| cursor.first_block())).await;
         }
     }
 
@@ -229,13 +237,19 @@ impl Sink {
 }
 
 /// Sends consecutive batches until an error occurs or the receiver is dropped.
-async fn read_ahead(mut feed: Feed, mut from: EventId, batches: mpsc::Sender<Result<Batch, SinkError>>) {
+async fn read_ahead(mut feed: Feed, mut cursor: Cursor, batches: mpsc::Sender<Result<Batch, SinkError>>) {
     loop {
-        let batch = feed.read(from).await;
-        let progress =
-            batch.as_ref().ok().map(|batch| (batch.next, batch.next == from || batch.next.block > batch.head));
-        let (Ok(()), Some((next, is_at_end))) = (batches.send(batch).await, progress) else { return };
-        from = next;
+        let from = cursor.next;
+        let read = match feed.advance(&mut cursor).await {
+            Ok(read) => read,
+            Err(error) => return drop(batches.send(Err(error)).await),
+        };
+        let is_at_end = matches!(&read[..], [only] if only.next == from || only.next.block > only.head);
+        for batch in read {
+            if batches.send(Ok(batch)).await.is_err() {
+                return;
+            }
+        }
         if is_at_end {
             sleep(POLL_PERIOD).await;
         }

@@ -124,6 +124,8 @@ section! {
         /// IDs of the other members whose streams the node stores if they name its member as a reader, or * for all
         /// [default: none]
         owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
+        /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
+        owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
         /// Interval between endorsements of a trigger's coverage. A breach is endorsed at once [default: 10m; 1s with
         /// --dev]
         endorse_interval: Period ["private.endorse-interval", "PERVADE_PRIVATE_ENDORSE_INTERVAL", "DURATION"] = Period::seconds(if dev { 1 } else { 600 });

@@ -7,7 +7,7 @@ use pervade_evm_ext::{
     governance::nodes_by_member,
     private::{self, PrivateState, Reader},
 };
-use pervade_private_streams::{Definition, Scope, Store};
+use pervade_private_streams::{Access, Definition, Scope, Store};
 use pervade_storage::{StateView, Storage};
 
 /// The number of seconds by which a batch's messages can be ahead of its block, rounded up.
@@ -93,6 +93,15 @@ pub(super) fn scope(stream: &PrivateStream, readers: &[Reader], member: u32, bat
         private::Scope::Devices(devices) => Some(Scope::Devices(devices.into_iter().collect())),
         private::Scope::None => None,
     }
+}
+
+/// Returns the event times for which any of these members gets messages.
+pub(super) fn access(stream: &PrivateStream, readers: &[Reader], members: &[u32]) -> Access {
+    if members.contains(&stream.member) {
+        return Access::all();
+    }
+    let grants = readers.iter().filter(|reader| members.contains(&reader.member));
+    grants.fold(Access::default(), |access, grant| access.with(grant.device, grant.from_time, grant.to_time))
 }
 
 /// Returns whether a definition is the one that the stream `id` has registered. The hash alone does not show that,

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::PrivateStream;
 use pervade_p2p::RequestError;
-use pervade_private_streams::{Commitment, Definition, Error, Scope, Store};
+use pervade_private_streams::{Access, Commitment, Definition, Error, Scope, Store};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -43,6 +43,8 @@ pub(super) struct Job {
     /// The member that owns the stream.
     pub(super) owner: u32,
     pub(super) wanted: Wanted,
+    /// The event times for which a peer must deliver messages.
+    pub(super) access: Access,
     /// The nodes of the owner's member, which are obliged to deliver.
     pub(super) owner_nodes: Vec<NodeId>,
     /// The nodes of the readers.
@@ -77,7 +79,7 @@ impl Fetcher {
         let sources = self.sources(&job);
         let stored = match &job.wanted {
             Wanted::Definition(info) => self.definition(job.stream, info, &sources, transport).map(|()| Vec::new()),
-            Wanted::Batches { scope, commitments } => self.batches(job.stream, scope, commitments, &sources, transport),
+            Wanted::Batches { scope, commitments } => self.batches(&job, scope, commitments, &sources, transport),
         };
         Fetched { job, stored }
     }
@@ -141,7 +143,7 @@ impl Fetcher {
 
     fn batches(
         &self,
-        stream: B256,
+        &Job { stream, ref access, .. }: &Job,
         scope: &Scope,
         commitments: &[Commitment],
         sources: &[NodeId],
@@ -156,18 +158,19 @@ impl Fetcher {
                 let items = self.items(*node, &Request::Batches { stream, scope: scope.clone(), batches }, transport);
                 let before = stored.len();
                 for (item, commitment) in items.iter().zip(rest) {
-                    let outcome = match item.as_ref().map(|bytes| self.store.import(stream, commitment, scope, bytes)) {
-                        Some(Ok(_)) => {
-                            stored.push(commitment.number);
-                            "stored"
-                        }
-                        Some(Err(Error::Invalid(reason))) => {
-                            self.on_fault(*node, stream, &reason);
-                            "invalid"
-                        }
-                        None | Some(Err(Error::UnknownErasure { .. })) => "unavailable",
-                        Some(Err(error)) => return Err(error.into()),
-                    };
+                    let outcome =
+                        match item.as_ref().map(|bytes| self.store.import(stream, commitment, scope, access, bytes)) {
+                            Some(Ok(_)) => {
+                                stored.push(commitment.number);
+                                "stored"
+                            }
+                            Some(Err(Error::Invalid(reason))) => {
+                                self.on_fault(*node, stream, &reason);
+                                "invalid"
+                            }
+                            None | Some(Err(Error::UnknownErasure { .. })) => "unavailable",
+                            Some(Err(error)) => return Err(error.into()),
+                        };
                     counter!("pervade_private_fetches_total", "outcome" => outcome).increment(1);
                 }
                 rest = if stored.len() > before { rest.get(items.len()..).unwrap_or_default() } else { &[] };

@@ -41,6 +41,8 @@ pub(super) struct Follower {
     others: Vec<B256>,
     /// The owners whose streams the operator has been told are ignored.
     declined: BTreeSet<u32>,
+    /// The owners from which the node stores nothing more.
+    full: BTreeSet<u32>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     /// The stream of the last job. Streams take turns.
@@ -64,6 +66,7 @@ impl Follower {
             streams: BTreeMap::new(),
             others: Vec::new(),
             declined: BTreeSet::new(),
+            full: BTreeSet::new(),
             jobs: Vec::new(),
             last_turn: B256::ZERO,
             has_caught_up: false,
@@ -121,6 +124,11 @@ impl Follower {
             }
             problem = stream.scan(&mut context).err().or(problem);
         }
+        let full = self.full_owners();
+        for owner in full.difference(&self.full) {
+            tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
+        }
+        self.full = full;
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
@@ -183,6 +191,16 @@ impl Follower {
         Ok(false)
     }
 
+    /// Returns the other members whose streams have reached the quota.
+    fn full_owners(&self) -> BTreeSet<u32> {
+        let mut used = BTreeMap::<u32, u64>::new();
+        for (id, stream) in self.streams.iter().filter(|(_, stream)| Some(stream.owner()) != self.member) {
+            *used.entry(stream.owner()).or_default() += self.service.store.statistics(*id).bytes;
+        }
+        let quota = self.service.settings.owner_quota.saturating_mul(1 << 20);
+        used.into_iter().filter(|(_, bytes)| *bytes >= quota).map(|(owner, _)| owner).collect()
+    }
+
     /// Adds jobs while there is capacity. Returns the error of a stream, if there is one.
     fn plan(&mut self, context: &mut Context<'_, '_>, jobs: &mut Vec<Job>) -> Option<PrivateError> {
         let later = self.streams.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
@@ -198,7 +216,11 @@ impl Follower {
                 continue;
             }
             match stream.next_job(context) {
-                Ok(Some(job)) => {
+                Ok(Some(mut job)) => {
+                    // The fetch fails like any other, so the node challenges what it cannot check.
+                    if self.full.contains(&job.owner) {
+                        (job.owner_nodes, job.reader_nodes) = Default::default();
+                    }
                     self.last_turn = *id;
                     self.jobs.push(job.owner);
                     jobs.push(job);
@@ -235,13 +257,11 @@ impl Follower {
         let reports = self.streams.iter().map(|(id, stream)| Ok((*id, stream.report(head)?)));
         let streams = reports.collect::<Result<BTreeMap<_, _>>>()?;
         let incomplete = streams.iter().filter(|(_, report)| !report.missing.is_empty());
+        let erasing = self.streams.iter().filter(|(id, it)| !it.is_erased(store) && store.statistics(**id).batches > 0);
         let progress = PrivateProgress {
             member: self.member,
-            is_synced: self.has_caught_up
-                && self
-                    .streams
-                    .iter()
-                    .all(|(id, stream)| stream.is_erased(store) || store.statistics(*id).batches == 0),
+            is_synced: self.has_caught_up,
+            erasing: erasing.map(|(id, _)| *id).collect(),
             block: head.number,
             revision: self.revision,
             streams: streams.iter().map(|(id, report)| (*id, report.complete_block)).collect(),

@@ -1,7 +1,7 @@
 //! Responds to the peers' requests for private data.
 use super::{
     Result,
-    chain::{Head, registered_definition, scope},
+    chain::{Head, access, registered_definition, scope},
     wire::{LENGTH_BYTES, Request, append_item},
 };
 use alloy_primitives::B256;
@@ -52,6 +52,7 @@ fn export(
     batches: &[u64],
 ) -> Result<Vec<u8>> {
     let readers = head.state.readers(id)?;
+    let access = access(stream, &readers, members);
     let (mut response, mut messages) = (Vec::new(), 0u64);
     for number in batches {
         let readable = head.state.batch(id, *number)?.filter(|batch| {
@@ -59,7 +60,9 @@ fn export(
             scopes.any(|allowed| covers(&allowed, requested))
         });
         let item = match readable {
-            Some(batch) => store.export(id, *number, requested)?.inspect(|_| messages += u64::from(batch.count)),
+            Some(batch) => {
+                store.export(id, *number, requested, &access)?.inspect(|_| messages += u64::from(batch.count))
+            }
             None => None,
         };
         if response.len() + LENGTH_BYTES + item.as_ref().map_or(0, Vec::len) > PRIVATE_RESPONSE_BYTES_MAX {

@@ -16,7 +16,7 @@ use pervade_client::rpc_types::{
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, Store, decode_messages};
-use pervade_rpc::{PrivateProgress, PrivateStreams};
+use pervade_rpc::{Mappings, PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 use tokio::sync::watch;
@@ -115,8 +115,9 @@ impl PrivateService {
         })
     }
 
-    fn require_synced(&self) -> Result<()> {
-        self.is_synced().then_some(()).ok_or_else(|| rejected("this node is catching up with the chain; retry later"))
+    fn require_synced(&self, stream: B256) -> Result<()> {
+        let is_ready = self.is_synced() && !self.progress.borrow().erasing.contains(&stream);
+        is_ready.then_some(()).ok_or_else(|| rejected("this node is catching up with the chain; retry later"))
     }
 
     /// Returns a stream if it is registered. The node's member must own it.
@@ -129,6 +130,20 @@ impl PrivateService {
             ))),
             stream => Ok(stream),
         }
+    }
+
+    /// Checks that a new definition keeps the key, and so the tag, of each device that has messages.
+    fn check_keys(&self, new: &Definition, stream: &PrivateStream) -> Result<()> {
+        let (id, keys) = (new.stream(), new.keys().map_err(Error::from)?);
+        let old = registered_definition(&self.store, id, stream)?.and_then(|old| old.keys().ok()).unwrap_or_default();
+        for device in keys.keys().chain(old.keys()) {
+            if self.store.device_by_id(id, device)?.is_some_and(|known| known.key.as_ref() != keys.get(device)) {
+                return Err(rejected(
+                    "a device with messages cannot get another key; give it a new ID, or erase it first",
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn stream_status(&self, head: &mut Head<'_>, id: B256, report: &StreamReport) -> Result<PrivateStreamStatus> {
@@ -214,7 +229,9 @@ impl PrivateStreams for PrivateService {
             if definition.stream() != put.stream {
                 return Err(rejected(format!("the definition belongs to stream {}", definition.stream())));
             }
-            self.owned(&mut self.head()?, put.stream)?;
+            if let Some(stream) = self.owned(&mut self.head()?, put.stream)? {
+                self.check_keys(&definition, &stream)?;
+            }
             Ok(self.store.put_definition(&definition)?)
         })
     }
@@ -240,7 +257,9 @@ impl PrivateStreams for PrivateService {
             let missing = || rejected("this node does not have the stream's definition yet; retry later");
             let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(missing)?;
             let messages = decode_messages(&submission.messages).map_err(Error::from)?;
-            let header = self.store.stage(&definition, gateway, submission.sequence.to(), messages)?;
+            let mappings = Mappings::of(&mut head.state, &messages)?;
+            let header =
+                self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| mappings.date(it))?;
             let (first_ms, last_ms) = (U64::from(header.first_ms), U64::from(header.last_ms));
             Ok(PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms })
         })
@@ -248,7 +267,7 @@ impl PrivateStreams for PrivateService {
 
     fn tag(&self, id: B256, device_id: &str) -> Result<Option<B256>, String> {
         for_client(|| {
-            self.require_synced()?;
+            self.require_synced(id)?;
             let mut head = self.head()?;
             let stream = head.state.stream(id)?.ok_or_else(|| unknown(id))?;
             Ok(match registered_definition(&self.store, id, &stream)? {
@@ -263,8 +282,8 @@ impl PrivateStreams for PrivateService {
 
     fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String> {
         for_client(|| {
-            self.require_synced()?;
             let mut head = self.head()?;
+            self.require_synced(head.state.trigger(trigger)?.map(|it| it.config.thing).unwrap_or_default())?;
             let member = self.member(&mut head)?;
             disclosures(&mut head, &self.store, member, trigger)
         })

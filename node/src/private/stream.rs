@@ -2,7 +2,7 @@
 use super::{
     Result,
     backlog::Backlog,
-    chain::{AHEAD_SECONDS_MAX, Head, Members, registered_definition, scope},
+    chain::{AHEAD_SECONDS_MAX, Head, Members, access, registered_definition, scope},
     fetch::{Fetched, Job, Wanted},
     ranges::Ranges,
     wire::REQUEST_BATCHES_MAX,
@@ -11,7 +11,9 @@ use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::private::Reader;
-use pervade_private_streams::{BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone};
+use pervade_private_streams::{
+    Access, BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone,
+};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::RangeInclusive,
@@ -123,6 +125,10 @@ impl FollowedStream {
 
     fn grants(&self) -> impl Iterator<Item = &Reader> {
         self.readers.iter().filter(|reader| Some(reader.member) == self.member)
+    }
+
+    fn access(&self) -> Access {
+        access(&self.info, &self.readers, self.member.as_slice())
     }
 
     /// Returns whether the member owns the stream or may read a part of it.
@@ -315,7 +321,7 @@ impl FollowedStream {
         if store.promote(self.id, &Commitment::from(batch))? {
             return Ok(None);
         }
-        Ok(store.missing(self.id, batch.number, &scope)?)
+        Ok(store.missing(self.id, batch.number, &scope, &self.access())?)
     }
 
     fn forget(&mut self, batch: u64) {
@@ -368,7 +374,7 @@ impl FollowedStream {
         });
         let nodes_of = |member| context.members.nodes_of(member).filter(|node| Some(*node) != context.node);
         let (owner_nodes, reader_nodes) = (nodes_of(owner).collect(), readers.into_iter().flat_map(nodes_of).collect());
-        Job { stream: self.id, owner, wanted, owner_nodes, reader_nodes }
+        Job { stream: self.id, owner, wanted, access: self.access(), owner_nodes, reader_nodes }
     }
 
     /// Records the result of a job.
@@ -377,12 +383,13 @@ impl FollowedStream {
             self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
             return;
         };
+        let is_all = *scope == Scope::Whole && fetched.job.access == self.access();
         for number in commitments.iter().map(|commitment| commitment.number) {
-            match (fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)), scope) {
-                (true, Scope::Whole) => self.forget(number),
-                // The member may read more devices than one request names. The next job finds out.
-                (true, Scope::Devices(_)) => self.backlog.on_progress(number),
-                (false, _) => self.backlog.on_failure(number, now),
+            match fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)) {
+                true if is_all => self.forget(number),
+                // The member may read more than the request named, or its access may have grown. The next job finds out.
+                true => self.backlog.on_progress(number),
+                false => self.backlog.on_failure(number, now),
             }
         }
     }

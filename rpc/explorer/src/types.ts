@@ -125,7 +125,7 @@ export interface RetainedHistory {
 
 /** A period in which the node lacks readings of a private stream. */
 export interface HistoryGap {
-  reason: "fetching" | "disputed" | "notReader" | "erased" | "notSearched";
+  reason: "fetching" | "disputed" | "notReader" | "erased" | "notSearched" | "undecodable" | "badSignature" | "misdated";
   fromTimeMs: Hex;
   toTimeMs: Hex;
 }

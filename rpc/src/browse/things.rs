@@ -10,7 +10,7 @@ use crate::{
     eth::{LogQuery, matching},
     observations::EntryBuilder,
     params::{Arguments, Number, Number64},
-    private::PrivateView,
+    private::{PrivateView, decode_log},
 };
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
@@ -40,7 +40,7 @@ const STATE_CURSOR: u8 = 1;
 const TITLE_CHARS_MAX: usize = 256;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "pervade_resolveThing", 2, resolve_thing)?;
+    heavy(module, "pervade_resolveThing", 3, resolve_thing)?;
     heavy(module, "pervade_getThings", 1, |api, arguments| {
         let filter: ThingFilter = arguments.optional(0)?.unwrap_or_default();
         json(&match filter.private_stream {
@@ -83,19 +83,48 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         }
         None => owners_of(api, &id)?,
     };
-    if let Some(mut private) = PrivateView::if_available(api, arguments.has_private_role()) {
-        found.extend(private.with_id(&id)?.into_iter().filter(|(_, of)| owner.is_none_or(|owner| owner == *of)));
+    let mut private = PrivateView::if_available(api, arguments.has_private_role());
+    let mut private_things = |is_retired| {
+        let named = private.as_mut().map(|view| view.with_id(&id, is_retired)).transpose()?.unwrap_or_default();
+        Ok::<_, RpcError>(named.into_iter().filter(move |(_, of)| owner.is_none_or(|owner| owner == *of)))
+    };
+    found.extend(private_things(false)?);
+    if found.is_empty() && arguments.optional(2)?.unwrap_or(false) {
+        found.extend(retired(api, &id, owner)?.into_iter().chain(private_things(true)?));
     }
     let reason = match (found.as_slice(), owner) {
         ([(thing, _)], _) => return json(thing),
         ([], Some(owner)) => format!("account {owner} owns no thing with the ID {id}"),
-        ([], None) => format!("no thing with the ID {id} is registered; if it was retired, use its on-chain ID"),
+        ([], None) => format!("no thing with the ID {id} is registered"),
         (several, _) => {
             let all: Vec<_> = several.iter().map(|(thing, owner)| format!("{thing} of {owner}")).collect();
             format!("several things have the ID {id}; specify the owner or the on-chain ID: {}", all.join(", "))
         }
     };
     Err(RpcError::argument(0, reason))
+}
+
+/// Searches the retained logs for the retired things with this ID. Returns each with the account that registered it.
+fn retired(api: &Api, id: &str, owner: Option<Address>) -> Result<BTreeMap<B256, Address>, RpcError> {
+    let (mut found, mut cursor, started, view) = (BTreeMap::new(), None, Instant::now(), api.storage().latest_view());
+    loop {
+        let next = walk(api, &registrations(owner, None), cursor, |_, receipts, (transaction, position, _)| {
+            let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
+            if let Some(logged) = log.and_then(decode_log::<IThings::ThingRegistered>).filter(|logged| logged.id == id)
+                && things::thing(api.spec(), &view, view.number(), logged.thing)?.is_none()
+            {
+                found.insert(logged.thing, logged.owner);
+            }
+            Ok(true)
+        })?;
+        let Some(next) = next else { return Ok(found) };
+        if started.elapsed() > api.limits.call_time_max {
+            return Err(RpcError::InvalidParams {
+                reason: "searching retired things takes too long; use the on-chain ID",
+            });
+        }
+        cursor = Some(Number(next.cursor()));
+    }
 }
 
 /// Searches all accounts for things with this ID, until it is known to be unique or ambiguous. Returns each with its

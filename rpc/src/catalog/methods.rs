@@ -11,6 +11,7 @@ use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
     params::{Arguments, Number64},
+    private::PrivateView,
 };
 use alloy_primitives::{Address, B256, U64, map::B256Map};
 use jsonrpsee::server::RegisterMethodError;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{
     collections::BTreeMap,
     ops::{Deref, Range},
-    time::SystemTime,
+    time::{Instant, SystemTime},
 };
 
 /// The maximum number of things, fleets or alarms per page.
@@ -110,7 +111,10 @@ impl Query {
         arguments: &Arguments<'_>,
     ) -> Result<Box<dyn Deref<Target = Catalog> + 'a>, RpcError> {
         Ok(match self.private(api, arguments)?.filter(|_| api.catalog.is_some()) {
-            Some(selection) => Box::new(Box::new(private::build(api, arguments.has_private_role(), &selection)?)),
+            Some(selection) => {
+                let mut view = PrivateView::open(api, arguments.has_private_role())?;
+                Box::new(Box::new(private::build(api, &mut view, &selection, Instant::now())?))
+            }
             None => Box::new(read(api)?),
         })
     }
@@ -206,18 +210,28 @@ struct FleetsJson<'a> {
 
 fn fleets(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let query = Query::parse(arguments, &["offset", "limit"])?;
-    let (catalog, selection) = (read(api)?, query.selection());
+    let selection = query.selection();
+    let instances = Selection { text: String::new(), ..query.selection() };
     let is_listed = |entry: &&CatalogEntry| {
         entry.registration.is_fleet
             && selection.fleet.is_none_or(|fleet| fleet == entry.thing)
             && selection.owner.is_none_or(|owner| owner == entry.registration.owner)
             && entry.search.contains(&selection.text)
     };
-    let found: Vec<_> = catalog.entries().iter().filter(is_listed).collect();
+    let (mut private_fleets, mut private_counts) = (Catalog::default(), B256Map::default());
+    if let Some(mut view) = PrivateView::if_available(api, arguments.has_private_role()) {
+        let started = Instant::now();
+        private_fleets = private::fleets(&mut view)?;
+        for fleet in private_fleets.entries().iter().filter(is_listed) {
+            private_counts.insert(fleet.thing, private::count(api, &mut view, fleet.thing, &instances, started)?);
+        }
+    }
+    let catalog = read(api)?;
+    let found: Vec<_> = catalog.entries().iter().chain(private_fleets.entries()).filter(is_listed).collect();
     let total = found.len();
     let page = rows::sorted_range(found, query.range(), |one, other| rows::by_name(one, other));
     let mut counts: B256Map<Counts> = page.iter().map(|fleet| (fleet.thing, Counts::default())).collect();
-    let instances = Selection { text: String::new(), ..selection };
+    counts.extend(private_counts);
     for entry in catalog.entries().iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry)) {
         if let Some(counts) = entry.registration.fleet.and_then(|fleet| counts.get_mut(&fleet)) {
             counts.add(entry, instances.recent_ms);

@@ -1,15 +1,16 @@
 //! Builds a catalog of a private stream's devices for one call. The shared catalog never contains private data.
 use super::{
+    rows::{self, Counts},
     table::{Catalog, Registration},
     values::{Column, LatestValue},
 };
 use crate::{
     RpcError,
     api::Api,
-    observations::EntryBuilder,
+    observations::{EntryBuilder, Found},
     private::{PrivateView, Selection},
 };
-use pervade_storage::IndexedObservation;
+use alloy_primitives::B256;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -20,9 +21,48 @@ const DEVICES_MAX: usize = 2_048;
 /// The time after which no more devices are added.
 const BUILD_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Lists the selected devices, each with the values of its latest message.
-pub(super) fn build(api: &Api, has_private_role: bool, selection: &Selection) -> Result<Catalog, RpcError> {
-    let (mut view, stream, started) = (PrivateView::open(api, has_private_role)?, selection.stream, Instant::now());
+/// Lists the private fleets that the node's member owns or may read. Only the owner knows their IDs.
+pub(super) fn fleets(view: &mut PrivateView<'_>) -> Result<Catalog, RpcError> {
+    let mut catalog = Catalog::default();
+    for stream in view.progress.clone().streams.keys().copied() {
+        let record = view.stream(stream)?;
+        if record.isFleet && !record.isRetired {
+            let id = view.id_of(stream)?.unwrap_or_else(|| stream.to_string());
+            catalog.put(stream, Registration { id, owner: record.owner, is_fleet: true, ..Registration::default() });
+        }
+    }
+    Ok(catalog)
+}
+
+/// Counts the devices of a fleet. Those that [`build`] does not reach count without a status.
+pub(super) fn count(
+    api: &Api,
+    view: &mut PrivateView<'_>,
+    stream: B256,
+    instances: &rows::Selection,
+    started: Instant,
+) -> Result<Counts, RpcError> {
+    let mut counts = Counts::default();
+    if view.check_reader(stream).is_ok() && started.elapsed() <= BUILD_TIME_MAX {
+        let devices = build(api, view, &Selection { stream, ..Selection::default() }, started)?;
+        let selected =
+            devices.entries().iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry));
+        selected.for_each(|entry| counts.add(entry, instances.recent_ms));
+        if !devices.is_truncated {
+            return Ok(counts);
+        }
+    }
+    Ok(Counts { things: u32::try_from(view.store().statistics(stream).devices).unwrap_or(u32::MAX), ..counts })
+}
+
+/// Lists the selected devices, each with its newest values, for a call that started at `started`.
+pub(super) fn build(
+    api: &Api,
+    view: &mut PrivateView<'_>,
+    selection: &Selection,
+    started: Instant,
+) -> Result<Catalog, RpcError> {
+    let stream = selection.stream;
     view.check_reader(stream)?;
     let (store, owner) = (view.store(), view.stream(stream)?.owner);
     let devices = match selection.devices.first() {
@@ -38,11 +78,10 @@ pub(super) fn build(api: &Api, has_private_role: bool, selection: &Selection) ->
         }
         let fleet = (device.tag != stream).then_some(stream);
         catalog.put(device.tag, Registration { id: device.id, owner, fleet, ..Registration::default() });
-        let Some(latest) = store.latest(stream, device.tag)? else { continue };
-        for record in view.decode(stream, &latest)? {
+        for Found { observation, .. } in view.newest(stream, device.tag)?.into_iter().rev() {
+            let record = &observation.record;
             let iri = iris.iri(api, record.mapping_id, record.property)?;
             let column = Arc::new(Column { property: record.property, iri, unit: record.unit.clone() });
-            let observation = IndexedObservation { block: latest.block_number, record };
             catalog.observe(&device.tag, LatestValue::new(column, &observation));
         }
     }

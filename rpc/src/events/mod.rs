@@ -94,7 +94,7 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
     let candidates = logs::candidates(storage, filter, view.is_some(), first, &mut last)?;
     let mut public = Vec::new();
-    if filter.kinds.contains(&EventKind::Reading) {
+    if filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() {
         let filter = ObservationFilter {
             subjects: filter.subject.clone(),
             sources: filter.source.clone(),
@@ -141,7 +141,7 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
             device_ids.entry(packed.source).or_insert_with(|| device_id.to_string());
             readings.push((at.message, CompactReading { transaction: id.transaction, log: id.log, ..packed }));
         }
-        let packed = BatchReadings { batch: U64::from(batch[0].batch), day: batch[0].day, readings };
+        let packed = BatchReadings { batch: U64::from(batch[0].batch), readings };
         blocks.entry(batch[0].id.block).or_default().batches.push(packed);
     }
     for (number, events) in blocks {
@@ -150,6 +150,9 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
     }
     page.device_ids = device_ids.into_iter().collect();
     page.waiting_for = waiting_for.filter(|_| private_end == Some(end));
+    if let Some((view, stream)) = view.as_mut().zip(page.waiting_for) {
+        page.waiting_for_owner = Some(view.stream(stream)?.member);
+    }
     (page.next_block, page.next_event) = (U64::from(end.block), end);
     Ok(page)
 }

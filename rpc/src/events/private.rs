@@ -16,7 +16,6 @@ pub(super) struct PrivateReading {
     pub(super) id: EventId,
     pub(super) device_id: Arc<str>,
     pub(super) batch: u64,
-    pub(super) day: u32,
     pub(super) record: ObservationRecord,
 }
 
@@ -49,15 +48,20 @@ pub(super) fn open<'a>(
         return Ok(None);
     }
     let view = PrivateView::open(api, has_private_role)?;
-    streams.into_iter().try_for_each(|stream| view.check_reader(stream))?;
-    Ok(Some(view))
+    if streams.into_iter().all(|stream| view.is_reader(stream)) { Ok(Some(view)) } else { Err(RpcError::NotReader) }
 }
 
 /// Returns the part of a stream that a filter selects, if any. The name of a stream stands for all of its devices.
 fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Result<Option<Selection>, RpcError> {
     let is_whole = filter.source.is_empty() || filter.source.contains(&stream);
     let has_fleet = filter.fleet.is_empty() || filter.fleet.contains(&stream);
-    if !has_fleet || view.check_reader(stream).is_err() || !(is_whole || view.stream(stream)?.isFleet) {
+    if !has_fleet || !view.is_reader(stream) {
+        return Ok(None);
+    }
+    let record = view.stream(stream)?;
+    let has_owner =
+        filter.only_owner.is_none_or(|owner| owner == record.member) && !filter.except_owners.contains(&record.member);
+    if !has_owner || !(is_whole || record.isFleet) {
         return Ok(None);
     }
     let mut devices = if is_whole { Vec::new() } else { filter.source.clone() };
@@ -82,7 +86,7 @@ pub(super) fn read(
         }
         let Some(selection) = select(view, filter, stream)? else { continue };
         let header = view.header(stream, batch)?;
-        let mut scan = Scan::new(&selection, batch..=batch, from_time_ms, to_time_ms);
+        let mut scan = Scan::new(selection, batch..=batch, from_time_ms, to_time_ms);
         if header.lastMs < *scan.times_ms.start() || header.firstMs > *scan.times_ms.end() {
             continue;
         }
@@ -114,10 +118,10 @@ pub(super) fn read(
             }
             for (record, value) in view.decode(stream, stored)?.into_iter().zip(1..) {
                 let id = id_of(stored.position, value);
-                if id >= from && selection.accepts(&record) {
+                if id >= from && scan.accepts(&record) {
                     weight += 1 + record.data.len() / BYTES_PER_EVENT;
                     let device_id = stored.device_id.clone();
-                    events.readings.push(PrivateReading { id, device_id, batch, day: header.day(), record });
+                    events.readings.push(PrivateReading { id, device_id, batch, record });
                 }
             }
             Ok(Visit::Continue)

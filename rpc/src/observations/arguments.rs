@@ -1,14 +1,15 @@
 //! Parses the filter objects of the history methods.
+use super::history::{History, PublicHistory};
 use crate::{
     RpcError,
     api::Api,
     block_id::BlockNumber,
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     params::{Arguments, Data, Number64},
-    private::{PrivateQuery, ScanCursor, Selection},
+    private::{PrivateHistory, ScanCursor, Selection},
 };
 use alloy_primitives::B256;
-use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, ObservationQuery};
+use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, SearchedBlocks};
 use serde::{
     Deserialize, Deserializer,
     de::{self, IgnoredAny},
@@ -131,7 +132,7 @@ impl HistoryArguments {
     }
 
     /// Returns the private stream and devices that the filter names, or `None` if it is about public readings.
-    pub(super) fn selection(&self, api: &Api) -> Result<Option<Selection>, RpcError> {
+    fn selection(&self, api: &Api) -> Result<Option<Selection>, RpcError> {
         let (names, has_role) = (self.names(), self.has_private_role);
         match Selection::of(api, &names, has_role, self.private) {
             unknown @ (Ok(None) | Err(RpcError::NotReader)) => {
@@ -141,17 +142,18 @@ impl HistoryArguments {
         }
     }
 
-    pub(super) fn private_query<'a>(
-        &self,
-        api: &'a Api,
-        selection: &'a Selection,
-    ) -> Result<PrivateQuery<'a>, RpcError> {
-        PrivateQuery::new(api, self.has_private_role, selection, &self.resolve(api)?)
-    }
-
-    pub(super) fn private_cursor(&self) -> Result<Option<ScanCursor>, RpcError> {
-        let invalid = || RpcError::argument(self.index, "invalid cursor");
-        self.cursor.as_ref().map(|Data(bytes)| ScanCursor::from_bytes(bytes).ok_or_else(invalid)).transpose()
+    /// Opens the history in the store that has the named readings.
+    pub(super) fn history<'a>(&self, api: &'a Api) -> Result<Box<dyn History + 'a>, RpcError> {
+        Ok(match self.selection(api)? {
+            Some(selection) => {
+                let cursor = self.cursor(ScanCursor::from_bytes)?;
+                Box::new(PrivateHistory::new(api, self.has_private_role, selection, &self.resolve(api)?, cursor)?)
+            }
+            None => {
+                let cursor = self.cursor(ObservationCursor::from_bytes)?;
+                Box::new(PublicHistory { api, filter: self.filter(api)?, cursor, searched: SearchedBlocks::default() })
+            }
+        })
     }
 
     /// Returns the filter, with its blocks resolved and its ranges checked.
@@ -179,7 +181,7 @@ impl HistoryArguments {
     }
 
     /// Returns the filter, once the index has reached its last block or is close to it.
-    pub(super) fn filter(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
+    fn filter(&self, api: &Api) -> Result<ObservationFilter, RpcError> {
         let (storage, filter) = (api.storage(), self.resolve(api)?);
         let last = filter.to_block.unwrap_or_default();
         // The index lags slightly behind the head. Wait, so that a client that has just seen a block also finds it here.
@@ -191,9 +193,9 @@ impl HistoryArguments {
         Ok(filter)
     }
 
-    pub(super) fn cursor(&self) -> Result<Option<ObservationCursor>, RpcError> {
+    fn cursor<T>(&self, decode: fn(&[u8]) -> Option<T>) -> Result<Option<T>, RpcError> {
         let invalid = || RpcError::argument(self.index, "invalid cursor");
-        self.cursor.as_ref().map(|Data(bytes)| ObservationCursor::from_bytes(bytes).ok_or_else(invalid)).transpose()
+        self.cursor.as_ref().map(|Data(bytes)| decode(bytes).ok_or_else(invalid)).transpose()
     }
 
     pub(super) fn order(&self) -> Result<(ObservationOrder, Direction), RpcError> {
@@ -214,17 +216,6 @@ impl HistoryArguments {
     pub(super) fn limit(&self) -> usize {
         self.limit.map_or(OBSERVATIONS_MAX, |Number64(limit)| {
             usize::try_from(limit).unwrap_or(usize::MAX).clamp(1, OBSERVATIONS_MAX)
-        })
-    }
-
-    /// Returns the query for one page of observations.
-    pub(super) fn query(&self, api: &Api) -> Result<ObservationQuery, RpcError> {
-        let (order, direction) = self.order()?;
-        Ok(ObservationQuery {
-            order,
-            direction,
-            cursor: self.cursor()?,
-            ..ObservationQuery::new(self.filter(api)?, self.limit())
         })
     }
 }

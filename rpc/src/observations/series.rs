@@ -1,7 +1,7 @@
 //! `pervade_getSeries`, which returns a source's numeric observations over time, sampled for a chart.
 use super::{
+    Coverage, Found, History, Search,
     arguments::{HistoryArguments, RANGE},
-    retained,
 };
 use crate::{
     RpcError,
@@ -10,17 +10,18 @@ use crate::{
 };
 use pervade_evm_ext::canonical::value_json;
 use pervade_rpc_types::{HistoryGap, RetainedHistory};
-use pervade_storage::{
-    Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationFilter, ObservationOrder, ObservationQuery,
-    Storage,
-};
+use pervade_storage::{Direction, IndexedObservation, ObservationOrder};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use std::time::Instant;
 
 /// The maximum number of points per response. Each point can require an index lookup.
 const POINTS_MAX: usize = 1_024;
 /// The ABI value of `ISemantics.ValueKind.Number`.
 const NUMBER_KIND: u8 = 0;
+/// The search for the observation with the earliest time.
+const OLDEST: Search =
+    Search { order: ObservationOrder::Time, direction: Direction::Forward, limit: 1, from_time_ms: None, shares: 1 };
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -45,45 +46,42 @@ pub(super) fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
         return Err(RpcError::argument(0, "exactly one source, subject and property are required"));
     }
     let points = arguments.points.map_or(POINTS_MAX, |Number64(points)| points.clamp(2, POINTS_MAX as u64) as usize);
-    if let Some(selection) = arguments.selection(api)? {
-        let mut query = arguments.private_query(api, &selection)?;
-        let (found, is_complete) = query.series(points)?;
-        return json(&SeriesJson { retained: None, gaps: Some(query.gaps), is_complete, points: to_points(found)? });
-    }
-    let query =
-        ObservationQuery { order: ObservationOrder::Time, ..ObservationQuery::new(arguments.filter(api)?, points) };
-    let page = api.storage().observations(&query)?;
-    let (retained, is_complete) = (retained(&page.searched), page.next.is_none());
-    let found = match page.found.first() {
-        Some(oldest) if !is_complete => sample(api.storage(), &query, oldest.record.time_ms)?,
-        _ => page.found,
+    let (mut history, deadline) = (arguments.history(api)?, Instant::now() + api.limits.call_time_max);
+    let page = history.search(Search { limit: points, ..OLDEST })?;
+    let is_complete = page.next.is_none();
+    let found = match page.items.first() {
+        Some(oldest) if !is_complete => sample(&mut *history, oldest.observation.record.time_ms, points, deadline)?,
+        _ => page.items,
     };
-    json(&SeriesJson { retained, gaps: None, is_complete, points: to_points(found)? })
+    let Coverage { retained, gaps, .. } = history.coverage()?;
+    json(&SeriesJson { retained, gaps, is_complete, points: to_points(found)? })
 }
 
-fn to_points(found: Vec<IndexedObservation>) -> Result<Vec<PointJson>, RpcError> {
-    let numbers = found.into_iter().filter(|found| found.record.kind == NUMBER_KIND);
+fn to_points(found: Vec<Found>) -> Result<Vec<PointJson>, RpcError> {
+    let numbers = found.into_iter().map(|found| found.observation).filter(|found| found.record.kind == NUMBER_KIND);
     let points = numbers.map(|IndexedObservation { block, record }| {
         Ok(PointJson(record.time_ms, RawValue::from_string(value_json(&record))?, block))
     });
     points.collect()
 }
 
-/// Returns up to `query.limit` observations that are spread evenly from `start_ms` to the newest one.
-fn sample(storage: &Storage, query: &ObservationQuery, start_ms: u64) -> Result<Vec<IndexedObservation>, RpcError> {
-    let one = ObservationQuery { limit: 1, ..query.clone() };
-    let newest = storage.observations(&ObservationQuery { direction: Direction::Backward, ..one.clone() })?.found.pop();
+/// Returns up to `points` observations that are spread evenly from `start_ms` to the newest one.
+fn sample(history: &mut dyn History, start_ms: u64, points: usize, deadline: Instant) -> Result<Vec<Found>, RpcError> {
+    let newest = history.search(Search { direction: Direction::Backward, ..OLDEST })?.items.pop();
     let Some(newest) = newest else { return Ok(Vec::new()) };
-    let (width_ms, gaps) = (newest.record.time_ms.saturating_sub(start_ms), query.limit - 1);
-    let mut found: Vec<IndexedObservation> = Vec::new();
+    let (width_ms, gaps) = (newest.observation.record.time_ms.saturating_sub(start_ms), points - 1);
+    let mut found: Vec<Found> = Vec::new();
     for point in 0..gaps {
+        if Instant::now() > deadline {
+            return Err(RpcError::InvalidParams {
+                reason: "sampling takes too long; request fewer points or a shorter period",
+            });
+        }
         // The product of two 64-bit numbers needs 128 bits.
         let offset_ms = u128::from(width_ms) * point as u128 / gaps as u128;
         let time_ms = start_ms.saturating_add(u64::try_from(offset_ms).unwrap_or(u64::MAX));
-        if found.last().is_none_or(|before| before.record.time_ms < time_ms) {
-            let filter = ObservationFilter { from_time_ms: Some(time_ms), ..query.filter.clone() };
-            let steps_max = OBSERVATION_STEPS_MAX / gaps;
-            found.extend(storage.observations(&ObservationQuery { filter, steps_max, ..one.clone() })?.found);
+        if found.last().is_none_or(|before| before.observation.record.time_ms < time_ms) {
+            found.extend(history.search(Search { from_time_ms: Some(time_ms), shares: gaps, ..OLDEST })?.items);
         }
     }
     if found.last() != Some(&newest) {

@@ -14,10 +14,10 @@ use pervade_contracts::private::{
     layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
 };
 use pervade_evm_ext::private::PrivateState;
-use pervade_private_streams::{Presence, SaltedMessage};
+use pervade_private_streams::{Erasure, Leaf, Presence, SaltedMessage};
 use pervade_rpc_types::{
     BundlePage, BundleRequest, BundleSelection, PRIVATE_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch,
-    ProvedDevice, ProvedMessage,
+    ProvedDevice, ProvedLeaf, ProvedMessage,
 };
 use pervade_storage::{StateReader, StorageError};
 use std::{collections::BTreeSet, time::Instant};
@@ -31,6 +31,7 @@ struct Evidence {
     device: Option<ProvedDevice>,
     batches: Vec<ProvedBatch>,
     slots: BTreeSet<U256>,
+    tombstones: BTreeSet<u64>,
     mappings: BTreeSet<B256>,
     bytes: usize,
 }
@@ -75,7 +76,7 @@ pub(crate) fn bundle_page(
         if period.overlaps(&stored) {
             evidence.slots.extend([root_slot, gateway_slot(stream, stored.gateway_index)]);
             let header = view.header(stream, next)?;
-            view.prove(stream, &header, tag, tombstones, &mut evidence)?;
+            view.prove(stream, &header, tag, period, tombstones, &mut evidence)?;
         }
         next += 1;
         if evidence.bytes >= PROOF_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX {
@@ -84,6 +85,7 @@ pub(crate) fn bundle_page(
     }
     // The block times of the neighbors show that no batch outside the range overlaps the period.
     evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
+    evidence.slots.extend(evidence.tombstones.iter().flat_map(|index| tombstone_slots(stream, *index)));
     evidence.slots.insert(counters_slot(stream));
     let proof = state.proof(&THINGS_ADDRESS, &Vec::from_iter(evidence.slots))?;
     let nodes: BTreeSet<Bytes> = proof.slots.into_iter().flat_map(|(_, _, nodes)| nodes).chain(proof.nodes).collect();
@@ -108,6 +110,7 @@ pub(crate) fn bundle_page(
             from_batch: U64::from(first),
             to_batch: U64::from(next),
             batches: evidence.batches,
+            tombstones: evidence.tombstones.into_iter().map(U64::from).collect(),
             documents: documents.into_iter().collect(),
         }),
     };
@@ -129,54 +132,75 @@ impl PrivateView<'_> {
         Ok(if has_state && period.is_before_block(time, 0) { number } else { newest })
     }
 
-    /// Adds the messages of a device in a batch, the proof that it has none, or the tombstone that has erased them.
+    /// Adds the proof of a device's messages in a batch. It shows those of the period, or the tombstones that erased them.
     fn prove(
         &mut self,
         stream: B256,
         header: &BatchHeader,
         tag: B256,
+        period: Period,
         tombstones: &[Tombstone],
         evidence: &mut Evidence,
     ) -> Result<(), RpcError> {
-        let (proof, messages) = match self.store().prove(stream, header.number, tag)?.map(|it| (it.nodes, it.presence))
-        {
-            Some((nodes, Presence::Absent)) => (nodes, Vec::new()),
-            Some((nodes, Presence::Present { device, messages, .. })) => {
-                evidence.device = Some(ProvedDevice { id: device.id, salt: device.salt, owner: device.owner });
-                (nodes, messages)
-            }
-            Some((_, Presence::Erased { .. })) | None => {
-                let erases = |tombstone: &Tombstone| tombstone.erases(header, tag);
-                let Some(index) = tombstones.iter().position(erases) else {
-                    if self.tombstones(stream)?.iter().any(erases) {
-                        return Err(RpcError::argument(
-                            0,
-                            "messages were erased after the proved block; use a later checkpoint",
-                        ));
-                    }
-                    return Err(RpcError::BatchMissing {
-                        batch: header.number,
-                        reason: self.reason_for(stream, header)?,
-                    });
+        let erasure = Erasure::of(&header.into(), tombstones.iter().map(Into::into));
+        evidence
+            .tombstones
+            .extend((0..).zip(tombstones).filter(|(_, it)| it.erases(header, tag)).map(|(index, _)| index));
+        let (proof, device, leaves, mut shown) =
+            match self.store().prove(stream, header.number, tag)?.map(|it| (it.nodes, it.presence)) {
+                Some((nodes, Presence::Absent)) => (nodes, None, Vec::new(), Default::default()),
+                Some((nodes, Presence::Present { device, leaves, messages })) => (nodes, device, leaves, messages),
+                _ if erasure.covers_batch(Some(tag)) => {
+                    evidence.batches.push(ProvedBatch::Erased);
+                    return Ok(());
+                }
+                _ => return self.fail_as_missing(stream, header, tag, tombstones.len()),
+            };
+        if let Some(device) = device {
+            let key = device.key.map(|key| key.as_str().to_owned());
+            evidence.device = Some(ProvedDevice { id: device.id, salt: device.salt, owner: device.owner, key });
+        }
+        evidence.bytes += proof.iter().map(|node| node.len()).sum::<usize>() + leaves.len() * size_of::<ProvedLeaf>();
+        let mut messages = Vec::with_capacity(leaves.len());
+        for Leaf { index, span, hash } in leaves {
+            let mut proved = ProvedLeaf {
+                first_ms: U64::from(span.first_ms),
+                last_ms: U64::from(span.last_ms),
+                hash,
+                message: None,
+            };
+            if span.touches(period.from_ms, period.to_ms) && !erasure.covers(tag, span) {
+                let Some(SaltedMessage { salt, message }) = shown.remove(&index) else {
+                    return self.fail_as_missing(stream, header, tag, tombstones.len());
                 };
-                evidence.slots.extend(tombstone_slots(stream, index as u64));
-                evidence.batches.push(ProvedBatch::Erased { tombstone: U64::from(index) });
-                return Ok(());
+                evidence.mappings.insert(message.mapping);
+                evidence.bytes += message.size();
+                proved.message = Some(ProvedMessage {
+                    salt,
+                    time_ms: U64::from(message.time_ms),
+                    mapping_id: message.mapping,
+                    possible_duplicate: message.possible_duplicate,
+                    payload: message.payload,
+                    signature: message.signature,
+                });
             }
-        };
-        evidence.mappings.extend(messages.iter().map(|salted| salted.message.mapping));
-        evidence.bytes += proof.iter().map(|node| node.len()).sum::<usize>();
-        evidence.bytes +=
-            messages.iter().map(|salted| size_of::<ProvedMessage>() + salted.message.size()).sum::<usize>();
-        let messages = messages.into_iter().map(|SaltedMessage { salt, message, .. }| ProvedMessage {
-            salt,
-            time_ms: U64::from(message.time_ms),
-            mapping_id: message.mapping,
-            possible_duplicate: message.possible_duplicate,
-            payload: message.payload,
-            signature: message.signature,
-        });
-        evidence.batches.push(ProvedBatch::Messages { proof, messages: messages.collect() });
+            messages.push(proved);
+        }
+        evidence.batches.push(ProvedBatch::Messages { proof, messages });
         Ok(())
+    }
+
+    /// Fails with the reason why the store lacks messages that the first `proved` tombstones do not cover.
+    fn fail_as_missing(
+        &mut self,
+        stream: B256,
+        header: &BatchHeader,
+        tag: B256,
+        proved: usize,
+    ) -> Result<(), RpcError> {
+        if self.tombstones(stream)?.iter().skip(proved).any(|tombstone| tombstone.erases(header, tag)) {
+            return Err(RpcError::argument(0, "messages were erased after the proved block; use a later checkpoint"));
+        }
+        Err(RpcError::BatchMissing { batch: header.number, reason: self.reason_for(stream, header)? })
     }
 }

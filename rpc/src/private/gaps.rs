@@ -73,20 +73,27 @@ impl PrivateView<'_> {
         })
     }
 
-    /// Returns the gaps in the range of a scan. They can be wider than what is missing, but never narrower.
-    pub(super) fn gaps(&mut self, scan: &Scan<'_>) -> Result<Vec<HistoryGap>, RpcError> {
+    /// Notes the periods of a scan for which the store lacks messages.
+    pub(super) fn find_gaps(&mut self, scan: &Scan) -> Result<(), RpcError> {
+        if !scan.batches.is_empty() {
+            self.gaps = [self.missing(scan)?, self.unreadable(scan)?, self.erased(scan)?].concat();
+        }
+        Ok(())
+    }
+
+    /// Returns the noted gaps in the range of a scan. They can be wider than what is missing, but never narrower.
+    pub(super) fn take_gaps(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         if scan.batches.is_empty() || scan.times_ms.is_empty() {
             return Ok(Vec::new());
         }
         let newest_ms = self.header(scan.selection.stream, *scan.batches.end())?.blockTime.saturating_mul(1_000);
         let newest_ms = newest_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
         let times_ms = *scan.times_ms.start()..newest_ms.min(*scan.times_ms.end()).saturating_add(1);
-        let gaps = [self.missing(scan)?, self.unreadable(scan)?, self.erased(scan)?].concat();
-        Ok(summarize(gaps, &times_ms))
+        Ok(summarize(std::mem::take(&mut self.gaps), &times_ms))
     }
 
     /// Returns a gap for each batch of a scan that the member may read and the store lacks.
-    pub(super) fn missing(&mut self, scan: &Scan<'_>) -> Result<Vec<HistoryGap>, RpcError> {
+    pub(super) fn missing(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         let (stream, mut gaps) = (scan.selection.stream, Vec::new());
         let (first, last) = (*scan.batches.start(), *scan.batches.end());
         let mut ranges = self.progress.missing.get(&stream).cloned().unwrap_or_default();
@@ -108,7 +115,7 @@ impl PrivateView<'_> {
         Ok(gaps)
     }
 
-    fn unreadable(&mut self, scan: &Scan<'_>) -> Result<Vec<HistoryGap>, RpcError> {
+    fn unreadable(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         let (stream, member) = (scan.selection.stream, self.progress.member);
         let whole = self.store().held(stream).whole;
         let has_all = whole.iter().any(|held| held.contains(scan.batches.start()) && held.contains(scan.batches.end()));
@@ -131,7 +138,7 @@ impl PrivateView<'_> {
         Ok(gaps)
     }
 
-    fn erased(&mut self, scan: &Scan<'_>) -> Result<Vec<HistoryGap>, RpcError> {
+    fn erased(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         let (tombstones, devices) = (self.tombstones(scan.selection.stream)?, &scan.selection.devices);
         let relevant = tombstones.iter().filter(|tombstone| {
             let is_selected = tombstone.device.is_zero() || devices.is_empty() || devices.contains(&tombstone.device);
@@ -141,7 +148,17 @@ impl PrivateView<'_> {
             let times_ms = u64::from(tombstone.firstDay) * DAY_MS..(u64::from(tombstone.lastDay) + 1) * DAY_MS;
             gap(GapReason::Erased, Some(tombstone.device).filter(|device| !device.is_zero()), times_ms)
         });
-        Ok(gaps.collect())
+        let mut gaps = summarize(gaps.collect(), &(0..u64::MAX));
+        // A message is erased as a whole, even if some of its readings are from other days.
+        for erased in gaps.clone() {
+            let is_selected =
+                |tag| erased.device.is_none_or(|it| it == tag) && (devices.is_empty() || devices.contains(&tag));
+            for edge_ms in [erased.from_time_ms, erased.to_time_ms] {
+                let across = self.store().erased_across(scan.selection.stream, edge_ms.to(), is_selected)?;
+                gaps.extend(across.map(|span| gap(GapReason::Erased, erased.device, span.first_ms..span.last_ms + 1)));
+            }
+        }
+        Ok(gaps)
     }
 }
 

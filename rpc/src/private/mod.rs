@@ -10,18 +10,21 @@
 //! - The store is only reached through [`PrivateView`], which requires the role `private`. For other clients, the tag
 //!   of a device is an unknown name like any other.
 //! - Nothing that comes from the store outlives a call or a subscription, so no cache can leak it or undo an erasure.
-//! - Time ranges and the time order refer to the times of messages, as readers' spans and erasures do.
+//! - Time ranges and the time order refer to event times. The declared span of a message only serves to find it.
 mod bundle;
 mod gaps;
 mod history;
 mod names;
+mod readings;
 mod scan;
 mod selection;
 mod subscription;
+mod time_order;
 
 pub(crate) use bundle::bundle_page;
 pub(crate) use gaps::TombstoneCache;
-pub(crate) use history::PrivateQuery;
+pub(crate) use history::{CommittedMessage, PrivateHistory};
+pub use readings::Mappings;
 pub(crate) use scan::{Scan, ScanCursor, Visit};
 pub(crate) use selection::Selection;
 pub(crate) use subscription::PrivateSubscription;
@@ -31,17 +34,17 @@ use crate::{
     api::Api,
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_WAIT_MAX},
 };
-use alloy_primitives::{B256, Log, map::B256Map};
+use alloy_primitives::{B256, Log};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams::Committed,
     private::{BatchHeader, PrivateStream},
 };
-use pervade_evm_ext::private::{Decoder, PrivateState};
-use pervade_private_streams::{Store, StoredMessage};
-use pervade_rpc_types::TrustLevel;
-use pervade_storage::{ObservationOrigin, ObservationRecord, StateView};
+use pervade_evm_ext::private::PrivateState;
+use pervade_private_streams::Store;
+use pervade_rpc_types::HistoryGap;
+use pervade_storage::StateView;
 use std::sync::Arc;
 use tokio::{runtime::Handle, time::timeout};
 
@@ -65,7 +68,9 @@ pub(crate) struct PrivateView<'a> {
     pub(crate) progress: Arc<PrivateProgress>,
     /// A state that is at least as new as the progress.
     state: PrivateState<'a, StateView>,
-    decoders: B256Map<Option<Decoder>>,
+    mappings: Mappings,
+    /// The periods that the call has found to lack readings so far.
+    gaps: Vec<HistoryGap>,
 }
 
 impl<'a> PrivateView<'a> {
@@ -73,8 +78,8 @@ impl<'a> PrivateView<'a> {
     pub(crate) fn if_available(api: &'a Api, has_private_role: bool) -> Option<Self> {
         let service = api.context.private.as_deref().filter(|_| has_private_role)?;
         let progress = service.progress().borrow().clone();
-        let decoders = B256Map::default();
-        progress.is_synced.then(|| Self { api, service, progress, state: latest_state(api), decoders })
+        let (mappings, gaps) = Default::default();
+        progress.is_synced.then(|| Self { api, service, progress, state: latest_state(api), mappings, gaps })
     }
 
     /// Opens the store, after waiting briefly for it to reach the head. It must run on a blocking thread.
@@ -135,40 +140,10 @@ impl<'a> PrivateView<'a> {
 
     /// Returns the last block up to which the node waits for no batch of a stream.
     pub(crate) fn complete_block(&self, stream: B256) -> u64 {
-        self.progress.streams.get(&stream).map_or(self.progress.block, |block| self.progress.block.min(*block))
-    }
-
-    /// Decodes a message as the chain would. The records have no transaction or log yet. A message without a mapping,
-    /// or one that its mapping rejects, has no observations.
-    pub(crate) fn decode(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, RpcError> {
-        let (message, source) = (&stored.message, stored.position.device);
-        if !self.decoders.contains_key(&message.mapping) {
-            self.decoders.insert(message.mapping, self.state.decoder(message.mapping)?);
+        if self.progress.erasing.contains(&stream) {
+            return 0;
         }
-        let decoder = self.decoders.get(&message.mapping).and_then(Option::as_ref);
-        let decode =
-            |decoder: &Decoder| decoder.decode(source, message.time_ms, &message.payload, stored.block_time).ok();
-        let observations = decoder.and_then(decode).map(|decoded| decoded.observations).unwrap_or_default();
-        let records = observations.into_iter().map(|observation| ObservationRecord {
-            origin: ObservationOrigin::Observed,
-            transaction: 0,
-            log: None,
-            source,
-            fleet: (source != stream).then_some(stream),
-            trust_level: TrustLevel::Gateway as u8,
-            possible_duplicate: message.possible_duplicate,
-            mapping_id: message.mapping,
-            subject: observation.subject,
-            property: observation.property,
-            kind: observation.kind as u8,
-            number: observation.number.into_raw(),
-            exponent: observation.exponent,
-            time_ms: observation.time_ms,
-            time_source: observation.time_source as u8,
-            unit: observation.unit,
-            data: observation.data.into(),
-        });
-        Ok(records.collect())
+        self.progress.streams.get(&stream).map_or(self.progress.block, |block| self.progress.block.min(*block))
     }
 
     /// Returns the indexes of the transaction and the log that committed a batch, unless the node lacks the block.

@@ -1,33 +1,29 @@
-//! Visits the stored messages of a selection in chain order or in time order, with a limit on the work.
+//! Visits the stored messages of a selection in chain order, with a limit on the work.
 use super::Selection;
 use crate::RpcError;
 use alloy_primitives::{B256, Bytes};
 use pervade_private_streams::{DeviceQuery, Order, Position, Store, StoredMessage};
-use pervade_storage::{Direction, ObservationOrder};
+use pervade_storage::{Direction, ObservationOrder, ObservationRecord};
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
 
 /// The default limit on the work of a scan. Visiting a message takes one step.
-const STEPS_MAX: usize = 1 << 16;
+pub(super) const STEPS_MAX: usize = 1 << 16;
 /// The time after which a scan ends, because some mappings and batches take much longer than others.
 const TIME_MAX: Duration = Duration::from_secs(1);
 /// The number of batch numbers that are looked up together.
 const WINDOW_BATCHES: usize = 256;
 /// The number of steps that such a lookup takes.
 const WINDOW_STEPS: usize = 16;
-/// The number of a device's messages that are read at first. It doubles with each read.
-const DEVICE_READ_MESSAGES_MIN: usize = 2;
-/// The maximum number of a device's messages that are read at once.
-const DEVICE_READ_MESSAGES_MAX: usize = 128;
 
 /// The first message that a page has not completed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ScanCursor {
-    /// The time of the message. It only matters in time order.
+    /// The event time of the next value. It only matters in time order.
     pub(crate) time_ms: u64,
     pub(crate) position: Position,
     /// The number of the message's values that earlier pages have covered.
@@ -36,7 +32,7 @@ pub(crate) struct ScanCursor {
 
 impl ScanCursor {
     fn at(stored: &StoredMessage) -> Self {
-        Self { time_ms: stored.message.time_ms, position: stored.position, values_done: 0 }
+        Self { position: stored.position, ..Self::default() }
     }
 
     pub(crate) fn to_bytes(self) -> Bytes {
@@ -72,8 +68,8 @@ type Visitor<'a> = &'a mut dyn FnMut(&StoredMessage, u32) -> Result<Visit, RpcEr
 
 /// The messages to visit, and their order.
 #[derive(Debug, Clone)]
-pub(crate) struct Scan<'a> {
-    pub(crate) selection: &'a Selection,
+pub(crate) struct Scan {
+    pub(crate) selection: Selection,
     pub(crate) batches: RangeInclusive<u64>,
     pub(crate) times_ms: RangeInclusive<u64>,
     /// The order. The time order requires that the selection names devices.
@@ -83,10 +79,10 @@ pub(crate) struct Scan<'a> {
     pub(crate) deadline: Instant,
 }
 
-impl<'a> Scan<'a> {
+impl Scan {
     /// Creates a scan in chain order over the times from `from_time_ms` up to but excluding `to_time_ms`.
     pub(crate) fn new(
-        selection: &'a Selection,
+        selection: Selection,
         batches: RangeInclusive<u64>,
         from_time_ms: Option<u64>,
         to_time_ms: Option<u64>,
@@ -99,7 +95,7 @@ impl<'a> Scan<'a> {
         Self { selection, batches, times_ms: first_ms..=last_ms, order, direction, steps_max: STEPS_MAX, deadline }
     }
 
-    /// Visits the messages from a cursor on, and returns the cursor of the rest, if there may be any.
+    /// Visits the messages in chain order from a cursor on, and returns the cursor of the rest, if there may be any.
     pub(crate) fn run(
         &self,
         store: &Store,
@@ -109,27 +105,36 @@ impl<'a> Scan<'a> {
         if self.batches.is_empty() || self.times_ms.is_empty() {
             return Ok(None);
         }
-        let mut run = Run { scan: self, store, from, visit, steps: 0 };
-        match self.order {
-            ObservationOrder::Chain => run.in_chain_order(),
-            ObservationOrder::Time => run.in_time_order(),
-        }
+        Run { scan: self, store, from, visit, steps: 0 }.in_chain_order()
     }
 
-    fn is_backward(&self) -> bool {
+    /// Turns the scan into one of at most `steps_max` messages, from the latest event time backward.
+    pub(super) fn newest_first(self, steps_max: usize) -> Self {
+        Self { order: ObservationOrder::Time, direction: Direction::Backward, steps_max, ..self }
+    }
+
+    /// Returns whether an observation of a selected device has the required names and time.
+    pub(crate) fn accepts(&self, record: &ObservationRecord) -> bool {
+        self.selection.accepts(record) && self.times_ms.contains(&record.time_ms)
+    }
+
+    pub(super) fn is_backward(&self) -> bool {
         self.direction == Direction::Backward
     }
 
-    /// Compares two messages in the order and direction of the scan.
+    pub(super) fn is_exhausted(&self, steps: usize) -> bool {
+        steps >= self.steps_max || Instant::now() >= self.deadline
+    }
+
+    /// Compares two messages in chain order and in the direction of the scan.
     fn compare(&self, one: ScanCursor, other: ScanCursor) -> Ordering {
-        let key = |at: ScanCursor| (if self.order == ObservationOrder::Time { at.time_ms } else { 0 }, at.position);
-        if self.is_backward() { key(other).cmp(&key(one)) } else { key(one).cmp(&key(other)) }
+        if self.is_backward() { other.position.cmp(&one.position) } else { one.position.cmp(&other.position) }
     }
 }
 
 /// A scan in progress. Its methods return a cursor if the page ends.
 struct Run<'a, 'v> {
-    scan: &'a Scan<'a>,
+    scan: &'a Scan,
     store: &'a Store,
     from: Option<ScanCursor>,
     visit: Visitor<'v>,
@@ -138,29 +143,18 @@ struct Run<'a, 'v> {
 
 type Paused = Result<Option<ScanCursor>, RpcError>;
 
-/// The remaining messages of one device.
-struct Lane {
-    /// The query for the messages after `ready`, or `None` if there are no more.
-    query: Option<DeviceQuery>,
-    ready: VecDeque<StoredMessage>,
-}
-
 impl Run<'_, '_> {
-    fn is_exhausted(&self) -> bool {
-        self.steps >= self.scan.steps_max || Instant::now() >= self.scan.deadline
-    }
-
     fn offer(&mut self, stored: &StoredMessage) -> Paused {
         let at = ScanCursor::at(stored);
         let values_done = match self.from.map(|from| (self.scan.compare(at, from), from.values_done)) {
             Some((Ordering::Less, _)) => return Ok(None),
             // The message at the cursor is always visited, so that each page makes progress.
             Some((Ordering::Equal, values_done)) => values_done,
-            _ if self.steps > 0 && self.is_exhausted() => return Ok(Some(at)),
+            _ if self.steps > 0 && self.scan.is_exhausted(self.steps) => return Ok(Some(at)),
             _ => 0,
         };
         self.steps += 1;
-        if !self.scan.times_ms.contains(&at.time_ms) {
+        if !stored.span.overlaps(&self.scan.times_ms) {
             return Ok(None);
         }
         Ok(match (self.visit)(stored, values_done)? {
@@ -201,7 +195,7 @@ impl Run<'_, '_> {
                 return Ok(Some(paused));
             }
             self.steps += WINDOW_STEPS;
-            if first <= last && self.is_exhausted() {
+            if first <= last && self.scan.is_exhausted(self.steps) {
                 return Ok(Some(ScanCursor { position: next, ..ScanCursor::default() }));
             }
         }
@@ -209,7 +203,7 @@ impl Run<'_, '_> {
     }
 
     fn window(&mut self, batches: RangeInclusive<u64>) -> Paused {
-        let (store, Selection { stream, devices, .. }) = (self.store, self.scan.selection);
+        let (store, Selection { stream, devices, .. }) = (self.store, &self.scan.selection);
         // For devices, it is enough to know that some batch overlaps the times.
         let limit = if devices.is_empty() { WINDOW_BATCHES } else { 1 };
         let overlapping = store.commitments(*stream, batches.clone(), self.scan.times_ms.clone(), limit)?;
@@ -237,50 +231,14 @@ impl Run<'_, '_> {
         }
         Ok(None)
     }
-
-    fn in_time_order(&mut self) -> Paused {
-        let (scan, (mut first_ms, mut last_ms)) = (self.scan, self.scan.times_ms.clone().into_inner());
-        // The lanes start with the cursor's batch at the cursor's time, so they skip few messages.
-        let after = self.from.and_then(|from| {
-            let (time_ms, batch) = (from.time_ms, from.position.batch);
-            Some(if scan.is_backward() {
-                last_ms = last_ms.min(time_ms);
-                pervade_private_streams::Cursor { time_ms, batch: batch.checked_add(1)?, index: 0 }
-            } else {
-                first_ms = first_ms.max(time_ms);
-                pervade_private_streams::Cursor { time_ms, batch: batch.checked_sub(1)?, index: u8::MAX }
-            })
-        });
-        let lanes = scan.selection.devices.iter().filter(|_| first_ms <= last_ms).map(|&device| {
-            let order = if scan.is_backward() { Order::NewestFirst } else { Order::OldestFirst };
-            let (times_ms, batches, limit) = (first_ms..=last_ms, scan.batches.clone(), DEVICE_READ_MESSAGES_MIN);
-            Lane { query: Some(DeviceQuery { device, times_ms, batches, order, after, limit }), ready: VecDeque::new() }
-        });
-        let mut lanes: Vec<_> = lanes.collect();
-        loop {
-            for lane in lanes.iter_mut().filter(|lane| lane.ready.is_empty()) {
-                let Some(query) = lane.query.take() else { continue };
-                let page = self.store.device_messages(scan.selection.stream, &query)?;
-                let after = page.messages.last().filter(|_| page.has_more).map(StoredMessage::cursor);
-                let limit = DEVICE_READ_MESSAGES_MAX.min(2 * query.limit);
-                lane.query = after.is_some().then_some(DeviceQuery { after, limit, ..query });
-                lane.ready = page.messages.into();
-            }
-            let heads = lanes.iter_mut().filter_map(|lane| Some((ScanCursor::at(lane.ready.front()?), lane)));
-            let next = heads.min_by(|one, other| scan.compare(one.0, other.0));
-            let Some(stored) = next.and_then(|(_, lane)| lane.ready.pop_front()) else { return Ok(None) };
-            if let Some(paused) = self.offer(&stored)? {
-                return Ok(Some(paused));
-            }
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::private::time_order::OVERLAP_MAX;
     use alloy_primitives::Address;
-    use pervade_private_streams::{Commitment, Definition, DeviceMessage, Message};
+    use pervade_private_streams::{Commitment, Definition, DeviceMessage, Message, Span};
 
     #[test]
     fn pages_that_end_at_the_work_limit_visit_each_message_once() {
@@ -293,7 +251,12 @@ mod tests {
             let messages = [("urn:a", 5), ("urn:b", 5), ("urn:a", 5), ("urn:a", 9)].map(|(id, time_ms)| {
                 DeviceMessage { device_id: id.into(), message: Message { time_ms, ..Message::default() } }
             });
-            let header = store.stage(&definition, Address::ZERO, number, messages.into()).unwrap();
+            let header = store
+                .stage(&definition, Address::ZERO, number, messages.into(), |it| Span {
+                    first_ms: it.time_ms,
+                    last_ms: 12,
+                })
+                .unwrap();
             assert!(
                 store.promote(stream, &Commitment { number, block_number: number, block_time: 1, header }).unwrap()
             );
@@ -306,22 +269,39 @@ mod tests {
                 [Direction::Forward, Direction::Backward].into_iter().flat_map(|it| [(it, 1), (it, 3)])
             {
                 let selection = Selection { stream, devices: devices.clone(), ..Selection::default() };
-                let scan = Scan { order, direction, steps_max, ..Scan::new(&selection, 1..=4 * width, None, None) };
-                let (mut visited, mut cursor) = (Vec::new(), None);
+                let scan = Scan { order, direction, steps_max, ..Scan::new(selection, 1..=4 * width, None, None) };
+                let (mut visited, mut cursor, mut pages) = (Vec::new(), None, 0);
                 loop {
                     let before = visited.len();
-                    let mut visit = |stored: &StoredMessage, _| {
-                        visited.push(ScanCursor::at(stored));
-                        Ok(Visit::Continue)
+                    let next = if order == by_time {
+                        let ends = |it: &StoredMessage| {
+                            Ok([it.span.first_ms, it.span.last_ms].map(|ms| (ms, (ms, it.position))).into())
+                        };
+                        scan.by_time(&store, cursor, ends, |value| {
+                            visited.push(value);
+                            true
+                        })
+                    } else {
+                        scan.run(&store, cursor, &mut |stored, _| {
+                            visited.push((0, stored.position));
+                            assert!(visited.len() - before <= steps_max);
+                            Ok(Visit::Continue)
+                        })
                     };
-                    let next = scan.run(&store, cursor, &mut visit).unwrap();
-                    assert!(visited.len() - before <= steps_max && (next.is_none() || next != cursor));
-                    let Some(next) = next else { break };
+                    pages += 1;
+                    let Some(next) = next.unwrap() else { break };
+                    assert_ne!(Some(next), cursor);
                     cursor = ScanCursor::from_bytes(&next.to_bytes());
                 }
-                let is_ordered = visited.is_sorted_by(|one, next| scan.compare(*one, *next).is_lt());
-                assert!(is_ordered && visited.len() == 20, "{scan:?}: {visited:?}");
+                let is_ordered =
+                    visited.is_sorted_by(|one, next| if scan.is_backward() { one > next } else { one < next });
+                let count = if order == by_time { 40 } else { 20 };
+                assert!(is_ordered && visited.len() == count && pages * steps_max >= 20, "{scan:?}: {visited:?}");
             }
         }
+        let selection = Selection { stream, devices: vec![definition.device("urn:b").tag], ..Selection::default() };
+        let scan = Scan::new(selection, 1..=1, None, None);
+        let merges = |count| scan.by_time(&store, None, |_| Ok(vec![(12, ()); count]), |()| true).is_ok();
+        assert_eq!([OVERLAP_MAX, OVERLAP_MAX + 1].map(merges), [true, false]);
     }
 }

@@ -93,9 +93,16 @@ const MIXED: &str = "a query is about either public readings or one private stre
                      the fleet of private devices that have no readings yet";
 
 impl PrivateView<'_> {
-    /// Checks that the member is a reader of a stream, or has been one.
+    /// Returns whether the member is a reader of a stream, or has been one.
+    pub(crate) fn is_reader(&self, stream: B256) -> bool {
+        self.progress.streams.contains_key(&stream) || self.store().statistics(stream).batches > 0
+    }
+
+    /// Checks that a stream can be read now.
     pub(crate) fn check_reader(&self, stream: B256) -> Result<(), RpcError> {
-        let is_reader = self.progress.streams.contains_key(&stream) || self.store().statistics(stream).batches > 0;
-        if is_reader { Ok(()) } else { Err(RpcError::NotReader) }
+        if self.progress.erasing.contains(&stream) {
+            return Err(RpcError::PrivateBehind);
+        }
+        if self.is_reader(stream) { Ok(()) } else { Err(RpcError::NotReader) }
     }
 }

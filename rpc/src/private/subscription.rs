@@ -66,7 +66,7 @@ impl PrivateSubscription {
         }
     }
 
-    /// Returns the next notifications, and whether more are ready. A disputed batch yields one with its gap.
+    /// Returns the next notifications, and whether more are ready. Disputed batches and invalid messages yield gaps.
     fn read(&mut self, api: &Api) -> Result<(Vec<Json>, bool), RpcError> {
         // The role was checked when the subscription started. A WebSocket is closed if its roles change.
         let mut view = PrivateView::if_available(api, true).ok_or(RpcError::PrivateBehind)?;
@@ -75,10 +75,11 @@ impl PrivateSubscription {
         if self.batch > last {
             return Ok((Vec::new(), false));
         }
-        let scan = Scan::new(&self.selection, self.batch..=self.batch, None, None);
-        let gaps = if self.cursor.is_none() { view.missing(&scan)? } else { Vec::new() };
+        let scan = Scan::new(self.selection.clone(), self.batch..=self.batch, None, None);
+        view.gaps = if self.cursor.is_none() { view.missing(&scan)? } else { Vec::new() };
         let (found, next) = view.observations(&scan, self.cursor, READ_OBSERVATIONS_MAX)?;
         let entries = view.entries(stream, found)?;
+        let gaps = view.take_gaps(&scan)?;
         let gaps = gaps.iter().map(|gap| json(&serde_json::json!({ "gap": gap })));
         let notifications = gaps.chain(entries.iter().map(json)).collect::<Result<_, _>>()?;
         (self.batch, self.cursor) = (self.batch + u64::from(next.is_none()), next);

@@ -147,6 +147,7 @@ async fn resolves_a_whole_id_in_any_generation_or_fails() {
     register(&node, 1, "urn:dev:press-2").await;
     send_to_things(&node, 2, &IThings::retireCall { thing }).await;
     assert!(node.error("pervade_resolveThing", json!([id])).await.1.contains("no thing with the ID"));
+    assert_eq!(node.call("pervade_resolveThing", json!([id, null, true])).await, json!(thing));
     register(&node, 3, id).await;
     send_to_things(&node, 4, &IThings::offerTransferCall { thing, to: owner }).await;
     let description = node.call("pervade_getThing", json!([thing])).await["description"].as_str().unwrap().to_owned();

@@ -28,7 +28,7 @@ mod search;
 mod time_order;
 mod write;
 
-pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, ObservationAggregate};
+pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, ObservationAggregate};
 pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,

@@ -7,7 +7,7 @@
 //! contracts, semantics, attestation <- gateway <--------------------------+
 //! light <- rpc-types <- client <- gateway, sinks, cli, examples           |
 //! chainspec, light <- p2p, consensus <------------------------------------+
-//! contracts <- private <- gateway, rpc
+//! contracts, semantics, attestation <- private <- gateway, sinks, rpc
 //! fs <- txpool, p2p, gateway, sinks, node, cli
 //! ```
 use serde_json::Value;
@@ -50,7 +50,7 @@ const STANDALONE: [(&str, &[&str]); 14] = [
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
-    ("pervade-private-streams", &["pervade-contracts", "pervade-rules"]),
+    ("pervade-private-streams", &["pervade-contracts", "pervade-attestation", "pervade-semantics"]),
     ("pervade-rpc-types", &["pervade-light"]),
     ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
     ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics"]),
@@ -67,7 +67,17 @@ const STANDALONE: [(&str, &[&str]); 14] = [
             "pervade-fs",
         ],
     ),
-    ("pervade-sinks", &["pervade-fs", "pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
+    (
+        "pervade-sinks",
+        &[
+            "pervade-fs",
+            "pervade-client",
+            "pervade-contracts",
+            "pervade-rpc-types",
+            "pervade-semantics",
+            "pervade-private-streams",
+        ],
+    ),
     ("pervade-semantics", &["pervade-rules"]),
     ("pervade-attestation", &["pervade-rules"]),
     ("pervade-p2p", &["pervade-fs", "pervade-chainspec"]),

@@ -15,6 +15,7 @@ use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage}
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
+    collections::BTreeSet,
     io::{self, Write as _},
     num::NonZeroU64,
     time::Duration,
@@ -86,7 +87,7 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
     }
     let is_fleet = !filter.fleet.is_empty();
     let (order, mut cursor) = (if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time }, None);
-    let mut count = 0;
+    let (mut count, mut gaps) = (0, BTreeSet::new());
     loop {
         let page = client.observations(&filter, order, cursor.as_ref()).await.map_err(|error| failed(&node, &error))?;
         let entries =
@@ -96,10 +97,11 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), NodeError> {
             false => watch::line(entry, 0),
         }));
         count += page.observations.len();
+        gaps.extend(page.gaps.into_iter().flatten());
         cursor = page.next;
         if cursor.is_none() || !is_open {
             warn_if_empty(count);
-            page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
+            gaps.iter().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
             return Ok(());
         }
     }
@@ -128,8 +130,12 @@ fn print(mut lines: impl Iterator<Item = String>) -> bool {
 }
 
 async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, NodeError> {
-    let thing = names::find(node, &args.name.thing, args.name.owner).await?;
-    let is_fleet = names::get(node, thing).await?.is_some_and(|registered| names::has_devices(&registered));
+    let thing = match names::parse_identifier(&args.name.thing) {
+        Some(thing) => thing,
+        None => node.call("pervade_resolveThing", json!([args.name.thing, args.name.owner, true])).await?,
+    };
+    let is_fleet = names::is_fleet(&args.name.thing)
+        || names::get(node, thing).await?.is_some_and(|registered| names::has_devices(&registered));
     let (source, fleet): (Vec<B256>, _) = if is_fleet { (Vec::new(), vec![thing]) } else { (vec![thing], Vec::new()) };
     let property = args.property.iter().map(keccak256).collect();
     let from_block = if args.retained { HistoryStart::Earliest } else { HistoryStart::default() };

@@ -16,10 +16,13 @@ use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
-use pervade_private_streams::Definition;
+use pervade_private_streams::{Definition, DeviceKey};
 use pervade_rpc_types::PrivateDefinition;
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 /// The IRI of the models that are generated for a private controller. Those of a public one are named after its ID.
 pub(super) const GENERATED_MODEL: &str = "urn:pervade:controller";
@@ -34,6 +37,10 @@ pub struct PrivateArgs {
     /// Member that may read the private stream from now on; can be repeated. See also `pervade private reader`
     #[arg(long = "reader", value_name = "MEMBER", requires = "private")]
     pub readers: Vec<String>,
+    /// Public key of a device that signs its messages, as secp256k1:HEX, p256:HEX or ed25519:HEX. For a fleet, prefix the
+    /// device's ID and repeat the option. A key cannot be added or changed once the device has messages
+    #[arg(long = "device-key", value_name = "[ID=]KEY", requires = "private")]
+    pub device_keys: Vec<String>,
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
@@ -45,6 +52,8 @@ pub(super) struct Registration {
     known: Option<Known>,
     /// The IDs and names of the readers to add.
     readers: Vec<(u32, String)>,
+    /// The keys of the devices by ID, including those that are registered.
+    keys: BTreeMap<String, DeviceKey>,
 }
 
 /// A definition on the node, with its stream's entry unless an earlier command ended before the registration.
@@ -64,7 +73,10 @@ impl Registration {
             return check_not_private(account, &args.id).await.map(|()| None);
         }
         if args.min_trust == TrustLevel::Quorum {
-            return Err(invalid("min-trust", "a private stream supports only the trust level `gateway`"));
+            return Err(invalid(
+                "min-trust",
+                "a private stream has no quorum of gateways; use `gateway`, or --device-key",
+            ));
         }
         check_public_documents(args, draft)?;
         let members = Members::read(&account.node).await?;
@@ -76,7 +88,8 @@ impl Registration {
                           with `pervade thing remove`. Its ID, description and past readings stay public";
             return Err(invalid("private", reason));
         }
-        Ok(Some(Self { known: find(account, &args.id).await?, readers }))
+        let known = find(account, &args.id).await?;
+        Ok(Some(Self { keys: device_keys(args, known.as_ref())?, known, readers }))
     }
 
     /// Returns the description that is registered now.
@@ -95,13 +108,16 @@ impl Registration {
         description: String,
         gateways: &[Address],
     ) -> Result<B256, NodeError> {
-        let (definition, on_chain) = match self.known {
+        let (mut definition, on_chain) = match self.known {
             Some(Known { mut definition, on_chain }) => {
                 definition.description = description;
                 (definition, on_chain)
             }
             None => (Definition::generate(account.address(), id.to_owned(), description, names::is_fleet(id)), None),
         };
+        if !self.keys.is_empty() {
+            definition.set_keys(&self.keys).map_err(|error| invalid("device-key", error.to_string()))?;
+        }
         let stream = definition.stream();
         // A stream whose secret no node has could never be used, so the node must have it first.
         let stored = PrivateDefinition { stream, definition: definition.encode().into() };
@@ -130,6 +146,23 @@ impl Registration {
         }
         Ok(stream)
     }
+}
+
+/// Returns the registered keys together with those of the arguments.
+fn device_keys(args: &AddArgs, known: Option<&Known>) -> Result<BTreeMap<String, DeviceKey>, NodeError> {
+    let registered = known.filter(|known| known.on_chain.is_some());
+    let mut keys = registered.and_then(|known| known.definition.keys().ok()).unwrap_or_default();
+    for text in &args.private.device_keys {
+        let ((id, key), is_fleet) = (text.rsplit_once('=').unwrap_or((&args.id, text)), names::is_fleet(&args.id));
+        if is_fleet == (id == args.id) {
+            return Err(invalid("device-key", "write ID=KEY for a device of a fleet, and KEY for a single thing"));
+        }
+        let key = key.parse::<DeviceKey>().map_err(|error| invalid("device-key", error.to_string()))?;
+        if keys.insert(id.to_owned(), key.clone()) != Some(key) && !is_fleet && registered.is_some() {
+            return Err(invalid("device-key", "the key is part of the thing's identity; retire it and add it again"));
+        }
+    }
+    Ok(keys)
 }
 
 async fn update(

@@ -95,6 +95,7 @@ async fn print_private(node: &Remote, thing: B256, is_fleet: bool, from: u64, to
             }
             gaps.iter().filter(|gap| gap.reason == GapReason::Disputed).for_each(|gap| println!("{}", gap_line(gap)));
         }
+        gaps.iter().filter(|gap| gap.reason.is_rejection()).for_each(|gap| println!("{}", gap_line(gap)));
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_mul(1_000);
         for entry in &page.observations {
             if is_fleet && let Entry::Vacant(label) = labels.entry(entry.source) {

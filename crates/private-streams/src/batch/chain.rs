@@ -1,6 +1,6 @@
 //! What the chain records about batches.
 use crate::{
-    DAY_MS, Invalid,
+    DAY_MS, Invalid, Span,
     codec::{Put, Reader},
 };
 use alloy_primitives::{Address, B256};
@@ -18,13 +18,18 @@ pub struct Header {
     pub root: B256,
     /// The number of messages.
     pub count: u32,
-    /// The time of the earliest message, in Unix milliseconds.
+    /// The earliest arrival time or event time, in Unix milliseconds.
     pub first_ms: u64,
-    /// The time of the latest message, in Unix milliseconds.
+    /// The latest arrival time or event time, in Unix milliseconds.
     pub last_ms: u64,
 }
 
 impl Header {
+    /// Returns the span that contains all arrival times and event times.
+    pub const fn span(&self) -> Span {
+        Span { first_ms: self.first_ms, last_ms: self.last_ms }
+    }
+
     /// Returns the trie key of the device with this tag.
     pub fn key_of(&self, device: B256) -> B256 {
         on_chain::trie_key(device, self.gateway, self.sequence)
@@ -91,9 +96,9 @@ pub struct Tombstone {
 }
 
 impl Tombstone {
-    /// Returns whether it applies to the batch with this number and first message time.
-    pub(crate) fn covers(&self, batch: u64, first_ms: u64) -> bool {
-        batch < self.before_batch && self.overlaps(&(first_ms..=first_ms))
+    /// Returns whether it applies to the batch with this number and these times.
+    pub(crate) fn applies_to(&self, batch: u64, times_ms: &RangeInclusive<u64>) -> bool {
+        batch < self.before_batch && self.overlaps(times_ms)
     }
 
     /// Returns whether one of these times lies in its days.

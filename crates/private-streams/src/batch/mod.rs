@@ -1,27 +1,22 @@
 //! Batches in memory: how they are built, cut to a scope, proven and verified. This module does no I/O.
 mod chain;
+mod messages;
 #[cfg(test)]
 pub(crate) mod tests;
 mod verify;
 mod wire;
 
 pub use chain::{Commitment, Header, Tombstone};
+pub(crate) use messages::{DatedMessage, Messages, SEED_BYTES, Seed};
+pub use messages::{Leaf, trie_leaves};
 
-use crate::{Definition, Device, DeviceMessage, Invalid, Message, limits::*};
+use crate::{Definition, Device, DeviceMessage, Erasure, Invalid, Message, Span, limits::*};
 use alloy_primitives::{Address, B256, Bytes};
-use hmac::{Hmac, Mac};
 use pervade_contracts::private::{self as hashes, MessageRef};
-use sha2::Sha256;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
-
-/// The size of a seed. At 128 bits, guessing one is as hard as finding a collision of the hash function.
-pub(crate) const SEED_BYTES: usize = 16;
-
-/// The random secret from which the salts of one device's messages in one batch are derived.
-pub(crate) type Seed = [u8; SEED_BYTES];
 
 /// The devices that a reader gets of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +28,13 @@ pub enum Scope {
 }
 
 impl Scope {
+    pub(crate) fn includes(&self, device: B256) -> bool {
+        match self {
+            Self::Whole => true,
+            Self::Devices(tags) => tags.contains(&device),
+        }
+    }
+
     pub(crate) fn check(&self) -> Result<(), Invalid> {
         match self {
             Self::Whole => Ok(()),
@@ -59,19 +61,19 @@ pub struct DeviceProof {
 pub enum Presence {
     /// The device has no messages in the batch.
     Absent,
-    /// The device had messages, which a tombstone covers.
+    /// The device had messages, and tombstones cover every day of the batch.
     Erased {
         /// The value in the trie.
         value: B256,
     },
-    /// The device has these messages.
+    /// The device has messages.
     Present {
-        /// The device.
-        device: Device,
-        /// The value in the trie.
-        value: B256,
-        /// The messages, in the order of their leaves.
-        messages: Vec<SaltedMessage>,
+        /// The device, if any of its messages is at hand.
+        device: Option<Device>,
+        /// The leaves of all messages, in order.
+        leaves: Vec<Leaf>,
+        /// The messages that are neither erased nor outside the reader's access, by index.
+        messages: BTreeMap<u8, SaltedMessage>,
     },
 }
 
@@ -80,15 +82,14 @@ pub enum Presence {
 pub struct SaltedMessage {
     /// The salt, which reveals nothing about those of other messages.
     pub salt: B256,
-    /// The hash of the salt and the message.
-    pub leaf: B256,
+
     /// The message.
     pub message: Message,
 }
 
 impl fmt::Debug for SaltedMessage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("SaltedMessage").field("leaf", &self.leaf).finish_non_exhaustive()
+        formatter.debug_struct("SaltedMessage").finish_non_exhaustive()
     }
 }
 
@@ -96,8 +97,7 @@ impl fmt::Debug for SaltedMessage {
 #[derive(Clone)]
 pub(crate) struct DeviceMessages {
     pub device: Device,
-    pub seed: Seed,
-    pub messages: Vec<Message>,
+    pub messages: Messages,
 }
 
 /// The hashes that tie entries to the root when other entries are missing.
@@ -105,13 +105,34 @@ pub(crate) struct DeviceMessages {
 pub(crate) struct Evidence {
     /// The trie value of each erased device, by tag. Its tombstone has already made the tag public.
     pub erased: BTreeMap<B256, B256>,
+    /// The leaves of the other messages that are erased or outside a reader's access, by tag and in order.
+    pub hidden: BTreeMap<B256, Vec<Leaf>>,
     /// The trie proof of each device in a scope, by tag.
     pub proofs: BTreeMap<B256, Vec<Bytes>>,
 }
 
 impl Evidence {
     pub fn is_empty(&self) -> bool {
-        self.erased.is_empty() && self.proofs.is_empty()
+        self.erased.is_empty() && self.hidden.is_empty() && self.proofs.is_empty()
+    }
+
+    /// Returns the device and the span of each hidden message.
+    pub fn hidden_spans(&self) -> impl Iterator<Item = (B256, Span)> {
+        self.hidden.iter().flat_map(|(tag, leaves)| leaves.iter().map(|leaf| (*tag, leaf.span)))
+    }
+
+    /// Returns the device and the span of each hidden message that is not erased.
+    pub fn withheld(&self, erasure: &Erasure) -> impl Iterator<Item = (B256, Span)> {
+        self.hidden_spans().filter(|(tag, span)| !erasure.covers(*tag, *span))
+    }
+
+    fn add_hidden(&mut self, tag: B256, leaves: Vec<Leaf>) {
+        if !leaves.is_empty() {
+            let known = self.hidden.entry(tag).or_default();
+            known.extend(leaves);
+            known.sort_unstable();
+            known.dedup();
+        }
     }
 }
 
@@ -123,31 +144,32 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    /// Groups a gateway's messages by device, and draws their seeds.
+    /// Groups a gateway's messages by device, dates them, and draws their seeds.
     pub fn build(
         definition: &Definition,
         gateway: Address,
         sequence: u64,
         mut messages: Vec<DeviceMessage>,
+        mut date: impl FnMut(&Message) -> Span,
     ) -> Result<(Header, Self), Invalid> {
-        let times = || messages.iter().map(|message| message.message.time_ms);
-        let (first_ms, last_ms) = times().min().zip(times().max()).ok_or(Invalid::Empty)?;
-        if first_ms / HOUR_MS != last_ms / HOUR_MS {
-            return Err(Invalid::SeveralHours);
-        }
+        let arrivals = messages.iter().map(|next| Span::at(next.message.time_ms));
+        let mut times = arrivals.reduce(Span::join).ok_or(Invalid::Empty)?;
         // The sort is stable, so each device keeps the order of its messages.
         messages.sort_by(|a, b| a.device_id.cmp(&b.device_id));
-        let (stream, mut contents) = (definition.stream(), Self::default());
-        for DeviceMessage { device_id, message } in messages {
-            match contents.entries.last_mut().filter(|entry| entry.device.id == device_id) {
-                Some(entry) => entry.messages.push(message),
-                None => {
-                    let device = definition.device_in(stream, device_id);
-                    device.check(stream)?;
-                    contents.entries.push(DeviceMessages { device, seed: rand::random(), messages: vec![message] });
-                }
+        let (stream, mut keys, mut contents) = (definition.stream(), definition.keys()?, Self::default());
+        let mut rest = messages.into_iter().peekable();
+        while let Some(id) = rest.peek().map(|next| next.device_id.clone()) {
+            let key = keys.remove(&id);
+            let (device, mut list) = (definition.device_in(stream, id, key), Vec::with_capacity(1));
+            device.check(stream)?;
+            while let Some(DeviceMessage { message, .. }) = rest.next_if(|next| next.device_id == device.id) {
+                let span = date(&message);
+                times = times.join(span);
+                list.push(DatedMessage { index: list.len() as u8, span, salt: B256::ZERO, message });
             }
+            contents.entries.push(DeviceMessages { device, messages: Messages { seed: Some(rand::random()), list } });
         }
+        let Span { first_ms, last_ms } = times;
         let count = contents.check_limits()? as u32;
         let mut header = Header { gateway, sequence, root: B256::ZERO, count, first_ms, last_ms };
         header.root = hashes::root(contents.trie_entries(&header));
@@ -158,13 +180,48 @@ impl Contents {
     pub fn retain(&mut self, is_kept: impl Fn(B256) -> bool) {
         self.entries.retain(|entry| is_kept(entry.device.tag));
         self.evidence.erased.retain(|tag, _| is_kept(*tag));
+        self.evidence.hidden.retain(|tag, _| is_kept(*tag));
         self.evidence.proofs.retain(|tag, _| is_kept(*tag));
     }
 
-    /// Replaces the entries of these devices with their trie values.
-    pub fn erase(&mut self, devices: &BTreeSet<B256>) {
-        for entry in self.entries.extract_if(.., |entry| devices.contains(&entry.device.tag)) {
-            self.evidence.erased.insert(entry.device.tag, entry_value(&entry.seed, &entry.messages));
+    /// Replaces some messages with their leaves. A device without other messages loses its ID.
+    pub fn hide(&mut self, is_hidden: impl Fn(B256, &DatedMessage) -> bool) {
+        self.entries.retain_mut(|DeviceMessages { device, messages }| {
+            self.evidence.add_hidden(device.tag, messages.hide(|dated| is_hidden(device.tag, dated)));
+            !messages.list.is_empty()
+        });
+    }
+
+    /// Hides the erased messages. If all days of the batch are erased for a device, only its trie value is left.
+    pub fn erase(&mut self, erasure: &Erasure) {
+        self.hide(|tag, dated| erasure.covers(tag, dated.span));
+        self.evidence.hidden.retain(|tag, leaves| {
+            let is_gone = erasure.covers_batch(Some(*tag));
+            self.evidence.erased.extend(is_gone.then(|| (*tag, trie_value(leaves))));
+            !is_gone
+        });
+    }
+
+    /// Adds another part of the same batch that repeats no message, and sorts the entries by tag.
+    pub fn merge(&mut self, Self { entries, evidence }: Self) {
+        self.entries.extend(entries);
+        self.entries.sort_unstable_by_key(|entry| entry.device.tag);
+        self.entries.dedup_by(|next, kept| {
+            let is_same = next.device.tag == kept.device.tag;
+            if is_same {
+                kept.messages.list.append(&mut next.messages.list);
+                kept.messages.list.sort_unstable_by_key(|dated| dated.index);
+            }
+            is_same
+        });
+        self.evidence.erased.extend(evidence.erased);
+        self.evidence.proofs.extend(evidence.proofs);
+        evidence.hidden.into_iter().for_each(|(tag, leaves)| self.evidence.add_hidden(tag, leaves));
+        for DeviceMessages { device, messages } in &self.entries {
+            if let Some(mut leaves) = self.evidence.hidden.remove(&device.tag) {
+                leaves.retain(|leaf| messages.list.iter().all(|dated| dated.index != leaf.index));
+                self.evidence.add_hidden(device.tag, leaves);
+            }
         }
     }
 
@@ -176,13 +233,13 @@ impl Contents {
 
     /// Converts contents whose scope is exactly `device`.
     pub fn into_proof(mut self, commitment: Commitment, device: B256) -> DeviceProof {
-        let presence = match (self.entries.pop(), self.evidence.erased.remove(&device)) {
-            (Some(DeviceMessages { device, seed, messages }), _) => {
-                let (salts, leaves): (Vec<_>, Vec<_>) = salted_leaves(&seed, &messages).unzip();
-                let value = hashes::device_value(&leaves);
-                let salted = salts.into_iter().zip(leaves).zip(messages);
-                let messages = salted.map(|((salt, leaf), message)| SaltedMessage { salt, leaf, message }).collect();
-                Presence::Present { device, value, messages }
+        let leaves = self.leaves().next();
+        let presence = match (leaves, self.evidence.erased.remove(&device)) {
+            (Some((_, leaves)), _) => {
+                let (device, shown) = self.entries.pop().map(|entry| (entry.device, entry.messages)).unzip();
+                let salted = shown.iter().flat_map(|shown| shown.list.iter().zip(shown.salts()));
+                let messages = salted.map(|(it, salt)| (it.index, SaltedMessage { salt, message: it.message.clone() }));
+                Presence::Present { device, leaves, messages: messages.collect() }
             }
             (None, Some(value)) => Presence::Erased { value },
             (None, None) => Presence::Absent,
@@ -190,32 +247,26 @@ impl Contents {
         DeviceProof { commitment, device, nodes: self.evidence.proofs.remove(&device).unwrap_or_default(), presence }
     }
 
-    /// Returns the tag and the trie value of each device.
-    fn values(&self) -> impl Iterator<Item = (B256, B256)> {
-        let live = self.entries.iter().map(|entry| (entry.device.tag, entry_value(&entry.seed, &entry.messages)));
-        live.chain(self.evidence.erased.iter().map(|(tag, value)| (*tag, *value)))
+    /// Returns the tag and the sorted leaves of each device that is not erased entirely.
+    fn leaves(&self) -> impl Iterator<Item = (B256, Vec<Leaf>)> + use<> {
+        let mut hidden = self.evidence.hidden.clone();
+        let shown = self.entries.iter().map(|DeviceMessages { device, messages }| {
+            let mut leaves: Vec<_> =
+                messages.leaves().chain(hidden.remove(&device.tag).into_iter().flatten()).collect();
+            leaves.sort_unstable();
+            (device.tag, leaves)
+        });
+        shown.collect::<Vec<_>>().into_iter().chain(hidden)
     }
 
     fn trie_entries(&self, header: &Header) -> impl Iterator<Item = (B256, B256)> {
-        self.values().map(|(tag, value)| (header.key_of(tag), value))
+        let values = self.leaves().map(|(tag, leaves)| (tag, trie_value(&leaves)));
+        values.chain(self.evidence.erased.clone()).map(|(tag, value)| (header.key_of(tag), value))
     }
 }
 
-/// Returns the trie value of a device.
-pub(crate) fn entry_value(seed: &Seed, messages: &[Message]) -> B256 {
-    hashes::device_value(&salted_leaves(seed, messages).map(|(_, leaf)| leaf).collect::<Vec<_>>())
-}
-
-/// Returns the salt and the leaf of each message. The salt is HMAC-SHA-256 of the message's index under the seed.
-fn salted_leaves(seed: &Seed, messages: &[Message]) -> impl Iterator<Item = (B256, B256)> {
-    // HMAC pads a short key with zeros (RFC 2104). Doing so here selects the constructor that cannot fail.
-    let mut key = [0; 64];
-    key[..SEED_BYTES].copy_from_slice(seed);
-    let mac = Hmac::<Sha256>::new(&key.into());
-    messages.iter().zip(0..=u8::MAX).map(move |(message, index)| {
-        let salt = B256::new(mac.clone().chain_update([index]).finalize().into_bytes().into());
-        (salt, hashes::leaf(salt, message.into()))
-    })
+fn trie_value(leaves: &[Leaf]) -> B256 {
+    hashes::device_value(&trie_leaves(leaves))
 }
 
 impl<'a> From<&'a Message> for MessageRef<'a> {

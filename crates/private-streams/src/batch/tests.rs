@@ -2,6 +2,8 @@
 use super::*;
 use crate::{decode_messages, encode_messages};
 use alloy_primitives::hex;
+use hmac::{Hmac, Mac};
+use sha2::Sha256;
 use std::{env, fs, path::PathBuf};
 
 pub const GATEWAY: Address = Address::repeat_byte(0x6a);
@@ -26,6 +28,26 @@ pub fn message(device: usize, time_ms: u64, payload: &str) -> DeviceMessage {
     DeviceMessage { device_id: device_id(device), message }
 }
 
+/// Dates a message. A payload that starts with `A:B:` has readings from A to B days before its arrival.
+pub fn date(message: &Message) -> Span {
+    let before = |days: u8| message.time_ms - u64::from(days - b'0') * DAY_MS;
+    match message.payload[..] {
+        [first, b':', last, b':', ..] => Span { first_ms: before(first), last_ms: before(last) },
+        _ => Span::at(message.time_ms),
+    }
+}
+
+fn erase(contents: &mut Contents, header: Header, device: usize) {
+    let tombstone = Tombstone { device: Some(tag(device)), first_day: 0, last_day: u32::MAX, before_batch: 2 };
+    contents.erase(&Erasure::of(&Commitment { number: 1, block_number: 1, block_time: 1, header }, [tombstone]));
+}
+
+fn redacted() -> Contents {
+    let (_, mut contents) = example();
+    contents.hide(|_, dated| dated.index == 0);
+    contents
+}
+
 fn example_messages() -> Vec<DeviceMessage> {
     let mut messages = vec![message(0, NOON_MS + 5, "21.5"), message(1, NOON_MS, "7"), message(0, NOON_MS + 900, "22")];
     messages[1].message.mapping = B256::repeat_byte(0x33);
@@ -37,7 +59,7 @@ fn example_messages() -> Vec<DeviceMessage> {
 /// Returns a batch of two devices with fixed seeds.
 pub fn example() -> (Header, Contents) {
     let (mut header, mut contents) = build(example_messages()).unwrap();
-    contents.entries.iter_mut().zip(1..).for_each(|(entry, byte)| entry.seed = [byte; SEED_BYTES]);
+    contents.entries.iter_mut().zip(1..).for_each(|(entry, byte)| entry.messages.seed = Some([byte; SEED_BYTES]));
     header.root = hashes::root(contents.trie_entries(&header));
     (header, contents)
 }
@@ -54,7 +76,7 @@ pub fn assert_golden(name: &str, actual: &str) {
 }
 
 fn build(messages: Vec<DeviceMessage>) -> Result<(Header, Contents), Invalid> {
-    Contents::build(&fleet(), GATEWAY, 1, messages)
+    Contents::build(&fleet(), GATEWAY, 1, messages, date)
 }
 
 fn receive(header: &Header, scope: &Scope, bytes: &[u8]) -> Result<(), Invalid> {
@@ -72,15 +94,16 @@ fn scoped(header: &Header, contents: &Contents, devices: &[usize]) -> (Scope, Co
 fn encodings_have_the_golden_bytes() {
     let (header, mut contents) = example();
     let whole = contents.encode();
-    contents.erase(&[tag(1)].into());
+    erase(&mut contents, header, 1);
     let encodings = [
         ("definition", fleet().encode()),
         ("submission", encode_messages(&example_messages())),
         ("root", header.root.to_vec()),
         ("whole", whole),
+        ("redacted", redacted().encode()),
         ("scoped", scoped(&header, &contents, &[0, 1, 2]).1.encode()),
     ];
-    assert_golden("wire-1.txt", &encodings.map(|(name, bytes)| format!("{name} {}\n", hex::encode(bytes))).concat());
+    assert_golden("wire-2.txt", &encodings.map(|(name, bytes)| format!("{name} {}\n", hex::encode(bytes))).concat());
     assert_eq!(Definition::decode(&fleet().encode()), Ok(fleet()));
     assert_eq!(decode_messages(&encode_messages(&example_messages())), Ok(example_messages()));
 }
@@ -88,18 +111,19 @@ fn encodings_have_the_golden_bytes() {
 #[test]
 fn salts_are_the_hmac_of_the_index_under_a_fresh_seed() {
     let (_, contents) = build(example_messages()).unwrap();
-    let DeviceMessages { seed, messages, .. } = &contents.entries[0];
-    for ((salt, _), index) in salted_leaves(seed, messages).zip(0..) {
+    let messages = &contents.entries[0].messages;
+    let seed = &messages.seed.unwrap();
+    for (salt, index) in messages.salts().zip(0..) {
         Hmac::<Sha256>::new_from_slice(seed).unwrap().chain_update([index]).verify_slice(salt.as_slice()).unwrap();
     }
-    assert_ne!(*seed, contents.entries[1].seed);
-    assert_ne!(*seed, build(example_messages()).unwrap().1.entries[0].seed);
+    assert_ne!(*seed, contents.entries[1].messages.seed.unwrap());
+    assert_ne!(*seed, build(example_messages()).unwrap().1.entries[0].messages.seed.unwrap());
 }
 
 #[test]
 fn no_byte_of_an_exported_batch_can_be_changed_removed_or_added() {
     let (header, whole) = example();
-    for (scope, contents) in [scoped(&header, &whole, &[0, 2]), (Scope::Whole, whole)] {
+    for (scope, contents) in [scoped(&header, &whole, &[0, 2]), (Scope::Whole, whole), (Scope::Whole, redacted())] {
         let bytes = contents.encode();
         assert_eq!(receive(&header, &scope, &bytes), Ok(()));
         assert!(receive(&header, &scope, &[&bytes[..], &[0]].concat()).is_err());
@@ -123,12 +147,12 @@ fn a_peer_cannot_omit_reorder_or_add_anything() {
     };
     let (all, first) = (|| (Scope::Whole, whole.clone()), || scoped(&header, &whole, &[0]));
     assert_eq!(check(all(), &|contents| _ = contents.entries.pop()), Invalid::Count);
-    assert_eq!(check(all(), &|contents| contents.entries[0].messages.reverse()), Invalid::Root);
-    assert_eq!(check(all(), &|contents| contents.entries[0].messages.clear()), Invalid::Empty);
+    assert_eq!(check(all(), &|contents| contents.entries[0].messages.list.reverse()), Invalid::Root);
+    assert_eq!(check(all(), &|contents| contents.entries[0].messages.list.clear()), Invalid::Empty);
     assert_eq!(check(all(), &|contents| contents.evidence = first().1.evidence), Invalid::Scope);
     assert_eq!(check(all(), &|contents| contents.entries = vec![whole.entries[1].clone(); 3]), Invalid::Scope);
     assert_eq!(check(first(), &|contents| contents.entries.clear()), Invalid::Root);
-    assert_eq!(check(first(), &|contents| _ = contents.entries[0].messages.pop()), Invalid::Root);
+    assert_eq!(check(first(), &|contents| _ = contents.entries[0].messages.list.pop()), Invalid::Root);
     assert_eq!(check(first(), &|contents| *contents = Contents::default()), Invalid::Scope);
     assert_eq!(check(first(), &|contents| contents.entries = whole.entries.clone()), Invalid::Scope);
     let absent = scoped(&header, &whole, &[2]);
@@ -148,8 +172,8 @@ fn an_owner_cannot_commit_a_false_header() {
         Contents::decode(B256::ZERO, &contents.encode()).unwrap().verify(&header, &Scope::Whole),
         Err(Invalid::Root)
     );
-    contents.erase(&[tag(0)].into());
-    let accepted = [1, 2, 257, 258].map(|count| check(&contents, Header { count, ..header }).is_ok());
+    erase(&mut contents, header, 0);
+    let accepted = [1, 2, 256, 257].map(|count| check(&contents, Header { count, ..header }).is_ok());
     assert_eq!(accepted, [false, true, true, false]);
 }
 
@@ -193,13 +217,11 @@ fn invalid_submissions_are_rejected() {
     let error = |messages| build(messages).err();
     let span = |last_ms| vec![message(0, NOON_MS, ""), message(1, last_ms, "")];
     assert_eq!(error(Vec::new()), Some(Invalid::Empty));
-    assert_eq!(error(span(NOON_MS + HOUR_MS - 1)), None);
-    assert_eq!(error(span(NOON_MS + HOUR_MS)), Some(Invalid::SeveralHours));
     for id in ["", "a\0"] {
         assert_eq!(error(vec![DeviceMessage { device_id: id.into(), message: Message::default() }]), Some(Invalid::Id));
     }
     let thing = Definition { id: device_id(0), is_fleet: false, ..fleet() };
-    assert_eq!(Contents::build(&thing, GATEWAY, 1, span(NOON_MS)).err(), Some(Invalid::OtherDevice));
+    assert_eq!(Contents::build(&thing, GATEWAY, 1, span(NOON_MS), date).err(), Some(Invalid::OtherDevice));
     assert_eq!(decode_messages(&[2, 0]), Err(Invalid::Version(2)));
     assert!(matches!(decode_messages(&[[1].as_slice(), &[0xff; 11]].concat()), Err(Invalid::Malformed(_))));
 }
@@ -212,4 +234,21 @@ fn debug_output_has_no_private_data() {
     let output = format!("{:?} {:?} {proof:?}", fleet(), example_messages());
     let salt = hex::encode(fleet().device(&device_id(0)).salt);
     assert!(["acme", "5e5e5e", "32312e35", "21.5", &salt].iter().all(|secret| !output.contains(secret)), "{output}");
+}
+
+#[test]
+fn a_tag_binds_the_key_of_its_device() {
+    let key = "secp256k1:0x0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+    for mut definition in [fleet(), Definition { id: device_id(0), is_fleet: false, ..fleet() }] {
+        definition.set_keys(&[(device_id(0), key.parse().unwrap())].into()).unwrap();
+        let Device { tag, id, salt, owner, .. } = definition.device(&device_id(0));
+        let has_tag = |id: &str, key| {
+            Device::derive(definition.stream(), owner, id.into(), salt, key).is_ok_and(|it| it.tag == tag)
+        };
+        let other = key.replace("0x02", "0x03");
+        assert!(has_tag(&id, Some(key)) && !has_tag(&id, Some(&other)));
+        assert!(!has_tag(&id, None) && !has_tag(&format!("{id}\n{key}"), None));
+        definition.description = definition.description.replace("0x02", "0x07");
+        assert_eq!(Definition::decode(&definition.encode()), Err(Invalid::Key));
+    }
 }

@@ -1,24 +1,24 @@
 //! Checks a batch against its commitment. Both the owner, who chose the root, and the peer may be hostile.
-use super::{Contents, Header, Scope};
-use crate::{Invalid, limits::*};
+use super::{Contents, Header, Scope, trie_value};
+use crate::{Invalid, Span, limits::*};
 use pervade_contracts::private as hashes;
-use std::collections::BTreeMap;
 
 impl Contents {
-    /// Checks the limits of a batch, and returns the number of messages that are not erased.
+    /// Checks the limits of a batch, and returns the number of messages that have leaves.
     pub(super) fn check_limits(&self) -> Result<usize, Invalid> {
-        let (mut count, mut bytes) = (0, 0);
+        let (mut count, mut bytes) = (self.evidence.hidden_spans().count(), 0);
         for entry in &self.entries {
-            if entry.messages.is_empty() {
+            if entry.messages.list.is_empty() {
                 return Err(Invalid::Empty);
             }
-            Invalid::check("the number of messages of a device", entry.messages.len(), DEVICE_MESSAGES_MAX)?;
-            for message in &entry.messages {
+            Invalid::check("the number of messages of a device", entry.messages.list.len(), DEVICE_MESSAGES_MAX)?;
+            bytes += entry.device.key.as_ref().map_or(0, |key| key.as_str().len());
+            for message in entry.messages.list.iter().map(|dated| &dated.message) {
                 Invalid::check("the size of a payload", message.payload.len(), PAYLOAD_BYTES_MAX)?;
                 Invalid::check("the size of a signature", message.signature.len(), SIGNATURE_BYTES_MAX)?;
                 bytes += entry.device.id.len() + message.size();
             }
-            count += entry.messages.len();
+            count += entry.messages.list.len();
         }
         Invalid::check("the number of messages", count + self.evidence.erased.len(), BATCH_MESSAGES_MAX)?;
         Invalid::check("the size of the batch", bytes, BATCH_BYTES_MAX)?;
@@ -27,7 +27,7 @@ impl Contents {
 
     /// Checks that the contents are exactly what `header` commits to for `scope`.
     ///
-    /// The caller checks that tombstones cover the erased devices.
+    /// The caller checks that the erased devices and the hidden messages may be left out.
     pub fn verify(&self, header: &Header, scope: &Scope) -> Result<(), Invalid> {
         let (live, erased, committed) = (self.check_limits()?, self.evidence.erased.len(), header.count as usize);
         // An erased device had at least one message, and at most the limit.
@@ -35,16 +35,35 @@ impl Contents {
         if is_short || live + erased > committed {
             return Err(Invalid::Count);
         }
-        let mut messages = self.entries.iter().flat_map(|entry| &entry.messages);
-        if !messages.all(|message| (header.first_ms..=header.last_ms).contains(&message.time_ms)) {
+        let mut messages = self.entries.iter().flat_map(|entry| &entry.messages.list);
+        if !messages.all(|dated| header.span().contains(Span::at(dated.message.time_ms))) {
             return Err(Invalid::TimeSpan);
         }
-        let (values, proofs) = (self.values().collect::<BTreeMap<_, _>>(), &self.evidence.proofs);
+        let (mut values, proofs) = (self.evidence.erased.clone(), &self.evidence.proofs);
+        for (tag, leaves) in self.leaves() {
+            Invalid::check("the number of messages of a device", leaves.len(), DEVICE_MESSAGES_MAX)?;
+            if leaves.is_empty() || !leaves.iter().map(|leaf| usize::from(leaf.index)).eq(0..leaves.len()) {
+                return Err(Invalid::Malformed("the index of a message"));
+            }
+            if !leaves.iter().all(|leaf| header.span().contains(leaf.span)) {
+                return Err(Invalid::TimeSpan);
+            }
+            if values.insert(tag, trie_value(&leaves)).is_some() {
+                return Err(Invalid::Scope);
+            }
+        }
+        let is_canonical = |entry: &super::DeviceMessages| match entry.messages.seed {
+            Some(_) => !self.evidence.hidden.contains_key(&entry.device.tag),
+            None => entry.messages.list.is_sorted_by_key(|dated| dated.index),
+        };
+        if !self.entries.iter().all(is_canonical) || !self.evidence.hidden.values().all(|leaves| leaves.is_sorted()) {
+            return Err(Invalid::Malformed("the index of a message"));
+        }
         let is_in_scope = match scope {
             Scope::Whole => proofs.is_empty(),
             Scope::Devices(tags) => proofs.keys().eq(tags) && values.keys().all(|tag| tags.contains(tag)),
         };
-        if !is_in_scope || values.len() != self.entries.len() + erased {
+        if !is_in_scope {
             return Err(Invalid::Scope);
         }
         let is_committed = match scope {

@@ -1,7 +1,7 @@
 //! The encoding in which nodes exchange batches. It is not compressed, so its size bounds the work of decoding it.
-use super::{Contents, DeviceMessages, Evidence};
+use super::{Contents, DeviceMessages, Evidence, Leaf, Messages};
 use crate::{
-    Device, Invalid,
+    Device, Invalid, Span,
     codec::{Put, Reader},
     limits::*,
     message::MessageCodec,
@@ -9,11 +9,11 @@ use crate::{
 use alloy_primitives::{B256, Bytes};
 use pervade_contracts::private::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// A bound on the bytes that a message with an entry of its own adds to those that [`BATCH_BYTES_MAX`] counts.
-const MESSAGE_OVERHEAD_MAX: usize = ENTRY_OVERHEAD_MAX + 1 + 10 + 32 + 3 + 2;
-const ENTRY_OVERHEAD_MAX: usize = 1 + 20 + 32 + 2 + super::SEED_BYTES + 2;
+const MESSAGE_OVERHEAD_MAX: usize = ENTRY_OVERHEAD_MAX + (1 + 32) + (1 + 10 + 32 + 3 + 2) + 2 * 10;
+const ENTRY_OVERHEAD_MAX: usize = 1 + 20 + 32 + 2 + 2 + 1 + super::SEED_BYTES + 2;
 const PROOF_BYTES_MAX: usize = 32 + 1 + PROOF_NODES_MAX * (2 + PROOF_NODE_BYTES_MAX);
 const _: () = assert!(16 + BATCH_BYTES_MAX + BATCH_MESSAGES_MAX * MESSAGE_OVERHEAD_MAX <= ENCODED_BYTES_MAX);
 const _: () = assert!(
@@ -31,8 +31,9 @@ impl Contents {
         out.put_length(self.entries.len());
         for entry in &self.entries {
             entry.device.put(&mut out);
-            out.extend(entry.seed);
-            codec.put_list(&mut out, &entry.messages);
+            out.push(entry.messages.seed.is_some().into());
+            out.extend(entry.messages.seed.iter().flatten());
+            entry.messages.put(&mut out, &mut codec);
         }
         self.evidence.put(&mut out);
         out
@@ -43,12 +44,13 @@ impl Contents {
         let (mut reader, mut codec, mut count) = (Reader(bytes), MessageCodec::default(), 0);
         reader.version(VERSION)?;
         let entries = reader.list("the number of devices", BATCH_MESSAGES_MAX, |reader| {
-            let (device, seed) = (Device::read(stream, reader)?, reader.array("a seed")?);
-            let messages = codec.read_list(reader)?;
-            // An empty message has three bytes here but far more in memory, so this check cannot wait.
-            count += messages.len();
+            let device = Device::read(stream, reader)?;
+            let seed = reader.flag("the seed flag")?.then(|| reader.array("a seed")).transpose()?;
+            let messages = Messages::read(reader, &mut codec, seed)?;
+            // An empty message has five bytes here but far more in memory, so this check cannot wait.
+            count += messages.list.len();
             Invalid::check("the number of messages", count, BATCH_MESSAGES_MAX)?;
-            Ok(DeviceMessages { device, seed, messages })
+            Ok(DeviceMessages { device, messages })
         })?;
         let evidence = Evidence::read(&mut reader)?;
         reader.finish()?;
@@ -63,6 +65,16 @@ impl Evidence {
             out.extend(*tag);
             out.extend(*value);
         }
+        out.put_length(self.hidden.len());
+        for (tag, leaves) in &self.hidden {
+            out.extend(*tag);
+            out.put_length(leaves.len());
+            for Leaf { index, span, hash } in leaves {
+                out.push(*index);
+                span.put(out, 0);
+                out.extend(*hash);
+            }
+        }
         out.put_length(self.proofs.len());
         for (tag, nodes) in &self.proofs {
             out.extend(*tag);
@@ -75,6 +87,14 @@ impl Evidence {
         let erased = reader.list("the number of erased devices", BATCH_MESSAGES_MAX, |reader| {
             Ok((B256::new(reader.array("a tag")?), B256::new(reader.array("a trie value")?)))
         })?;
+        let hidden = reader.list("the number of devices with hidden messages", BATCH_MESSAGES_MAX, |reader| {
+            let tag = B256::new(reader.array("a tag")?);
+            let leaves = reader.list("the number of messages of a device", DEVICE_MESSAGES_MAX, |reader| {
+                let (index, span) = (reader.byte("the index of a message")?, Span::read(reader, 0)?);
+                Ok(Leaf { index, span, hash: reader.array("a leaf")?.into() })
+            })?;
+            Ok((tag, leaves))
+        })?;
         let proofs = reader.list("the number of proofs", SCOPE_DEVICES_MAX, |reader| {
             let tag = B256::new(reader.array("a tag")?);
             let nodes = reader.list("the number of nodes in a proof", PROOF_NODES_MAX, |reader| {
@@ -82,6 +102,10 @@ impl Evidence {
             })?;
             Ok((tag, nodes))
         })?;
-        Ok(Self { erased: erased.into_iter().collect(), proofs: proofs.into_iter().collect() })
+        Ok(Self {
+            erased: erased.into_iter().collect(),
+            hidden: hidden.into_iter().collect(),
+            proofs: proofs.into_iter().collect(),
+        })
     }
 }

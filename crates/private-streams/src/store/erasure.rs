@@ -9,11 +9,7 @@ use super::{
     segment::Segment,
     stream::StreamStore,
 };
-use crate::{
-    Error, Tombstone,
-    batch::{Evidence, entry_value},
-    error::At,
-};
+use crate::{Error, Tombstone, batch::Evidence, error::At};
 use std::collections::BTreeSet;
 
 impl StreamStore {
@@ -66,7 +62,8 @@ impl StreamStore {
         if !tombstone.overlaps(&segment.summary.times_ms()) {
             return Ok(());
         }
-        let is_covered = |part: &PartRef| part.kind != Kind::Erased && tombstone.covers(part.batch, part.first_ms);
+        let is_covered =
+            |part: &PartRef| part.kind != Kind::Erased && tombstone.applies_to(part.batch, &part.times_ms());
         let covered: BTreeSet<u64> =
             segment.parts(device)?.into_iter().filter(is_covered).map(|part| part.offset).collect();
         if covered.is_empty() {
@@ -81,7 +78,7 @@ impl StreamStore {
         for (PartRef { offset, .. }, devices) in index.parts.iter().zip(&index.devices) {
             let part = Part::open(&source, *offset)?;
             let encoded = if covered.contains(offset) {
-                self.erase_from_part(&part, tombstone, device)?
+                self.erase_from_part(&part, device)?
             } else {
                 let bytes = source.bytes(*offset, part.end - offset)?;
                 Encoded { label: part.label, messages: part.messages, devices: devices.clone(), bytes }
@@ -107,17 +104,18 @@ impl StreamStore {
         if is_last { Ok(()) } else { self.seal(position..position + 1) }
     }
 
-    /// Encodes a part without the row of `device`, or without anything if the tombstone covers the whole stream.
-    fn erase_from_part(&self, part: &Part<'_>, tombstone: &Tombstone, device: Option<u32>) -> Result<Encoded, Error> {
-        let (label, rows, evidence) = match tombstone.device {
-            None => (Label { kind: Kind::Erased, ..part.label }, Vec::new(), Evidence::default()),
-            Some(tag) => {
-                let (mut rows, mut evidence) = (part.rows()?, part.evidence()?);
-                for row in rows.extract_if(.., |row| Some(row.device) == device) {
-                    evidence.erased.insert(tag, entry_value(&row.seed, &row.messages));
-                }
-                (part.label, rows, evidence)
-            }
+    /// Encodes a part without the erased messages of `device`, or of all devices.
+    fn erase_from_part(&self, part: &Part<'_>, device: Option<u32>) -> Result<Encoded, Error> {
+        let erasure = self.state.read().tombstones.of(&part.label.commitment);
+        let (label, rows, evidence) = if erasure.covers_batch(None) {
+            (Label { kind: Kind::Erased, ..part.label }, Vec::new(), Evidence::default())
+        } else {
+            let (affected, mut rows) =
+                part.rows()?.into_iter().partition::<Vec<_>, _>(|row| device.is_none_or(|it| it == row.device));
+            let mut contents = self.state.read().contents(affected, part.evidence()?)?;
+            contents.erase(&erasure);
+            rows.extend(self.number_devices(contents.entries)?);
+            (part.label, rows, contents.evidence)
         };
         part::encode(label, rows, &evidence, self.tuning.page_bytes).at(&self.directory)
     }

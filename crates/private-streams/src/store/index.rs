@@ -5,12 +5,12 @@ use super::{
     files::{self, FRAME_HEADER_BYTES, Source},
     pages::Directory,
     part::{Kind, Label},
-    ranges::Ranges,
 };
 use crate::{
     Error, Invalid,
     codec::{Put, Reader},
     error::At,
+    ranges::Ranges,
 };
 use std::{collections::BTreeSet, ops::RangeInclusive, path::PathBuf};
 
@@ -44,7 +44,7 @@ pub struct Summary {
     pub last_ms: u64,
     /// The batches that have a part here.
     pub any: Ranges,
-    /// The batches that have a part here that is not scoped.
+    /// The batches that have a part here whose kind is final.
     pub whole: Ranges,
 }
 
@@ -59,7 +59,7 @@ impl Summary {
         self.messages += u64::from(messages);
         self.devices_used = self.devices_used.max(devices.last().map_or(0, |last| last + 1));
         self.any.insert(number..=number);
-        if label.kind != Kind::Scoped {
+        if label.kind.is_final() {
             self.whole.insert(number..=number);
         }
     }

@@ -20,7 +20,6 @@ mod index;
 mod pages;
 mod part;
 mod query;
-mod ranges;
 mod segment;
 mod staging;
 mod stream;
@@ -31,8 +30,8 @@ mod tombstones;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{
-    Commitment, Definition, DeviceMessage, DeviceProof, Error, Header, Invalid, Scope, Tombstone, batch::Contents,
-    encode_messages, error::At,
+    Access, Commitment, Definition, DeviceMessage, DeviceProof, Error, Header, Invalid, Message, Scope, Span,
+    Tombstone, batch::Contents, encode_messages, error::At,
 };
 use alloy_primitives::{Address, B256};
 use files::Source;
@@ -50,7 +49,7 @@ use std::{
 };
 use stream::{Loaded, StreamStore};
 
-const FORMAT: &[u8] = b"pervade private store 1\n";
+const FORMAT: &[u8] = b"pervade private store 2\n";
 const FORMAT_FILE: &str = "FORMAT";
 const LOCK_FILE: &str = "LOCK";
 const DEFINITIONS_DIRECTORY: &str = "definitions";
@@ -82,9 +81,9 @@ impl Tuning {
 /// The batches that a store has of a stream, as sorted ranges that do not touch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Held {
-    /// The batches that are held for all devices, or that a tombstone for the whole stream covers.
+    /// The batches that are held entirely, or that a tombstone for the whole stream covers.
     pub whole: Vec<RangeInclusive<u64>>,
-    /// Those, and the batches that are held for some devices.
+    /// Those, and the batches that are held for some devices or times.
     pub any: Vec<RangeInclusive<u64>>,
 }
 
@@ -148,7 +147,7 @@ impl Store {
         let (format_path, streams_path) = (directory.join(FORMAT_FILE), directory.join(STREAMS_DIRECTORY));
         if format_path.try_exists().at(&format_path)? {
             if fs::read(&format_path).at(&format_path)? != FORMAT {
-                return Err(Error::corrupt(&format_path, "unknown format, unless a newer release wrote it"));
+                return Err(Error::corrupt(&format_path, "unknown format, unless another release wrote it"));
             }
         } else if streams_path.try_exists().at(&streams_path)? {
             return Err(Error::corrupt(directory, "it has no FORMAT file, so it may be an incomplete backup"));
@@ -203,6 +202,7 @@ impl Store {
     /// Builds a batch from a gateway's messages, stores it, and returns the header that the gateway commits.
     ///
     /// While the batch is staged, the same messages with the same gateway and sequence number return the same header.
+    /// `date` returns the event times of a message.
     ///
     /// # Errors
     /// Returns [`Error::Invalid`] if the messages do not form a valid batch, or [`Error::TooManyStaged`].
@@ -212,9 +212,10 @@ impl Store {
         gateway: Address,
         sequence: u64,
         messages: Vec<DeviceMessage>,
+        date: impl FnMut(&Message) -> Span,
     ) -> Result<Header, Error> {
         let digest = B256::new(Sha256::digest(encode_messages(&messages)).into());
-        let (header, contents) = Contents::build(definition, gateway, sequence, messages)?;
+        let (header, contents) = Contents::build(definition, gateway, sequence, messages, date)?;
         self.stream_or_create(definition.stream())?.staging.insert(header, digest, &contents.encode())
     }
 
@@ -229,7 +230,7 @@ impl Store {
         if let Some(staged) = files.staging.read(header)? {
             files.add(commitment, Kind::Whole, Contents::decode(stream, &staged).at(&files.directory)?)?;
         }
-        let is_erased = files.state.read().tombstones.of(commitment).is_whole;
+        let is_erased = files.state.read().tombstones.of(commitment).covers_batch(None);
         if is_erased {
             files.add(commitment, Kind::Erased, Contents::default())?;
         }
@@ -246,34 +247,52 @@ impl Store {
         self.stream(stream).map_or(Ok(()), |stream| stream.staging.discard(|staged| staged == header))
     }
 
-    /// Encodes a batch for a reader with this scope, in at most [`ENCODED_BYTES_MAX`](crate::ENCODED_BYTES_MAX) bytes.
+    /// Encodes a batch for a reader, in at most [`ENCODED_BYTES_MAX`](crate::ENCODED_BYTES_MAX) bytes.
     ///
-    /// Returns `None` if the batch is not held for all of the scope, or if a tombstone for the whole stream covers it.
+    /// Messages outside `access` are reduced to their leaves.
+    /// Returns `None` if the store lacks any of the others, or if a tombstone for the whole stream covers it.
     ///
     /// # Errors
     /// Returns [`Error::Invalid`] if the scope has too many devices.
-    pub fn export(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {
+    pub fn export(&self, stream: B256, batch: u64, scope: &Scope, access: &Access) -> Result<Option<Vec<u8>>, Error> {
         scope.check()?;
-        Ok(self.select(stream, batch, scope)?.map(|(_, contents)| contents.encode()))
+        Ok(self.select(stream, batch, scope, access)?.map(|(_, mut contents)| {
+            contents.hide(|tag, dated| !access.allows(tag, dated.span));
+            contents.encode()
+        }))
     }
 
     /// Verifies that `bytes` is exactly `scope` of a commitment, stores what is new, and counts the new messages.
     ///
-    /// Batches may arrive in any order and more than once, and a later import may add devices. Messages that a
+    /// Batches may arrive in any order and more than once, and a later import may add messages. Messages that a
     /// tombstone covers are dropped before anything is written.
     ///
     /// # Errors
     /// Returns [`Error::Invalid`] if the bytes do not match the commitment, or [`Error::UnknownErasure`].
-    pub fn import(&self, stream: B256, commitment: &Commitment, scope: &Scope, bytes: &[u8]) -> Result<usize, Error> {
+    pub fn import(
+        &self,
+        stream: B256,
+        commitment: &Commitment,
+        scope: &Scope,
+        access: &Access,
+        bytes: &[u8],
+    ) -> Result<usize, Error> {
         scope.check()?;
         let contents = Contents::decode(stream, bytes)?;
         contents.verify(&commitment.header, scope)?;
         let files = self.stream_or_create(stream)?;
-        let erased = files.state.read().tombstones.of(commitment);
-        if !contents.evidence.erased.keys().all(|device| erased.covers(*device)) {
+        let (erasure, evidence) = (files.state.read().tombstones.of(commitment), &contents.evidence);
+        if !evidence.erased.keys().all(|device| erasure.covers_batch(Some(*device)))
+            || evidence.withheld(&erasure).any(|(device, span)| access.allows(device, span))
+        {
             return Err(Error::UnknownErasure { batch: commitment.number });
         }
-        files.add(commitment, if *scope == Scope::Whole { Kind::Whole } else { Kind::Scoped }, contents)
+        let kind = match scope {
+            Scope::Devices(_) => Kind::Scoped,
+            Scope::Whole if evidence.withheld(&erasure).next().is_some() => Kind::Redacted,
+            Scope::Whole => Kind::Whole,
+        };
+        files.add(commitment, kind, contents)
     }
 
     /// Returns the batches that are held. It does not read from disk.
@@ -283,24 +302,19 @@ impl Store {
         Held { whole: state.whole.iter().collect(), any: state.any.iter().collect() }
     }
 
-    /// Returns the part of `scope` for which a batch is not held, or `None` if it is held for all of it.
-    pub fn missing(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Scope>, Error> {
-        let stream = self.stream(stream);
-        let state = stream.as_ref().map(|stream| stream.state.read());
-        if state.as_ref().is_some_and(|state| state.whole.contains(batch)) {
+    /// Returns the part of `scope` for which the store can lack messages that `access` allows, if there is any.
+    pub fn missing(&self, stream: B256, batch: u64, scope: &Scope, access: &Access) -> Result<Option<Scope>, Error> {
+        if self.stream(stream).is_some_and(|stream| stream.state.read().whole.contains(batch)) {
             return Ok(None);
         }
-        let Scope::Devices(wanted) = scope else { return Ok(Some(Scope::Whole)) };
-        let held = state.map(|state| state.scoped_devices(batch)).transpose()?.unwrap_or_default();
-        let missing = wanted - &held;
-        Ok((!missing.is_empty()).then_some(Scope::Devices(missing)))
+        Ok(self.load(stream, batch)?.map_or_else(|| Some(scope.clone()), |held| held.missing(scope, access)))
     }
 
     /// Proves which messages a device has in a batch, if any. It hashes the batch once.
     ///
     /// Returns `None` if the batch is not held for the device, or if a tombstone for the whole stream covers it.
     pub fn prove(&self, stream: B256, batch: u64, device: B256) -> Result<Option<DeviceProof>, Error> {
-        let selected = self.select(stream, batch, &Scope::Devices(BTreeSet::from([device])))?;
+        let selected = self.select(stream, batch, &Scope::Devices(BTreeSet::from([device])), &Access::default())?;
         Ok(selected.map(|(commitment, contents)| contents.into_proof(commitment, device)))
     }
 
@@ -374,17 +388,21 @@ impl Store {
         self.stream(stream).map_or(Ok(None), |stream| stream.state.read().load(batch))
     }
 
-    /// Returns what a reader with this scope gets of a batch.
-    fn select(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<(Commitment, Contents)>, Error> {
-        let Some(Loaded { commitment, kind, mut contents }) = self.load(stream, batch)? else { return Ok(None) };
-        match (scope, kind) {
-            (_, Kind::Erased) | (Scope::Whole, Kind::Scoped) => return Ok(None),
-            (Scope::Whole, Kind::Whole) => contents.evidence.proofs.clear(),
-            (Scope::Devices(devices), _) => {
+    /// Returns what is held of a batch for `scope`, if that includes all messages that `access` allows.
+    fn select(
+        &self,
+        stream: B256,
+        batch: u64,
+        scope: &Scope,
+        access: &Access,
+    ) -> Result<Option<(Commitment, Contents)>, Error> {
+        let held =
+            self.load(stream, batch)?.filter(|held| held.kind != Kind::Erased && held.missing(scope, access).is_none());
+        let Some(Loaded { commitment, mut contents, .. }) = held else { return Ok(None) };
+        match scope {
+            Scope::Whole => contents.evidence.proofs.clear(),
+            Scope::Devices(devices) => {
                 if !devices.iter().all(|device| contents.evidence.proofs.contains_key(device)) {
-                    if kind == Kind::Scoped {
-                        return Ok(None);
-                    }
                     contents.evidence.proofs = contents.prove(&commitment.header, devices);
                 }
                 contents.retain(|device| devices.contains(&device));

@@ -1,13 +1,14 @@
 //! A part: the record in a segment that holds what one import or promotion added to a batch.
 //!
-//! Parts of a batch never repeat a device. A batch has several only if its scope was widened.
+//! Parts of a batch never repeat a message, and each has all leaves of its devices. A batch has several parts only if
+//! the reader's access was widened.
 use super::{
     files::{self, FRAME_HEADER_BYTES, Source},
     pages::Directory,
 };
 use crate::{
-    BATCH_MESSAGES_MAX, Commitment, Error, Header, Invalid, Message,
-    batch::{Evidence, SEED_BYTES, Seed},
+    BATCH_MESSAGES_MAX, Commitment, Error, Header, Invalid,
+    batch::{Evidence, Messages, SEED_BYTES, Seed},
     codec::{Put, Reader},
     error::At,
     message::MessageCodec,
@@ -24,24 +25,33 @@ const COMPRESSION_LEVEL: u32 = 4;
 pub enum Kind {
     /// The devices for which the batch's parts have trie proofs.
     Scoped = 0,
-    /// All devices.
+    /// All messages that are not erased.
     Whole = 1,
     /// Nothing is left, because a tombstone for the whole stream covers the batch.
     Erased = 2,
+    /// All devices, but not the messages outside the reader's access.
+    Redacted = 3,
 }
 
 impl Kind {
+    /// Returns whether the batch needs no more data, whatever the access.
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Whole | Self::Erased)
+    }
+
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
         let index = usize::from(reader.byte("the kind of a part")?);
-        [Self::Scoped, Self::Whole, Self::Erased].get(index).copied().ok_or(Invalid::Malformed("the kind of a part"))
+        [Self::Scoped, Self::Whole, Self::Erased, Self::Redacted]
+            .get(index)
+            .copied()
+            .ok_or(Invalid::Malformed("the kind of a part"))
     }
 }
 
 /// The messages of one device.
 pub struct Row {
     pub device: u32,
-    pub seed: Seed,
-    pub messages: Vec<Message>,
+    pub messages: Messages,
 }
 
 /// The description of a part.
@@ -70,9 +80,10 @@ pub fn encode(label: Label, mut rows: Vec<Row>, evidence: &Evidence, page_bytes:
     while let Some(first_device) = rest.peek().map(|row| row.device) {
         let (mut seeds, mut text, mut codec, mut previous) = (Vec::new(), Vec::new(), MessageCodec::default(), 0);
         while let Some(row) = rest.next_if(|_| text.len() < page_bytes) {
-            seeds.extend(row.seed);
+            seeds.extend(row.messages.seed.into_iter().flatten());
             text.put_number((row.device - previous).into());
-            codec.put_list(&mut text, &row.messages);
+            text.push(row.messages.seed.is_some().into());
+            row.messages.put(&mut text, &mut codec);
             previous = row.device;
         }
         // Seeds are random, so they stay out of the compressed data.
@@ -87,7 +98,7 @@ pub fn encode(label: Label, mut rows: Vec<Row>, evidence: &Evidence, page_bytes:
         files::put_frame(&mut body, &deflate(Vec::new(), &text)?);
     }
 
-    let messages = rows.iter().map(|row| row.messages.len() as u32).sum();
+    let messages = rows.iter().map(|row| row.messages.list.len() as u32).sum();
     let Commitment { number, block_number, block_time, header } = label.commitment;
     let mut head = vec![label.kind as u8, label.is_first.into()];
     [number, block_number, block_time].into_iter().for_each(|value| head.put_number(value));
@@ -167,14 +178,17 @@ impl<'a> Part<'a> {
 
 fn decode_page(page: &[u8]) -> Result<Vec<Row>, Invalid> {
     let mut reader = Reader(page);
-    let seeds = reader.list("the number of rows", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
+    let seeds: Vec<Seed> = reader.list("the number of seeds", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
     let text = inflate(reader.0)?;
     let (mut reader, mut codec, mut device) = (Reader(&text), MessageCodec::default(), 0u32);
-    let row = |seed| {
+    let (mut seeds, mut rows) = (seeds.into_iter(), Vec::new());
+    while !reader.0.is_empty() {
         device = device.wrapping_add(reader.number("a device number")?);
-        Ok(Row { device, seed, messages: codec.read_list(&mut reader)? })
-    };
-    seeds.into_iter().map(row).collect()
+        let seed =
+            reader.flag("the seed flag")?.then(|| seeds.next().ok_or(Invalid::Malformed("a seed"))).transpose()?;
+        rows.push(Row { device, messages: Messages::read(&mut reader, &mut codec, seed)? });
+    }
+    Ok(rows)
 }
 
 fn deflate(out: Vec<u8>, text: &[u8]) -> io::Result<Vec<u8>> {

@@ -4,10 +4,12 @@ use super::{
     files::Source,
     index::{PartRef, Summary},
     part::Part,
-    ranges::overlap,
     stream::{Loaded, StreamStore},
 };
-use crate::{Commitment, Device, Error, Message, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
+use crate::{
+    Commitment, Device, DeviceKey, Error, Message, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX, Span, batch::DatedMessage,
+    ranges::overlap,
+};
 use alloy_primitives::{Address, B256};
 use std::{collections::BTreeMap, fmt, ops::RangeInclusive, sync::Arc};
 
@@ -27,8 +29,8 @@ pub struct Position {
 /// The place of a message in the history of its device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cursor {
-    /// The time of the message, in Unix milliseconds.
-    pub time_ms: u64,
+    /// The event times of the message.
+    pub span: Span,
     /// The number of the batch.
     pub batch: u64,
     /// The index among the device's messages in the batch.
@@ -48,6 +50,10 @@ pub struct StoredMessage {
     pub gateway: Address,
     /// The ID of the device.
     pub device_id: Arc<str>,
+    /// The key of the device, if it has one.
+    pub key: Option<DeviceKey>,
+    /// The declared event times.
+    pub span: Span,
     /// The message.
     pub message: Message,
 }
@@ -55,7 +61,7 @@ pub struct StoredMessage {
 impl StoredMessage {
     /// Returns the cursor from which a [`DeviceQuery`] resumes after this message.
     pub fn cursor(&self) -> Cursor {
-        Cursor { time_ms: self.message.time_ms, batch: self.position.batch, index: self.position.index }
+        Cursor { span: self.span, batch: self.position.batch, index: self.position.index }
     }
 }
 
@@ -87,16 +93,16 @@ impl Order {
     }
 
     fn rank_cursor(self, cursor: Cursor) -> [u64; 3] {
-        [cursor.time_ms, cursor.batch, cursor.index.into()].map(|number| self.rank(number))
+        [self.first_rank(&cursor.span.times_ms()), self.rank(cursor.batch), self.rank(cursor.index.into())]
     }
 }
 
-/// A query for the messages of one device, ordered by [`Cursor`].
+/// A query for the messages of one device, ordered by the end of their spans that comes first in its direction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceQuery {
     /// The tag of the device.
     pub device: B256,
-    /// The times of the messages, in Unix milliseconds. Timestamps inside payloads play no part.
+    /// The event times that the spans of the messages must overlap, in Unix milliseconds.
     pub times_ms: RangeInclusive<u64>,
     /// The numbers of the batches.
     pub batches: RangeInclusive<u64>,
@@ -230,15 +236,18 @@ impl StreamStore {
 fn describe(
     commitment: Commitment,
     device: &Device,
-    messages: Vec<Message>,
+    messages: Vec<DatedMessage>,
 ) -> impl Iterator<Item = StoredMessage> + use<> {
+    let key = device.key.clone();
     let (device_id, device): (Arc<str>, _) = (device.id.as_str().into(), device.tag);
-    messages.into_iter().zip(0..=u8::MAX).map(move |(message, index)| StoredMessage {
+    messages.into_iter().map(move |DatedMessage { index, span, message, .. }| StoredMessage {
         position: Position { batch: commitment.number, device, index },
         block_number: commitment.block_number,
         block_time: commitment.block_time,
         gateway: commitment.header.gateway,
         device_id: device_id.clone(),
+        key: key.clone(),
+        span,
         message,
     })
 }
@@ -252,8 +261,8 @@ impl Store {
         let (order, (from_ms, to_ms)) = (query.order, query.times_ms.clone().into_inner());
         let times_ms = match (query.after, order) {
             (None, _) => from_ms..=to_ms,
-            (Some(after), Order::OldestFirst) => from_ms.max(after.time_ms)..=to_ms,
-            (Some(after), Order::NewestFirst) => from_ms..=to_ms.min(after.time_ms),
+            (Some(after), Order::OldestFirst) => from_ms.max(after.span.first_ms)..=to_ms,
+            (Some(after), Order::NewestFirst) => from_ms..=to_ms.min(after.span.last_ms),
         };
         let after = query.after.map(|after| order.rank_cursor(after));
         let filter = Filter { device: Some(number), times_ms, batches: query.batches.clone() };
@@ -264,13 +273,12 @@ impl Store {
             |times_ms, batches| [order.first_rank(times_ms), order.first_rank(batches), 0],
             |found, source, part| {
                 let part = Part::open(source, part.offset)?;
-                if stream.state.read().tombstones.of(&part.label.commitment).covers(device.tag) {
-                    return Ok(());
-                }
-                let messages = part.row(number)?.map(|row| row.messages).unwrap_or_default();
+                let erasure = stream.state.read().tombstones.of(&part.label.commitment);
+                let mut messages = part.row(number)?.map(|row| row.messages.list).unwrap_or_default();
+                messages.retain(|dated| !erasure.covers(device.tag, dated.span));
                 for stored in describe(part.label.commitment, &device, messages) {
                     let (key, bytes) = (order.rank_cursor(stored.cursor()), stored.message.size());
-                    if filter.times_ms.contains(&stored.message.time_ms) && Some(key) > after {
+                    if stored.span.overlaps(&filter.times_ms) && Some(key) > after {
                         found.insert(key, stored, bytes);
                     }
                 }
@@ -278,12 +286,6 @@ impl Store {
             },
         )?;
         Ok(found.into_page())
-    }
-
-    /// Returns the message of a device with the latest time.
-    pub fn latest(&self, stream: B256, device: B256) -> Result<Option<StoredMessage>, Error> {
-        let query = DeviceQuery { order: Order::NewestFirst, limit: 1, ..DeviceQuery::new(device) };
-        Ok(self.device_messages(stream, &query)?.messages.pop())
     }
 
     /// Returns the numbers of up to `limit` held batches that have messages of a device. It reads only indexes.
@@ -313,7 +315,11 @@ impl Store {
     /// Returns all held messages of a batch in canonical order, or `None` if nothing of the batch is held.
     pub fn batch(&self, stream: B256, batch: u64) -> Result<Option<Vec<StoredMessage>>, Error> {
         Ok(self.load(stream, batch)?.map(|Loaded { commitment, contents, .. }| {
-            contents.entries.into_iter().flat_map(|entry| describe(commitment, &entry.device, entry.messages)).collect()
+            contents
+                .entries
+                .into_iter()
+                .flat_map(|entry| describe(commitment, &entry.device, entry.messages.list))
+                .collect()
         }))
     }
 
@@ -374,6 +380,35 @@ impl Store {
             },
         )?;
         Ok(found.into_items())
+    }
+
+    /// Returns the span of the erased messages that start before `time_ms` and end at or after it. At the edge of an
+    /// erasure, these have taken readings of other days with them.
+    pub fn erased_across(
+        &self,
+        stream: B256,
+        time_ms: u64,
+        is_selected: impl Fn(B256) -> bool,
+    ) -> Result<Option<Span>, Error> {
+        let Some(stream) = self.stream(stream) else { return Ok(None) };
+        let mut found = None;
+        let filter = Filter { device: None, times_ms: time_ms..=time_ms, batches: 0..=u64::MAX };
+        stream.search(
+            &filter,
+            &mut Smallest::<(), ()>::new(0),
+            |_, _| (),
+            |_, source, part| {
+                let part = Part::open(source, part.offset)?;
+                let (erasure, evidence) = (stream.state.read().tombstones.of(&part.label.commitment), part.evidence()?);
+                let erased =
+                    evidence.hidden_spans().filter(|(tag, span)| is_selected(*tag) && erasure.covers(*tag, *span));
+                let across =
+                    erased.map(|(_, span)| span).filter(|span| span.first_ms < time_ms && time_ms <= span.last_ms);
+                found = across.chain(found).reduce(Span::join);
+                Ok(())
+            },
+        )?;
+        Ok(found)
     }
 
     /// Returns the stream in which a device has messages. It does not read from disk.

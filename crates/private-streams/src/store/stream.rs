@@ -4,15 +4,15 @@ use super::{
     devices::DeviceTable,
     files,
     part::{self, Kind, Label, Part, Row},
-    ranges::Ranges,
     segment::Segment,
     staging::Staging,
     tombstones::Tombstones,
 };
 use crate::{
-    Commitment, Error,
-    batch::{Contents, DeviceMessages},
+    Access, Commitment, Erasure, Error, Scope,
+    batch::{Contents, DeviceMessages, Evidence},
     error::At,
+    ranges::Ranges,
 };
 use alloy_primitives::B256;
 use parking_lot::{Mutex, RwLock};
@@ -56,6 +56,39 @@ pub struct Loaded {
     pub commitment: Commitment,
     pub kind: Kind,
     pub contents: Contents,
+    pub erasure: Erasure,
+}
+
+impl Loaded {
+    /// Returns whether the leaves of a device are known, or that it has none.
+    fn accounts_for(&self, device: B256) -> bool {
+        self.kind != Kind::Scoped || self.contents.evidence.proofs.contains_key(&device)
+    }
+
+    /// Returns the part of `scope` in which a reader with this access could have further messages.
+    pub fn missing(&self, scope: &Scope, access: &Access) -> Option<Scope> {
+        let withheld = self.contents.evidence.withheld(&self.erasure);
+        let mut lacking =
+            withheld.filter(|(tag, span)| scope.includes(*tag) && access.allows(*tag, *span)).map(|(tag, _)| tag);
+        match scope {
+            Scope::Whole => (self.kind == Kind::Scoped || lacking.next().is_some()).then_some(Scope::Whole),
+            Scope::Devices(wanted) => {
+                let missing: BTreeSet<_> =
+                    wanted.iter().copied().filter(|tag| !self.accounts_for(*tag)).chain(lacking).collect();
+                (!missing.is_empty()).then_some(Scope::Devices(missing))
+            }
+        }
+    }
+
+    /// Removes from `contents` what is held already.
+    fn subtract_from(&self, contents: &mut Contents) {
+        let entries = self.contents.entries.iter();
+        let held: BTreeSet<_> =
+            entries.flat_map(|entry| entry.messages.list.iter().map(|dated| (entry.device.tag, dated.index))).collect();
+        contents.hide(|tag, dated| held.contains(&(tag, dated.index)));
+        let with_news: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
+        contents.retain(|tag| with_news.contains(&tag) || !self.accounts_for(tag));
+    }
 }
 
 impl StreamStore {
@@ -81,7 +114,7 @@ impl StreamStore {
         stream.seal(0..count.saturating_sub(1))?;
         // A crash can come between storing a batch and discarding its staged copy.
         let last = stream.state.read().last_label()?;
-        if let Some(label) = last.filter(|label| label.kind != Kind::Scoped) {
+        if let Some(label) = last.filter(|label| label.kind.is_final()) {
             stream.staging.discard(|staged| staged.competes_with(&label.commitment.header))?;
         }
         stream.complete_erasure()?;
@@ -102,15 +135,18 @@ impl StreamStore {
 
     fn add_part(&self, commitment: &Commitment, mut kind: Kind, mut contents: Contents) -> Result<usize, Error> {
         let state = self.state.read();
-        let (erased, held) = (state.tombstones.of(commitment), state.scoped_devices(commitment.number)?);
-        let is_first = !state.any.contains(commitment.number);
+        let (erasure, held) = (state.tombstones.of(commitment), state.load(commitment.number)?);
         drop(state);
-        if erased.is_whole {
+        if erasure.covers_batch(None) {
             (kind, contents) = (Kind::Erased, Contents::default());
         }
-        contents.retain(|device| !held.contains(&device));
-        contents.erase(&erased.devices);
-        if kind == Kind::Scoped && contents.evidence.proofs.is_empty() {
+        contents.erase(&erasure);
+        if let Some(held) = &held {
+            held.subtract_from(&mut contents);
+        }
+        let is_first = held.is_none();
+        let changes_kind = kind.is_final() || (kind == Kind::Redacted && held.is_none_or(|held| held.kind != kind));
+        if !changes_kind && contents.entries.is_empty() && contents.evidence.is_empty() {
             return Ok(0);
         }
 
@@ -125,23 +161,23 @@ impl StreamStore {
         let mut state = self.state.write();
         state.segments[position].push(&label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
         state.any.insert(commitment.number..=commitment.number);
-        if kind != Kind::Scoped {
+        if kind.is_final() {
             state.whole.insert(commitment.number..=commitment.number);
         }
         Ok(encoded.messages as usize)
     }
 
     /// Turns entries into rows, and adds their new devices to the table.
-    fn number_devices(&self, entries: Vec<DeviceMessages>) -> Result<Vec<Row>, Error> {
+    pub fn number_devices(&self, entries: Vec<DeviceMessages>) -> Result<Vec<Row>, Error> {
         let (mut rows, mut new_devices) = (Vec::with_capacity(entries.len()), Vec::new());
         let state = self.state.read();
-        for DeviceMessages { device, seed, messages } in entries {
+        for DeviceMessages { device, messages } in entries {
             let next = state.devices.next_number() + new_devices.len() as u32;
             let number = state.devices.number(device.tag).unwrap_or(next);
             if number == next {
                 new_devices.push(device);
             }
-            rows.push(Row { device: number, seed, messages });
+            rows.push(Row { device: number, messages });
         }
         state.devices.write(&new_devices)?;
         drop(state);
@@ -234,42 +270,33 @@ impl State {
         Ok(())
     }
 
-    /// Returns the devices for which a batch has trie proofs.
-    pub fn scoped_devices(&self, batch: u64) -> Result<BTreeSet<B256>, Error> {
-        let mut devices = BTreeSet::new();
-        self.visit_parts(batch, |part| {
-            devices.extend(part.evidence()?.proofs.into_keys());
-            Ok(())
-        })?;
-        Ok(devices)
+    /// Adds the IDs of their devices to rows.
+    pub fn contents(&self, rows: Vec<Row>, evidence: Evidence) -> Result<Contents, Error> {
+        let devices = self.devices.read(rows.iter().map(|row| row.device))?;
+        let entries =
+            rows.into_iter().zip(devices).map(|(row, device)| DeviceMessages { device, messages: row.messages });
+        Ok(Contents { entries: entries.collect(), evidence })
     }
 
     /// Loads a batch with its entries sorted by tag. An erasure in progress already applies.
     pub fn load(&self, batch: u64) -> Result<Option<Loaded>, Error> {
-        let (mut commitment, mut contents) = (None, Contents::default());
+        let (mut commitment, mut kind, mut contents) = (None, Kind::Scoped, Contents::default());
         self.visit_parts(batch, |part| {
             commitment = Some(part.label.commitment);
-            let (rows, evidence) = (part.rows()?, part.evidence()?);
-            let devices = self.devices.read(rows.iter().map(|row| row.device))?;
-            let entries = rows.into_iter().zip(devices);
-            contents.entries.extend(entries.map(|(Row { seed, messages, .. }, device)| DeviceMessages {
-                device,
-                seed,
-                messages,
-            }));
-            contents.evidence.erased.extend(evidence.erased);
-            contents.evidence.proofs.extend(evidence.proofs);
+            // The newest part comes first, and none follows a whole one.
+            if kind == Kind::Scoped {
+                kind = part.label.kind;
+            }
+            contents.merge(self.contents(part.rows()?, part.evidence()?)?);
             Ok(())
         })?;
         let Some(commitment) = commitment else { return Ok(None) };
-        let erased = self.tombstones.of(&commitment);
-        if erased.is_whole {
-            return Ok(Some(Loaded { commitment, kind: Kind::Erased, contents: Contents::default() }));
+        let erasure = self.tombstones.of(&commitment);
+        if erasure.covers_batch(None) {
+            (kind, contents) = (Kind::Erased, Contents::default());
         }
-        contents.erase(&erased.devices);
-        contents.entries.sort_unstable_by_key(|entry| entry.device.tag);
-        let kind = if self.whole.contains(batch) { Kind::Whole } else { Kind::Scoped };
-        Ok(Some(Loaded { commitment, kind, contents }))
+        contents.erase(&erasure);
+        Ok(Some(Loaded { commitment, kind, contents, erasure }))
     }
 
     /// Returns the label of the part that was added last.

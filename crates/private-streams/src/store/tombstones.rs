@@ -2,22 +2,8 @@
 //!
 //! A frame with a tombstone starts its erasure, and an empty frame records that the erasure is complete.
 use super::files;
-use crate::{Commitment, Error, Tombstone, codec::Reader, error::At};
-use alloy_primitives::B256;
-use std::{collections::BTreeSet, path::PathBuf};
-
-/// What the tombstones remove from one batch.
-#[derive(Debug, Default)]
-pub struct Erased {
-    pub is_whole: bool,
-    pub devices: BTreeSet<B256>,
-}
-
-impl Erased {
-    pub fn covers(&self, device: B256) -> bool {
-        self.is_whole || self.devices.contains(&device)
-    }
-}
+use crate::{Commitment, Erasure, Error, Tombstone, codec::Reader, error::At};
+use std::path::PathBuf;
 
 pub struct Tombstones {
     pub path: PathBuf,
@@ -45,16 +31,9 @@ impl Tombstones {
         self.list.get(self.applied as usize).map(|(tombstone, _)| *tombstone)
     }
 
-    pub fn of(&self, commitment: &Commitment) -> Erased {
+    pub fn of(&self, commitment: &Commitment) -> Erasure {
         let first = self.list.partition_point(|(_, reach)| *reach <= commitment.number);
-        let mut erased = Erased::default();
-        for (tombstone, _) in &self.list[first..] {
-            if tombstone.covers(commitment.number, commitment.header.first_ms) {
-                erased.is_whole |= tombstone.device.is_none();
-                erased.devices.extend(tombstone.device);
-            }
-        }
-        erased
+        Erasure::of(commitment, self.list[first..].iter().map(|(tombstone, _)| *tombstone))
     }
 
     /// Writes the start of an erasure, or with `None` its completion. It takes effect with [`Self::register`].

@@ -18,7 +18,7 @@ use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
-use pervade_contracts::ISemantics::Observed;
+use pervade_contracts::{ISemantics::Observed, SigningDomain};
 use pervade_rpc_types::{
     BundleReceipt, BundleSelection, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, ProofBundle, ReadingKind, TimeSource,
     TrustLevel,
@@ -28,8 +28,10 @@ use std::{iter::Peekable, slice};
 /// The reason why a bundle is not valid.
 #[derive(Debug, thiserror::Error)]
 pub enum BundleError {
-    /// The format is newer than this release.
-    #[error("the bundle has version {0}, and this release verifies versions up to {PRIVATE_BUNDLE_VERSION}")]
+    /// The format is unknown to this release.
+    #[error(
+        "the bundle has version {0}, and this release verifies {PROOF_BUNDLE_VERSION} and {PRIVATE_BUNDLE_VERSION}"
+    )]
     Version(u32),
     /// The bundle names another chain than the genesis file.
     #[error("the bundle is from the chain with genesis {found}, but the genesis file has {expected}")]
@@ -148,7 +150,7 @@ impl BundleVerifier {
     /// # Errors
     /// Returns an error if any part that the readings depend on is invalid.
     pub fn verify(&mut self, bundle: &ProofBundle) -> Result<Vec<ProvedReading>, BundleError> {
-        if !(PROOF_BUNDLE_VERSION..=PRIVATE_BUNDLE_VERSION).contains(&bundle.version) {
+        if ![PROOF_BUNDLE_VERSION, PRIVATE_BUNDLE_VERSION].contains(&bundle.version) {
             return Err(BundleError::Version(bundle.version));
         }
         let is_private = bundle.private.is_some();
@@ -171,7 +173,11 @@ impl BundleVerifier {
             }
             let header = chain.verify(&proof.block, self.last_block.saturating_sub(1))?;
             self.last_block = header.number;
-            return private::verify(proof, &header, &bundle.selection, &mut self.audit, &mut self.names);
+            let domain = self.genesis.as_ref().map(|GenesisAnchor { chain, .. }| SigningDomain {
+                chain_id: chain.chain_id,
+                genesis_hash: chain.genesis_hash,
+            });
+            return private::verify(proof, &header, domain, &bundle.selection, &mut self.audit, &mut self.names);
         }
         for block in &bundle.blocks {
             let header = chain.verify(&block.block, self.last_block)?;

@@ -7,50 +7,62 @@
 //!
 //! Batches are numbered without gaps, and the state has the time span of each. The bundles must account for every
 //! number in the range, so none can be left out. [`Period`] explains the ends of the range.
+//! A root binds the event times that the owner has declared for each message, so only the period's need to be shown.
 use super::{BundleError, ProvedReading, state::ProvedStorage};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes, keccak256, map::B256Map};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
-    ISemantics,
+    ISemantics, SigningDomain,
     private::{
-        self, BatchHeader, MessageRef, Period, Tombstone,
+        self, BatchHeader, Period, Tombstone,
         layout::{Counters, StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
     },
 };
+use pervade_private_streams::{
+    Commitment, Device, DeviceKey, Erasure, Leaf, Message, MessageFault, Readings, SignedId, Signer, Span, trie_leaves,
+};
 use pervade_rpc_types::{
-    BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedMessage, ReadingKind, TimeSource, TrustLevel,
+    BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
+    TrustLevel,
 };
 use pervade_semantics::{EventTime, Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter};
+use std::collections::BTreeMap;
 
-/// What the bundles of a private device prove. They have each of its messages whose time is in the period and that was
-/// committed up to `block`, except for those in erased batches.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// What the bundles of a private device prove. Unless some were erased, they have each of its readings that was
+/// committed up to `block` and declared with an event time in the period.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Completeness {
     /// The stream.
     pub stream: B256,
     /// The tag of the device.
     pub device: B256,
+    /// The public key that the tag binds, if the device signs its messages.
+    pub key: Option<DeviceKey>,
     /// The last block that the proof covers.
     pub block: u64,
     /// The time of that block, in Unix milliseconds.
     pub block_time_ms: u64,
     /// The number of batches that overlap the period.
     pub batches: u64,
-    /// The number of those in which any messages of the device have been erased.
+    /// The number of those in which messages of the period may have been erased.
     pub erased_batches: u64,
     /// The number of messages in the period.
     pub messages: u64,
     /// The number of those that have no mapping, or that their mapping rejects.
     pub without_readings: u64,
-    /// The number of those whose mapping the bundles do not include. They could have readings.
-    pub undecoded: u64,
+    /// The number of those whose signature is invalid or missing.
+    pub bad_signatures: u64,
+    /// The number of those that repeat an earlier signed message.
+    pub replays: u64,
 }
 
 /// The progress through the bundles of a file.
 pub(super) struct Audit {
     proved: Completeness,
     next_batch: u64,
+    /// The spans of the signed messages so far.
+    signed: BTreeMap<SignedId, Vec<Span>>,
     /// Whether no batch from `next_batch` on overlaps the period.
     is_complete: bool,
 }
@@ -58,7 +70,7 @@ pub(super) struct Audit {
 impl Audit {
     pub(super) fn finish(&self) -> Result<Completeness, BundleError> {
         let truncated = BundleError::Inconsistent("the file ends before the last batch that can overlap the period");
-        self.is_complete.then_some(self.proved).ok_or(truncated)
+        self.is_complete.then(|| self.proved.clone()).ok_or(truncated)
     }
 }
 
@@ -70,6 +82,7 @@ fn require(condition: bool, failure: &'static str) -> Result<(), BundleError> {
 pub(super) fn verify(
     proof: &PrivateProof,
     header: &Header,
+    domain: Option<SigningDomain>,
     selection: &BundleSelection,
     audit: &mut Option<Audit>,
     names: &mut B256Map<String>,
@@ -85,25 +98,37 @@ pub(super) fn verify(
     let counters = Counters::from_word(storage.load(counters_slot(stream))?);
     require(counters.batches > 0, "the stream has no batches")?;
     require(1 <= first && first <= end && end <= counters.batches + 1, "the stream has no such batches")?;
-    let mut proved = match audit {
+    let (mut proved, signed) = match audit {
         Some(audit) => {
             require(
                 (audit.proved.stream, audit.next_batch) == (stream, first),
                 "batches are missing between two bundles",
             )?;
-            audit.proved
+            (audit.proved.clone(), std::mem::take(&mut audit.signed))
         }
         None => {
             let is_start = first == 1 || period.is_after_block(stored(first - 1)?.block_time);
             require(is_start, "the file starts after the first batch that can overlap the period")?;
-            Completeness { stream, device, ..Completeness::default() }
+            (Completeness { stream, device, ..Completeness::default() }, BTreeMap::new())
         }
     };
-    if let Some(name) = &proof.device {
-        require(tag_of(stream, name) == Some(device), "the device's ID does not belong to its tag")?;
-        names.insert(device, name.id.clone());
+    if let Some(ProvedDevice { id, salt, owner, key }) = &proof.device {
+        let named =
+            Device::derive(stream, *owner, id.clone(), *salt, key.as_deref()).ok().filter(|it| it.tag == device);
+        proved.key = named.ok_or(BundleError::Inconsistent("the device's ID or key does not belong to its tag"))?.key;
+        require(proved.key.is_none() || domain.is_some(), "checking the device's signatures needs --from-genesis")?;
+        names.insert(device, id.clone());
     }
-    let mut reader = MessageReader::new(&proof.documents, selection, period, names);
+    let mut tombstones = Vec::new();
+    for index in proof.tombstones.iter().map(|index| index.to()) {
+        require(index < counters.tombstones, "the stream has no such tombstone")?;
+        let [named, rest] = tombstone_slots(stream, index);
+        tombstones.push(Tombstone::from_words([storage.load(named)?, storage.load(rest)?]));
+    }
+    let documents = proof.documents.iter().map(|document| (keccak256(document), &document[..])).collect();
+    let (mappings, readings) = Default::default();
+    let mut reader =
+        MessageReader { documents, mappings, subject: selection.subject, period, domain, signed, names, readings };
     let mut entries = proof.batches.iter();
     for number in first..end {
         let batch = stored(number)?;
@@ -114,21 +139,28 @@ pub(super) fn verify(
         let gateway = storage.load(gateway_slot(stream, batch.gateway_index))?;
         let batch = batch.header(number, root.into(), Address::from_word(gateway.into()));
         proved.batches += 1;
+        let erasure = Erasure::of(&Commitment::from(&batch), tombstones.iter().map(Into::into));
         match entries.next().ok_or(BundleError::Inconsistent("a batch that overlaps the period is missing"))? {
-            ProvedBatch::Erased { tombstone } => {
-                let index = tombstone.to();
-                require(index < counters.tombstones, "the stream has no such tombstone")?;
-                let [named, rest] = tombstone_slots(stream, index);
-                let tombstone = Tombstone::from_words([storage.load(named)?, storage.load(rest)?]);
-                require(tombstone.erases(&batch, device), "a tombstone does not cover its batch")?;
+            ProvedBatch::Erased => {
+                require(erasure.covers_batch(Some(device)), "a tombstone does not cover its batch")?;
                 proved.erased_batches += 1;
             }
-            ProvedBatch::Messages { proof, messages } => {
-                let leaves: Vec<_> = messages.iter().map(leaf).collect();
-                let expected = (!leaves.is_empty()).then(|| private::device_value(&leaves));
-                let found = private::verify(batch.root, batch.key_of(device), proof).ok();
-                require(found == Some(expected), "the messages are not those that the batch has for the device")?;
-                messages.iter().try_for_each(|message| reader.read(&batch, message, &mut proved))?;
+            ProvedBatch::Messages { proof: nodes, messages } => {
+                let mut has_erased = false;
+                for (leaf, entry) in committed_leaves(&batch, device, nodes, messages)?.into_iter().zip(messages) {
+                    match (&entry.message, leaf.span.touches(period.from_ms, period.to_ms)) {
+                        (Some(message), true) => {
+                            require(proof.device.is_some(), "the bundle does not name the device")?;
+                            reader.read(&batch, leaf, message, &mut proved)?;
+                        }
+                        (None, true) => {
+                            require(erasure.covers(device, leaf.span), "a message of the period is left out")?;
+                            has_erased = true;
+                        }
+                        (shown, false) => require(shown.is_none(), "a message lies outside the period")?,
+                    }
+                }
+                proved.erased_batches += u64::from(has_erased);
             }
         }
     }
@@ -136,21 +168,31 @@ pub(super) fn verify(
     let is_complete =
         end > counters.batches || period.is_before_block(stored(end)?.block_time, counters.max_delay_seconds);
     (proved.block, proved.block_time_ms) = (header.number, header.timestamp.saturating_mul(1_000));
-    *audit = Some(Audit { proved, next_batch: end, is_complete });
+    *audit = Some(Audit { proved, next_batch: end, signed: reader.signed, is_complete });
     Ok(reader.readings)
 }
 
-fn tag_of(stream: B256, ProvedDevice { id, salt, owner }: &ProvedDevice) -> Option<B256> {
-    match owner {
-        Some(owner) => Some(private::stream_name(*owner, private::blinded_id(*salt, id))).filter(|tag| *tag == stream),
-        None => Some(private::instance_tag(stream, *salt, id)),
-    }
-}
+const NOT_COMMITTED: &str = "the messages are not those that the batch has for the device";
 
-fn leaf(message: &ProvedMessage) -> B256 {
-    let ProvedMessage { salt, time_ms, mapping_id, possible_duplicate, payload, signature } = message;
-    let (time_ms, mapping, possible_duplicate) = (time_ms.to(), *mapping_id, *possible_duplicate);
-    private::leaf(*salt, MessageRef { time_ms, mapping, possible_duplicate, payload, signature })
+/// Checks that a batch has exactly these leaves for a device.
+fn committed_leaves(
+    batch: &BatchHeader,
+    device: B256,
+    nodes: &[Bytes],
+    messages: &[ProvedLeaf],
+) -> Result<Vec<Leaf>, BundleError> {
+    let leaf = |(it, index): (&ProvedLeaf, u8)| Leaf {
+        index,
+        span: Span { first_ms: it.first_ms.to(), last_ms: it.last_ms.to() },
+        hash: it.hash,
+    };
+    let leaves: Vec<_> = messages.iter().zip(0..u8::MAX).map(leaf).collect();
+    let expected = (!leaves.is_empty()).then(|| private::device_value(&trie_leaves(&leaves)));
+    let found = private::verify(batch.root, batch.key_of(device), nodes).ok();
+    require(found == Some(expected) && leaves.len() == messages.len(), NOT_COMMITTED)?;
+    let span = Span { first_ms: batch.firstMs, last_ms: batch.lastMs };
+    require(leaves.iter().all(|leaf| span.contains(leaf.span)), "a message lies outside the time span of its batch")?;
+    Ok(leaves)
 }
 
 /// Decodes proved messages with the mappings of a bundle.
@@ -160,54 +202,62 @@ struct MessageReader<'a> {
     mappings: B256Map<Option<Mapping>>,
     subject: Option<B256>,
     period: Period,
+    domain: Option<SigningDomain>,
+    signed: BTreeMap<SignedId, Vec<Span>>,
     names: &'a mut B256Map<String>,
     readings: Vec<ProvedReading>,
 }
 
-impl<'a> MessageReader<'a> {
-    fn new(
-        documents: &'a [Bytes],
-        selection: &BundleSelection,
-        period: Period,
-        names: &'a mut B256Map<String>,
-    ) -> Self {
-        let documents = documents.iter().map(|document| (keccak256(document), &document[..])).collect();
-        Self {
-            documents,
-            mappings: B256Map::default(),
-            subject: selection.subject,
-            period,
-            names,
-            readings: Vec::new(),
-        }
-    }
-
+impl MessageReader<'_> {
     fn read(
         &mut self,
         batch: &BatchHeader,
-        message: &ProvedMessage,
+        leaf: Leaf,
+        shown: &ProvedMessage,
         proved: &mut Completeness,
     ) -> Result<(), BundleError> {
-        let (time_ms, id) = (message.time_ms.to(), message.mapping_id);
-        if !(self.period.from_ms..self.period.to_ms).contains(&time_ms) {
-            return Ok(());
-        }
+        let ProvedMessage { salt, time_ms, mapping_id: id, possible_duplicate, payload, signature } = shown.clone();
+        let message = Message { time_ms: time_ms.to(), mapping: id, possible_duplicate, payload, signature };
+        require(private::leaf(salt, (&message).into()) == leaf.hash, NOT_COMMITTED)?;
         proved.messages += 1;
-        let Some(mapping) = self.mappings.entry(id).or_insert_with(|| compile(&self.documents, id)) else {
-            *(if id.is_zero() { &mut proved.without_readings } else { &mut proved.undecoded }) += 1;
-            return Ok(());
+        let (tag, mapping) =
+            (proved.device, self.mappings.entry(id).or_insert_with(|| compile(&self.documents, id)).as_ref());
+        let signer = proved.key.as_ref().zip(self.domain).map(|(key, domain)| Signer { tag, key, domain });
+        let decode = |time_ms| {
+            mapping?.read_message(tag, &message.payload, EventTime::message(time_ms), &mut WorkCounter::default()).ok()
         };
-        let block_time_ms = batch.blockTime.saturating_mul(1_000);
-        let time = EventTime::of_message(time_ms, block_time_ms);
-        let decoded = mapping.read_message(proved.device, &message.payload, time, &mut WorkCounter::default());
-        let observations = decoded.map(|decoded| decoded.observations).unwrap_or_default();
+        let Readings { mut observations, signed, possible_duplicate } = match message.read(leaf.span, signer, decode) {
+            Ok(readings) => readings,
+            Err(MessageFault::Signature) => {
+                proved.bad_signatures += 1;
+                return Ok(());
+            }
+            Err(MessageFault::Payload) => {
+                require(mapping.is_some(), "a message names a mapping that the bundle lacks")?;
+                Readings::default()
+            }
+            Err(MessageFault::Misdated) => {
+                return Err(BundleError::Inconsistent("a reading lies outside the times that the owner has declared"));
+            }
+        };
+        if let Some(earlier) = signed.map(|id| self.signed.entry(id).or_default()) {
+            let is_replay = earlier.iter().any(|span| span.overlaps(&leaf.span.times_ms()));
+            earlier.push(leaf.span);
+            if is_replay {
+                proved.replays += 1;
+                return Ok(());
+            }
+        }
         proved.without_readings += u64::from(observations.is_empty());
+        let (block_time_ms, times_ms) = (batch.blockTime.saturating_mul(1_000), self.period.from_ms..self.period.to_ms);
+        observations
+            .retain(|value| times_ms.contains(&value.time_ms) && self.subject.is_none_or(|it| it == value.subject));
         let unknown = || BundleError::Inconsistent("a reading has a type that this release does not know");
-        for value in
-            observations.into_iter().filter(|value| self.subject.is_none_or(|subject| subject == value.subject))
-        {
+        for value in observations {
             let kind = ReadingKind::from_abi(value.kind as u8).ok_or_else(unknown)?;
-            if let Some(property) = mapping.model().properties().iter().find(|known| known.id == value.property) {
+            if let Some(property) =
+                mapping.and_then(|it| it.model().properties().iter().find(|known| known.id == value.property))
+            {
                 self.names.entry(property.id).or_insert_with(|| property.iri.clone());
             }
             self.readings.push(ProvedReading {
@@ -221,8 +271,8 @@ impl<'a> MessageReader<'a> {
                 unit: value.unit,
                 time_ms: value.time_ms,
                 time_source: TimeSource::from_abi(value.time_source as u8).ok_or_else(unknown)?,
-                trust_level: TrustLevel::Gateway,
-                possible_duplicate: message.possible_duplicate,
+                trust_level: if signed.is_some() { TrustLevel::Device } else { TrustLevel::Gateway },
+                possible_duplicate,
             });
         }
         Ok(())

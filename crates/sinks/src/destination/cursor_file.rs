@@ -4,7 +4,7 @@
 //! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000"}
 //! ```
 use super::other_chain;
-use crate::{EventId, SinkError};
+use crate::{Batch, Cursor, EventId, SinkError};
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -28,7 +28,7 @@ struct Contents {
 pub(super) struct CursorFile {
     path: PathBuf,
     genesis_hash: B256,
-    next: Option<EventId>,
+    next: Option<Cursor>,
     _lock: File,
 }
 
@@ -48,18 +48,29 @@ impl CursorFile {
                 if contents.genesis_hash != genesis_hash {
                     return Err(other_chain(&contents.genesis_hash.to_string(), genesis_hash));
                 }
-                Some(contents.next.parse::<EventId>().map_err(SinkError::file(path))?)
+                Some(contents.next.parse::<Cursor>().map_err(SinkError::file(path))?)
             }
         };
         Ok(Self { path: path.to_owned(), genesis_hash, next, _lock: lock })
     }
 
-    pub(super) const fn next(&self) -> Option<EventId> {
-        self.next
+    pub(super) fn next(&self) -> Option<Cursor> {
+        self.next.clone()
+    }
+
+    /// Records that the events of a batch have been delivered up to `next`, which is not included.
+    pub(super) async fn save_within(&mut self, batch: &Batch, next: EventId) -> Result<(), SinkError> {
+        let mut cursor = self.next().unwrap_or_default();
+        // A batch has either the late readings of one member, or none.
+        match cursor.delayed.iter_mut().find(|(owner, from)| batch.delayed.get(owner) != Some(from)) {
+            Some((_, from)) => (*from, cursor.next) = (next, batch.next),
+            None => cursor.next = next,
+        }
+        self.save(cursor).await
     }
 
     /// Replaces the position durably and atomically.
-    pub(super) async fn save(&mut self, next: EventId) -> Result<(), SinkError> {
+    pub(super) async fn save(&mut self, next: Cursor) -> Result<(), SinkError> {
         let contents = Contents { version: VERSION, genesis_hash: self.genesis_hash, next: next.to_string() };
         let path = self.path.clone();
         let written = tokio::task::spawn_blocking(move || write(&path, &contents)).await;
@@ -78,19 +89,31 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn partial_delivery_moves_only_the_position_that_the_batch_continues() {
+        let (directory, at) = (tempfile::tempdir().unwrap(), EventId::start_of);
+        let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
+        let cursor = |next, late| Cursor { next: at(next), delayed: [(1, at(2)), (7, at(late))].into() };
+        open().save(cursor(9, 3)).await.unwrap();
+        open().save_within(&Batch::empty(B256::ZERO, cursor(9, 6)), at(5)).await.unwrap();
+        assert_eq!(open().next(), Some(cursor(9, 5)));
+        open().save_within(&Batch::empty(B256::ZERO, cursor(12, 5)), at(10)).await.unwrap();
+        assert_eq!(open().next().unwrap().to_string(), format!("{} 1@{} 7@{}", at(10), at(2), at(5)));
+    }
+
+    #[tokio::test]
     async fn keeps_the_position_for_one_sink_and_one_chain() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("erp.cursor");
         let mut file = CursorFile::open(&path, B256::ZERO).unwrap();
         assert_eq!(file.next(), None);
-        file.save(EventId::start_of(12)).await.unwrap();
+        file.save(EventId::start_of(12).into()).await.unwrap();
         let golden =
             format!(r#"{{"version":1,"genesisHash":"{}","next":"000000000012-000000-0000000-00000"}}"#, B256::ZERO);
         assert_eq!(fs::read_to_string(&path).unwrap(), golden);
         let error = |chain| CursorFile::open(&path, chain).unwrap_err().detail;
         assert!(error(B256::ZERO).contains("another sink"));
         drop(file);
-        assert_eq!(CursorFile::open(&path, B256::ZERO).unwrap().next(), Some(EventId::start_of(12)));
+        assert_eq!(CursorFile::open(&path, B256::ZERO).unwrap().next(), Some(EventId::start_of(12).into()));
         assert!(error(B256::repeat_byte(1)).contains("belongs to the chain"));
         fs::write(&path, "").unwrap();
         assert!(error(B256::ZERO).contains("erp.cursor"), "a damaged file must not restart the sink");

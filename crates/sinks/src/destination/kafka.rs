@@ -3,7 +3,7 @@
 //! Each partition has one request in flight, which all in-sync replicas must acknowledge. A retry can therefore repeat
 //! records, but a record never arrives before an earlier one has.
 use super::{CLOUD_EVENT_TYPE, CursorFile, Target, password, tls, within};
-use crate::{Batch, EventId, SinkConfig, SinkError, error::with_causes};
+use crate::{Batch, Cursor, SinkConfig, SinkError, error::with_causes};
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
 use pervade_rpc_types::SinkProblem;
@@ -164,7 +164,7 @@ fn split_requests(records: Vec<Record>) -> Vec<Vec<Record>> {
 
 #[async_trait]
 impl Target for KafkaTarget {
-    fn cursor(&self) -> Option<EventId> {
+    fn cursor(&self) -> Option<Cursor> {
         self.cursor.next()
     }
 
@@ -195,7 +195,7 @@ impl Target for KafkaTarget {
             requests.push(produce(partition, records));
         }
         try_join_all(requests).await?;
-        self.cursor.save(batch.next).await
+        self.cursor.save(batch.end()).await
     }
 }
 

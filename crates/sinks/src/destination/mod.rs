@@ -4,7 +4,7 @@ mod kafka;
 mod postgres;
 mod webhook;
 
-use crate::{Batch, EventId, SinkConfig, SinkError};
+use crate::{Batch, Cursor, SinkConfig, SinkError};
 use alloy_primitives::{B256, hex, keccak256};
 use async_trait::async_trait;
 use cursor_file::CursorFile;
@@ -24,7 +24,7 @@ const CLOUD_EVENT_TYPE: &str = "application/cloudevents+json";
 #[async_trait]
 pub(crate) trait Target: Send {
     /// Returns the position before which all events have been delivered, or `None` for a new sink.
-    fn cursor(&self) -> Option<EventId>;
+    fn cursor(&self) -> Option<Cursor>;
 
     /// Returns the number of events at which a batch should end, or `None` for the node's limit.
     fn batch_events_max(&self) -> Option<u64>;

@@ -1,6 +1,6 @@
 //! Posts each event as a CloudEvent in structured mode, signed by the Standard Webhooks convention.
 use super::{CLOUD_EVENT_TYPE, CONNECT_TIME_MAX, CursorFile, Target, tls};
-use crate::{Batch, Event, EventId, SinkConfig, SinkError, error::with_causes};
+use crate::{Batch, Cursor, Event, EventId, SinkConfig, SinkError, error::with_causes};
 use alloy_primitives::{B256, keccak256};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -175,7 +175,7 @@ impl WebhookTarget {
 
 #[async_trait]
 impl Target for WebhookTarget {
-    fn cursor(&self) -> Option<EventId> {
+    fn cursor(&self) -> Option<Cursor> {
         self.cursor.next()
     }
 
@@ -199,14 +199,12 @@ impl Target for WebhookTarget {
             }
             let failure = join_all(posts).await.into_iter().filter_map(Result::err).min_by_key(|failure| failure.id);
             if let Some(Undelivered { id, error, retry_after }) = failure {
-                self.cursor.save(id).await?;
+                self.cursor.save_within(batch, id).await?;
                 tokio::time::sleep(retry_after).await;
                 return Err(error);
             }
-            self.cursor.save(rest.first().map_or(batch.next, |event| event.id)).await?;
-            if rest.is_empty() {
-                return Ok(());
-            }
+            let Some(next) = rest.first() else { return self.cursor.save(batch.end()).await };
+            self.cursor.save_within(batch, next.id).await?;
         }
     }
 }

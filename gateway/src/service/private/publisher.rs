@@ -100,6 +100,16 @@ impl PrivatePublisher {
             }
             let sequence = sent.saturating_add(1);
             let header = ledger.stage(sequence, batch.messages).await?;
+            // A device whose clock is fast dates its readings up to half a minute after their arrival.
+            if exceeds(header.last_ms.to(), ledger.time_ms().await?) {
+                if position > 0 {
+                    return Ok(true);
+                }
+                heartbeat(ledger).await?;
+                if exceeds(header.last_ms.to(), ledger.time_ms().await?) {
+                    return Err(node_hold("a reading is dated ahead of the chain; waiting for its time"));
+                }
+            }
             ledger.send(Commit::Batch { sequence, header }).await?;
             *sent = sequence;
             if !batch.has_more {
@@ -154,8 +164,11 @@ impl PrivatePublisher {
 
 /// Returns whether a block of the time `block_ms` would reject a batch.
 fn is_ahead(messages: &[DeviceMessage], block_ms: u64) -> bool {
-    let limit_ms = block_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
-    messages.iter().any(|next| next.message.time_ms > limit_ms)
+    messages.iter().any(|next| exceeds(next.message.time_ms, block_ms))
+}
+
+const fn exceeds(time_ms: u64, block_ms: u64) -> bool {
+    time_ms > block_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max)
 }
 
 async fn heartbeat(ledger: &mut impl Ledger) -> Result<(), Hold> {

@@ -13,7 +13,7 @@ use pervade_contracts::{
     private::{BatchHeader, Disclosure, MessageRef},
 };
 use pervade_evm_ext::private::{Decoder, Fact, Judge, PrivateTrigger, Source};
-use pervade_private_streams::{DeviceQuery, Message, Presence, Scope, Store};
+use pervade_private_streams::{Access, DeviceQuery, Message, Presence, Scope, Store, trie_leaves};
 use std::collections::BTreeSet;
 
 /// The maximum number of batches that [`Evaluation::advance`] examines, so that a long period delays no other trigger.
@@ -72,10 +72,11 @@ impl Evaluation {
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, batches: u64, revision: u64) -> Result<bool> {
         let (stream, device) = (self.judge.trigger().config.thing, self.judge.trigger().terms.device);
         let scope = Scope::Devices(BTreeSet::from([device]));
+        let access = Access::during(self.judge.trigger().config.startTime, self.judge.trigger().terms.expiry);
         let mut has_messages = false;
         if self.revision != Some(revision) {
             for number in self.gaps.clone().iter() {
-                if store.missing(stream, number, &scope)?.is_none() {
+                if store.missing(stream, number, &scope, &access)?.is_none() {
                     has_messages |= self.add(store, &head.batch(stream, number)?)?;
                     self.gaps.remove(number);
                 }
@@ -85,7 +86,7 @@ impl Evaluation {
         for number in self.next..=batches.min(self.next.saturating_add(ADVANCE_BATCHES_MAX - 1)) {
             let batch = head.batch(stream, number)?;
             if self.judge.trigger().counts(&batch) {
-                match store.missing(stream, number, &scope)? {
+                match store.missing(stream, number, &scope, &access)? {
                     None => has_messages |= self.add(store, &batch)?,
                     Some(_) => self.gaps.insert(number),
                 }
@@ -100,7 +101,15 @@ impl Evaluation {
         let mut query = DeviceQuery { batches: batch.number..=batch.number, ..DeviceQuery::new(device) };
         loop {
             let page = store.device_messages(stream, &query)?;
-            let Some(last) = page.messages.last() else { return Ok(query.after.is_some()) };
+            let Some(last) = page.messages.last() else {
+                // A message from outside the reader's time span still ends a silence.
+                let is_hidden = self.is_silence()
+                    && store.missing(stream, batch.number, &Scope::Devices([device].into()), &Access::all())?.is_some();
+                if is_hidden {
+                    self.judge.add_batch(batch);
+                }
+                return Ok(is_hidden || query.after.is_some());
+            };
             self.judge.add_batch(batch);
             if let Some(decoder) = &self.decoder {
                 for stored in &page.messages {
@@ -193,13 +202,13 @@ pub(in crate::private) fn disclosures(
 fn disclosure(store: &Store, stream: B256, device: B256, source: &Source) -> Result<Disclosure> {
     let erased = || PrivateError::Rejected(format!("batch {} has just been erased; retry", source.batch));
     let proof = store.prove(stream, source.batch, device)?.ok_or_else(erased)?;
-    let Presence::Present { messages, .. } = proof.presence else { return Err(erased()) };
-    let disclosed = messages.get(source.index).ok_or_else(erased)?;
+    let Presence::Present { messages, leaves, .. } = proof.presence else { return Err(erased()) };
+    let disclosed = u8::try_from(source.index).ok().and_then(|index| messages.get(&index)).ok_or_else(erased)?;
     Ok(Disclosure {
         batch: source.batch,
         message: borrowed(&disclosed.message).into(),
         salt: disclosed.salt,
-        leaves: messages.iter().map(|message| message.leaf).collect(),
+        leaves: trie_leaves(&leaves),
         proof: proof.nodes,
         readingTimeMs: source.time_ms,
     })

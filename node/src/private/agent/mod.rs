@@ -13,7 +13,7 @@ pub(super) use sender::Sender;
 
 use super::{
     PrivateError, Result,
-    chain::{Head, scope},
+    chain::{Head, access, scope},
     service::PrivateService,
     stream::StreamReport,
 };
@@ -305,7 +305,9 @@ impl Round<'_> {
         for challenge in challenges {
             let header = self.head.batch(id, challenge.batch)?;
             let is_lacking = match scope(stream, &readers, member, &header) {
-                Some(scope) => service.store.missing(id, header.number, &scope)?.is_some(),
+                Some(scope) => {
+                    service.store.missing(id, header.number, &scope, &access(stream, &readers, &[member]))?.is_some()
+                }
                 None => false,
             };
             open.push((challenge, is_lacking));

@@ -80,6 +80,8 @@ pub(super) struct Network {
     pub(super) mapping: B256,
     /// The current time in Unix seconds.
     pub(super) time: Cell<u64>,
+    /// The ages in seconds of the first readings of the next submission.
+    pub(super) ages: Cell<Vec<u64>>,
     started: Instant,
     directory: TempDir,
 }
@@ -112,6 +114,7 @@ impl Network {
             model: B256::ZERO,
             mapping: B256::ZERO,
             time: Cell::new(START),
+            ages: Cell::default(),
             started: Instant::now(),
             directory,
         };
@@ -135,7 +138,9 @@ impl Network {
         };
         let define = ISemantics::defineModelCall { iri: "urn:model".into(), properties: vec![property] };
         self.model = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, define.abi_encode())[0].topics()[1];
-        let program = format!(r#"{{"observations":[{{"property":"{PROPERTY}","value":"$.t","unit":"Cel"}}]}}"#);
+        let program = format!(
+            r#"{{"time":{{"path":"$.age","format":"s-ago"}},"observations":[{{"property":"{PROPERTY}","value":"$.t","unit":"Cel"}}]}}"#
+        );
         let (format, program) = (ISemantics::Format::Json, program.into_bytes().into());
         let define = ISemantics::defineMappingCall { model: self.model, format, program };
         self.mapping = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, define.abi_encode())[0].topics()[1];
@@ -253,18 +258,19 @@ impl Network {
 
     /// Returns the gateway's next batch, with a temperature for each of the devices.
     pub(super) fn submission(&self, node: &TestNode, readings: &[(&str, i32)]) -> PrivateSubmission {
-        let message = |(device, value): &(&str, i32)| DeviceMessage {
+        let ages = self.ages.take().into_iter().chain(std::iter::repeat(0));
+        let message = |((device, value), age): (&(&str, i32), u64)| DeviceMessage {
             device_id: (*device).into(),
             message: Message {
                 time_ms: self.time.get() * 1_000,
                 mapping: self.mapping,
-                payload: format!(r#"{{"t":{value}}}"#).into_bytes().into(),
+                payload: format!(r#"{{"t":{value},"age":{age}}}"#).into_bytes().into(),
                 ..Message::default()
             },
         };
         let gateway = key(OWNER).address();
         let sequence = U64::from(node.service.head().unwrap().state.sequence(self.stream, gateway).unwrap() + 1);
-        let messages = encode_messages(&readings.iter().map(message).collect::<Vec<_>>()).into();
+        let messages = encode_messages(&readings.iter().zip(ages).map(message).collect::<Vec<_>>()).into();
         PrivateSubmission { stream: self.stream, gateway, sequence, messages }
     }
 

@@ -10,9 +10,9 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
 use parking_lot::Mutex;
 use pervade_chainspec::{NodeId, params::GOVERNANCE_ADDRESS};
-use pervade_client::rpc_types::PrivateSubmission;
+use pervade_client::rpc_types::{PrivateDefinition, PrivateSubmission};
 use pervade_contracts::{IGovernance, IPrivateStreams as abi, private::day_of};
-use pervade_private_streams::{Scope, Store};
+use pervade_private_streams::{Access, Scope, Store};
 use pervade_rpc::PrivateStreams;
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
@@ -163,7 +163,8 @@ fn hostile_server_cannot_plant_data_or_block_an_honest_one() {
     network.commit(&owner, &[("a", 1), ("b", 1)]);
     let block = network.head();
     network.commit(&owner, &[("a", 2)]);
-    let export = |batch, scope| owner.service.store.export(network.stream, batch, &scope).unwrap().unwrap();
+    let export =
+        |batch, scope| owner.service.store.export(network.stream, batch, &scope, &Access::all()).unwrap().unwrap();
     let item = |bytes: &[u8]| {
         let mut response = Vec::new();
         append_item(&mut response, Some(bytes));
@@ -292,4 +293,56 @@ fn backup_can_be_opened() {
     assert!(owner.service.backup(Path::new("relative")).is_err());
     assert!(owner.service.backup(&parent.path().join("copy")).unwrap().bytes > 0);
     assert_eq!(Store::open(&parent.path().join("copy")).unwrap().statistics(network.stream).messages, 1);
+}
+
+#[test]
+fn reader_gets_the_part_of_a_late_backlog_that_lies_in_its_span() {
+    let network = Network::new();
+    let (owner, reader) = (network.owner(), network.node(READER, 0));
+    network.grant(READER, None, START + 100, START + 200);
+    network.wait(10_000);
+    network.ages.set([99, 100, 199, 200].map(|time| 10_000 - time).into());
+    network.commit(&owner, &[("a", 99), ("a", 100), ("a", 199), ("a", 200), ("urn:live", 1)]);
+    network.sync(&reader, &[&owner]);
+    assert_eq!((reader.values(network.tag("a")), reader.status().missing), (vec![100, 199], 0));
+    assert!(!files_contain(&reader.directory, "urn:live"));
+    network.grant(READER, None, 0, START + 200);
+    network.sync(&reader, &[&owner]);
+    assert_eq!((reader.values(network.tag("a")), reader.status().missing), (vec![99, 100, 199], 0));
+}
+
+#[test]
+fn reader_stops_fetching_at_the_quota_of_an_owner() {
+    let (network, with_quota) = (Network::new(), |owner_quota| PrivateSettings { owner_quota, ..settings() });
+    let (owner, reader) = (network.owner(), network.node_with(READER, 0, with_quota(1)));
+    network.grant(READER, None, 0, ALWAYS);
+    // Each batch takes more than half a megabyte.
+    for batch in 0..3 {
+        let ids: Vec<_> = (0..2_200).map(|number| format!("{batch}{number:0200}")).collect();
+        network.commit(&owner, &ids.iter().map(|id| (id.as_str(), 0)).collect::<Vec<_>>());
+        network.sync(&reader, &[&owner]);
+    }
+    assert_eq!((reader.status().held, reader.status().missing), (2, 1));
+    drop(reader);
+    for node in [network.node_with(READER, 0, with_quota(2)), network.node_with(OWNER, 1, with_quota(0))] {
+        network.sync(&node, &[&owner]);
+        assert_eq!(node.status().held, 3);
+    }
+}
+
+#[test]
+fn only_a_device_without_messages_can_get_a_key() {
+    let (network, key) =
+        (Network::new(), "secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
+    let owner = network.owner();
+    network.commit(&owner, &[("a", 1)]);
+    let accepted = ["a", "b"].map(|device| {
+        let mut definition = network.definition.clone();
+        definition.set_keys(&[(device.into(), key.parse().unwrap())].into()).unwrap();
+        owner
+            .service
+            .put_definition(&PrivateDefinition { stream: network.stream, definition: definition.encode().into() })
+            .is_ok()
+    });
+    assert_eq!(accepted, [false, true]);
 }

@@ -11,7 +11,7 @@ import { Thing } from "./names";
 const REFRESH_MS = 5_000;
 /** The number of streams and of gaps that are listed. */
 const LISTED_MAX = 50;
-const REASONS = { fetching: "not received yet", disputed: "not delivered, and disputed", notReader: "not shared with this member", erased: "erased", notSearched: "" };
+const REASONS = { fetching: "not received yet", disputed: "not delivered, and disputed", notReader: "not shared with this member", erased: "erased", notSearched: "", undecodable: "rejected by their mapping", badSignature: "rejected for their signature", misdated: "rejected for false declared times" };
 
 export const needsKey = (error?: Error): boolean => error instanceof NodeError && error.code === ROLE_REQUIRED;
 

@@ -1,7 +1,7 @@
 //! Tests that a bundle proves that it has every message of a device, and that no change to it goes unnoticed.
 use super::*;
 use alloy_primitives::U64;
-use pervade_rpc_types::{BundlePage, PrivateProof, ProofBundle, ProvedBatch, ProvedMessage};
+use pervade_rpc_types::{BundlePage, PrivateProof, ProofBundle, ProvedBatch, ProvedLeaf};
 use pervade_sinks::{BundleError, BundleVerifier, Completeness};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -13,7 +13,7 @@ fn request(fixture: &Fixture, device: u32, from_ms: u64, to_ms: u64) -> Value {
     })
 }
 
-async fn prove(fixture: &Fixture, mut request: Value) -> Vec<ProofBundle> {
+pub(super) async fn prove(fixture: &Fixture, mut request: Value) -> Vec<ProofBundle> {
     let mut bundles = Vec::new();
     loop {
         let page: BundlePage =
@@ -54,7 +54,7 @@ async fn auditor_proves_every_message_of_a_period_and_shows_no_other_device() {
     let bundles = prove(&fixture, request(&fixture, 1, HOUR_MS, 2 * HOUR_MS)).await;
     let (texts, proved) = verify(&fixture, &bundles).unwrap();
     assert_eq!(texts, ["2", "3", "5"]);
-    assert_eq!((proved.batches, proved.messages, proved.erased_batches, proved.undecoded), (3, 3, 0, 0));
+    assert_eq!((proved.batches, proved.messages, proved.erased_batches, proved.without_readings), (3, 3, 0, 0));
     let proof = bundles[0].private.as_ref().unwrap();
     assert_eq!((proof.from_batch.to(), proof.to_batch.to()), (2_u64, 6_u64), "other batches are only bounded");
     let file = serde_json::to_string(&bundles).unwrap();
@@ -83,7 +83,7 @@ async fn tampering_is_detected() {
     };
     let in_proof =
         |expected, change: &dyn Fn(&mut PrivateProof)| check(expected, &|it| change(it.private.as_mut().unwrap()));
-    let in_messages = |change: &dyn Fn(&mut Vec<ProvedMessage>)| {
+    let in_messages = |change: &dyn Fn(&mut Vec<ProvedLeaf>)| {
         in_proof("messages are not those", &|proof| {
             let ProvedBatch::Messages { messages, .. } = &mut proof.batches[0] else { panic!("erased") };
             change(messages);
@@ -92,19 +92,20 @@ async fn tampering_is_detected() {
     in_messages(&|messages| messages.truncate(1));
     in_messages(&|messages| messages.clear());
     in_messages(&|messages| messages.swap(0, 1));
-    in_messages(&|messages| messages[0].payload = r#"{"t":9,"h":102}"#.into());
-    in_messages(&|messages| messages[0].time_ms = U64::ZERO);
-    in_messages(&|messages| messages[0].mapping_id = B256::ZERO);
+    in_messages(&|messages| messages[0].message.as_mut().unwrap().payload = r#"{"t":9,"h":102}"#.into());
+    in_messages(&|messages| messages[0].message.as_mut().unwrap().time_ms = U64::ZERO);
+    in_messages(&|messages| messages[0].message.as_mut().unwrap().mapping_id = B256::ZERO);
     in_proof("messages are not those", &|proof| proof.batches[2] = proof.batches[1].clone());
     in_proof("is missing", &|proof| proof.batches.truncate(2));
     in_proof("does not overlap", &|proof| proof.batches.push(proof.batches[1].clone()));
     in_proof("ends before", &|proof| (proof.to_batch, _) = (U64::from(5), proof.batches.pop()));
     in_proof("starts after", &|proof| (proof.from_batch, _) = (U64::from(3), proof.batches.remove(0)));
     in_proof("does not cover", &|proof| {
-        proof.batches[0] = ProvedBatch::Erased { tombstone: U64::ZERO };
+        proof.batches[0] = ProvedBatch::Erased;
+        proof.tombstones.push(U64::ZERO);
         proof.state.extend(erased.private.as_ref().unwrap().state.iter().cloned());
     });
-    in_proof("no such tombstone", &|proof| proof.batches[0] = ProvedBatch::Erased { tombstone: U64::from(1) });
+    in_proof("no such tombstone", &|proof| proof.tombstones.push(U64::from(1)));
     in_proof("does not belong", &|proof| proof.device.as_mut().unwrap().id = device_id(2));
     check("starts after", &|bundle| bundle.selection.from_time_ms = None);
     check("state proof", &|bundle| bundle.selection.to_time_ms = None);
@@ -116,9 +117,7 @@ async fn tampering_is_detected() {
     assert!(
         verify(&fixture, &[bundle.clone(), bundle.clone()]).unwrap_err().to_string().contains("between two bundles")
     );
-    let mut stripped = bundle.clone();
-    stripped.private.as_mut().unwrap().documents.pop();
-    assert_eq!(verify(&fixture, &[stripped]).unwrap().1.undecoded, 3, "missing mappings are reported");
+    in_proof("mapping that the bundle lacks", &|proof| drop(proof.documents.pop()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

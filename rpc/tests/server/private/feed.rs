@@ -3,11 +3,11 @@ use super::*;
 use crate::observations::record;
 use alloy_primitives::U64;
 use pervade_rpc_types::{EventFilter, EventKind};
-use pervade_sinks::{Event, EventId, ExportFormat, Feed, ReadingWriter};
+use pervade_sinks::{Cursor, Event, EventId, ExportFormat, Feed, ReadingWriter};
 use pervade_storage::{ObservationOrigin, ObservationRecord};
 
 /// Reads until the feed stops, and returns the events of each page.
-async fn pages(fixture: &Fixture, filter: EventFilter, from: &mut EventId) -> Vec<Vec<Event>> {
+pub(super) async fn pages(fixture: &Fixture, filter: EventFilter, from: &mut EventId) -> Vec<Vec<Event>> {
     let (mut feed, mut pages) = (Feed::new(fixture.local(), filter), Vec::new());
     loop {
         let batch = feed.read(*from).await.unwrap();
@@ -104,5 +104,40 @@ async fn large_block_is_split_only_for_a_client_that_accepts_it() {
         let whole =
             fixture.node.call("pervade_getEvents", json!([{"kinds": ["reading"], "fromBlock": hex_of(number)}])).await;
         assert_eq!(whole["blocks"][0]["readings"].as_array().unwrap().len(), count as usize);
+    }
+}
+
+/// Adds a block with a public reading.
+pub(super) fn add_public(fixture: &Fixture) {
+    let (number, observations) = (fixture.node.mine().block.number(), vec![record(1, ObservationOrigin::Observed)]);
+    fixture.node.storage.put_observations(number, &BlockObservations { observations, bindings: Vec::new() }).unwrap();
+    fixture.follow();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.withheld.extend([2, 4]);
+    for value in 1..=5 {
+        fixture.commit(&[(1, 0, value), (2, 0, value)]).await;
+        add_public(&fixture);
+    }
+    let filter =
+        EventFilter { kinds: vec![EventKind::Reading], private: true, limit: Some(U64::ONE), ..Default::default() };
+    let (mut cursor, mut ids) = (Cursor::default(), Vec::new());
+    for (arrived, batches) in [(0, 1), (2, 3), (4, 5)] {
+        fixture.withheld.remove(&arrived);
+        fixture.follow();
+        // The sink restarts after every batch that moves its cursor.
+        loop {
+            let read = Feed::new(fixture.local(), filter.clone()).advance(&mut cursor.clone()).await.unwrap();
+            let Some(batch) = read.into_iter().find(|batch| batch.end() != cursor) else { break };
+            ids.extend(batch.events.iter().map(|event| event.id));
+            cursor = batch.end().to_string().parse().unwrap();
+        }
+        let (private, public): (Vec<EventId>, Vec<_>) = ids.iter().partition(|id| id.private.is_some());
+        assert_eq!((public.len(), private.len(), cursor.delayed.is_empty()), (5, 4 * batches, batches == 5));
+        assert!(private.is_sorted_by(|one, next| one < next));
     }
 }

@@ -118,8 +118,8 @@ async fn private_device_has_provenance_latest_values_aggregates_and_a_catalog() 
 #[tokio::test(flavor = "multi_thread")]
 async fn latest_values_report_the_period_beyond_the_search_limit() {
     let mut fixture = Fixture::start(OWNER).await;
-    for batch in 0..4 {
-        fixture.commit(&Vec::from_iter((1..=256).map(|index| (1, batch * 256 + index, 0)))).await;
+    for batch in 0..8 {
+        fixture.commit(&Vec::from_iter((1..=128).map(|index| (1, batch * 128 + index, 0)))).await;
     }
     let filter = json!([{"source": fixture.tag(1)}]);
     assert_eq!(fixture.node.call("pervade_getLatestValues", filter.clone()).await["gaps"], json!([]));
@@ -186,4 +186,34 @@ async fn tombstone_cannot_hide_the_public_observations_of_its_name() {
     fixture.erase(Some(1), DAY).await;
     let filter = json!([{"source": fixture.tag(1), "intervalMs": "0x1"}]);
     assert_eq!(fixture.node.call("pervade_getAggregates", filter).await["aggregates"][0]["count"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_fleet_is_listed_only_for_the_role() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 1), (2, 0, 2)]).await;
+    let fleet = fixture.node.call("pervade_getFleets", json!([{}])).await["fleets"][0].take();
+    assert_eq!(
+        json!([fleet["id"], fleet["counts"]["things"], fleet["counts"]["stale"]]),
+        json!([fixture.definition.id, 2, 2])
+    );
+    fixture.use_key(OTHER_KEY);
+    assert_eq!(fixture.node.call("pervade_getFleets", json!([{}])).await["total"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unfinished_erasure_blocks_only_its_own_stream() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 1)]).await;
+    for (stream, is_served) in [(B256::repeat_byte(1), true), (fixture.stream, false)] {
+        fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).erasing = [stream].into());
+        for (method, params, marker) in [
+            ("pervade_getObservations", json!([{"source": fixture.tag(1)}]), "urn:t"),
+            ("pervade_getEvents", json!([{"kinds": ["reading"], "private": true}]), "urn:t"),
+            ("pervade_getThing", json!([fixture.tag(1)]), "meter-1"),
+            ("pervade_resolveThing", json!([device_id(1)]), "result"),
+        ] {
+            assert_eq!(fixture.node.response(method, params).await.to_string().contains(marker), is_served, "{method}");
+        }
+    }
 }

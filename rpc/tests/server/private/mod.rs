@@ -3,6 +3,7 @@ mod access;
 mod bundles;
 mod feed;
 mod history;
+mod parity;
 mod postgres;
 
 use super::harness::{CHAIN_ID, GAS_PRICE, TestNode, api_key, config, signer};
@@ -18,14 +19,18 @@ use pervade_chainspec::{
 };
 use pervade_client::{ClientError, rpc::decode_response};
 use pervade_contracts::{IPrivateStreams, ISemantics};
-use pervade_evm_ext::private::{self as state, PrivateState};
-use pervade_private_streams::{Commitment, Definition, DeviceMessage, Message, Scope, Store};
-use pervade_rpc::{LocalCalls, PrivateProgress, PrivateStreams, RpcConfig};
+use pervade_evm_ext::{
+    StoredMapping,
+    canonical::{CanonicalContext, interpret_block},
+    private::{self as state, PrivateState},
+};
+use pervade_private_streams::{Access, Commitment, Definition, DeviceMessage, Message, Scope, Span, Store};
+use pervade_rpc::{LocalCalls, Mappings, PrivateProgress, PrivateStreams, RpcConfig};
 use pervade_rpc_types::{
     PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateStatus, PrivateSubmission,
 };
 use pervade_sinks::NodeClient;
-use pervade_storage::{BlockObservations, StateReader, StateView, StorageOptions, Transaction};
+use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
 use serde_json::{Value, json, value::RawValue};
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 use tempfile::TempDir;
@@ -39,7 +44,24 @@ const OWNER: u32 = 1;
 const READER: u32 = 2;
 const PRIVATE_KEY: &str = "key-with-private-role";
 const OTHER_KEY: &str = "key-with-all-other-roles";
-const MAPPING: &str = r#"{"observations":[{"property":"urn:t","value":"$.t"},{"property":"urn:h","value":"$.h"}]}"#;
+/// A mapping whose two values can have times of their own.
+const MAPPING: &str = r#"{"observations":[
+    {"property":"urn:t","value":"$.t","time":{"path":"$.tAt","format":"unix-ms"}},
+    {"property":"urn:h","value":"$.h","time":{"path":"$.hAt","format":"unix-ms","tolerance":{"future":3600}}}]}"#;
+/// The device of a fleet that has a key.
+const SIGNING: u32 = 9;
+
+/// The context of a chain on which no contract is bound to a mapping.
+struct NoBindings;
+
+impl CanonicalContext for NoBindings {
+    fn binding(&mut self, _: &Address, _: &B256) -> Result<Option<B256>, StorageError> {
+        Ok(None)
+    }
+    fn mapping(&mut self, _: &B256) -> Result<Option<StoredMapping>, StorageError> {
+        Ok(None)
+    }
+}
 
 /// A store and its progress. The methods that manage streams belong to the node, which has its own tests.
 struct Service {
@@ -117,6 +139,14 @@ fn reader_key() -> PrivateKeySigner {
     PrivateKeySigner::from_slice(&[2; 32]).unwrap()
 }
 
+fn device_key() -> PrivateKeySigner {
+    PrivateKeySigner::from_slice(&[3; 32]).unwrap()
+}
+
+fn device_public_key() -> Vec<u8> {
+    device_key().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec()
+}
+
 fn device_id(device: u32) -> String {
     format!("urn:secret:meter-{device}")
 }
@@ -155,8 +185,10 @@ impl Fixture {
         node.storage.start_observation_index(1).unwrap();
 
         let id = if is_fleet { "urn:secret:meter-{{N}}".into() } else { device_id(0) };
-        let definition =
+        let mut definition =
             Definition { secret: B256::repeat_byte(7), ..Definition::generate(owner, id, "{}".into(), is_fleet) };
+        let key = format!("secp256k1:{}", hex::encode(device_public_key())).parse().unwrap();
+        definition.set_keys(&[(device_id(SIGNING), key)].into()).unwrap();
         origin.put_definition(&definition).unwrap();
         let property = |iri: &str| ISemantics::Property {
             property: keccak256(iri),
@@ -241,7 +273,11 @@ impl Fixture {
     /// Mines a block after some seconds, and lets the node follow it.
     fn wait(&self, seconds: u64) {
         let number = self.node.mine_after(seconds).block.number();
-        self.node.storage.put_observations(number, &BlockObservations::default()).unwrap();
+        let storage = &self.node.storage;
+        let (block, receipts) = (storage.block(number).unwrap().unwrap(), storage.receipts(number).unwrap().unwrap());
+        storage
+            .put_observations(number, &interpret_block(&block, &receipts, &mut NoBindings).unwrap().records)
+            .unwrap();
         self.follow();
     }
 
@@ -276,8 +312,10 @@ impl Fixture {
                         progress.streams.entry(stream).and_modify(|last| *last = (header.blockNumber - 1).min(*last));
                     }
                 } else if !store.promote(stream, &commitment).unwrap() {
-                    let bytes = self.origin.export(stream, batch, &scope).unwrap().unwrap();
-                    store.import(stream, &commitment, &scope, &bytes).unwrap();
+                    let access =
+                        readers.iter().fold(Access::default(), |all, it| all.with(it.device, it.from_time, it.to_time));
+                    let bytes = self.origin.export(stream, batch, &scope, &access).unwrap().unwrap();
+                    store.import(stream, &commitment, &scope, &access, &bytes).unwrap();
                 }
             }
         }
@@ -299,8 +337,18 @@ impl Fixture {
                 ..Message::default()
             },
         });
+        let messages = messages.collect();
+        self.commit_messages(messages, Mappings::date).await;
+    }
+
+    /// Commits a batch, with the event times that `date` declares.
+    async fn commit_messages(&mut self, messages: Vec<DeviceMessage>, date: fn(&Mappings, &Message) -> Span) {
+        let mappings = Mappings::of(&mut self.state(), &messages).unwrap();
         self.batches += 1;
-        let header = self.origin.stage(&self.definition, signer().address(), self.batches, messages.collect()).unwrap();
+        let header = self
+            .origin
+            .stage(&self.definition, signer().address(), self.batches, messages, |it| date(&mappings, it))
+            .unwrap();
         let (stream, sequence, root, count) = (self.stream, self.batches, header.root, header.count);
         let times = (header.first_ms, header.last_ms);
         self.send(&IPrivateStreams::commitCall { stream, sequence, root, count, firstMs: times.0, lastMs: times.1 })

@@ -1,5 +1,8 @@
 //! Tests that an erasure reaches a real PostgreSQL server.
-use super::{feed::export, *};
+use super::{
+    feed::{add_public, export},
+    *,
+};
 use crate::observations::record;
 use pervade_sinks::{EventId, ReadingFilter, Sink, SinkConfig};
 use pervade_storage::ObservationOrigin;
@@ -102,4 +105,27 @@ async fn slow_erasure_deletes_rows_and_device_ids_in_postgres() {
     let filter = ReadingFilter { thing: vec![device_id(2)], ..ReadingFilter::default() };
     let unaware = Sink::new(SinkConfig { private: false, filter, ..config.clone() }, None).unwrap();
     assert!(unaware.catch_up(fixture.local()).await.unwrap_err().detail.contains("add --private"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_two_sinks_store_delayed_readings_exactly_once() {
+    let (server, mut fixture) = (Postgres::start(), Fixture::start(READER).await);
+    let url = format!("postgres://test@/postgres?host={}", server.0.path().display());
+    let sink = || Sink::new(SinkConfig { url: url.clone(), private: true, ..SinkConfig::default() }, None).unwrap();
+    let counts = || server.query("SELECT count(*), count(DISTINCT id) FROM pervade.readings");
+    fixture.add_reader(None, 0).await;
+    sink().catch_up(fixture.local()).await.unwrap();
+    fixture.withheld.insert(2);
+    for value in 1..=3 {
+        fixture.commit(&[(1, 0, value)]).await;
+        add_public(&fixture);
+    }
+    let [killed, running] = [(); 2].map(|()| tokio::spawn(sink().catch_up(fixture.local())));
+    assert!((0..1_000).any(|_| counts() == ["5|5"]), "the public readings do not pass the withheld batch");
+    killed.abort();
+    fixture.withheld.clear();
+    fixture.follow();
+    sink().catch_up(fixture.local()).await.unwrap();
+    running.await.unwrap().unwrap();
+    assert_eq!(counts(), ["9|9"]);
 }

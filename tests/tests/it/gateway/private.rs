@@ -1,8 +1,10 @@
 //! Follows the messages of a private fleet through an embedded gateway whose node is killed.
-use alloy_primitives::{B256, hex};
-use pervade_tests::gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until};
+use alloy_primitives::{B256, U64, hex, keccak256};
+use alloy_signer::SignerSync;
+use pervade_contracts::{DeviceMessage, SigningDomain, digest};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, gateway_key, printed_id, wait_until};
 use serde_json::{Value, json};
-use std::fs;
+use std::{fs, time::UNIX_EPOCH};
 
 const DEVICES: [&str; 2] = ["marked-a", "marked-b"];
 const KILLS: usize = 3;
@@ -66,6 +68,51 @@ async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_tra
     }
     for marker in ["marked-".to_owned(), hex::encode("marked-")] {
         assert!(!visible.windows(marker.len()).any(|part| part == marker.as_bytes()), "found {marker}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn late_backlog_of_a_signing_device_counts_once_at_its_event_times() -> eyre::Result<()> {
+    let (dir, key) = (tempfile::tempdir()?, gateway_key(9));
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
+    let (file, iri) = (dir.path().join("mapping.json"), "http://qudt.org/vocab/quantitykind/Temperature");
+    fs::write(&file, json!({"format": "Json", "observations": [{"property": iri, "value": "$.t"}]}).to_string())?;
+    let public_key = hex::encode(key.credential().verifying_key().to_encoded_point(true));
+    let flags = format!("--mapping {} --model models/climate/model.json --device-key", file.display());
+    let added =
+        testbed.run(&format!("thing add urn:x:truck --private --mqtt BROKER/truck {flags} secp256k1:{public_key}"))?;
+    let (thing, mapping, rpc) = (printed_id(&added, "thing")?, printed_id(&added, "mapping")?, &testbed.node.rpc);
+    let domain = SigningDomain {
+        chain_id: serde_json::from_value::<U64>(rpc.call("eth_chainId", json!([])).await?)?.to(),
+        genesis_hash: serde_json::from_value(rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?,
+    };
+    let now_ms = UNIX_EPOCH.elapsed()?.as_secs() * 1_000;
+    for (hours, signer) in [(7, &key), (7, &key), (5, &gateway_key(8)), (2, &key)] {
+        let (payload, time_ms) = (json!({ "t": hours }).to_string(), now_ms - hours * 3_600_000);
+        let signed = DeviceMessage {
+            thing,
+            generation: 1,
+            sequence: hours,
+            observedAtMs: time_ms,
+            mappingId: mapping,
+            payloadHash: keccak256(&payload),
+        };
+        let signature = hex::encode_prefixed(signer.sign_hash_sync(&digest(&signed, domain))?.as_bytes());
+        let envelope = json!({
+            "sequence": hours, "observedAtMs": time_ms, "mappingId": mapping,
+            "payload": hex::encode_prefixed(payload), "signature": signature,
+        });
+        testbed.publish("truck", envelope.to_string()).await?;
+    }
+    wait_until("the last reading", async || Ok(readings(&testbed, thing).await?.contains(&Some(2.0)))).await?;
+    assert_eq!(readings(&testbed, thing).await?, [Some(7.0), Some(2.0)]);
+    testbed.run("thing remove urn:x:truck")?;
+    for command in ["thing history urn:x:truck", "readings export - --thing urn:x:truck"] {
+        for (period, count) in [("--from 8h --to 1h", 2), ("--from 30m", 0)] {
+            let output = testbed.run(&format!("{command} {period}"))?;
+            assert_eq!(output.matches("Temperature").count(), count, "{command} {period}: {output}");
+        }
     }
     Ok(())
 }

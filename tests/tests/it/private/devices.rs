@@ -149,7 +149,7 @@ impl Device {
             let (odometer, note) = (rand::random::<u64>() >> 16 | 1 << 47, random_word());
             let payload =
                 json!({ "ts": time, "t": celsius, "lat": latitude, "lon": 10, "odo": odometer, "note": note });
-            // A private stream stores a signature without verifying it.
+            // The forged copy is committed with its signature, but must not count as a reading.
             let signature =
                 is_signed.then(|| Bytes::from(alloy_primitives::FixedBytes(rand::random::<[u8; 32]>()).repeat(2)));
             let (payload, sequence) = (payload.to_string(), self.sent.lock().len());
@@ -157,7 +157,8 @@ impl Device {
                 let payload = Bytes::from(payload.clone().into_bytes());
                 json!({ "sequence": sequence, "observedAtMs": time * 1_000, "payload": payload, "signature": signature })
             });
-            bodies.push(envelope.map_or_else(|| payload.clone(), |envelope| envelope.to_string()).into_bytes());
+            bodies
+                .extend([payload.clone()].into_iter().chain(envelope.map(|it| it.to_string())).map(String::into_bytes));
             self.sent.lock().push(Sent { payload, odometer, note, signature });
         }
         broker.publish(&self.topic, bodies).await

@@ -41,7 +41,8 @@ fn definitions_keep_all_versions_and_cannot_be_replaced() {
 #[test]
 fn a_repeated_submission_gets_the_same_header_after_a_restart() {
     let (directory, store, stream) = open();
-    let stage = |store: &Store, payload| store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, payload)]).unwrap();
+    let stage =
+        |store: &Store, payload| store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, payload)], date).unwrap();
     let header = stage(&store, "a");
     assert!(matches!(Store::open(directory.path()), Err(Error::Locked { .. })));
     drop(store);
@@ -58,7 +59,7 @@ fn a_repeated_submission_gets_the_same_header_after_a_restart() {
 #[test]
 fn the_number_of_staged_batches_is_limited() {
     let (_directory, store, stream) = open();
-    let stage = |sequence: usize| store.stage(&fleet(), GATEWAY, sequence as u64, vec![message(0, NOON_MS, "a")]);
+    let stage = |sequence: usize| store.stage(&fleet(), GATEWAY, sequence as u64, vec![message(0, NOON_MS, "a")], date);
     let headers: Vec<_> = (0..STAGED_BATCHES_MAX).map(|sequence| stage(sequence).unwrap()).collect();
     assert!(matches!(stage(STAGED_BATCHES_MAX), Err(Error::TooManyStaged)));
     assert_eq!(stage(0).unwrap(), headers[0]);
@@ -71,13 +72,13 @@ fn a_single_thing_has_its_stream_as_its_tag() {
     let ((_owner_directory, owner, _), (_reader_directory, reader, _)) = (open(), open());
     let thing = Definition { id: device_id(0), is_fleet: false, ..fleet() };
     let stream = thing.stream();
-    let commitment = commitment(1, owner.stage(&thing, GATEWAY, 1, vec![message(0, NOON_MS, "a")]).unwrap());
+    let commitment = commitment(1, owner.stage(&thing, GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap());
     assert!(owner.promote(stream, &commitment).unwrap());
-    let bytes = owner.export(stream, 1, &Scope::Whole).unwrap().unwrap();
-    assert_eq!(reader.import(stream, &commitment, &Scope::Whole, &bytes).unwrap(), 1);
+    let bytes = owner.export(stream, 1, &Scope::Whole, &Access::all()).unwrap().unwrap();
+    assert_eq!(reader.import(stream, &commitment, &Scope::Whole, &Access::all(), &bytes).unwrap(), 1);
     assert_eq!(reader.device_by_id(stream, &thing.id).unwrap().unwrap().tag, stream);
     // Another owner cannot pass the thing off as a device of its own stream.
-    let replayed = reader.import(fleet().stream(), &commitment, &Scope::Whole, &bytes);
+    let replayed = reader.import(fleet().stream(), &commitment, &Scope::Whole, &Access::all(), &bytes);
     assert!(matches!(replayed, Err(Error::Invalid(Invalid::OtherDevice))));
     assert_eq!(reader.streams(), [stream]);
 }
@@ -88,7 +89,15 @@ fn a_peer_may_omit_only_what_a_tombstone_covers() {
     let commitment = commit(&owner, 1, vec![message(0, NOON_MS, "a"), message(1, NOON_MS, "b")]);
     let erasure = tombstone(Some(tag(0)), 2);
     owner.apply_tombstone(stream, 0, &erasure).unwrap();
-    let import = |scope: &Scope| reader.import(stream, &commitment, scope, &owner.export(stream, 1, scope)?.unwrap());
+    let import = |scope: &Scope| {
+        reader.import(
+            stream,
+            &commitment,
+            scope,
+            &Access::all(),
+            &owner.export(stream, 1, scope, &Access::all())?.unwrap(),
+        )
+    };
     let scopes = [Scope::Devices([tag(0)].into()), Scope::Whole];
 
     let day = erasure.last_day + 1;
@@ -108,7 +117,7 @@ fn a_peer_may_omit_only_what_a_tombstone_covers() {
 fn a_tombstone_reaches_a_staged_batch_when_it_is_promoted() {
     let (directory, store, stream) = open();
     let messages = vec![message(0, NOON_MS, "marker-erased"), message(1, NOON_MS, "marker-kept")];
-    let first = commitment(1, store.stage(&fleet(), GATEWAY, 1, messages).unwrap());
+    let first = commitment(1, store.stage(&fleet(), GATEWAY, 1, messages, date).unwrap());
     store.apply_tombstone(stream, 0, &tombstone(Some(tag(0)), 2)).unwrap();
     assert!(store.promote(stream, &first).unwrap());
     let remains = Remains::of(directory.path());
@@ -134,11 +143,11 @@ fn pages_end_at_their_limits() {
     assert_eq!((rest.messages.len(), rest.has_more), (PAGE_MESSAGES_MAX, false));
 
     let large = message(99, NOON_MS, &"x".repeat(16 << 10));
-    for (batch, count) in [(2, 256), (3, 256), (4, 1)] {
+    for (batch, count) in [(2, 200), (3, 200), (4, 112), (5, 1)] {
         commit(&store, batch, vec![large.clone(); count]);
         let page = store.device_messages(stream, &DeviceQuery::new(tag(99))).unwrap();
-        assert_eq!(page.has_more, batch == 4);
-        assert_eq!(page.messages.len() * large.message.size() == PAGE_BYTES_MAX, batch >= 3);
+        assert_eq!(page.has_more, batch == 5);
+        assert_eq!(page.messages.len() * large.message.size() == PAGE_BYTES_MAX, batch >= 4);
     }
 }
 
@@ -152,7 +161,7 @@ fn reads_and_backups_are_consistent_during_writes_and_erasures() {
         let history = store.device_messages(stream, &DeviceQuery::new(tag(0))).unwrap().messages;
         assert!(history.len() as u64 >= count && history.iter().zip(1..).all(|(m, batch)| m.position.batch == batch));
         for commitment in store.commitments(stream, 0..=u64::MAX, 0..=u64::MAX, usize::MAX).unwrap() {
-            let bytes = store.export(stream, commitment.number, &Scope::Whole).unwrap().unwrap();
+            let bytes = store.export(stream, commitment.number, &Scope::Whole, &Access::all()).unwrap().unwrap();
             batch::Contents::decode(stream, &bytes).unwrap().verify(&commitment.header, &Scope::Whole).unwrap();
         }
     };
@@ -185,7 +194,7 @@ fn reads_and_backups_are_consistent_during_writes_and_erasures() {
 #[test]
 fn a_backup_includes_staged_batches_and_is_rejected_if_incomplete() {
     let ((_directory, store, stream), target) = (open(), directory());
-    let header = store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")]).unwrap();
+    let header = store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap();
     let copy = target.path().join("copy");
     store.backup(&copy).unwrap();
     assert!(Store::open(&copy).unwrap().promote(stream, &commitment(1, header)).unwrap());

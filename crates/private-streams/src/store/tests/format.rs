@@ -32,7 +32,7 @@ fn all_messages(store: &Store) -> Result<Vec<StoredMessage>, Error> {
 fn files_have_the_golden_bytes() {
     let directory = directory();
     write_example(directory.path());
-    assert_golden("store-1.txt", &dump(directory.path()));
+    assert_golden("store-2.txt", &dump(directory.path()));
 }
 
 /// This must keep passing if a new version of the compressor changes what is written.
@@ -40,7 +40,7 @@ fn files_have_the_golden_bytes() {
 fn the_golden_files_can_be_read() {
     let (golden, fresh, stream) = (directory(), directory(), fleet().stream());
     for (name, hex) in
-        fs::read_to_string(golden_path("store-1.txt")).unwrap().lines().map(|line| line.split_once(' ').unwrap())
+        fs::read_to_string(golden_path("store-2.txt")).unwrap().lines().map(|line| line.split_once(' ').unwrap())
     {
         let path = golden.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -83,7 +83,9 @@ fn a_changed_byte_before_the_last_batch_is_reported_or_harmless() {
     for batch in 1..=5 {
         commit(&store, batch, vec![message(0, NOON_MS, "a"), message(batch as usize, NOON_MS, "b")]);
     }
-    let read = |store: &Store| Ok::<_, Error>((all_messages(store)?, store.latest(fleet().stream(), tag(1))?));
+    let read = |store: &Store| {
+        Ok::<_, Error>((all_messages(store)?, store.device_messages(fleet().stream(), &DeviceQuery::new(tag(1)))?))
+    };
     let expected = read(&store).unwrap();
     let state = store.stream(fleet().stream()).unwrap();
     let (last_path, last_offset) = {

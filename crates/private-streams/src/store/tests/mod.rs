@@ -1,4 +1,5 @@
 mod behavior;
+mod event_time;
 pub mod faults;
 mod format;
 mod model;
@@ -29,7 +30,7 @@ fn commitment(number: u64, header: Header) -> Commitment {
 
 /// Stages and promotes a batch of [`fleet`].
 fn commit(store: &Store, number: u64, messages: Vec<DeviceMessage>) -> Commitment {
-    let commitment = commitment(number, store.stage(&fleet(), GATEWAY, number, messages).unwrap());
+    let commitment = commitment(number, store.stage(&fleet(), GATEWAY, number, messages, date).unwrap());
     assert!(store.promote(fleet().stream(), &commitment).unwrap());
     commitment
 }

@@ -156,6 +156,8 @@ impl World {
                 block_time: commitment.block_time,
                 gateway: GATEWAY,
                 device_id: device_id.as_str().into(),
+                key: None,
+                span: date(message),
                 message: message.clone(),
             });
         }
@@ -172,12 +174,12 @@ impl World {
             }
             Operation::CommitHere => {
                 let (messages, rival) = (self.random_messages("marker"), self.random_messages("rival"));
-                let header = self.change(|_| {}, |store| store.stage(&fleet(), GATEWAY, next, messages.clone()));
-                self.change(|_| {}, |store| store.stage(&fleet(), GATEWAY, next, rival.clone()));
+                let header = self.change(|_| {}, |store| store.stage(&fleet(), GATEWAY, next, messages.clone(), date));
+                self.change(|_| {}, |store| store.stage(&fleet(), GATEWAY, next, rival.clone(), date));
                 let commitment = self.record(header, messages);
                 assert!(self.change(|model| _ = model.whole.insert(next), |store| store.promote(stream, &commitment)));
-                let bytes = self.store().export(stream, next, &Scope::Whole).unwrap().unwrap();
-                self.peer.import(stream, &commitment, &Scope::Whole, &bytes).unwrap();
+                let bytes = self.store().export(stream, next, &Scope::Whole, &Access::all()).unwrap().unwrap();
+                self.peer.import(stream, &commitment, &Scope::Whole, &Access::all(), &bytes).unwrap();
             }
             Operation::ImportWhole => self.import(Scope::Whole),
             Operation::ImportDevices => {
@@ -200,13 +202,13 @@ impl World {
     fn import(&mut self, scope: Scope) {
         let Some(&commitment) = self.model.commitments.choose(&mut self.rng) else { return };
         let (stream, batch) = (self.stream, commitment.number);
-        let bytes = self.peer.export(stream, batch, &scope).unwrap().unwrap();
+        let bytes = self.peer.export(stream, batch, &scope, &Access::all()).unwrap().unwrap();
         let (before, failures) = (self.model.visible().len(), self.failures);
         let update = |model: &mut Model| match &scope {
             Scope::Whole => _ = model.whole.insert(batch),
             Scope::Devices(devices) => model.scoped.entry(batch).or_default().extend(devices),
         };
-        let added = self.change(update, |store| store.import(stream, &commitment, &scope, &bytes));
+        let added = self.change(update, |store| store.import(stream, &commitment, &scope, &Access::all(), &bytes));
         assert!(added == self.model.visible().len() - before || self.failures > failures);
     }
 
@@ -225,7 +227,6 @@ impl World {
 
         let mut history: Vec<_> = visible.iter().filter(|m| m.position.device == device.tag).cloned().collect();
         history.sort_by_key(|m| (m.message.time_ms, m.position));
-        assert_eq!(store.latest(stream, device.tag).unwrap().as_ref(), history.last());
         let known = (!history.is_empty()).then(|| device.clone());
         assert_eq!(store.device_by_id(stream, &device.id).unwrap(), known);
         assert_eq!(store.device(stream, device.tag).unwrap(), known);
@@ -270,9 +271,12 @@ impl World {
         let (store, model, batch, header) = (self.store(), &self.model, commitment.number, commitment.header);
         let scope = Scope::Devices([device].into());
         assert_eq!(store.commitment(self.stream, batch).unwrap(), model.has_any(batch).then_some(*commitment));
-        assert_eq!(store.missing(self.stream, batch, &scope).unwrap().is_none(), model.has(batch, device));
+        assert_eq!(
+            store.missing(self.stream, batch, &scope, &Access::all()).unwrap().is_none(),
+            model.has(batch, device)
+        );
         for (scope, is_held) in [(scope, model.has(batch, device)), (Scope::Whole, model.has_whole(batch))] {
-            let bytes = store.export(self.stream, batch, &scope).unwrap();
+            let bytes = store.export(self.stream, batch, &scope, &Access::all()).unwrap();
             assert_eq!(bytes.is_some(), is_held && !model.is_erased(batch, None));
             if let Some(bytes) = bytes {
                 batch::Contents::decode(self.stream, &bytes).unwrap().verify(&header, &scope).unwrap();
@@ -289,8 +293,12 @@ impl World {
             Presence::Erased { value } => assert!(proven == Some(value) && model.is_erased(batch, Some(device))),
             Presence::Present { messages, .. } => {
                 assert!(!model.is_erased(batch, Some(device)));
-                let leaves = messages.iter().zip(committed).map(|(m, c)| hashes::leaf(m.salt, (&c.message).into()));
-                assert_eq!(proven, Some(hashes::device_value(&leaves.collect::<Vec<_>>())));
+                let leaves = messages.values().zip(committed).map(|(m, c)| Leaf {
+                    index: c.position.index,
+                    span: c.span,
+                    hash: hashes::leaf(m.salt, (&c.message).into()),
+                });
+                assert_eq!(proven, Some(hashes::device_value(&trie_leaves(&leaves.collect::<Vec<_>>()))));
             }
         }
     }
@@ -301,7 +309,7 @@ impl World {
         assert!(!remains.contain("rival-"));
         for StoredMessage { position, message, .. } in &self.model.messages {
             let entries = self.peer.load(self.stream, position.batch).unwrap().unwrap().contents.entries;
-            let seed = entries.iter().find(|entry| entry.device.tag == position.device).unwrap().seed;
+            let seed = entries.iter().find(|entry| entry.device.tag == position.device).unwrap().messages.seed.unwrap();
             let expected = self.model.is_visible(*position);
             assert_eq!([remains.contain(&message.payload), remains.contain(seed)], [expected; 2], "{position:?}");
         }

@@ -7,7 +7,7 @@ mod schema;
 
 use super::{Target, other_chain, password, tls, within};
 use crate::{
-    Batch, Event, EventId, SinkConfig, SinkError,
+    Batch, Cursor, Event, SinkConfig, SinkError,
     error::with_causes,
     event::{Body, Reading, RecordKind, Source},
 };
@@ -50,7 +50,7 @@ pub(super) struct PostgresTarget {
     /// The quoted name of the schema.
     schema: String,
     genesis_hash: B256,
-    cursor: Option<EventId>,
+    cursor: Option<Cursor>,
     series: HashMap<SeriesKey, i64>,
     /// Whether the schema had the tables for private streams when the connection was opened.
     has_private: bool,
@@ -135,7 +135,7 @@ async fn read_cursor(
     schema: &str,
     genesis_hash: B256,
     lock: &str,
-) -> Result<Option<EventId>, SinkError> {
+) -> Result<Option<Cursor>, SinkError> {
     let query = format!("SELECT version, genesis_hash, next_event FROM {schema}.sink {lock}");
     let rows = client.query(&query, &[]).await.map_err(explain)?;
     let invalid = |reason: String| SinkError::new(SinkProblem::Schema, format!("{schema}.sink: {reason}"));
@@ -152,8 +152,8 @@ async fn read_cursor(
 
 #[async_trait]
 impl Target for PostgresTarget {
-    fn cursor(&self) -> Option<EventId> {
-        self.cursor
+    fn cursor(&self) -> Option<Cursor> {
+        self.cursor.clone()
     }
 
     fn batch_events_max(&self) -> Option<u64> {
@@ -172,21 +172,25 @@ impl Target for PostgresTarget {
 
 impl PostgresTarget {
     /// Stores a batch in one transaction, and returns the cursor.
-    async fn store(&mut self, batch: &Batch) -> Result<Option<EventId>, SinkError> {
+    async fn store(&mut self, batch: &Batch) -> Result<Option<Cursor>, SinkError> {
         let Self { client, schema, series, .. } = self;
         let transaction = client.transaction().await.map_err(explain)?;
         // Without the timeout, an instance whose host has vanished would keep the lock for hours.
         transaction.batch_execute("SET LOCAL idle_in_transaction_session_timeout = '60s'").await.map_err(explain)?;
         let stored = read_cursor(&transaction, schema, self.genesis_hash, "FOR UPDATE").await?;
-        // If the cursor has gone back, the batch would leave a gap. If it is past the batch, nothing is left to do.
-        if stored < self.cursor || stored >= Some(batch.next) {
-            return transaction.rollback().await.map(|()| stored).map_err(explain);
-        }
-        // Another instance may have applied an erasure, which deletes series.
-        if stored > self.cursor {
+        let mut events = &batch.events[..];
+        if stored != self.cursor {
+            // Another instance may have applied an erasure, which deletes series.
             series.clear();
+            let [known, next] = [&self.cursor, &stored].map(|cursor| cursor.as_ref().map(|cursor| cursor.next));
+            let is_comparable =
+                self.cursor.iter().chain(&stored).all(|cursor| cursor.delayed.is_empty()) && batch.delayed.is_empty();
+            // If the cursor has gone back, the batch would leave a gap. If it is past the batch, nothing is left to do.
+            if !is_comparable || next < known || next >= Some(batch.next) {
+                return transaction.rollback().await.map(|()| stored).map_err(explain);
+            }
+            events = &events[events.partition_point(|event| Some(event.id) < next)..];
         }
-        let events = &batch.events[batch.events.partition_point(|event| Some(event.id) < stored)..];
         let is_private = |event: &Event| {
             event.id.private.is_some() || matches!(event.body, Body::Record(RecordKind::Erasure | RecordKind::Gap, _))
         };
@@ -216,9 +220,9 @@ impl PostgresTarget {
             }
         }
         let update = format!("UPDATE {schema}.sink SET next_event = $1, updated_at = now()");
-        transaction.execute(&update, &[&batch.next.to_string()]).await.map_err(explain)?;
+        transaction.execute(&update, &[&batch.end().to_string()]).await.map_err(explain)?;
         transaction.commit().await.map_err(explain)?;
-        Ok(Some(batch.next))
+        Ok(Some(batch.end()))
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct World {
     pub(super) heartbeats: usize,
     /// The time of the latest block, and that of the next one.
     pub(super) times_ms: [u64; 2],
+    /// The latest event time that the node finds in a batch.
+    pub(super) event_ms: u64,
 }
 
 impl World {
@@ -51,6 +53,7 @@ impl World {
             batches: Vec::new(),
             heartbeats: 0,
             times_ms: [u64::MAX; 2],
+            event_ms: 0,
         }
     }
 
@@ -106,7 +109,7 @@ fn check_limits(messages: &[DeviceMessage]) {
     let mut counts = BTreeMap::<&str, usize>::new();
     messages.iter().for_each(|next| *counts.entry(&next.device_id).or_default() += 1);
     let hour = |next: &DeviceMessage| next.message.time_ms / 3_600_000;
-    assert!(counts.values().all(|count| *count <= 256) && messages.iter().all(|next| hour(next) == hour(&messages[0])));
+    assert!(counts.values().all(|count| *count <= 255) && messages.iter().all(|next| hour(next) == hour(&messages[0])));
     assert!(!messages.is_empty() && encode_messages(messages).len() <= PRIVATE_BATCH_BYTES_MAX);
 }
 
@@ -131,7 +134,12 @@ impl Ledger for World {
         assert!(!self.staged.values().any(is_changed), "sequence {sequence} was cut in two ways");
         let (root, count) = (B256::new(self.rng.random()), messages.len() as u32);
         self.staged.insert(root, (sequence, messages));
-        self.step().await.map(|()| PrivateBatchHeader { root, count, first_ms: U64::ZERO, last_ms: U64::ZERO })
+        self.step().await.map(|()| PrivateBatchHeader {
+            root,
+            count,
+            first_ms: U64::ZERO,
+            last_ms: U64::from(self.event_ms),
+        })
     }
 
     async fn send(&mut self, commit: Commit) -> Result<(), Hold> {

@@ -1,4 +1,4 @@
-//! A set of batch numbers.
+//! A set of batch numbers or days.
 use crate::{
     Invalid,
     codec::{Put, Reader},
@@ -6,7 +6,7 @@ use crate::{
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// A set of numbers, stored as the first and last number of each run.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ranges(BTreeMap<u64, u64>);
 
 impl Ranges {

@@ -1,0 +1,123 @@
+//! Event times, and the two rules that depend on them: who may read a message, and whether it is erased.
+use crate::{
+    Commitment, DAY_MS, Tombstone,
+    ranges::{Ranges, overlap},
+};
+use alloy_primitives::B256;
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+/// The event times that the owner declares for a message. A message without readings has its time of arrival.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Span {
+    /// The earliest time, in Unix milliseconds.
+    pub first_ms: u64,
+    /// The latest time, which is included.
+    pub last_ms: u64,
+}
+
+impl Span {
+    /// Returns the span of one instant.
+    pub const fn at(time_ms: u64) -> Self {
+        Self { first_ms: time_ms, last_ms: time_ms }
+    }
+
+    /// Returns the shortest span that contains both.
+    #[must_use]
+    pub fn join(self, other: Self) -> Self {
+        Self { first_ms: self.first_ms.min(other.first_ms), last_ms: self.last_ms.max(other.last_ms) }
+    }
+
+    /// Returns whether `inner` is a valid span within this one.
+    pub const fn contains(self, inner: Self) -> bool {
+        self.first_ms <= inner.first_ms && inner.first_ms <= inner.last_ms && inner.last_ms <= self.last_ms
+    }
+
+    /// Returns whether one of these times is in the span.
+    pub fn overlaps(self, times_ms: &RangeInclusive<u64>) -> bool {
+        overlap(&self.times_ms(), times_ms)
+    }
+
+    /// Returns whether the span has a time from `from_ms` up to but excluding `to_ms`.
+    pub const fn touches(self, from_ms: u64, to_ms: u64) -> bool {
+        from_ms < to_ms && from_ms <= self.last_ms && self.first_ms < to_ms
+    }
+
+    /// Returns the span as a range.
+    pub const fn times_ms(self) -> RangeInclusive<u64> {
+        self.first_ms..=self.last_ms
+    }
+}
+
+/// Sets of numbers for single devices and, under `None`, for all devices.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct ByDevice(BTreeMap<Option<B256>, Ranges>);
+
+impl ByDevice {
+    fn of(&self, device: Option<B256>) -> impl Iterator<Item = &Ranges> {
+        [None, device].into_iter().filter_map(|device| self.0.get(&device))
+    }
+
+    fn has_any(&self, device: B256, first: u64, last: u64) -> bool {
+        self.of(Some(device)).any(|set| set.next_from(first).is_some_and(|found| found <= last))
+    }
+}
+
+/// The event times for which a reader gets messages. The default allows none.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Access(ByDevice);
+
+impl Access {
+    /// Returns the access of the owner.
+    pub fn all() -> Self {
+        Self::during(0, u64::MAX)
+    }
+
+    /// Returns access to all devices for the Unix seconds from `from_time` up to but excluding `to_time`.
+    pub fn during(from_time: u64, to_time: u64) -> Self {
+        Self::default().with(B256::ZERO, from_time, to_time)
+    }
+
+    /// Adds a grant as the chain records it, where the zero tag stands for all devices.
+    #[must_use]
+    pub fn with(mut self, device: B256, from_time: u64, to_time: u64) -> Self {
+        if from_time < to_time {
+            self.0.0.entry((!device.is_zero()).then_some(device)).or_default().insert(from_time..=to_time - 1);
+        }
+        self
+    }
+
+    pub(crate) fn allows(&self, device: B256, span: Span) -> bool {
+        self.0.has_any(device, span.first_ms / 1_000, span.last_ms / 1_000)
+    }
+}
+
+/// The days that tombstones erase from one batch.
+#[derive(Debug, Clone)]
+pub struct Erasure {
+    batch: Span,
+    days: ByDevice,
+}
+
+impl Erasure {
+    /// Combines the tombstones that apply to a batch, and ignores the others.
+    pub fn of(commitment: &Commitment, tombstones: impl IntoIterator<Item = Tombstone>) -> Self {
+        let (batch, mut days) = (commitment.header.span(), ByDevice::default());
+        for tombstone in tombstones.into_iter().filter(|it| it.applies_to(commitment.number, &batch.times_ms())) {
+            days.0.entry(tombstone.device).or_default().insert(tombstone.first_day.into()..=tombstone.last_day.into());
+        }
+        Self { batch, days }
+    }
+
+    /// Returns whether a message is erased, which it is if any of its days is.
+    pub fn covers(&self, device: B256, span: Span) -> bool {
+        self.days.has_any(device, span.first_ms / DAY_MS, span.last_ms / DAY_MS)
+    }
+
+    /// Returns whether every day of the batch is erased for a device, or with `None` for all devices.
+    pub fn covers_batch(&self, device: Option<B256>) -> bool {
+        let mut days = Ranges::default();
+        self.days.of(device).for_each(|more| days.extend(more));
+        days.iter()
+            .any(|run| run.contains(&(self.batch.first_ms / DAY_MS)) && run.contains(&(self.batch.last_ms / DAY_MS)))
+    }
+}

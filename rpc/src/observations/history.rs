@@ -1,0 +1,132 @@
+//! [`History`]: the searches that a store provides to the history methods, and those of the observation index.
+use super::EntryBuilder;
+use crate::{RpcError, api::Api, private::CommittedMessage};
+use alloy_primitives::{Bytes, U64};
+use pervade_rpc_types::{HistoryGap, ObservationEntry, RetainedHistory};
+use pervade_storage::{
+    AggregateQuery, Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
+    ObservationFilter, ObservationOrder, ObservationPage, ObservationQuery, SearchedBlocks, StorageError,
+};
+use std::num::NonZeroU64;
+
+/// An observation from either store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Found {
+    pub(crate) observation: IndexedObservation,
+    /// The message of a private observation.
+    pub(crate) message: Option<CommittedMessage>,
+}
+
+/// Some results, and the cursor of the rest if there may be any.
+pub(crate) struct Page<T> {
+    pub(crate) items: Vec<T>,
+    pub(crate) next: Option<Bytes>,
+}
+
+/// A search for observations within a [`History`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Search {
+    pub(crate) order: ObservationOrder,
+    pub(crate) direction: Direction,
+    pub(crate) limit: usize,
+    /// An event time before which to skip observations, in Unix milliseconds.
+    pub(crate) from_time_ms: Option<u64>,
+    /// The number of searches that share the work limit of one call.
+    pub(crate) shares: usize,
+}
+
+/// The part of a filter's range that the searches have covered.
+pub(crate) struct Coverage {
+    pub(crate) from_block: U64,
+    pub(crate) to_block: U64,
+    pub(crate) retained: Option<RetainedHistory>,
+    pub(crate) gaps: Option<Vec<HistoryGap>>,
+}
+
+/// The observations that match a filter in one store, from a client's cursor on. All times are event times.
+pub(crate) trait History {
+    fn search(&mut self, search: Search) -> Result<Page<Found>, RpcError>;
+    /// Returns the latest observation of each subject and property. The first value of the last message wins a tie.
+    fn latest(&mut self, limit: usize) -> Result<Page<Found>, RpcError>;
+    fn aggregate(
+        &mut self,
+        interval_ms: NonZeroU64,
+        excludes_possible_duplicates: bool,
+    ) -> Result<Page<ObservationAggregate>, RpcError>;
+    /// Adds their provenance to observations.
+    fn entries(&self, found: Vec<Found>) -> Result<Vec<ObservationEntry>, RpcError>;
+    fn coverage(&mut self) -> Result<Coverage, RpcError>;
+}
+
+/// The history in the observation index.
+pub(super) struct PublicHistory<'a> {
+    pub(super) api: &'a Api,
+    pub(super) filter: ObservationFilter,
+    pub(super) cursor: Option<ObservationCursor>,
+    pub(super) searched: SearchedBlocks,
+}
+
+impl PublicHistory<'_> {
+    fn query(&self, limit: usize) -> ObservationQuery {
+        ObservationQuery { cursor: self.cursor, ..ObservationQuery::new(self.filter.clone(), limit) }
+    }
+
+    fn page(&mut self, ObservationPage { found, next, searched }: ObservationPage) -> Page<Found> {
+        self.searched = searched;
+        let items = found.into_iter().map(|observation| Found { observation, message: None }).collect();
+        Page { items, next: next.map(|cursor| cursor.to_bytes()) }
+    }
+}
+
+impl History for PublicHistory<'_> {
+    fn search(
+        &mut self,
+        Search { order, direction, limit, from_time_ms, shares }: Search,
+    ) -> Result<Page<Found>, RpcError> {
+        let mut query =
+            ObservationQuery { order, direction, steps_max: OBSERVATION_STEPS_MAX / shares, ..self.query(limit) };
+        query.filter.from_time_ms = query.filter.from_time_ms.max(from_time_ms);
+        Ok(self.page(self.api.storage().observations(&query)?))
+    }
+
+    fn latest(&mut self, limit: usize) -> Result<Page<Found>, RpcError> {
+        // The latest values are normally among the retained ones, so a query without a start fails only if there are none.
+        let has_start = self.filter.from_block != Some(0) || self.filter.from_time_ms.is_some();
+        let found = match self.api.storage().latest_observations(&self.query(limit)) {
+            Err(pruned @ StorageError::ObservationsPruned { .. }) if !has_start => {
+                self.filter.from_block = None;
+                let found = self.api.storage().latest_retained_observations(&self.query(limit))?;
+                if found.found.is_empty() && found.next.is_none() && self.cursor.is_none() {
+                    return Err(pruned.into());
+                }
+                found
+            }
+            found => found?,
+        };
+        Ok(self.page(found))
+    }
+
+    fn aggregate(
+        &mut self,
+        interval_ms: NonZeroU64,
+        excludes_possible_duplicates: bool,
+    ) -> Result<Page<ObservationAggregate>, RpcError> {
+        let (filter, cursor, steps_max) = (self.filter.clone(), self.cursor, OBSERVATION_STEPS_MAX);
+        let query = AggregateQuery { filter, interval_ms, excludes_possible_duplicates, cursor, steps_max };
+        let page = self.api.storage().aggregate_observations(&query)?;
+        self.searched = page.searched;
+        Ok(Page { items: page.found, next: page.next.map(|cursor| cursor.to_bytes()) })
+    }
+
+    fn entries(&self, found: Vec<Found>) -> Result<Vec<ObservationEntry>, RpcError> {
+        let found: Vec<_> = found.into_iter().map(|found| found.observation).collect();
+        EntryBuilder::default().entries(self.api, &found, self.filter.from_block.is_none())
+    }
+
+    fn coverage(&mut self) -> Result<Coverage, RpcError> {
+        let SearchedBlocks { first, last, retained } = self.searched;
+        let retained = retained
+            .map(|from| RetainedHistory { from_block: U64::from(from.block), from_time_ms: U64::from(from.time_ms) });
+        Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps: None })
+    }
+}

@@ -1,0 +1,113 @@
+//! Applies the chain's mappings to private messages: to date them for a batch, and to read them for a query.
+use super::{PrivateView, gaps::gap};
+use crate::RpcError;
+use alloy_primitives::{B256, map::B256Map};
+use pervade_evm_ext::private::{Decoder, PrivateState};
+use pervade_private_streams::{
+    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Signer, Span, StoredMessage,
+};
+use pervade_rpc_types::{GapReason, TrustLevel};
+use pervade_storage::{ObservationOrigin, ObservationRecord, StateView, StorageError};
+
+/// The number of messages that the search for the original of a replay reads at once.
+const REPLAY_READ_MESSAGES: usize = 256;
+
+/// The mappings that one call has loaded.
+#[derive(Debug, Default)]
+pub struct Mappings(B256Map<Option<Decoder>>);
+
+impl Mappings {
+    /// Loads the mappings of a gateway's messages.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    pub fn of(state: &mut PrivateState<'_, StateView>, messages: &[DeviceMessage]) -> Result<Self, StorageError> {
+        let mut mappings = Self::default();
+        messages.iter().try_for_each(|next| mappings.load(state, next.message.mapping))?;
+        Ok(mappings)
+    }
+
+    /// Returns the event times to declare for one of these messages.
+    pub fn date(&self, message: &Message) -> Span {
+        message.date(|time_ms| self.get(message)?.decode(B256::ZERO, time_ms, &message.payload, time_ms / 1_000).ok())
+    }
+
+    fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
+        if !self.0.contains_key(&mapping) {
+            self.0.insert(mapping, state.decoder(mapping)?);
+        }
+        Ok(())
+    }
+
+    fn get(&self, message: &Message) -> Option<&Decoder> {
+        self.0.get(&message.mapping)?.as_ref()
+    }
+}
+
+impl PrivateView<'_> {
+    fn read(&mut self, stored: &StoredMessage) -> Result<Result<Readings, MessageFault>, RpcError> {
+        let (message, tag) = (&stored.message, stored.position.device);
+        self.mappings.load(&mut self.state, message.mapping)?;
+        let signer = stored.key.as_ref().map(|key| Signer { tag, key, domain: self.api.spec().signing_domain() });
+        let decode = |time_ms| self.mappings.get(message)?.decode(tag, time_ms, &message.payload, time_ms / 1_000).ok();
+        Ok(message.read(stored.span, signer, decode))
+    }
+
+    /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.
+    fn is_replay(&mut self, stream: B256, stored: &StoredMessage, id: SignedId) -> Result<bool, RpcError> {
+        let (at, times_ms) = (stored.position, stored.span.times_ms());
+        let mut query =
+            DeviceQuery { times_ms, batches: 0..=at.batch, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
+        loop {
+            let page = self.store().device_messages(stream, &query)?;
+            for earlier in page.messages.iter().filter(|it| it.position < at && it.message.claimed_id() == Some(id)) {
+                if self.read(earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
+                    return Ok(true);
+                }
+            }
+            let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(false) };
+            query.after = Some(last.cursor());
+        }
+    }
+
+    /// Returns the observations of a message, which have no transaction or log yet. A replay has none. Neither has an
+    /// invalid message, which is noted as a gap.
+    pub(crate) fn decode(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, RpcError> {
+        let (source, span) = (stored.position.device, stored.span);
+        let Readings { observations, signed, possible_duplicate } = self.read(stored)?.unwrap_or_else(|fault| {
+            let reason = match fault {
+                MessageFault::Signature => GapReason::BadSignature,
+                MessageFault::Payload => GapReason::Undecodable,
+                MessageFault::Misdated => GapReason::Misdated,
+            };
+            self.gaps.push(gap(reason, Some(source), span.first_ms..span.last_ms.saturating_add(1)));
+            Readings::default()
+        });
+        if let Some(id) = signed
+            && self.is_replay(stream, stored, id)?
+        {
+            return Ok(Vec::new());
+        }
+        let trust_level = if signed.is_some() { TrustLevel::Device } else { TrustLevel::Gateway };
+        let records = observations.into_iter().map(|observation| ObservationRecord {
+            origin: ObservationOrigin::Observed,
+            transaction: 0,
+            log: None,
+            source,
+            fleet: (source != stream).then_some(stream),
+            trust_level: trust_level as u8,
+            possible_duplicate,
+            mapping_id: stored.message.mapping,
+            subject: observation.subject,
+            property: observation.property,
+            kind: observation.kind as u8,
+            number: observation.number.into_raw(),
+            exponent: observation.exponent,
+            time_ms: observation.time_ms,
+            time_source: observation.time_source as u8,
+            unit: observation.unit,
+            data: observation.data.into(),
+        });
+        Ok(records.collect())
+    }
+}

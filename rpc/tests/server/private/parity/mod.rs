@@ -1,0 +1,199 @@
+//! Checks that privacy changes who can see a reading, and nothing else that the book does not list.
+mod model;
+mod mutations;
+mod twins;
+
+use super::*;
+use model::{Model, Reading, Report, Signature};
+use pervade_rpc_types::{TimeSource, TrustLevel};
+use pervade_sinks::format_time;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::{collections::BTreeMap, ops::Range};
+use twins::DEVICES;
+
+const HOUR_MS: u64 = 3_600_000;
+const ALWAYS: Range<u64> = 0..START_MS + 100 * DAY_MS;
+const OBSERVATIONS: &str = "pervade_getObservations";
+
+/// Returns one of a few times in three days, so that readings tie with each other and with the ends of periods.
+fn random_time(random: &mut StdRng) -> u64 {
+    START_MS - random.random_range(0..12) * 6 * HOUR_MS - random.random_range(0..2)
+}
+
+fn random_report(random: &mut StdRng, earlier: &[Report], now_ms: u64) -> Report {
+    let (device, value) = (DEVICES[random.random_range(0..2)], earlier.len() as i64);
+    let report = Report::valid(device, value, [random_time(random), random_time(random)]);
+    let with_clock = |time_ms| Report { times_ms: [time_ms, report.times_ms[1]], signed_ms: now_ms, ..report };
+    match random.random_range(0..13) {
+        0 => Report { is_garbled: true, ..report },
+        1 => Report { signature: Signature::Forged, ..report },
+        2 => Report { signature: Signature::None, ..report },
+        3 => with_clock(5_000),
+        4 => with_clock(now_ms + 30_000 + random.random_range(0..2)),
+        5 | 6 => earlier[random.random_range(0..earlier.len())],
+        // A forgery must not use up the sequence number.
+        7 => Report { signature: Signature::Valid, ..earlier[earlier.len() - 1] },
+        _ => report,
+    }
+}
+
+/// Compares every way of reading a source with the expected readings, which are in the order of their arrival.
+async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &[Reading]) {
+    let mut by_time = expected.to_vec();
+    by_time.sort_by_key(|reading| reading.time_ms);
+    for (order_by, mut expected) in [("block", expected.to_vec()), ("time", by_time.clone())] {
+        for order in ["oldestFirst", "newestFirst"] {
+            let more = json!({"orderBy": order_by, "order": order, "limit": "0x5"});
+            assert_eq!(fixture.readings(OBSERVATIONS, source, period, more).await, expected, "{order_by}, {order}");
+            expected.reverse();
+        }
+    }
+    let mut latest = fixture.readings("pervade_getLatestValues", source, period, json!({"limit": "0x1"})).await;
+    latest.sort_by_key(|reading| reading.property);
+    assert_eq!(latest, Vec::from_iter(BTreeMap::from_iter(by_time.iter().map(|it| (it.property, *it))).into_values()));
+
+    let mut hours = BTreeMap::<_, Vec<i64>>::new();
+    expected.iter().for_each(|it| hours.entry((it.time_ms / HOUR_MS, it.property)).or_default().push(it.value));
+    let sums = hours
+        .iter()
+        .map(|((hour, _), all)| json!([hex_of(hour * HOUR_MS), all.len(), all.iter().sum::<i64>().to_string()]));
+    let found = fixture
+        .query("pervade_getAggregates", "aggregates", source, period, json!({"intervalMs": hex_of(HOUR_MS)}))
+        .await;
+    assert_eq!(
+        Value::from_iter(found.iter().map(|it| json!([it["startTimeMs"], it["count"], it["sum"]]))),
+        Value::from_iter(sums)
+    );
+
+    let property = keccak256("urn:t");
+    let mut series =
+        Vec::from_iter(by_time.iter().filter(|it| it.property == property).map(|it| json!([it.time_ms, it.value])));
+    for points in [1_000, 2] {
+        if series.len() as u64 > points {
+            series.drain(1..series.len() - 1);
+        }
+        let more = json!({"subject": source, "property": property, "points": hex_of(points)});
+        let found = fixture.query("pervade_getSeries", "points", source, period, more).await;
+        assert_eq!(Vec::from_iter(found.iter().map(|it| json!([it[0], it[1]]))), series);
+    }
+    let lines = expected.iter().map(|it| json!([format_time(it.time_ms), it.value.to_string(), it.trust_level]));
+    assert_eq!(fixture.exported(source, period).await, Vec::from_iter(lines));
+    assert_eq!(fixture.verified(&fixture.bundles(source, period).await).unwrap().0, expected);
+}
+
+async fn run_random_history(member: u32, seed: u64) {
+    println!("seed {seed}");
+    let (mut random, mut fixture, mut model) =
+        (StdRng::seed_from_u64(seed), Fixture::with_twins(member).await, Model::default());
+    read_during(&fixture, &ALWAYS).await;
+    let (mut sent, mut delivered) =
+        (vec![Report::valid(1, 0, [START_MS; 2]), Report::valid(SIGNING, 1, [START_MS; 2])], 0);
+    for _ in 0..5 {
+        for _ in 0..random.random_range(1..20) {
+            sent.push(random_report(&mut random, &sent, fixture.now_ms()));
+        }
+        sent[delivered..].iter().for_each(|report| model.add(report, fixture.now_ms()));
+        fixture.deliver(&sent[delivered..]).await;
+        delivered = sent.len();
+        fixture.wait(random.random_range(1..20_000));
+    }
+    let [one, other] = [random_time(&mut random), random_time(&mut random)];
+    for period in [ALWAYS, one.min(other)..one.max(other), START_MS..ALWAYS.end] {
+        for device in DEVICES {
+            for (source, path) in fixture.twins(device).into_iter().zip(["public", "private"]) {
+                println!("{path} device {device} in {period:?}");
+                check(&fixture, source, &period, &model.readings(device, &period)).await;
+            }
+        }
+    }
+}
+
+async fn read_during(fixture: &Fixture, period: &Range<u64>) {
+    let (stream, device, from, to) = (fixture.stream, B256::ZERO, period.start / 1_000, period.end / 1_000);
+    fixture.send(&IPrivateStreams::setReaderCall { stream, member: READER, device, fromTime: from, toTime: to }).await;
+}
+
+async fn values(fixture: &Fixture, source: B256) -> Vec<i64> {
+    fixture.readings(OBSERVATIONS, source, &ALWAYS, json!({})).await.iter().map(|reading| reading.value).collect()
+}
+
+async fn gaps(fixture: &Fixture, device: u32, period: &Range<u64>) -> Vec<Value> {
+    let gaps = fixture.query(OBSERVATIONS, "gaps", fixture.tag(device), period, json!({})).await;
+    gaps.iter().map(|gap| gap["reason"].clone()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn random_histories_give_the_readings_of_the_model_on_both_paths() {
+    run_random_history(OWNER, 1).await;
+    run_random_history(READER, rand::random()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_many_random_histories_give_the_readings_of_the_model() {
+    for member in [OWNER, READER].repeat(15) {
+        run_random_history(member, rand::random()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_and_erasures_select_a_late_backlog_by_event_time() {
+    let (mut fixture, ago) = (Fixture::with_twins(READER).await, |days: u64| START_MS - days * DAY_MS);
+    read_during(&fixture, &(ago(5)..ago(1))).await;
+    let backlog = (1..).zip([[6, 6], [5, 5], [4, 4], [4, 3], [2, 1], [1, 0]]);
+    fixture.deliver(&Vec::from_iter(backlog.map(|(value, days)| Report::valid(1, value, days.map(ago))))).await;
+    assert_eq!(values(&fixture, fixture.tag(1)).await, [2, 102, 3, 103, 4, 104, 5, 105]);
+    fixture.erase(Some(1), DAY - 4).await;
+    assert_eq!(values(&fixture, fixture.tag(1)).await, [2, 102, 5, 105]);
+    // The fourth message has taken a reading of the next day with it.
+    for (days, is_erased) in [(5, false), (4, true), (3, true), (2, false)] {
+        let period = ago(days)..ago(days) + 1;
+        assert_eq!(gaps(&fixture, 1, &period).await, Vec::from_iter(is_erased.then_some("erased")));
+        let (readings, proved) = fixture.verified(&fixture.bundles(fixture.tag(1), &period).await).unwrap();
+        assert_eq!([readings.is_empty(), proved.unwrap().erased_batches > 0], [is_erased; 2]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_private_messages_are_reported() {
+    let (mut fixture, valid) = (Fixture::with_twins(OWNER).await, Report::valid(SIGNING, 1, [START_MS; 2]));
+    let forged = Report { signature: Signature::Forged, ..valid };
+    fixture.deliver(&[forged, forged, Report { is_garbled: true, ..valid }, valid, valid]).await;
+    assert_eq!(gaps(&fixture, SIGNING, &ALWAYS).await, ["undecodable", "badSignature"]);
+    let bundles = fixture.bundles(fixture.tag(SIGNING), &ALWAYS).await;
+    let proved = fixture.verified(&bundles).unwrap().1.unwrap();
+    assert_eq!([proved.messages, proved.bad_signatures, proved.without_readings, proved.replays], [5, 2, 1, 1]);
+    let mut without_genesis = pervade_sinks::BundleVerifier::new(None, Some(fixture.node.storage.head().hash));
+    assert!(without_genesis.verify(&bundles[0]).unwrap_err().to_string().contains("--from-genesis"));
+
+    let old = fixture.private_message(&Report::valid(1, 2, [START_MS - DAY_MS; 2]));
+    fixture.commit_messages(vec![old], |_, message| Span::at(message.time_ms)).await;
+    assert_eq!(
+        (values(&fixture, fixture.tag(1)).await.len(), gaps(&fixture, 1, &ALWAYS).await),
+        (0, vec![json!("misdated")])
+    );
+    assert!(
+        fixture.verified(&fixture.bundles(fixture.tag(1), &ALWAYS).await).unwrap_err().to_string().contains("declared")
+    );
+}
+
+/// Each case is a row of the table in `docs/concepts/private-streams.md`.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_paths_differ_as_the_book_says() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    let now_ms = fixture.now_ms();
+    let ahead = Report::valid(1, 1, [now_ms, now_ms + 30_001]);
+    let [first, reused] = [1, 2].map(|age_ms| Report::valid(SIGNING, 1, [now_ms - age_ms; 2]));
+    fixture.deliver(&[ahead, first, reused, Report::valid(SIGNING, 2, [5_000; 2])]).await;
+    let last = async |source| fixture.readings(OBSERVATIONS, source, &ALWAYS, json!({})).await.pop().unwrap();
+
+    let [public, private] = fixture.twins(1);
+    let times = [last(public).await, last(private).await].map(|it| (it.time_ms, it.time_source));
+    assert_eq!(times, [(now_ms + 30_001, TimeSource::Payload), (now_ms, TimeSource::Fallback)]);
+    let [public, private] = fixture.twins(SIGNING);
+    assert_eq!(values(&fixture, public).await, [1, 101, 2, 102]);
+    assert_eq!(values(&fixture, private).await, [1, 101, 1, 101, 2, 102]);
+    assert_eq!(
+        [last(public).await.trust_level, last(private).await.trust_level],
+        [TrustLevel::Device, TrustLevel::Gateway]
+    );
+}

@@ -1,0 +1,173 @@
+//! Sends the same messages to a public and a private twin of each device, and reads them back in every way.
+use super::{
+    super::{bundles::prove, feed::pages, *},
+    model::{Reading, Report, Signature},
+};
+use alloy_primitives::U64;
+use pervade_client::ChainIdentity;
+use pervade_contracts::{IThings, Register, digest, thing_name};
+use pervade_rpc_types::{EventFilter, EventKind, ObservationEntry, ProofBundle, TrustLevel};
+use pervade_sinks::{
+    BundleError, BundleVerifier, Completeness, EventId, ExportFormat, GenesisAnchor, ProvedReading, ReadingWriter,
+};
+use std::ops::Range;
+
+pub(super) const DEVICES: [u32; 2] = [1, SIGNING];
+
+fn public_id(device: u32) -> String {
+    format!("urn:public:{device}")
+}
+
+impl Fixture {
+    /// Starts a node on whose chain each of [`DEVICES`] also has a public twin.
+    pub(super) async fn with_twins(member: u32) -> Self {
+        let (fixture, owner) = (Self::start(member).await, signer().address());
+        for device in DEVICES {
+            let (id, [thing, _]) = (public_id(device), fixture.twins(device));
+            let description = json!({
+                "@context": "https://www.w3.org/2022/wot/td/v1.1", "id": id, "title": "Twin",
+                "securityDefinitions": {"open": {"scheme": "nosec"}}, "security": "open",
+            });
+            let possession = digest(&Register { id: id.clone(), owner }, fixture.node.spec.signing_domain());
+            let (kind, key, possession) = match device {
+                SIGNING => (IThings::KeyType::Secp256k1, device_public_key(), sign(&device_key(), possession)),
+                _ => (IThings::KeyType::None, Vec::new(), Vec::new()),
+            };
+            let [key, description, possession] =
+                [key, description.to_string().into_bytes(), possession].map(Into::into);
+            fixture.send(&IThings::registerCall { id, keyType: kind, key, description, possession }).await;
+            fixture.send(&IThings::assignGatewaysCall { thing, gateways: vec![owner] }).await;
+            let level = if device == SIGNING { TrustLevel::Device } else { TrustLevel::Gateway };
+            fixture.send(&IThings::setMinTrustLevelCall { thing, minimum: (level as u8).try_into().unwrap() }).await;
+        }
+        fixture
+    }
+
+    /// Returns the identifiers of the public and of the private twin.
+    pub(super) fn twins(&self, device: u32) -> [B256; 2] {
+        [thing_name(signer().address(), &public_id(device)), self.tag(device)]
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.node.storage.head().header().timestamp * 1_000
+    }
+
+    fn envelope(&self, report: &Report, thing: B256) -> IThings::Message {
+        let key = match report.signature {
+            Signature::None => None,
+            Signature::Valid => Some(device_key()),
+            Signature::Forged => Some(reader_key()),
+        };
+        let mut message = IThings::Message {
+            thing,
+            sequence: report.value as u64,
+            observedAtMs: if key.is_some() { report.signed_ms } else { self.now_ms() },
+            mappingId: self.mapping,
+            payload: report.payload().into_bytes().into(),
+            signature: Default::default(),
+        };
+        let signed = pervade_contracts::DeviceMessage::of(&message, 1, keccak256(&message.payload));
+        let signature = key.map(|key| sign(&key, digest(&signed, self.node.spec.signing_domain())));
+        message.signature = signature.unwrap_or_default().into();
+        message
+    }
+
+    /// Returns the message that a gateway submits for a private device.
+    pub(super) fn private_message(&self, report: &Report) -> DeviceMessage {
+        let sent = self.envelope(report, self.tag(report.device));
+        let numbers = [sent.sequence, sent.observedAtMs].map(u64::to_be_bytes);
+        let rest = [&sent.thing[..], numbers.as_flattened(), &sent.mappingId[..], &sent.signature[..]].concat();
+        let signature = if sent.signature.is_empty() { sent.signature } else { rest.into() };
+        let message = Message {
+            time_ms: self.now_ms(),
+            mapping: self.mapping,
+            possible_duplicate: false,
+            payload: sent.payload,
+            signature,
+        };
+        DeviceMessage { device_id: device_id(report.device), message }
+    }
+
+    /// Delivers messages that arrive now on both paths.
+    pub(super) async fn deliver(&mut self, reports: &[Report]) {
+        let messages = reports.iter().map(|it| self.envelope(it, self.twins(it.device)[0])).collect();
+        let private = reports.iter().map(|it| self.private_message(it)).collect();
+        self.send(&IThings::publishBatchCall { messages }).await;
+        self.commit_messages(private, Mappings::date).await;
+    }
+
+    /// Returns the items of one member of all pages of a query, whose filter has the members of `more` too.
+    pub(super) async fn query(
+        &self,
+        method: &str,
+        member: &str,
+        source: B256,
+        period: &Range<u64>,
+        mut more: Value,
+    ) -> Vec<Value> {
+        (more["source"], more["fromTimeMs"], more["toTimeMs"]) =
+            (json!(source), json!(hex_of(period.start)), json!(hex_of(period.end)));
+        let mut found = Vec::new();
+        loop {
+            let page = self.node.call(method, json!([more])).await;
+            found.extend(page[member].as_array().unwrap().iter().cloned());
+            more["cursor"] = page["next"].clone();
+            if page["next"].is_null() {
+                return found;
+            }
+        }
+    }
+
+    pub(super) async fn readings(&self, method: &str, source: B256, period: &Range<u64>, more: Value) -> Vec<Reading> {
+        let reading = |entry: Value| {
+            let ObservationEntry { observation: it, trust_level, .. } =
+                serde_json::from_str(&entry.to_string()).unwrap();
+            let (time_ms, value) = (it.time_ms.to(), it.value.get().parse().unwrap());
+            Reading {
+                time_ms,
+                property: it.property,
+                value,
+                time_source: it.time_source,
+                trust_level: trust_level.unwrap(),
+            }
+        };
+        self.query(method, "observations", source, period, more).await.into_iter().map(reading).collect()
+    }
+
+    /// Returns the time, the value and the trust level in each line of an export.
+    pub(super) async fn exported(&self, source: B256, period: &Range<u64>) -> Vec<Value> {
+        let [from_time_ms, to_time_ms, limit] = [period.start, period.end, 7].map(|number| Some(U64::from(number)));
+        let (kinds, source, mut file) = (vec![EventKind::Reading], vec![source], Vec::new());
+        let filter =
+            EventFilter { kinds, source, private: true, from_time_ms, to_time_ms, limit, ..Default::default() };
+        let events = pages(self, filter, &mut EventId::default()).await.concat();
+        ReadingWriter::new(&mut file, ExportFormat::Jsonl).unwrap().write(&events).unwrap();
+        let lines = serde_json::Deserializer::from_slice(&file).into_iter::<Value>().map(Result::unwrap);
+        lines.map(|line| json!([line["time"], line["text"], line["trustLevel"]])).collect()
+    }
+
+    pub(super) async fn bundles(&self, source: B256, period: &Range<u64>) -> Vec<ProofBundle> {
+        let [checkpoint, from, to] = [self.node.storage.head().number(), period.start, period.end].map(hex_of);
+        prove(self, json!({"source": source, "checkpoint": checkpoint, "fromTimeMs": from, "toTimeMs": to})).await
+    }
+
+    pub(super) fn verified(
+        &self,
+        bundles: &[ProofBundle],
+    ) -> Result<(Vec<Reading>, Option<Completeness>), BundleError> {
+        let chain = ChainIdentity { chain_id: CHAIN_ID, genesis_hash: self.node.spec.genesis_hash() };
+        let genesis = GenesisAnchor { chain, header: Vec::new(), validators: Vec::new() };
+        let (mut verifier, mut readings) =
+            (BundleVerifier::new(Some(genesis), Some(self.node.storage.head().hash)), Vec::new());
+        for bundle in bundles {
+            for ProvedReading { time_ms, property, text, time_source, trust_level, .. } in verifier.verify(bundle)? {
+                readings.push(Reading { time_ms, property, value: text.parse().unwrap(), time_source, trust_level });
+            }
+        }
+        Ok((readings, verifier.completeness()?))
+    }
+}
+
+fn sign(key: &PrivateKeySigner, digest: B256) -> Vec<u8> {
+    key.sign_hash_sync(&digest).unwrap().as_bytes().to_vec()
+}
