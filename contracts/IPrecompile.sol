@@ -95,16 +95,20 @@ interface IPrecompile {
         PrivateMessages,
         /// The number of readers of the private stream.
         Readers,
-        /// The number of open triggers on the private stream.
+        /// The number of open triggers and measurements on the private stream.
         PrivateTriggers,
-        /// The value of responseSeconds.
+        /// The value of responseSeconds or graceSeconds.
         ResponseSeconds,
         /// The number of leaves or trie nodes in the proof.
         ProofItems,
         /// The number of the member's open challenges in the private stream.
         Challenges,
         /// The number of pending erasures of the private stream.
-        PendingErasures
+        PendingErasures,
+        /// The number of running measurements of the public thing.
+        Measurements,
+        /// The number of slots in the period of the measurement.
+        MeasuredSlots
     }
 
     /// @notice The calldata has no function selector.

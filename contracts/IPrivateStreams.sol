@@ -19,9 +19,9 @@ interface IPrivateStreams is IPrecompile {
 
     /// @notice The reason for InvalidTerms.
     enum TermsFault {
-        /// A private trigger must be a Threshold, Exposure, Geofence or Silence trigger.
+        /// A private trigger must be a Threshold, Geofence or Silence trigger. To measure an exposure, use IMeasurements.
         UnsupportedKind,
-        /// A Threshold, Exposure or Geofence trigger needs the mappingId of a defined mapping, and that mapping's model.
+        /// A Threshold or Geofence trigger needs the mappingId of a defined mapping, and that mapping's model.
         InvalidMapping,
         /// A private Silence trigger counts every message, so its mappingId, property and subject must be zero.
         SilenceFilter,
@@ -37,10 +37,8 @@ interface IPrivateStreams is IPrecompile {
     enum FactFault {
         /// This kind of trigger does not have this kind of fact.
         WrongKind,
-        /// The time, slot or batch is outside the trigger's period.
+        /// The time or batch is outside the trigger's period.
         OutsidePeriod,
-        /// An exposed slot must also be covered.
-        ExposedNotCovered,
         /// The message does not have the trigger's mapping.
         WrongMapping,
         /// The proof does not show that the batch contains this message or device.
@@ -57,7 +55,7 @@ interface IPrivateStreams is IPrecompile {
     /// @param maxDelaySeconds The longest time from the first message of a batch to its commitment.
     /// @param retentionDays Zero if readings are kept until they are erased.
     /// @param tombstones The number of completed erasures.
-    /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, challenges or erasures.
+    /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, measurements, challenges or erasures.
     struct PrivateStream {
         address owner;
         uint32 member;
@@ -92,16 +90,13 @@ interface IPrivateStreams is IPrecompile {
     /// @notice The agreement behind a private trigger.
     /// @param device The tag of the device. For a stream of a single thing, zero also stands for that thing.
     /// @param counterparty The ID of the member that relies on the trigger.
-    /// @param expiry The time at which the trigger ends. Leave enough time after endTime for late batches, disclosures and disputes.
-    /// @param responseSeconds The time that the owner has to refute a claim of silence, or to deliver a challenged batch.
+    /// @param expiry The time at which the trigger ends. Leave enough time after endTime for late batches and disclosures.
+    /// @param responseSeconds The time that the owner has to refute a claim of silence.
     struct Terms { bytes32 device; uint32 counterparty; uint64 expiry; uint32 responseSeconds; }
 
     /// @notice A fact of a Threshold, Geofence or Silence trigger.
     /// @param beyond True if the device was beyond the limit, inside the area or silent at this time, and false if it was back.
     struct Mark { uint64 timeMs; bool beyond; }
-
-    /// @notice Facts of an Exposure trigger. Bit 2i states that slot 128 * index + i is covered, and bit 2i + 1 that it is exposed.
-    struct SlotWord { uint32 index; uint256 bits; }
 
     /// @notice A message as its gateway delivered it.
     /// @param signature Empty, or the rest of the device's signed envelope. The chain hashes it, but does not verify it.
@@ -220,11 +215,10 @@ interface IPrivateStreams is IPrecompile {
     /// @return terms The terms. Their device is never zero.
     /// @return approvedAt The time of the approval, or zero.
     /// @return changes The number of changes of side that the established marks show. It is odd while the device is beyond the limit.
-    /// @return disputedBatch The batch of the first dispute that was reported to the trigger, or zero.
-    function privateTriggerOf(uint256 triggerId) external view returns (Terms memory terms, uint64 approvedAt, uint64 changes, uint64 disputedBatch);
+    function privateTriggerOf(uint256 triggerId) external view returns (Terms memory terms, uint64 approvedAt, uint64 changes);
     /// @notice States facts on behalf of the caller's member, which must be the owner's member or the counterparty. A fact is established
     /// once both have stated it.
-    function endorse(uint256 triggerId, Mark[] calldata marks, SlotWord[] calldata slots) external;
+    function endorse(uint256 triggerId, Mark[] calldata marks) external;
     /// @notice Establishes the facts in committed messages. Any account can call this. The messages become public permanently.
     function disclose(uint256 triggerId, Disclosure[] calldata disclosures) external;
     /// @notice Claims that no message of the device was committed in the trigger's duration up to and including `time`. The caller's
@@ -236,18 +230,16 @@ interface IPrivateStreams is IPrecompile {
     /// @notice Establishes a member's claim after its response time. Any account can call this.
     function concludeSilence(uint256 triggerId, uint32 member) external;
 
-    /// @notice States that the caller's member has not received a valid copy of a batch. The deadline is the shortest response time of the
-    /// member's open triggers that count the batch, or ten minutes if there is none.
+    /// @notice States that the caller's member has not received a valid copy of a batch. The deadline is in ten minutes.
     /// @param device The device for which the member may read the batch, or zero if it may read all of it.
     function challenge(bytes32 stream, uint64 batch, bytes32 device) external;
     function withdrawChallenge(bytes32 stream, uint64 batch) external;
-    /// @notice Turns a challenge into a dispute after its deadline. Any account can call this. Each open trigger that counts the batch and
-    /// has the member as its counterparty gets a Disputed notice once its own response time has passed, unless it already had one.
-    /// @return isComplete False if triggers are left. The challenge then stays open with a new deadline, after which to call this again.
-    function declareDispute(bytes32 stream, uint32 member, uint64 batch) external returns (bool isComplete);
+    /// @notice Turns a challenge into a dispute after its deadline. Any account can call this. The member's feeds then report the batch
+    /// as a gap instead of waiting for it. No trigger or measurement is affected.
+    function declareDispute(bytes32 stream, uint32 member, uint64 batch) external;
 
     /// @notice Orders the erasure of a device's messages from firstDay through lastDay. It takes effect at once unless an open trigger
-    /// covers any of them. It also applies to a retired stream.
+    /// or measurement covers any of them. It also applies to a retired stream.
     /// @param device Zero for all devices.
     /// @return erasure The number of the erasure within the stream, from 1.
     /// @return isComplete False if the erasure is pending.

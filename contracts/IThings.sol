@@ -42,9 +42,9 @@ interface IThings is IPrecompile {
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing, or a private trigger has expired. Only private triggers get the last two notices.
-    /// Approved: the stream's owner has approved the trigger. Disputed: the delivery of batch `value` is in dispute.
-    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Approved, Disputed }
+    /// transferred the thing, or a private trigger has expired. Only private triggers get the last notice.
+    /// Approved: the stream's owner has approved the trigger.
+    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Approved }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
     /// NotAuthorized: its owner has no watch grant, or no permission to run scheduled calls.

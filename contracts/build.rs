@@ -4,8 +4,8 @@
 //! invocation. `sdk/interfaces.mjs` extracts the same error messages for the other SDKs and the explorer.
 use std::{collections::BTreeMap, env, fs, io, mem, path::Path};
 
-const INTERFACES: [&str; 6] =
-    ["IPrecompile", "IThings", "IPrivateStreams", "IContractDatabase", "ISemantics", "IGovernance"];
+const INTERFACES: [&str; 7] =
+    ["IPrecompile", "IThings", "IPrivateStreams", "IMeasurements", "IContractDatabase", "ISemantics", "IGovernance"];
 
 fn main() -> io::Result<()> {
     let attributes = if env::var_os("CARGO_FEATURE_JSON").is_some() { "all_derives, abi" } else { "all_derives" };

@@ -1,6 +1,7 @@
 //! The top-level command line arguments.
 use crate::commands::{
     admin::AdminCommand,
+    agreement::AgreementCommand,
     checkpoint::CheckpointArgs,
     datadir::DatadirCommand,
     device::DeviceCommand,
@@ -121,6 +122,9 @@ pub enum Command {
     /// Manage private streams: their readers, triggers, disclosures, erasures and backups
     #[command(subcommand)]
     Private(PrivateCommand),
+    /// Review, accept and fund an escrow that pays according to readings, and withdraw from it
+    #[command(subcommand)]
+    Agreement(AgreementCommand),
     /// Create, test and publish mappings, which decode device payloads
     #[command(subcommand)]
     Mapping(MappingCommand),

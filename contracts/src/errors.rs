@@ -75,7 +75,7 @@ pub fn explain_revert(data: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{IContractDatabase, IGovernance, IPrecompile, IPrivateStreams, ISemantics, IThings};
+    use crate::{IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings};
     use alloc::{collections::BTreeSet, vec};
     use alloy_sol_types::Revert;
 
@@ -85,6 +85,7 @@ mod tests {
             IPrecompile::IPrecompileErrors::SIGNATURES,
             IThings::IThingsErrors::SIGNATURES,
             IPrivateStreams::IPrivateStreamsErrors::SIGNATURES,
+            IMeasurements::IMeasurementsErrors::SIGNATURES,
             IContractDatabase::IContractDatabaseErrors::SIGNATURES,
             ISemantics::ISemanticsErrors::SIGNATURES,
             IGovernance::IGovernanceErrors::SIGNATURES,

@@ -4,6 +4,7 @@
 //!  I….sol ──► abi         calls, events and errors
 //!             errors      English messages for revert data
 //!             addresses   the addresses of the precompiles
+//!             agreement   the functions of an escrow that settles on a measurement
 //!             batch       the encoding of the batches of unsigned messages
 //!             columns     the row format of the Contract Database
 //!             fleet       Thing Descriptions derived from a Thing Model
@@ -23,6 +24,7 @@
 extern crate alloc;
 
 pub mod addresses;
+mod agreement;
 pub mod batch;
 mod columns;
 mod errors;
@@ -34,7 +36,8 @@ mod requests;
 mod signed;
 mod triggers;
 
-pub use abi::{IContractDatabase, IGovernance, IPrecompile, IPrivateStreams, ISemantics, IThings};
+pub use abi::{IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings};
+pub use agreement::{Agreement, ColdChain};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
 pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};

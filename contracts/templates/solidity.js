@@ -10,7 +10,9 @@ const compiled = new Map();
 export function compile(file) {
   if (compiled.has(file)) return compiled.get(file);
   const read = (name) => ({ contents: readFileSync(name, 'utf8') });
-  const settings = { evmVersion: 'cancun', optimizer: { enabled: true }, outputSelection: { '*': { '*': ['abi', 'evm.bytecode.object'] } } };
+  // Without metadata, the same source gives the same code in any project, so another party can recognize it.
+  const metadata = { bytecodeHash: 'none', appendCBOR: false };
+  const settings = { evmVersion: 'cancun', optimizer: { enabled: true }, metadata, outputSelection: { '*': { '*': ['abi', 'evm.bytecode.object'] } } };
   const sources = { [file]: { content: readFileSync(file, 'utf8') } };
   const output = JSON.parse(solc.compile(JSON.stringify({ language: 'Solidity', sources, settings }), { import: read }));
   const messages = output.errors ?? [];

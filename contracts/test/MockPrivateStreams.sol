@@ -7,18 +7,17 @@ import {MockMessage} from "./MockTriggerRules.sol";
 import {MockTriggers} from "./MockTriggers.sol";
 
 /// @title The private triggers of the Things mock
-/// @notice The mock has no members, readers, batches or proofs. The test approves a trigger, establishes its facts and declares
-/// disputes directly, from any account. `endBlock` delivers the firings, and ends the triggers that have expired.
+/// @notice The mock has no members, readers, batches or proofs. The test approves a trigger and establishes its facts
+/// directly, from any account. `endBlock` delivers the firings, and ends the triggers that have expired.
 abstract contract MockPrivateStreams is MockTriggers {
-    struct Agreement {
+    struct PrivateTrigger {
         IPrivateStreams.Terms terms;
         uint64 approvedAt;
         uint64 changes;
-        uint64 disputedBatch;
         IPrivateStreams.Mark[] marks;       // Sorted by time. Of two marks with the same time, the one that is back is first.
     }
 
-    mapping(uint256 triggerId => Agreement) private _agreements;
+    mapping(uint256 triggerId => PrivateTrigger) private _agreements;
 
     // Functions for the contract under test.
 
@@ -31,10 +30,10 @@ abstract contract MockPrivateStreams is MockTriggers {
         emit IPrivateStreams.ApprovalRequested(triggerId, trigger.thing, terms);
     }
 
-    function privateTriggerOf(uint256 triggerId) external view returns (IPrivateStreams.Terms memory, uint64, uint64, uint64) {
+    function privateTriggerOf(uint256 triggerId) external view returns (IPrivateStreams.Terms memory, uint64, uint64) {
         _private(triggerId);
-        Agreement storage agreement = _agreements[triggerId];
-        return (agreement.terms, agreement.approvedAt, agreement.changes, agreement.disputedBatch);
+        PrivateTrigger storage agreement = _agreements[triggerId];
+        return (agreement.terms, agreement.approvedAt, agreement.changes);
     }
 
     // Functions for the test.
@@ -48,35 +47,14 @@ abstract contract MockPrivateStreams is MockTriggers {
         emit IPrivateStreams.TriggerApproved(triggerId, record.config.thing);
     }
 
-    /// @notice Establishes that the slots of an Exposure trigger from `fromTime` up to but excluding `toTime` have readings,
-    /// and that the condition held in them if `exposed` is true.
-    function establishSlots(uint256 triggerId, uint64 fromTime, uint64 toTime, bool exposed) external {
-        Record storage record = _approved(triggerId);
-        IThings.Trigger storage t = record.config;
-        _requireFact(t.kind == IThings.TriggerKind.Exposure, IPrivateStreams.FactFault.WrongKind);
-        _requireFact(fromTime >= t.startTime && toTime <= t.endTime, IPrivateStreams.FactFault.OutsidePeriod);
-        IThings.Firing memory firing = _firing(triggerId, 0);
-        Track storage track = _states[triggerId].tracks[firing.thing][firing.subject];
-        for (uint256 slot = (fromTime - t.startTime) / t.interval; t.startTime + slot * t.interval < toTime; slot++) {
-            track.covered[slot] = true;
-            if (!exposed || track.exposed[slot]) continue;
-            track.exposed[slot] = true;
-            track.exposedSeconds += t.interval;
-            if (track.exposedSeconds < t.duration || track.exposedSeconds - t.interval >= t.duration) continue;
-            (firing.value, firing.timeMs) = (int256(uint256(track.exposedSeconds)), uint64(t.startTime + slot * t.interval) * 1000);
-            _fire(record, firing);
-        }
-    }
-
     /// @notice Establishes that the device of a Threshold, Geofence or Silence trigger was beyond the limit, inside the area or
     /// silent at this time, or that it was back.
     function establishMark(uint256 triggerId, uint64 timeMs, bool beyond) external {
         Record storage record = _approved(triggerId);
         IThings.Trigger storage t = record.config;
-        _requireFact(t.kind != IThings.TriggerKind.Exposure, IPrivateStreams.FactFault.WrongKind);
         uint64 endTime = t.endTime == 0 ? record.expiry : t.endTime;
         _requireFact(timeMs >= t.startTime * 1000 && timeMs < endTime * 1000, IPrivateStreams.FactFault.OutsidePeriod);
-        Agreement storage agreement = _agreements[triggerId];
+        PrivateTrigger storage agreement = _agreements[triggerId];
         IPrivateStreams.Mark[] storage marks = agreement.marks;
         uint256 index = _insert(marks, IPrivateStreams.Mark(timeMs, beyond));
         bool late = index + 1 < marks.length;
@@ -84,15 +62,6 @@ abstract contract MockPrivateStreams is MockTriggers {
         if ((index != 0 && marks[index - 1].beyond) == beyond || (late && marks[index + 1].beyond == beyond)) return;
         _changeSide(record, marks[index], late);
         if (late) _changeSide(record, marks[index + 1], late);
-    }
-
-    /// @notice Reports a dispute about a batch to a trigger, unless it already had one.
-    function reportDispute(uint256 triggerId, uint64 batch) external {
-        Record storage record = _approved(triggerId);
-        if (batch == 0) revert IPrivateStreams.UnknownBatch(batch);
-        if (_agreements[triggerId].disputedBatch != 0) return;
-        _agreements[triggerId].disputedBatch = batch;
-        _notify(record, IThings.FiringKind.Disputed, batch);
     }
 
     /// @notice Evaluates a commitment or heartbeat, which the ordinary triggers on a stream see as a message without readings.
@@ -111,7 +80,7 @@ abstract contract MockPrivateStreams is MockTriggers {
             _requireTerms((t.mappingId | t.property | t.subject) == 0, IPrivateStreams.TermsFault.SilenceFilter);
         } else {
             _requireTerms(
-                t.kind == IThings.TriggerKind.Threshold || t.kind == IThings.TriggerKind.Exposure || t.kind == IThings.TriggerKind.Geofence,
+                t.kind == IThings.TriggerKind.Threshold || t.kind == IThings.TriggerKind.Geofence,
                 IPrivateStreams.TermsFault.UnsupportedKind
             );
             _requireTerms(t.mappingId != 0, IPrivateStreams.TermsFault.InvalidMapping);

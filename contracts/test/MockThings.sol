@@ -3,13 +3,13 @@ pragma solidity ^0.8.24;
 
 import {IPrecompile} from "../IPrecompile.sol";
 import {IThings} from "../IThings.sol";
-import {MockPrivateStreams} from "./MockPrivateStreams.sol";
+import {MockMeasurements} from "./MockMeasurements.sol";
 
 /// @title A mock of the Things precompile in which the test responds on behalf of things
 /// @notice PervadeTest installs it at the precompile's address. It stores requests without validating them or charging for
 /// them. `respond` and `fail` call the contract back as the chain would. MockTriggers adds the triggers, and
-/// MockPrivateStreams the private ones. Functions that it does not implement revert with NotMocked.
-contract MockThings is MockPrivateStreams {
+/// MockMeasurements the private ones. Functions that it does not implement revert with NotMocked.
+contract MockThings is MockMeasurements {
     uint256 public requestCount;
 
     struct RequestRecord { address requester; uint64 created; IThings.Status status; uint16 code; bytes result; }

@@ -178,7 +178,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot store private batches or send their transactions"
-          description: "Erasures, endorsements and refutations may be delayed. The node's log has the reason."
+          description: "Statements, erasures, endorsements and refutations may be delayed. The node's log has the reason."
+          runbook: docs/reference/private-node.md
+      - alert: PervadeArbitrationPending
+        expr: pervade_private_arbitrations > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An agreement of {{ $labels.instance }} waits for its arbiter"
+          description: "The node's log names the agreement. Readings that the arbiter cannot fetch cost the supplier."
           runbook: docs/reference/private-node.md
       - alert: PervadeSinkBehind
         expr: pervade_sink_lag_seconds > 900

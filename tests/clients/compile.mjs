@@ -30,7 +30,6 @@ const outputs = {
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'ColdChain.hex': hex(compile(library, 'examples/ColdChain.sol').bytecode),
-  'PrivateColdChain.hex': hex(compile(library, 'examples/PrivateColdChain.sol').bytecode),
   'PrivateWatcher.hex': hex(compile(target, 'PrivateWatcher.sol').bytecode),
   'Encounter.hex': hex(compile(library, 'examples/Encounter.sol').bytecode),
   // Warning 5159 is about `selfdestruct`, which this contract uses on purpose.

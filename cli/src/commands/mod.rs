@@ -1,5 +1,6 @@
 //! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
 pub mod admin;
+pub mod agreement;
 mod amount;
 pub mod checkpoint;
 pub mod datadir;
@@ -139,6 +140,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Man(args) => reference::man(&args),
         Command::Thing(command) => thing::run(command),
         Command::Fleet(command) => thing::fleet::run(command),
+        Command::Agreement(command) => agreement::run(&command),
         Command::Private(command) => private::run(&command),
         Command::RegisterAbi(args) => register_abi::run(&args),
         Command::NewContract(args) => new_contract::run(&args),

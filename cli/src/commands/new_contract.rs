@@ -29,20 +29,29 @@ type Files = &'static [(&'static str, &'static str)];
 
 /// The interfaces, base contracts and Foundry mocks that every project gets.
 const LIBRARY: Files = library![
+    "Agreement.sol",
     "DatabaseClient.sol",
     "IContractDatabase.sol",
+    "IMeasurements.sol",
     "IPrecompile.sol",
     "IPrivateStreams.sol",
     "ISemantics.sol",
     "IThings.sol",
     "PervasiveContract.sol",
-    "PrivateTriggerClient.sol",
     "SemanticClient.sol",
     "Services.sol",
     "ThingClient.sol",
     "TriggerClient.sol",
+    "openzeppelin/LICENSE",
+    "openzeppelin/interfaces/IERC1363.sol",
+    "openzeppelin/interfaces/IERC165.sol",
+    "openzeppelin/interfaces/IERC20.sol",
+    "openzeppelin/token/ERC20/IERC20.sol",
+    "openzeppelin/token/ERC20/utils/SafeERC20.sol",
+    "openzeppelin/utils/introspection/IERC165.sol",
     "test/MockDatabase.sol",
     "test/MockGeodesy.sol",
+    "test/MockMeasurements.sol",
     "test/MockPrivateStreams.sol",
     "test/MockSemantics.sol",
     "test/MockStorage.sol",
@@ -88,9 +97,8 @@ const COLD_CHAIN: Files = embed![
 ];
 
 /// The imports of the repository's examples, and what they become in a project.
-const IMPORTS: [(&str, &str); 4] = [
-    ("\"../IThings.sol", "\"./pervade/IThings.sol"),
-    ("\"../TriggerClient.sol", "\"./pervade/TriggerClient.sol"),
+const IMPORTS: [(&str, &str); 3] = [
+    ("\"../Agreement.sol", "\"./pervade/Agreement.sol"),
     ("\"pervade/examples/", "\"../src/"),
     ("\"pervade/", "\"../src/pervade/"),
 ];

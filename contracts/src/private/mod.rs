@@ -11,9 +11,7 @@ mod period;
 mod tests;
 mod trie;
 
-pub use crate::IPrivateStreams::{
-    BatchHeader, Disclosure, Mark, PrivateMessage, PrivateStream, SlotWord, Terms, Tombstone,
-};
+pub use crate::IPrivateStreams::{BatchHeader, Disclosure, Mark, PrivateMessage, PrivateStream, Terms, Tombstone};
 pub use period::Period;
 pub use trie::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, proofs, root, verify};
 

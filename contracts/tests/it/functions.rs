@@ -1,12 +1,18 @@
 //! Checks that the Solidity interfaces and the protocol's rules list the same functions.
 use pervade_contracts::{
-    IContractDatabase, IGovernance, IPrivateStreams, ISemantics, IThings, Rules, addresses::PRECOMPILE_ADDRESSES,
+    IContractDatabase, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, Rules,
+    addresses::PRECOMPILE_ADDRESSES,
 };
 use std::collections::BTreeSet;
 
 #[test]
 fn the_interfaces_declare_the_functions_of_the_released_versions() {
-    let things = [IThings::IThingsCalls::SIGNATURES, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES].concat();
+    let things = [
+        IThings::IThingsCalls::SIGNATURES,
+        IPrivateStreams::IPrivateStreamsCalls::SIGNATURES,
+        IMeasurements::IMeasurementsCalls::SIGNATURES,
+    ]
+    .concat();
     let interfaces = [
         &things[..],
         IContractDatabase::IContractDatabaseCalls::SIGNATURES,

@@ -5,14 +5,20 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
-use pervade_contracts::private::{BatchHeader, PrivateStream, Tombstone};
-use pervade_precompiles::{Frame, PrecompileError, things::private};
+use pervade_contracts::{
+    IMeasurements::Progress,
+    private::{BatchHeader, Mark, PrivateStream, Tombstone},
+};
+use pervade_precompiles::{
+    Frame, PrecompileError,
+    things::{measurements, private},
+};
 use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries take and return.
+pub use pervade_precompiles::things::measurements::Assessor;
 pub use pervade_precompiles::things::private::{
-    Challenge, Claim, Decoder, Endorsement, Fact, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source,
-    Unproven, scope,
+    Challenge, Claim, Decoder, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source, Unproven, scope,
 };
 
 /// The private streams in the state after one block.
@@ -99,21 +105,31 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::open_triggers(frame, stream))
     }
 
-    /// Returns the arguments of the next `endorse` call of a member, which are empty if it has nothing to add.
+    /// Returns the marks for the next `endorse` call of a member, which are empty if it has nothing to add.
     ///
     /// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
-    pub fn to_endorse(
-        &mut self,
-        judge: &Judge,
-        member: u32,
-        complete_before: u64,
-    ) -> Result<Endorsement, StorageError> {
+    pub fn to_endorse(&mut self, judge: &Judge, member: u32, complete_before: u64) -> Result<Vec<Mark>, StorageError> {
         self.read(|frame| private::to_endorse(frame, judge, member, complete_before))
     }
 
     /// Returns the fewest facts, oldest first, that the chain lacks to reach the judge's outcome.
     pub fn unproven(&mut self, judge: &Judge, complete_before: u64) -> Result<Vec<Unproven>, StorageError> {
         self.read(|frame| private::unproven(frame, judge, complete_before))
+    }
+
+    /// Returns the approved measurements of a stream that are neither final nor canceled.
+    pub fn open_measurements(&mut self, stream: B256) -> Result<Vec<u64>, StorageError> {
+        self.read(|frame| measurements::open_measurements(frame, stream))
+    }
+
+    /// Returns the stage of a measurement and the statements so far.
+    pub fn progress(&mut self, measurement: u64) -> Result<Option<Progress>, StorageError> {
+        self.find(|frame| measurements::progress(frame, measurement))
+    }
+
+    /// Returns a new assessor for a measurement whose grace period has ended.
+    pub fn assessor(&mut self, measurement: u64) -> Result<Option<Assessor>, StorageError> {
+        self.find(|frame| Assessor::load(frame, measurement))
     }
 
     /// Returns the open claims of silence of a trigger.

@@ -18,7 +18,10 @@ use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, Precom
 use pervade_storage::StateChanges;
 use revm::{
     DatabaseCommit, ExecuteEvm,
-    context::{BlockEnv, CfgEnv, TxEnv, result::ExecutionResult},
+    context::{
+        BlockEnv, CfgEnv, TxEnv,
+        result::{ExecutionResult, Output},
+    },
     context_interface::JournalTr,
     handler::Handler,
     primitives::hardfork::SpecId,
@@ -132,9 +135,19 @@ impl Harness {
 
     /// Executes a transaction at the block's base fee and commits the changes.
     pub fn transact(&mut self, from: Address, to: Address, wei: U256, input: Bytes) -> Result<Bytes, Failure> {
+        self.execute(from, TxKind::Call(to), wei, input).map(Output::into_data)
+    }
+
+    /// Deploys a contract, given its creation code in hex and its encoded arguments.
+    pub fn deploy(&mut self, from: Address, code: &str, arguments: &[u8]) -> Result<Address, Failure> {
+        let input = [&hex::decode(code.trim()).unwrap(), arguments].concat();
+        Ok(*self.execute(from, TxKind::Create, U256::ZERO, input.into())?.address().unwrap())
+    }
+
+    fn execute(&mut self, from: Address, kind: TxKind, wei: U256, input: Bytes) -> Result<Output, Failure> {
         let transaction = TxEnv {
             caller: from,
-            kind: TxKind::Call(to),
+            kind,
             value: wei,
             data: input,
             gas_limit: self.gas_limit,
@@ -146,9 +159,9 @@ impl Harness {
         creation::commit(&mut self.evm.ctx, output.state).unwrap();
         self.gas_used = output.result.tx_gas_used();
         self.logs = output.result.logs().to_vec();
-        assert_no_free_text(to, &output.result);
+        assert_no_free_text(kind.into_to().unwrap_or_default(), &output.result);
         match output.result {
-            ExecutionResult::Success { output, .. } => Ok(output.into_data()),
+            ExecutionResult::Success { output, .. } => Ok(output),
             ExecutionResult::Revert { output, .. } => Err(Failure::Revert(output)),
             ExecutionResult::Halt { .. } => Err(Failure::Halt),
         }
@@ -237,7 +250,7 @@ impl Harness {
         let (block_number, block_timestamp) = self.block();
         let (base_fee, beneficiary) = (self.evm.ctx.block.basefee, self.evm.ctx.block.beneficiary);
         let call = PrecompileCall { head_hash: Some(BLOCK_HASH), ..PrecompileCall::new(&self.chain, address, &[]) };
-        let call = PrecompileCall { block_number, block_timestamp, base_fee, beneficiary, ..call };
+        let call = PrecompileCall { domain: DOMAIN, block_number, block_timestamp, base_fee, beneficiary, ..call };
         let mut host = StateHost::new(&mut self.evm.ctx.journaled_state.database);
         host.drop_logs = drop_logs;
         body(&mut Frame::new(call, &mut host))

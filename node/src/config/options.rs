@@ -117,7 +117,7 @@ section! {
     /// The node's part in private streams.
     PrivateOptions => PrivateSettings (dev)
     switches {
-        /// Endorse the facts of approved private triggers that the node's member is a party to [default: true]
+        /// Endorse the facts of the member's private triggers, and state the outcomes of its measurements [default: true]
         endorse ["private.endorse", "PERVADE_PRIVATE_ENDORSE"] = true;
     }
     values {
@@ -126,9 +126,6 @@ section! {
         owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
         /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
-        /// Interval between endorsements of a trigger's coverage. A breach is endorsed at once [default: 10m; 1s with
-        /// --dev]
-        endorse_interval: Period ["private.endorse-interval", "PERVADE_PRIVATE_ENDORSE_INTERVAL", "DURATION"] = Period::seconds(if dev { 1 } else { 600 });
         /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
         /// owner's endorsement before it claims a silence [default: 5m]
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);

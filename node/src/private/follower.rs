@@ -6,11 +6,11 @@ use super::{
     service::{PrivateService, Report},
     stream::{Context, FollowedStream},
 };
-use alloy_primitives::{B256, BloomInput};
+use alloy_primitives::{B256, Bloom, BloomInput};
 use alloy_sol_types::SolEvent;
 use metrics::gauge;
 use pervade_chainspec::NodeId;
-use pervade_contracts::IPrivateStreams::ReaderSet;
+use pervade_contracts::{IMeasurements::MeasurementApproved, IPrivateStreams::ReaderSet};
 use pervade_rpc::PrivateProgress;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -181,10 +181,14 @@ impl Follower {
     fn may_have_new_grants(&self, head: u64) -> Result<bool> {
         let Some(member) = self.member.filter(|_| !self.others.is_empty()) else { return Ok(false) };
         let Some(last) = self.block.filter(|last| head.saturating_sub(*last) <= BLOOMS_MAX) else { return Ok(true) };
-        let topics = [ReaderSet::SIGNATURE_HASH, B256::left_padding_from(&member.to_be_bytes())];
+        let is_match = |bloom: Bloom| {
+            let has = |topic: B256| bloom.contains_input(BloomInput::Raw(&topic.0));
+            has(B256::left_padding_from(&member.to_be_bytes()))
+                && (has(ReaderSet::SIGNATURE_HASH) || has(MeasurementApproved::SIGNATURE_HASH))
+        };
         for number in last + 1..=head {
             let bloom = self.service.storage.header(number)?.map(|header| header.logs_bloom);
-            if bloom.is_none_or(|bloom| topics.iter().all(|topic| bloom.contains_input(BloomInput::Raw(&topic.0)))) {
+            if bloom.is_none_or(is_match) {
                 return Ok(true);
             }
         }

@@ -6,7 +6,7 @@
 //!   state ────┤            ▼                    └─┬───┬─┘
 //!             │          peers ◄──── server ◄─────┘   │
 //!             └─► agent ◄─────────────────────────────┘
-//!                   └──► transactions: endorse, refute, claim, challenge, erase
+//!                   └──► transactions: state, endorse, refute, claim, challenge, erase
 //! ```
 //!
 //! # Invariants
@@ -63,6 +63,7 @@ pub(crate) fn describe_metrics() {
     describe_gauge!("pervade_private_missing_seconds", "Age of the oldest missing batch that is not disputed");
     describe_gauge!("pervade_private_store_bytes", "Size of the private store");
     describe_gauge!("pervade_private_failing", "Whether the node cannot update the private store or send transactions");
+    describe_gauge!("pervade_private_arbitrations", "Measurements of the member that wait for their arbiter");
     describe_counter!("pervade_private_fetches_total", "Batches requested from a peer, by outcome");
     describe_counter!("pervade_private_served_bytes_total", "Bytes of private data sent to peers");
     describe_counter!("pervade_private_transactions_total", "Transactions for private streams, by function");

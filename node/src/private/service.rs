@@ -150,7 +150,8 @@ impl PrivateService {
         let (stream, member) = (head.state.stream(id)?.ok_or_else(|| unknown(id))?, self.progress.borrow().member);
         let is_owner = member == Some(stream.member);
         let definition = registered_definition(&self.store, id, &stream)?.filter(|_| is_owner);
-        let readers = head.state.readers(id)?.into_iter().map(|reader| PrivateReader {
+        let readers = head.state.readers(id)?.into_iter().filter(|reader| reader.from_time < reader.to_time);
+        let readers = readers.map(|reader| PrivateReader {
             member: reader.member,
             device: tag(reader.device),
             from_time: U64::from(reader.from_time),

@@ -51,8 +51,6 @@ pub(super) struct StreamReport {
     pub(super) failed: Ranges,
     /// The time since which the node has been able to fetch.
     pub(super) since: Instant,
-    /// The time at which the node saw the member's grants change.
-    pub(super) granted_at: Instant,
     /// The last block up to which every batch that the member may read is stored, erased or disputed.
     pub(super) complete_block: u64,
     /// The age of the oldest awaited batch, in seconds of chain time.
@@ -74,7 +72,6 @@ pub(super) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
-    granted_at: Instant,
     /// The hash of the last definition that was found in the store.
     definition: Option<B256>,
     /// The time of the next attempt to fetch the definition, or `None` during an attempt.
@@ -103,7 +100,6 @@ impl FollowedStream {
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             since: now,
-            granted_at: now,
             definition: None,
             definition_due: Some(now),
             is_newest_next: false,
@@ -189,7 +185,7 @@ impl FollowedStream {
         self.readers = context.head.state.readers(self.id)?;
         if before != self.grants().map(key).collect() {
             // The backlog stays, so that changing a grant cannot make the node forget what the owner withholds.
-            (self.unscanned, self.granted_at) = (vec![1..=batches], context.now);
+            self.unscanned = vec![1..=batches];
         }
         let Some(member) = self.member else { return Ok(()) };
         // Another node of the member may have made and completed a challenge since the last update.
@@ -409,7 +405,6 @@ impl FollowedStream {
             awaited: self.awaited.clone(),
             failed: self.backlog.failed().clone(),
             since: self.since,
-            granted_at: self.granted_at,
             complete_block,
             missing_seconds,
         })

@@ -195,20 +195,32 @@ parameters! {
         private_gateways_max: Option<u64>,
         /// The maximum number of readers of a private stream. Each pair of a member and a device counts once.
         private_readers_max: Option<usize>,
-        /// The maximum number of open private triggers on a stream. One transaction must be able to check all of them.
+        /// The maximum number of open triggers and measurements on a private stream. One transaction must be able to
+        /// check all of them.
         private_triggers_max: Option<usize>,
-        /// The maximum number of marks, words of slots or disclosures in one call.
+        /// The maximum number of marks or disclosures in one call.
         private_items_max: Option<usize>,
         /// The maximum number of open challenges of one member in a private stream.
         private_challenges_max: Option<usize>,
         /// The maximum number of pending erasures of a private stream.
         private_erasures_max: Option<usize>,
-        /// The response time of a challenge that concerns no open trigger, in seconds.
-        response_seconds_default: Option<u32>,
-        /// The maximum response time of a private trigger, in seconds (30 days).
+        /// The response time of a challenge, in seconds.
+        challenge_seconds: Option<u32>,
+        /// The maximum response time of a private trigger or measurement, and the maximum grace period,
+        /// in seconds (30 days).
         response_seconds_max: Option<u32>,
-        /// The maximum number of triggers that one call notifies of a dispute.
-        dispute_notices_max: Option<usize>,
+        /// The maximum number of running measurements of a public thing. The sender of a message pays for all of them.
+        thing_measurements_max: Option<usize>,
+        /// The maximum number of slots of a measurement. One transaction must be able to read all of them.
+        measured_slots_max: Option<u64>,
+        /// The maximum number of signed messages in a measurement. A slot with more than its equal share is a gap.
+        measured_messages_max: Option<u64>,
+        /// The time after which the next block is due while a deadline is running, in seconds.
+        heartbeat_seconds: Option<u64>,
+        /// The delay of a block from which the chain counts as having halted, in seconds.
+        halt_seconds_min: Option<u64>,
+        /// The maximum time for which deadlines stay paused after a halt, in seconds.
+        recovery_seconds_max: Option<u64>,
     }
 }
 

@@ -135,6 +135,8 @@ parameters! {
         enroll_word: u64,
         /// Decoding one node of the trie proof of a private batch, in addition to hashing it.
         trie_node: Option<u64>,
+        /// The timers and changes of stage of a measurement, which its approval pays for in advance.
+        measurement_timers: Option<u64>,
     }
 }
 

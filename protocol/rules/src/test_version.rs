@@ -4,7 +4,7 @@
 use crate::{
     Functions, GasPrices, MappingLimits, ProtocolVersion, Rules,
     v1::{DATABASE, GOVERNANCE, SEMANTICS, THINGS},
-    v2::{self, PRIVATE_STREAMS},
+    v2::{self, ADDED_TO_THINGS},
 };
 
 /// The selector of `IContractDatabase.slotOf`.
@@ -17,7 +17,7 @@ pub(crate) const RULES: Rules = Rules {
         DATABASE,
         SEMANTICS,
         GOVERNANCE,
-        PRIVATE_STREAMS,
+        ADDED_TO_THINGS,
         Functions { added: &[], removed: &[SLOT_OF], ..DATABASE },
     ],
     // All formats except M-Bus, which is the last.

@@ -9,7 +9,7 @@ use alloy_sol_types::SolCall;
 use eyre::OptionExt;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
-    IPrivateStreams::{self as abi, Disclosure, Mark, PrivateMessage, SlotWord, Terms},
+    IPrivateStreams::{self as abi, Disclosure, Mark, PrivateMessage, Terms},
     ISemantics,
     IThings::{Comparison, Trigger, TriggerKind},
     Rules, private,
@@ -129,26 +129,17 @@ fn reader(stream: B256, device: B256, to_time: u64) -> Bytes {
 fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     let limits = &Rules::LATEST.limits;
     let items = limits.private_items_max.ok_or_eyre("no private streams")? as u64;
-    let end = START + limits.exposure_slots_max;
-    let exposure =
-        Trigger { kind: TriggerKind::Exposure, endTime: end, interval: 1, duration: end, ..threshold.clone() };
     let silence = Trigger::new(TriggerKind::Silence, [1; 4], 1, 1);
     let silence = Trigger { thing: threshold.thing, startTime: START, duration: 1, ..silence };
-    let first = open(bench, &[threshold.clone(), exposure, silence])?;
-    let [threshold_id, exposure_id, silence_id] = [0, 1, 2].map(|index| first + U256::from(index));
+    let first = open(bench, &[threshold.clone(), silence])?;
+    let [threshold_id, silence_id] = [0, 1].map(|index| first + U256::from(index));
     let marks = |call: u64| {
         let mark = |index: u64| Mark { timeMs: START * 1_000 + ((call * items + index) << 32), beyond: false };
-        encoded(&abi::endorseCall { triggerId: threshold_id, marks: (0..items).map(mark).collect(), slots: Vec::new() })
-    };
-    let slots = |call: u64| {
-        let word = |index: u64| SlotWord { index: (call * items + index) as u32, bits: U256::MAX };
-        encoded(&abi::endorseCall { triggerId: exposure_id, marks: Vec::new(), slots: (0..items).map(word).collect() })
+        encoded(&abi::endorseCall { triggerId: threshold_id, marks: (0..items).map(mark).collect() })
     };
     let mut cases = vec![
         case("private.endorse", "64 distant marks", StorageLoop::Fill).calls(1, (0..4).map(marks)),
         case("private.endorse", "64 known marks", StorageLoop::Load).calls(32, vec![marks(0); 64]),
-        case("private.endorse", "64 words of slots", StorageLoop::Fill).calls(1, (0..4).map(slots)),
-        case("private.endorse", "64 known words", StorageLoop::Load).calls(32, vec![slots(0); 64]),
     ];
     for (batch, children, input) in [(1, 2, "65 small nodes"), (2, 16, "65 full nodes")] {
         let (root, disclosure) = disclosure(bench, threshold.mappingId, batch, children)?;

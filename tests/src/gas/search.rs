@@ -11,7 +11,7 @@ use eyre::OptionExt;
 use pervade_chainspec::params::{
     CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS, TRANSACTION_GAS_MAX,
 };
-use pervade_contracts::{IContractDatabase, IGovernance, IPrivateStreams, ISemantics, IThings};
+use pervade_contracts::{IContractDatabase, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings};
 use pervade_evm_ext::{AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, call};
 use rand::{
     Rng, SeedableRng,
@@ -67,6 +67,7 @@ impl ArgumentSearch {
         let interfaces = [
             (THINGS_ADDRESS, IThings::IThingsCalls::SIGNATURES),
             (THINGS_ADDRESS, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES),
+            (THINGS_ADDRESS, IMeasurements::IMeasurementsCalls::SIGNATURES),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::IContractDatabaseCalls::SIGNATURES),
             (SEMANTICS_ADDRESS, ISemantics::ISemanticsCalls::SIGNATURES),
             (GOVERNANCE_ADDRESS, IGovernance::IGovernanceCalls::SIGNATURES),

@@ -3,7 +3,7 @@ mod access;
 mod erasure;
 mod readers;
 mod status;
-mod terms;
+pub(super) mod terms;
 mod triggers;
 
 pub(super) use access::{Members, check_chain, node_status, stream_on_chain};
@@ -115,7 +115,7 @@ fn backup(args: &BackupArgs) -> Result<(), NodeError> {
 }
 
 /// Asks the user to confirm a step that cannot be undone, unless `--yes` was given.
-fn confirm(question: &str, is_confirmed: bool) -> Result<(), NodeError> {
+pub(super) fn confirm(question: &str, is_confirmed: bool) -> Result<(), NodeError> {
     if is_confirmed {
         return Ok(());
     }
@@ -138,7 +138,7 @@ pub(super) fn now() -> u64 {
 }
 
 /// Formats a time in Unix seconds.
-fn format_time(time: u64) -> String {
+pub(super) fn format_time(time: u64) -> String {
     let text = pervade_semantics::write_rfc3339(time.saturating_mul(1_000)).replace('T', " ");
     format!("{} UTC", text.split(['.', 'Z']).next().unwrap_or_default())
 }

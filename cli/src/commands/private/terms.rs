@@ -1,5 +1,4 @@
 //! Describes the terms of a private trigger in words.
-use crate::commands::governance::format_duration;
 use alloy_primitives::{I256, Sign, hex};
 use pervade_contracts::IThings::{Comparison, Trigger, TriggerKind};
 
@@ -18,12 +17,6 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
     let beyond = || format!("{} is {} {}", quantity.name, comparison(trigger.comparison), amount(trigger.threshold));
     let mut text = match trigger.kind {
         TriggerKind::Threshold => format!("when {}", beyond()),
-        TriggerKind::Exposure if trigger.duration == 0 => {
-            format!("never, but counts the slots of {} s in which {}", trigger.interval, beyond())
-        }
-        TriggerKind::Exposure => {
-            format!("when {} for a total of {} s, in slots of {} s", beyond(), trigger.duration, trigger.interval)
-        }
         TriggerKind::Geofence => {
             let points: Vec<_> = trigger.area.iter().map(|point| position(*point)).collect();
             match trigger.radiusMeters {
@@ -50,12 +43,6 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
 /// Describes what the facts of a trigger make public.
 pub(super) fn revealed(trigger: &Trigger) -> String {
     match trigger.kind {
-        TriggerKind::Exposure => {
-            format!(
-                "whether each slot of {} has a reading, and one beyond the limit",
-                format_duration(trigger.interval)
-            )
-        }
         TriggerKind::Geofence => "the times at which the device enters and leaves the area".to_owned(),
         TriggerKind::Silence => "the times at which the device falls silent and reports again".to_owned(),
         _ => "the times at which the value crosses the limit".to_owned(),
@@ -63,12 +50,12 @@ pub(super) fn revealed(trigger: &Trigger) -> String {
 }
 
 /// Formats bytes as text if they are text, and otherwise in hex. Control characters could forge lines of the output.
-pub(super) fn printable(bytes: &[u8]) -> String {
+pub(in crate::commands) fn printable(bytes: &[u8]) -> String {
     let escape = |it: char| if it.is_control() { it.escape_default().to_string() } else { it.to_string() };
     str::from_utf8(bytes).map_or_else(|_| hex::encode_prefixed(bytes), |text| text.chars().map(escape).collect())
 }
 
-fn comparison(comparison: Comparison) -> &'static str {
+pub(in crate::commands) fn comparison(comparison: Comparison) -> &'static str {
     match comparison {
         Comparison::Less => "below",
         Comparison::LessOrEqual => "at most",
@@ -81,7 +68,7 @@ fn comparison(comparison: Comparison) -> &'static str {
 }
 
 /// Formats `number * 10^exponent`.
-fn decimal(number: I256, exponent: i8) -> String {
+pub(in crate::commands) fn decimal(number: I256, exponent: i8) -> String {
     let (sign, magnitude) = number.into_sign_and_abs();
     let (sign, places) = (if sign == Sign::Negative { "-" } else { "" }, usize::from(exponent.unsigned_abs()));
     if exponent >= 0 {
@@ -93,7 +80,7 @@ fn decimal(number: I256, exponent: i8) -> String {
 }
 
 /// Formats a position that is packed as in `ISemantics`, as its latitude and longitude.
-fn position(packed: I256) -> String {
+pub(in crate::commands) fn position(packed: I256) -> String {
     let [latitude, longitude] =
         [packed.asr(128), (packed << 128_usize).asr(128)].map(|it| decimal(it, DEGREES_EXPONENT));
     format!("({latitude}, {longitude})")

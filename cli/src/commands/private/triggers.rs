@@ -75,11 +75,7 @@ impl Trigger {
             (_, IThings::TriggerStatus::Suspended) => "suspended",
             _ => "open",
         };
-        let dispute = match self.private.disputedBatch {
-            0 => String::new(),
-            batch => format!(", batch {batch} is disputed"),
-        };
-        format!("{state}, firings: {}{dispute}", self.public.firings)
+        format!("{state}, firings: {}", self.public.firings)
     }
 
     async fn print(&self, node: &Remote, members: &Members) -> Result<(), NodeError> {
@@ -107,10 +103,7 @@ impl Trigger {
             &format!("until {expiry}, {counterparty} stays a reader and these readings cannot be erased"),
         );
         let response = format_duration(agreed.responseSeconds.into());
-        print_field(
-            "response",
-            &format!("the owner's nodes have {response} to deliver a batch or to refute a silence"),
-        );
+        print_field("response", &format!("the owner's nodes have {response} to refute a silence"));
         Ok(())
     }
 }

@@ -1,19 +1,16 @@
-// Sets up the agreement in terms.json: `npm run agree [deploy] [offer] [fund]`. The default is all three steps.
+// Sets up the agreement in terms.json: `npm run agree [offer] [accept] [fund]`. The default is all three steps.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { Contract, id, parseEther, parseUnits, toUtf8String } from 'ethers';
+import { Contract, Interface, ZeroAddress, ZeroHash, id, parseEther, parseUnits, toUtf8String } from 'ethers';
 import { compile, deploy } from '../solidity.js';
-import { SHIPMENT_FILE, accountOf, addressOf, main, precompile, print, provider, readJson, send, terms } from './shipment.js';
+import { SHIPMENT_FILE, accountOf, addressOf, main, measurements, print, provider, readJson, send, terms, things } from './shipment.js';
 
 const TEMPERATURE = id('http://qudt.org/vocab/quantitykind/Temperature');
-const POSITION = id('https://gs1.org/voc/geo');
-const TRUST_LEVELS = ['gateway', 'quorum', 'device'];
-/// The bit of a grant that permits triggers.
-const WATCH = 8;
+/// Members of the enums in IThings.sol.
+const [SECP256K1, GREATER] = [0, 5];
 const SOURCE = 'src/ColdChain.sol';
 /// The allowed delay between computing the start time and the block that contains the deployment.
 const START_TOLERANCE_SECONDS = 300;
-const things = precompile('IThings', 0x7101);
 const truckId = terms.fleet.replace(/\{\{\w+\}\}/, terms.truck);
 
 function number(name) {
@@ -31,7 +28,7 @@ async function signer(party) {
   return account;
 }
 
-/// Finds the truck, and the mapping that decodes its messages.
+/// Finds the truck, registers its key, and finds the mapping that decodes its messages.
 async function findTruck() {
   const owner = addressOf('carrier');
   const fleet = await things.resolve(owner, terms.fleet).catch(() => {
@@ -43,39 +40,43 @@ async function findTruck() {
     await send(things.connect(await signer('carrier')).enroll, [fleet, [[terms.truck]]]);
     return things.resolve(owner, truckId);
   });
+  if (terms.trackerKey && (await things.thingOf(tracker)).key !== terms.trackerKey.toLowerCase()) {
+    await send(things.connect(await signer('carrier')).rotateKey, [tracker, SECP256K1, terms.trackerKey]);
+  }
   const { properties = {}, events = {} } = JSON.parse(toUtf8String((await things.thingOf(fleet)).description));
   const mappingId = Object.values({ ...properties, ...events }).find((affordance) => affordance['pervade:mapping'])?.['pervade:mapping'];
   if (!mappingId) throw new Error(`the fleet ${terms.fleet} has no mapping; pass --mapping to \`pervade fleet add\``);
-  const { model } = await precompile('ISemantics', 0x7103).mappingOf(mappingId);
-  return { tracker, source: (property) => ({ mappingId, subject: tracker, model, property }) };
+  return { tracker, mappingId };
 }
 
-/// Converts terms.json to the contract's `Terms`.
-async function contractTerms(startTime) {
-  if (!TRUST_LEVELS.includes(terms.minTrustLevel)) throw new Error(`terms.json: minTrustLevel must be one of ${TRUST_LEVELS}`);
+/// Converts terms.json to the arguments of the contract's constructor.
+async function constructorArguments(startTime) {
   if (seconds('durationMinutes') % seconds('slotMinutes') !== 0) throw new Error('terms.json: durationMinutes must be a multiple of slotMinutes');
-  const { tracker, source } = await findTruck();
-  return {
-    shipper: addressOf('shipper'),
-    carrier: addressOf('carrier'),
-    price: wei('priceEther'),
-    tracker,
-    minTrustLevel: TRUST_LEVELS.indexOf(terms.minTrustLevel) + 1,
-    temperature: source(TEMPERATURE),
-    position: source(POSITION),
-    limit: Math.round(number('limitCelsius') * 100),
+  const { tracker, mappingId } = await findTruck();
+  const measurement = {
+    supplier: addressOf('carrier'),
+    customer: addressOf('shipper'),
+    arbiter: ZeroAddress,
+    thing: tracker,
+    device: ZeroHash,
+    keyType: SECP256K1,
+    key: terms.trackerKey || '0x',
+    mappingId,
+    subject: ZeroHash,
+    property: TEMPERATURE,
+    comparison: GREATER,
+    threshold: Math.round(number('limitCelsius') * 100),
     exponent: -2,
     destination: terms.destination.map(position),
     radiusMeters: terms.destination.length === 1 ? number('radiusMeters') : 0,
     startTime,
-    deadline: startTime + seconds('durationMinutes'),
+    endTime: startTime + seconds('durationMinutes'),
     interval: seconds('slotMinutes'),
-    allowedGap: seconds('allowedGapMinutes'),
-    allowedExposure: seconds('allowedExposureMinutes'),
-    penaltyPerSecond: wei('penaltyEtherPerMinute') / 60n,
-    gracePeriod: number('graceSeconds'),
-    silenceWarning: seconds('silenceWarningMinutes'),
+    graceSeconds: number('graceSeconds'),
+    responseSeconds: 0,
   };
+  const payment = { token: ZeroAddress, price: wei('priceEther'), arbitrationFee: 0 };
+  return [measurement, payment, seconds('allowedMinutes'), wei('penaltyEtherPerMinute') / 60n];
 }
 
 /// Returns the deployed contract if its code and terms match this project. The other party may have written shipment.json.
@@ -83,41 +84,37 @@ async function verifiedEscrow() {
   const { address, hash } = readJson(SHIPMENT_FILE);
   const { abi, bytecode } = compile(SOURCE);
   const receipt = hash && (await provider.getTransactionReceipt(hash));
-  if (!receipt) throw new Error(`the deployment in ${SHIPMENT_FILE} is not on this chain; check PERVADE_RPC, or run \`npm run agree deploy\``);
-  if (receipt.contractAddress !== address || !(await provider.getTransaction(hash)).data.startsWith(bytecode)) {
+  if (!receipt) throw new Error(`the deployment in ${SHIPMENT_FILE} is not on this chain; check PERVADE_RPC, or run \`npm run agree offer\``);
+  const { data } = await provider.getTransaction(hash);
+  if (receipt.contractAddress !== address || !data.startsWith(bytecode)) {
     throw new Error(`the contract ${address} was not deployed from ${SOURCE}; both parties need the same sources and compiler`);
   }
   const contract = new Contract(address, abi, provider);
-  const deployed = await contract.terms();
-  const wanted = await contractTerms(Number(deployed.startTime));
-  // Encoding and decoding gives both sets of terms the same types.
-  const [expected] = contract.interface.decodeFunctionResult('terms', contract.interface.encodeFunctionResult('terms', [wanted]));
-  const different = Object.keys(wanted).filter((name) => String(deployed[name]) !== String(expected[name]));
+  const startTime = Number((await measurements.termsOf(await contract.measurement())).startTime);
+  const expected = bytecode + new Interface(abi).encodeDeploy(await constructorArguments(startTime)).slice(2);
   const { timestamp } = await provider.getBlock(receipt.blockNumber);
-  if (Math.abs(wanted.startTime - timestamp - seconds('startMinutes')) > START_TOLERANCE_SECONDS) different.push('startTime');
-  if (different.length > 0) {
-    throw new Error(`the contract differs from terms.json in ${different.join(', ')}; agree on one terms.json, and deploy again`);
+  if (data !== expected || Math.abs(startTime - timestamp - seconds('startMinutes')) > START_TOLERANCE_SECONDS) {
+    throw new Error(`the contract differs from terms.json; compare them with \`pervade agreement show ${address}\`, and offer again`);
   }
   return contract;
 }
 
 const steps = {
-  async deploy() {
+  async offer() {
     const startTime = Math.floor(Date.now() / 1000) + seconds('startMinutes');
-    const contract = await deploy(SOURCE, [await contractTerms(startTime)], await signer('shipper'));
+    const contract = await deploy(SOURCE, await constructorArguments(startTime), await signer('shipper'));
     const { blockNumber: block, hash } = await contract.deploymentTransaction().wait();
     writeFileSync(SHIPMENT_FILE, `${JSON.stringify({ address: contract.target, block, hash, abi: compile(SOURCE).abi })}\n`);
-    print('deployed', `${contract.target}  for ${truckId}`);
+    print('offered', `${contract.target}  for ${truckId}`);
     const register = ['register-abi', contract.target, SHIPMENT_FILE, '--name', 'ColdChain', '--key', terms.shipper];
     execFileSync(process.env.PERVADE_BIN ?? 'pervade', register, { stdio: 'inherit' });
   },
 
-  async offer() {
+  async accept() {
     const [contract, carrier] = [await verifiedEscrow(), await signer('carrier')];
-    const grant = [(await contract.terms()).tracker, contract.target, WATCH, await contract.requiredBinding()];
-    await send(things.connect(carrier).grantBinding, grant);
-    await send(contract.connect(carrier).offer, [], wei('triggerFundsEther'));
-    print('offered', 'the carrier has accepted the terms, and can no longer change the truck\'s settings');
+    await send(measurements.connect(carrier).approveMeasurement, [await contract.measurement()]);
+    await send(contract.connect(carrier).accept);
+    print('accepted', 'the carrier has accepted the terms, and can no longer change the truck\'s settings');
   },
 
   async fund() {

@@ -29,6 +29,9 @@ export async function accountOf(party) {
 export const precompile = (name, number) =>
   new Contract(`0x${number.toString(16).padStart(40, '0')}`, compile(`src/pervade/${name}.sol`).abi, provider);
 
+export const things = precompile('IThings', 0x7101);
+export const measurements = precompile('IMeasurements', 0x7101);
+
 /// Returns the contract that `agree.js` has deployed.
 export function escrow() {
   const { address, abi } = readJson(SHIPMENT_FILE);

@@ -6,7 +6,9 @@ mod budget;
 mod challenges;
 mod evaluation;
 mod policy;
+mod scan;
 mod sender;
+mod statements;
 
 pub(super) use evaluation::disclosures;
 pub(super) use sender::Sender;
@@ -20,16 +22,15 @@ use super::{
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
 use budget::Priority;
-use challenges::{Committed, Need, Situation, Step};
+use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
+use metrics::gauge;
 use pervade_chainspec::Rules;
-use pervade_contracts::{
-    IPrivateStreams as abi,
-    private::{PrivateStream, SlotWord},
-};
-use pervade_evm_ext::private::{Fact, PrivateTrigger};
+use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
+use pervade_evm_ext::private::PrivateTrigger;
 use pervade_private_streams::Scope;
 use policy::{Action, ClaimStep, Schedule, Subject};
+use statements::Statements;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -47,26 +48,19 @@ pub(super) struct Agent {
     is_catching_up: bool,
 }
 
-/// The open triggers of a stream to which the member is a party.
+/// The open triggers and measurements of a stream in which the member has a part.
 #[derive(Default)]
 struct StreamDuties {
     /// The revision of the stream at which they were listed.
     revision: Option<u64>,
     triggers: BTreeMap<U256, TriggerDuty>,
-    /// Those that have been notified of a dispute.
-    disputed: BTreeSet<U256>,
+    statements: Statements,
 }
 
 struct TriggerDuty {
     evaluation: Evaluation,
     /// Whether the member has endorsed everything that the judge has seen.
     is_endorsed: bool,
-    /// The time at which the last endorsement was seen on chain.
-    endorsed_at: Option<Instant>,
-    /// The words of the endorsement that is due but not yet on chain.
-    proposed: Option<Vec<SlotWord>>,
-    /// The bits that are known to be endorsed, by word. An endorsement repeats them, but they are no new breach.
-    stated: BTreeMap<u32, U256>,
 }
 
 /// The inputs and the result of a round.
@@ -126,6 +120,8 @@ impl Agent {
                 Err(error) => problem = Some(error),
             }
         }
+        let arbitrations: usize = self.streams.values().map(|duties| duties.statements.arbitrations()).sum();
+        gauge!("pervade_private_arbitrations").set(arbitrations as f64);
         round.actions.sort_by_key(|action| action.priority);
         (round.actions, problem)
     }
@@ -146,7 +142,7 @@ impl Round<'_> {
         self.actions.push(Action::new(subject, self.party, priority, call));
     }
 
-    /// Adds the actions for one stream. Returns whether a trigger has batches left to examine.
+    /// Adds the actions for one stream. Returns whether there are batches left to examine.
     fn stream(&mut self, id: B256, duties: &mut StreamDuties, report: &StreamReport, is_healthy: bool) -> Result<bool> {
         let Some(stream) = self.head.state.stream(id)? else { return Ok(false) };
         if duties.revision != Some(stream.revision) {
@@ -154,39 +150,30 @@ impl Round<'_> {
             open.retain(|trigger| [trigger.owner_member, trigger.terms.counterparty].contains(&self.member));
             let ids: BTreeSet<U256> = open.iter().map(|trigger| trigger.id).collect();
             duties.triggers.retain(|id, _| ids.contains(id));
-            duties.disputed =
-                open.iter().filter(|trigger| trigger.disputed_batch != 0).map(|trigger| trigger.id).collect();
             open.retain(|trigger| !duties.triggers.contains_key(&trigger.id));
             for trigger in open {
                 let (id, evaluation) = (trigger.id, Evaluation::new(&mut self.head, trigger, stream.batches)?);
-                duties.triggers.insert(
-                    id,
-                    TriggerDuty {
-                        evaluation,
-                        is_endorsed: false,
-                        endorsed_at: None,
-                        proposed: None,
-                        stated: BTreeMap::new(),
-                    },
-                );
+                duties.triggers.insert(id, TriggerDuty { evaluation, is_endorsed: false });
             }
+            duties.statements.refresh(self, id)?;
             duties.revision = Some(stream.revision);
         }
         // One failure must not keep another trigger from being defended.
-        let mut result = Ok(());
+        let mut result = duties.statements.act(self, &stream, report, is_healthy);
         for duty in duties.triggers.values_mut() {
-            result = result.and(self.trigger(duty, stream.batches));
+            result = self.trigger(duty, stream.batches).and(result);
         }
         self.party = stream.member;
         if stream.member == self.member {
             self.erasures(id)?;
         } else {
-            self.challenges(id, &stream, duties, report, is_healthy)?;
+            self.challenges(id, &stream, report, is_healthy)?;
         }
         let is_behind = |duty: &TriggerDuty| {
-            self.now < duty.evaluation.judge.trigger().terms.expiry && !duty.evaluation.has_examined(stream.batches)
+            self.now < duty.evaluation.judge.trigger().terms.expiry
+                && !duty.evaluation.scan.has_examined(stream.batches)
         };
-        result.map(|()| duties.triggers.values().any(is_behind))
+        result.map(|has_more| has_more || duties.triggers.values().any(is_behind))
     }
 
     fn trigger(&mut self, duty: &mut TriggerDuty, batches: u64) -> Result<()> {
@@ -201,28 +188,21 @@ impl Round<'_> {
         // Silence grows without any message.
         duty.is_endorsed &= matches!(advanced, Ok(false)) && !duty.evaluation.is_silence();
         advanced?;
-        let complete_before = duty.evaluation.complete_before(&mut self.head, batches)?;
+        let complete_before = duty.evaluation.scan.complete_before(&mut self.head, batches)?;
         if duty.evaluation.is_silence() {
             self.silence(&duty.evaluation, complete_before)?;
         }
         if duty.is_endorsed || !self.service.settings.endorse {
             return Ok(());
         }
-        let facts = self.head.state.to_endorse(&duty.evaluation.judge, self.member, complete_before)?;
-        duty.is_endorsed = facts.is_empty();
-        if let Some(words) = duty.proposed.take_if(|_| facts.is_empty()) {
-            duty.stated.extend(words.into_iter().map(|word| (word.index, word.bits)));
-            duty.endorsed_at = Some(self.instant);
-        }
-        let stated = |word: &SlotWord| duty.stated.get(&word.index).copied().unwrap_or_default();
-        let new: Vec<_> =
-            facts.slots.iter().map(|word| SlotWord { index: word.index, bits: word.bits & !stated(word) }).collect();
-        let since_last = duty.endorsed_at.map(|time| self.instant.saturating_duration_since(time));
-        let interval = self.service.settings.endorse_interval.0;
-        if let Some(priority) = policy::endorsement((&facts.marks, &new), schedule, interval, since_last, self.now) {
-            duty.proposed = Some(facts.slots.clone());
-            let call = abi::endorseCall { triggerId: id, marks: facts.marks, slots: facts.slots };
-            self.act(Subject::Endorsement { trigger: id }, priority, &call);
+        let marks = self.head.state.to_endorse(&duty.evaluation.judge, self.member, complete_before)?;
+        duty.is_endorsed = marks.is_empty();
+        if !duty.is_endorsed {
+            self.act(
+                Subject::Endorsement { trigger: id },
+                Priority::Outcome,
+                &abi::endorseCall { triggerId: id, marks },
+            );
         }
         Ok(())
     }
@@ -249,8 +229,7 @@ impl Round<'_> {
             && claims.iter().all(|claim| claim.member != member);
         let (delay, mut may_refute) = (self.service.settings.challenge_delay.0, true);
         for unproven in self.head.state.unproven(&evaluation.judge, complete_before)? {
-            let Fact::Mark(mark) = unproven.fact else { continue };
-            let time = mark.timeMs / 1_000;
+            let time = unproven.mark.timeMs / 1_000;
             match unproven.source {
                 _ if !policy::is_endorsement_overdue(time, schedule, delay, self.now) => break,
                 Some(source) if std::mem::take(&mut may_refute) => {
@@ -286,14 +265,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    fn challenges(
-        &mut self,
-        id: B256,
-        stream: &PrivateStream,
-        duties: &StreamDuties,
-        report: &StreamReport,
-        is_healthy: bool,
-    ) -> Result<()> {
+    fn challenges(&mut self, id: B256, stream: &PrivateStream, report: &StreamReport, is_healthy: bool) -> Result<()> {
         let (member, service) = (self.member, self.service);
         let mut challenges = self.head.state.challenges(id)?;
         challenges.retain(|challenge| challenge.member == member);
@@ -301,7 +273,7 @@ impl Round<'_> {
             return Ok(());
         }
         let readers = self.head.state.readers(id)?;
-        let (mut open, mut headers, mut needs) = (Vec::new(), Vec::new(), Vec::new());
+        let mut open = Vec::new();
         for challenge in challenges {
             let header = self.head.batch(id, challenge.batch)?;
             let is_lacking = match scope(stream, &readers, member, &header) {
@@ -311,47 +283,23 @@ impl Round<'_> {
                 None => false,
             };
             open.push((challenge, is_lacking));
-            headers.push(header);
         }
         let head = &mut self.head;
-        let mut committed = |batch| head.batch(id, batch).map(|header| Committed { batch, time: header.blockTime });
-        for duty in duties.triggers.values() {
-            let trigger = duty.evaluation.judge.trigger();
-            let can_be_notified = self.now < trigger.terms.expiry && !duties.disputed.contains(&trigger.id);
-            if let Some(gap) = duty.evaluation.gaps.first().filter(|_| can_be_notified) {
-                let counted =
-                    headers.iter().filter(|header| trigger.counts(header)).map(|header| header.number).collect();
-                needs.push(Need {
-                    response_seconds: trigger.terms.responseSeconds.into(),
-                    gap: committed(gap)?,
-                    counted,
-                });
-            }
-        }
+        let committed = |batch| head.batch(id, batch).map(|header| Committed { batch, time: header.blockTime });
         let capacity = Rules::LATEST.limits.private_challenges_max.unwrap_or_default();
         let awaited = report.awaited.iter().take(capacity).map(committed).collect::<Result<Vec<_>>>()?;
         let (delay, instant, now) = (service.settings.challenge_delay.0, self.instant, self.now);
-        let situation = Situation {
-            report,
-            is_healthy,
-            open: &open,
-            needs: &needs,
-            awaited: &awaited,
-            capacity,
-            delay,
-            instant,
-            now,
-        };
+        let situation = Situation { report, is_healthy, open: &open, awaited: &awaited, capacity, delay, instant, now };
         let subject = |batch| Subject::Challenge { stream: id, batch };
         for step in situation.steps() {
             match step {
-                Step::Challenge(batch, priority) => {
+                Step::Challenge(batch) => {
                     let device = match scope(stream, &readers, member, &self.head.batch(id, batch)?) {
                         Some(Scope::Devices(devices)) => devices.first().copied().unwrap_or_default(),
                         Some(Scope::Whole) => B256::ZERO,
                         None => continue,
                     };
-                    self.act(subject(batch), priority, &abi::challengeCall { stream: id, batch, device });
+                    self.act(subject(batch), Priority::Routine, &abi::challengeCall { stream: id, batch, device });
                 }
                 // The budget has limited the challenges. One that stayed open would block others, or have no effect.
                 Step::Withdraw(batch) => {
@@ -367,6 +315,5 @@ impl Round<'_> {
 }
 
 fn schedule(trigger: &PrivateTrigger) -> Schedule {
-    let (end, expiry) = (trigger.config.endTime, trigger.terms.expiry);
-    Schedule { end, expiry, response_seconds: trigger.terms.responseSeconds.into() }
+    Schedule { expiry: trigger.terms.expiry, response_seconds: trigger.terms.responseSeconds.into() }
 }

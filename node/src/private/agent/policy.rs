@@ -2,16 +2,13 @@
 use super::budget::Priority;
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::private::{Mark, SlotWord};
 use pervade_evm_ext::private::Claim;
 use std::time::Duration;
-
-/// The bits of a [`SlotWord`] that state an exposure.
-const EXPOSED_BITS: U256 = U256::from_limbs([0xaaaa_aaaa_aaaa_aaaa; 4]);
 
 /// The thing that a transaction is about. The agent has at most one transaction in flight for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::private) enum Subject {
+    Statement { measurement: u64 },
     Endorsement { trigger: U256 },
     Claim { trigger: U256 },
     Refutation { trigger: U256, batch: u64 },
@@ -41,30 +38,8 @@ impl Action {
 /// The times of a trigger.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Schedule {
-    /// The end of the readings that count, or zero.
-    pub(super) end: u64,
     pub(super) expiry: u64,
     pub(super) response_seconds: u64,
-}
-
-/// Returns the priority with which to endorse facts now, or `None` if they can wait.
-///
-/// Marks and exposures change the outcome. Mere coverage is collected for `interval`, except when a contract may be
-/// about to settle on it.
-pub(super) fn endorsement(
-    (marks, slots): (&[Mark], &[SlotWord]),
-    schedule: Schedule,
-    interval: Duration,
-    since_last: Option<Duration>,
-    now: u64,
-) -> Option<Priority> {
-    let is_breach = !marks.is_empty() || slots.iter().any(|word| !(word.bits & EXPOSED_BITS).is_zero());
-    let is_ending = (1..=now).contains(&schedule.end) || now.saturating_add(interval.as_secs()) >= schedule.expiry;
-    match () {
-        () if marks.is_empty() && slots.is_empty() => None,
-        () if is_breach || is_ending => Some(Priority::Outcome),
-        () => since_last.is_none_or(|elapsed| elapsed >= interval).then_some(Priority::Routine),
-    }
 }
 
 /// Returns whether to stop waiting for the other party to endorse a fact of a Silence trigger that dates from `time`.
@@ -102,32 +77,7 @@ mod tests {
     use super::*;
 
     const MINUTE: Duration = Duration::from_secs(60);
-    const SCHEDULE: Schedule = Schedule { end: 1_000, expiry: 2_000, response_seconds: 100 };
-
-    fn word(bits: u64) -> [SlotWord; 1] {
-        [SlotWord { index: 0, bits: U256::from(bits) << 200 }]
-    }
-
-    #[test]
-    fn endorses_a_breach_at_once_and_coverage_at_intervals() {
-        let decide = |marks: &[Mark], slots: &[SlotWord], seconds| {
-            endorsement((marks, slots), SCHEDULE, MINUTE, Some(Duration::from_secs(seconds)), 500)
-        };
-        assert_eq!(decide(&[], &[], 999), None);
-        assert_eq!(decide(&[], &word(0b0101), 59), None);
-        assert_eq!(decide(&[], &word(0b0101), 60), Some(Priority::Routine));
-        assert_eq!(decide(&[], &word(0b1101), 0), Some(Priority::Outcome));
-        assert_eq!(decide(&[Mark { timeMs: 1, beyond: false }], &[], 0), Some(Priority::Outcome));
-        assert_eq!(endorsement((&[], &word(1)), SCHEDULE, MINUTE, None, 500), Some(Priority::Routine));
-    }
-
-    #[test]
-    fn endorses_coverage_at_once_after_the_period_and_before_the_expiry() {
-        let decide =
-            |schedule, now| endorsement((&[], &word(1)), schedule, MINUTE, Some(Duration::ZERO), now).is_some();
-        assert_eq!([999, 1_000].map(|now| decide(SCHEDULE, now)), [false, true]);
-        assert_eq!([1_939, 1_940].map(|now| decide(Schedule { end: 0, ..SCHEDULE }, now)), [false, true]);
-    }
+    const SCHEDULE: Schedule = Schedule { expiry: 2_000, response_seconds: 100 };
 
     #[test]
     fn waits_for_an_endorsement_only_while_a_claim_remains_possible() {

@@ -14,25 +14,25 @@ use pervade_rpc::PrivateStreams;
 
 const NOTHING: [&str; 0] = [];
 const RESPONSE_SECONDS: u32 = 100;
-/// The defaults of `--private.challenge-delay` and `--private.endorse-interval`, in seconds.
+/// The default of `--private.challenge-delay`, in seconds.
 const DELAY: u64 = 300;
-const INTERVAL: u64 = 600;
-const END: u64 = START + 3_000;
+/// The response time of a challenge.
+const CHALLENGE_SECONDS: u64 = 600;
 const EXPIRY: u64 = START + 6_000;
 
 /// A node with its agent.
-struct Party {
-    node: TestNode,
+pub(super) struct Party {
+    pub(super) node: TestNode,
     agent: Agent,
 }
 
 impl Party {
-    fn new(node: TestNode) -> Self {
+    pub(super) fn new(node: TestNode) -> Self {
         Self { agent: Agent::new(node.service.clone()), node }
     }
 
     /// Runs a round, executes its actions, and returns the names of their functions.
-    fn act(&mut self, network: &Network, online: &[&TestNode]) -> Vec<&'static str> {
+    pub(super) fn act(&mut self, network: &Network, online: &[&TestNode]) -> Vec<&'static str> {
         network.sync(&self.node, online);
         let (actions, problem) = self.agent.decide(network.time.get(), network.instant());
         assert!(problem.is_none(), "{problem:?}");
@@ -60,9 +60,6 @@ fn open(network: &Network, kind: TriggerKind, does_owner_endorse: bool) -> (U256
     };
     let trigger = match kind {
         TriggerKind::Silence => Trigger { duration: 500, ..base },
-        TriggerKind::Exposure => {
-            Trigger { startTime: START, endTime: END, interval: 60, duration: 60, ..on_temperature }
-        }
         _ => on_temperature,
     };
     network.grant(READER, Some("a"), 0, u64::MAX);
@@ -104,43 +101,21 @@ fn both_parties_endorse_a_breach_once_and_others_do_not() {
 }
 
 #[test]
-fn coverage_is_endorsed_at_intervals_and_at_the_end() {
+fn reader_proves_denied_breaches_with_one_reading_per_change_of_side() {
     let network = Network::new();
-    let (_, mut owner, _) = open(&network, TriggerKind::Exposure, true);
-    let mut report = |seconds, value| {
-        network.wait(seconds);
-        network.commit(&owner.node, &[("a", value)]);
-        let count = owner.act(&network, &[]).len();
-        assert_eq!(owner.act(&network, &[]), NOTHING);
-        count
-    };
-    assert_eq!([report(0, 1), report(60, 1), report(60, 9), report(60, 1)], [1, 0, 1, 0]);
-    assert_eq!(
-        [report(INTERVAL - 61, 1), report(1, 1), report(END - START - 721 - 60, 1), report(59, 1)],
-        [0, 1, 1, 0]
-    );
-    assert_eq!(network.time.get(), END - 2);
-    network.wait(2);
-    assert_eq!(owner.act(&network, &[]), ["endorse"]);
-}
-
-#[test]
-fn reader_proves_a_denied_exposure_with_one_reading_per_exposed_slot() {
-    let network = Network::new();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Exposure, false);
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Threshold, false);
     for readings in [&[("a", 1)][..], &[("a", 2), ("a", 9), ("a", 10), ("b", 11)], &[("a", 3)], &[("a", 12)]] {
         network.commit(&owner.node, readings);
         network.wait(60);
     }
     assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], vec!["endorse"]));
-    assert_eq!(owner.node.service.disclosures(id).unwrap().messages.len(), 4, "the owner also proves coverage");
     let outsider = network.node(AUDITOR, 0);
     network.sync(&outsider, &[]);
     assert!(outsider.service.disclosures(id).unwrap_err().contains("may not read"));
 
     let found = reader.node.service.disclosures(id).unwrap();
     let payloads: Vec<_> = found.messages.iter().map(|message| String::from_utf8_lossy(&message.payload)).collect();
-    assert_eq!(payloads, [r#"{"t":9}"#, r#"{"t":12}"#]);
+    assert_eq!(payloads, [r#"{"t":9}"#, r#"{"t":3}"#, r#"{"t":12}"#]);
     for call in &found.calls {
         network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
     }
@@ -189,7 +164,7 @@ fn counterparty_claims_and_concludes_a_silence_that_the_owner_does_not_endorse()
 #[test]
 fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
     let network = Network::new();
-    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, true);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold, true);
     let withhold = |reader: &mut Party| {
         network.commit(&owner.node, &[("a", 1)]);
         for _ in 0..10 {
@@ -199,7 +174,7 @@ fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
             network.grant(READER, Some("unused"), 0, network.time.get());
         }
         assert_eq!(reader.act(&network, &[]), ["challenge"]);
-        network.wait(RESPONSE_SECONDS.into());
+        network.wait(CHALLENGE_SECONDS);
         assert_eq!((reader.act(&network, &[]), reader.node.status().challenged), (vec![], 1));
     };
     withhold(&mut reader);
@@ -213,7 +188,7 @@ fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
     network.wait(DELAY);
     assert_eq!(reader.act(&network, &[]), ["declareDispute"]);
     network.wait(DELAY);
-    assert_eq!((reader.act(&network, &[]), reader.trigger(id).disputed_batch), (vec![], 2));
+    assert_eq!(reader.act(&network, &[]), NOTHING);
     let status = reader.node.status();
     assert_eq!((status.missing, status.disputed, status.complete_block.to()), (1, 1, network.head()));
 

@@ -3,3 +3,4 @@
 mod agent;
 mod network;
 mod replication;
+mod statements;

@@ -143,7 +143,7 @@ impl<'a> Messages<'a> {
         let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
         frame.emit(THINGS_ADDRESS, &event)?;
         let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
-        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
+        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(message.sequence))?)
     }
 
     /// Accepts an unsigned message if the caller is a gateway whose attestation is enough on its own.

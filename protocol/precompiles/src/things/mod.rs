@@ -34,6 +34,9 @@
 //! 32    mapping(address => bytes32[] fleets)                    names.rs
 //! 33    mapping(bytes32 => private Stream)                      private/
 //! 34    bytes32[] private streams                               private/stream.rs
+//! 35-37 the clock of deadlines                                  uptime.rs
+//! 38    uint64 number of measurements; IDs start at 1
+//! 39    mapping(uint64 => Measurement)                          measurements/
 //! ```
 mod balances;
 mod description;
@@ -42,6 +45,7 @@ mod fleets;
 mod geodesy;
 mod grants;
 mod ingest;
+pub mod measurements;
 mod messages;
 mod names;
 mod observations;
@@ -62,6 +66,7 @@ pub(crate) mod signatures;
 mod tests;
 mod transfers;
 mod triggers;
+mod uptime;
 mod wheel;
 
 pub use description::check as check_description;
@@ -74,6 +79,7 @@ pub use requests::{ContentRange, keep_parent_hash};
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
 pub use triggers::evaluation_gas;
+pub use uptime::advance_uptime;
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};
@@ -114,6 +120,9 @@ const BLOCK_HASHES: U256 = slot(30);
 const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
 const PRIVATE_STREAM_LIST: U256 = slot(34);
+const UPTIME: U256 = slot(35);
+const MEASUREMENT_COUNT: U256 = slot(38);
+const MEASUREMENTS: U256 = slot(39);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///
@@ -198,7 +207,7 @@ impl Precompile for Things {
                 Ok(abi::balanceOfReturn { free, reserved })
             }),
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
-            selector => private::call(frame, selector),
+            selector => measurements::call(frame, selector),
         }
     }
 }

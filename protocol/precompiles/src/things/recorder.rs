@@ -2,6 +2,7 @@
 use super::{
     IThings, Result,
     entry::{FleetCache, Thing},
+    measurements::{Measurement, Report},
     observations::{ThingObservations, latest_ms, message_time},
     presence::{self, Presence},
     triggers::{AcceptedMessage, Inbox},
@@ -120,6 +121,7 @@ impl Content<'_> {
 pub(super) struct Recorder<'a> {
     inbox: &'a mut Inbox,
     fleets: FleetCache,
+    measurements: BTreeMap<B256, Vec<Measurement>>,
     decoders: BTreeMap<B256, std::result::Result<PayloadDecoder, PrecompileRevert>>,
     /// The streams, keyed by the slot of the thing or of its fleet.
     streams: BTreeMap<U256, Option<Stream>>,
@@ -127,7 +129,13 @@ pub(super) struct Recorder<'a> {
 
 impl<'a> Recorder<'a> {
     pub(super) fn new(inbox: &'a mut Inbox) -> Self {
-        Self { inbox, fleets: FleetCache::default(), decoders: BTreeMap::new(), streams: BTreeMap::new() }
+        Self {
+            inbox,
+            fleets: FleetCache::default(),
+            measurements: BTreeMap::new(),
+            decoders: BTreeMap::new(),
+            streams: BTreeMap::new(),
+        }
     }
 
     /// Loads a registered single thing or instance that is public.
@@ -179,10 +187,18 @@ impl<'a> Recorder<'a> {
             };
             frame.emit(THINGS_ADDRESS, &event)?;
         }
-        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate })?)
+        Ok(self.record(
+            frame,
+            thing,
+            content,
+            decoded.as_ref(),
+            Provenance { trust_level, possible_duplicate },
+            None,
+        )?)
     }
 
-    /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
+    /// Updates the thing's presence, stores the message's observations and passes the message on to
+    /// measurements and triggers. Only a signed message has a `sequence`.
     pub(super) fn record(
         &mut self,
         frame: &mut Frame<'_>,
@@ -190,11 +206,18 @@ impl<'a> Recorder<'a> {
         Content { name, mapping, time_ms, .. }: Content<'_>,
         decoded: Option<&ThingObservations>,
         provenance: Provenance,
+        sequence: Option<u64>,
     ) -> Result<()> {
         let time_ms = message_time(frame, time_ms).ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         if let Some(decoded) = decoded {
             decoded.record(frame, name, provenance)?;
+        }
+        if thing.is_measured() {
+            let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);
+            for measurement in cached(&mut self.measurements, name, || Measurement::all_of(frame, &thing))? {
+                measurement.add(frame, Report { sequence, mapping, observations })?;
+            }
         }
         let trust_level = provenance.trust_level;
         self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);

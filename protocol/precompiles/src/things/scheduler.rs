@@ -4,10 +4,11 @@
 //! [`plan`] checks the timers in the queue and selects its calls. [`start_call`] and [`finish_call`] run before and
 //! after each call.
 use super::{
-    IThings, Result, ScheduledCall, balances, price,
+    IThings, Result, ScheduledCall, balances, measurements, price,
     queue::{self, QueueEntry},
     quotas, requests,
     triggers::{self, Delivery, Funding, Trigger, changes},
+    uptime::Clock,
     wheel,
 };
 use crate::Frame;
@@ -50,9 +51,9 @@ pub fn is_due(frame: &mut Frame<'_>) -> Result<bool> {
     Ok(queue::front(frame)?.is_some())
 }
 
-/// Returns the earliest time in the timer wheel, or `None` if the wheel is empty.
+/// Returns the earliest time at which a timer or a running deadline needs a block.
 pub(crate) fn next_time(frame: &mut Frame<'_>) -> Result<Option<u64>> {
-    wheel::first(frame)
+    Clock::load(frame)?.next_due(frame)
 }
 
 /// Dequeues the calls that run in this block's end-of-block phase, and returns each with its gas limit.
@@ -82,6 +83,11 @@ pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>
                 plan.checks = plan.checks.saturating_add(1);
                 front.take(frame)?;
                 changes::sweep(frame, payer, fleet_number)?;
+            }
+            Some(QueueEntry::Deadline(id)) => {
+                plan.checks = plan.checks.saturating_add(1);
+                front.take(frame)?;
+                measurements::check_deadline(frame, id)?;
             }
             Some(QueueEntry::Second(_)) | None => plan.take_stale(frame, front)?,
         }

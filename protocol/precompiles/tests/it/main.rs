@@ -5,5 +5,6 @@ mod frame;
 mod governance;
 mod members;
 mod semantics;
+mod settlement_model;
 mod things;
 mod trigger_model;

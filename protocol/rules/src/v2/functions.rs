@@ -1,20 +1,28 @@
 //! The functions that protocol version 2 adds.
 use crate::{Functions, v1::THINGS};
 
-/// The functions of `IPrivateStreams`.
-pub(crate) const PRIVATE_STREAMS: Functions = Functions {
+/// The functions of `IPrivateStreams` and `IMeasurements`.
+pub(crate) const ADDED_TO_THINGS: Functions = Functions {
     added: &[
+        (0x0157_7833, "approveMeasurement(uint64)"),
+        (0x105f_0d13, "endorse(uint256,(uint64,bool)[])"),
         (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
         (0x33ed_b720, "claimSilence(uint256,uint64)"),
-        (0x3642_1982, "endorse(uint256,(uint64,bool)[],(uint32,uint256)[])"),
         (0x495c_e037, "updateDefinition(bytes32,bytes32)"),
         (0x6a4c_3189, "declareDispute(bytes32,uint32,uint64)"),
         (0x6c45_5dbf, "refuteSilence(uint256,uint64,bytes[])"),
         (0x6f74_911f, "batchOf(bytes32,uint64)"),
         (0x7132_541f, "registerPrivate(bytes32,bool,bytes32,address[])"),
         (0x7566_cdf4, "privateTriggerOf(uint256)"),
+        (0x8376_8c0c, "cancelMeasurement(uint64)"),
+        (0x8f9c_af9f, "outcomeOf(uint64)"),
         (0x940d_332d, "setRetention(bytes32,uint32)"),
         (0x95ec_5543, "commit(bytes32,uint64,bytes32,uint32,uint64,uint64)"),
+        (
+            0x9c4b_09ba,
+            "createMeasurement((address,address,address,bytes32,bytes32,uint8,bytes,bytes32,bytes32,byt\
+            es32,uint8,int256,int8,int256[],uint32,uint64,uint64,uint32,uint32,uint32))",
+        ),
         (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
         (
             0xa439_1c87,
@@ -24,6 +32,7 @@ pub(crate) const PRIVATE_STREAMS: Functions = Functions {
         ),
         (0xa717_c76e, "readerOf(bytes32,uint32,bytes32)"),
         (0xbd76_c724, "setReader(bytes32,uint32,bytes32,uint64,uint64)"),
+        (0xc5c1_9066, "progressOf(uint64)"),
         (0xc644_1798, "expire(bytes32)"),
         (0xc9c4_c06f, "sequenceOf(bytes32,address)"),
         (0xcbe4_2672, "tombstoneOf(bytes32,uint64)"),
@@ -36,7 +45,9 @@ pub(crate) const PRIVATE_STREAMS: Functions = Functions {
             "disclose(uint256,(uint64,(uint64,bytes32,bool,bytes,bytes),bytes32,bytes32[],bytes[],uint6\
             4)[])",
         ),
+        (0xf2c6_afdb, "submitStatement(uint64,(uint64,uint64,uint64))"),
         (0xf81f_737c, "concludeSilence(uint256,uint32)"),
+        (0xf8ba_3f3e, "termsOf(uint64)"),
     ],
     ..THINGS
 };

@@ -1,4 +1,4 @@
-//! Protocol version 2, which adds private streams. It is released, so no value in this directory may change.
+//! Protocol version 2, which adds private streams and measurements.
 use crate::{
     GasPrices, Limits, ProtocolVersion, Rules,
     v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
@@ -6,11 +6,11 @@ use crate::{
 
 mod functions;
 
-pub(crate) use functions::PRIVATE_STREAMS;
+pub(crate) use functions::ADDED_TO_THINGS;
 
 pub(crate) const RULES: Rules = Rules {
     version: ProtocolVersion::V2,
-    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, PRIVATE_STREAMS],
+    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, ADDED_TO_THINGS],
     limits: Limits {
         private_messages_max: Some(1_048_576),
         private_gateways_max: Some(65_536),
@@ -19,11 +19,16 @@ pub(crate) const RULES: Rules = Rules {
         private_items_max: Some(64),
         private_challenges_max: Some(16),
         private_erasures_max: Some(256),
-        response_seconds_default: Some(600),
+        challenge_seconds: Some(600),
         response_seconds_max: Some(2_592_000),
-        dispute_notices_max: Some(32),
+        thing_measurements_max: Some(8),
+        measured_slots_max: Some(2_048),
+        measured_messages_max: Some(524_288),
+        heartbeat_seconds: Some(5),
+        halt_seconds_min: Some(10),
+        recovery_seconds_max: Some(600),
         ..v1::RULES.limits
     },
-    gas: GasPrices { trie_node: Some(3_000), ..v1::RULES.gas },
+    gas: GasPrices { trie_node: Some(3_000), measurement_timers: Some(400_000), ..v1::RULES.gas },
     ..v1::RULES
 };

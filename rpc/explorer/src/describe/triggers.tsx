@@ -99,7 +99,6 @@ export function describeFiring({ kind, number, dropped, value, late }: Firing): 
     "reported a change to its thing",
     "reported its end",
     "reported its approval",
-    `reported a dispute over batch ${count(value)}`,
   ][kind];
   return `${text}${late ? " on a late reading" : ""}${dropped > 0n ? `, with ${plural(Number(dropped), "firing")} dropped` : ""}`;
 }

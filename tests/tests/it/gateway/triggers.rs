@@ -4,6 +4,8 @@ use alloy_sol_types::{SolEvent, SolValue};
 use eyre::ContextCompat;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
+    Agreement,
+    IMeasurements::{MeasurementTerms, approveMeasurementCall},
     IThings::{self, TrustLevel},
     fleet::instance_name,
 };
@@ -20,23 +22,9 @@ alloy_sol_types::sol! {
         event TooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
         function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable;
     }
-
-    contract ColdChain {
-        struct Source { bytes32 mappingId; bytes32 subject; bytes32 model; bytes32 property; }
-        struct Terms {
-            address shipper; address carrier; uint256 price; bytes32 tracker; uint8 minTrustLevel;
-            Source temperature; Source position; int256 limit; int8 exponent; int256[] destination; uint32 radiusMeters;
-            uint64 startTime; uint64 deadline; uint32 interval; uint32 allowedGap; uint32 allowedExposure;
-            uint128 penaltyPerSecond; uint32 gracePeriod; uint32 silenceWarning;
-        }
-        event Closed(uint256 carrierShare, uint256 shipperShare);
-        function offer() external payable;
-        function fund() external payable;
-    }
 }
 
 const TEMPERATURE: &str = "urn:temperature";
-const POSITION: &str = "urn:position";
 const MODEL: &str = r#"{"iri": "urn:reefer", "properties": [
     {"iri": "urn:temperature", "unit": "Cel"}, {"iri": "urn:position", "kind": "Position", "unit": "deg"}]}"#;
 /// Decodes `plain` with the time of arrival, and everything else with the timestamp `ts`.
@@ -159,37 +147,28 @@ impl Network {
 
     /// Deploys and funds an escrow of 10 ether, with a penalty of 0.15 ether per slot.
     async fn escrow(&mut self, tracker: B256, grace_period: u32) -> eyre::Result<Address> {
-        let (model, mapping, price) = (self.model, self.mapping, parse_ether("10")?);
-        let source = |iri| ColdChain::Source { mappingId: mapping, subject: tracker, model, property: keccak256(iri) };
-        let terms = ColdChain::Terms {
-            shipper: self.shipper.address(),
-            carrier: self.carrier.address(),
-            price,
-            tracker,
-            minTrustLevel: TrustLevel::Gateway as u8,
-            temperature: source(TEMPERATURE),
-            position: source(POSITION),
-            limit: I256::try_from(LIMIT)?,
-            exponent: 0,
+        let price = parse_ether("10")?;
+        let terms = MeasurementTerms {
+            supplier: self.carrier.address(),
+            customer: self.shipper.address(),
+            thing: tracker,
+            mappingId: self.mapping,
             destination: vec![I256::from_raw((U256::from(600_000_000) << 128) | U256::from(100_000_000))],
             radiusMeters: 100,
             startTime: self.start,
-            deadline: self.start + 120 * u64::from(SLOT_SECONDS),
+            endTime: self.start + 120 * u64::from(SLOT_SECONDS),
             interval: SLOT_SECONDS,
-            allowedGap: 0,
-            allowedExposure: 0,
-            penaltyPerSecond: parse_ether("0.15")?.to::<u128>() / u128::from(SLOT_SECONDS),
-            gracePeriod: grace_period,
-            silenceWarning: 600,
+            graceSeconds: grace_period,
+            ..MeasurementTerms::at_most(keccak256(TEMPERATURE), I256::try_from(LIMIT)?)
         };
         let code = include_str!("../../../contracts/ColdChain.hex");
-        let escrow = self.carrier.deploy(code, terms.abi_encode(), U256::ZERO).await?;
-        let expiry = self.start + 60 * 86_400;
-        self.carrier
-            .things(&IThings::grantBindingCall { thing: tracker, consumer: escrow, operations: 8, expiry })
-            .await?;
-        self.carrier.call(escrow, &ColdChain::offerCall {}, parse_ether("1")?).await?;
-        self.shipper.call(escrow, &ColdChain::fundCall {}, price).await?;
+        let payment = Agreement::Payment { price: price.to(), ..Default::default() };
+        let penalty = parse_ether("0.15")? / U256::from(SLOT_SECONDS);
+        let escrow = self.carrier.deploy(code, (terms, payment, 0u32, penalty).abi_encode_params(), U256::ZERO).await?;
+        let measurement = self.carrier.view(escrow, &Agreement::measurementCall {}).await?;
+        self.carrier.things(&approveMeasurementCall { measurement }).await?;
+        self.carrier.call(escrow, &Agreement::acceptCall {}, U256::ZERO).await?;
+        self.shipper.call(escrow, &Agreement::fundCall {}, price).await?;
         Ok(escrow)
     }
 
@@ -272,10 +251,12 @@ async fn alarms_and_payment_are_the_same_when_paced_in_a_burst_after_an_outage_a
         runs.push((link, devices, escrow));
     }
     for (link, [cellar, reefer], escrow) in runs {
-        let closed = async || network.events::<ColdChain::Closed>(escrow, None).await;
-        wait_until("the settlement", async || Ok(!closed().await?.is_empty())).await?;
-        let shares: Vec<_> = closed().await?.iter().map(|event| [event.carrierShare, event.shipperShare]).collect();
-        assert_eq!(shares, [[parse_ether("7")?, parse_ether("3")?]], "{link:?}");
+        let phase = async || network.carrier.view(escrow, &Agreement::phaseCall {}).await;
+        wait_until("the settlement", async || Ok(phase().await? == Agreement::Phase::Settled)).await?;
+        for (party, share) in [(&network.carrier, "7"), (&network.shipper, "3")] {
+            let credit = party.view(escrow, &Agreement::creditCall { account: party.address() }).await?;
+            assert_eq!(credit, parse_ether(share)?, "{link:?}");
+        }
         let expected = if link == Link::LiveFirst { [30, 12, 15, 20] } else { [12, 15, 20, 30] };
         assert_eq!(network.alarms(alarm, &cellar).await?, expected, "{link:?}");
         assert_eq!(network.alarms(alarm, &reefer).await?, [12; 4], "{link:?}");

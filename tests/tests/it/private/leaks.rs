@@ -89,7 +89,9 @@ pub async fn requests(scene: &Scene, cluster: &LocalCluster, south: &Spy) -> eyr
 fn beyond_the_audit(scene: &Scene) -> Vec<Marker> {
     let later = scene.honest.sent().split_off(*scene.audited.lock());
     let mut markers = all_secrets(scene);
-    markers.retain(|marker| !marker.name.ends_with(" of honest"));
+    // The auditor is also the arbiter of the denied shipment, whose topic it still must not learn.
+    let is_arbitrated = |name: &str| name.ends_with(" of denied") && !name.starts_with("topic");
+    markers.retain(|marker| !marker.name.ends_with(" of honest") && !is_arbitrated(&marker.name));
     markers.extend(later.iter().map(|sent| Marker::new("a payload after the audit", &sent.payload)));
     markers
 }

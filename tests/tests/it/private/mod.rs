@@ -131,10 +131,10 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     let (scene, mut cluster, mut gateway, spy, schedule) = Box::pin(set_up(root, steps)).await?;
     let scene = &scene;
     let (honest, denied, stopped, withheld) = tokio::join!(
-        steps.run("an honest carrier endorses a breach", agreements::start_honest(scene, schedule)),
+        steps.run("an honest carrier reports a breach", agreements::start_honest(scene, schedule)),
         steps.run("a denied breach is proved, and a forged one is not", agreements::start_denied(scene, schedule)),
         steps.run("a carrier stops committing", agreements::start_stopped(scene, schedule, &mut gateway)),
-        steps.run("withheld data ends in a dispute", agreements::start_withheld(scene, schedule)),
+        steps.run("withheld data is challenged", agreements::start_withheld(scene, schedule)),
     );
     let (_, geofence, _) = tokio::join!(
         steps.run("a threshold fires", triggers::threshold(scene)),
@@ -150,10 +150,10 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     steps.run("peers get only what they may read", leaks::requests(scene, &cluster, &spy)).await;
     steps.run("RPC responses have no markers", leaks::responses(scene, &cluster)).await;
 
-    steps.then("the honest shipment settles with nothing disclosed", &honest, agreements::settle_honest).await;
-    steps.then("the denied breach costs its penalty", &denied, agreements::settle_denied).await;
-    steps.then("gaps and the overdue commitment cost their penalties", &stopped, agreements::settle_stopped).await;
-    steps.then("the arbiter decides the dispute", &withheld, agreements::settle_withheld).await;
+    steps.then("the honest shipment settles without the arbiter", &honest, async |it| it.settle(1).await).await;
+    steps.then("the arbiter finds the denied breach", &denied, async |it| it.settle(2).await).await;
+    steps.then("gaps cost their penalty", &stopped, async |it| it.settle(2).await).await;
+    steps.then("the arbiter counts withheld data as gaps", &withheld, async |it| it.settle(5).await).await;
 
     steps.run("blocks continue without a reader, which catches up", readers::outage(scene, &mut cluster)).await;
     steps.run("the erasure reaches an offline reader", readers::complete_erasure(scene, &mut cluster, geofence)).await;

@@ -22,8 +22,7 @@ use tokio::{process::Command, sync::Mutex};
 /// The members, in the order of their nodes. The first two are competing carriers.
 const MEMBERS: [&str; 4] = ["north", "south", "retailer", "auditor"];
 /// The settings of every node. The defaults are minutes.
-const SETTINGS: [&str; 3] =
-    ["--private.endorse-interval=1s", "--private.challenge-delay=5s", "--private.retry-interval=500ms"];
+const SETTINGS: [&str; 2] = ["--private.challenge-delay=5s", "--private.retry-interval=500ms"];
 /// The maximum time for one command.
 const COMMAND_MAX: Duration = Duration::from_secs(60);
 

@@ -38,10 +38,13 @@ fn trigger(scene: &Scene, kind: TriggerKind, property: Option<&str>) -> Trigger 
     }
 }
 
-/// Has the retailer's contract create a trigger, and approves it as north after checking how the command describes it.
+/// Has the retailer's contract create a trigger, and approves it as the fleet's owner after checking how the command describes it.
 async fn open(scene: &Scene, device: &Device, trigger: Trigger, words: &str) -> eyre::Result<U256> {
-    let (north, retailer) = (&scene.north, &scene.retailer);
-    let device = scene.tag(north, scene.north_fleet, device).await?;
+    let (owner, fleet) = match trigger.thing == scene.north_fleet.stream {
+        true => (&scene.north, scene.north_fleet),
+        false => (&scene.south, scene.south_fleet),
+    };
+    let (retailer, device) = (&scene.retailer, scene.tag(owner, fleet, device).await?);
     let terms = Terms { device, counterparty: retailer.id(), expiry: now() + 3_600, responseSeconds: 600 };
     let create = IPrivateStreams::createPrivateTriggerCall { trigger, terms };
     let receipt = retailer.send(scene.watcher, &create, U256::from(10_u64.pow(18))).await?;
@@ -50,13 +53,13 @@ async fn open(scene: &Scene, device: &Device, trigger: Trigger, words: &str) -> 
     let id = parse_quantity(&requested.wrap_err("no request for approval")?["topics"][1])?;
     let is_listed =
         |text: &str| text.contains(&format!(" {id}  waiting for the owner's approval")) && text.contains(words);
-    north.wait_for_output("private triggers", is_listed).await?;
-    north.run(&format!("private approve {id} --yes")).await?;
+    owner.wait_for_output("private triggers", is_listed).await?;
+    owner.run(&format!("private approve {id} --yes")).await?;
     Ok(id)
 }
 
 /// Waits until a trigger has called its contract, and its facts show at least this many changes of side.
-async fn wait_for_changes(scene: &Scene, id: U256, changes: u64) -> eyre::Result<()> {
+pub async fn wait_for_changes(scene: &Scene, id: U256, changes: u64) -> eyre::Result<()> {
     wait_until(&format!("change {changes} of trigger {id}"), async || {
         let private =
             scene.north.view(THINGS_ADDRESS, &IPrivateStreams::privateTriggerOfCall { triggerId: id }).await?;
@@ -67,6 +70,13 @@ async fn wait_for_changes(scene: &Scene, id: U256, changes: u64) -> eyre::Result
 
 async fn firings(scene: &Scene, id: U256) -> eyre::Result<u64> {
     Ok(scene.north.view(scene.watcher, &firingsCall { triggerId: id }).await?.to())
+}
+
+/// Opens a threshold on the device of south's fleet.
+pub async fn open_alarm_of_south(scene: &Scene) -> eyre::Result<U256> {
+    let base = Trigger { thing: scene.south_fleet.stream, ..trigger(scene, TriggerKind::Threshold, Some(TEMPERATURE)) };
+    let above = Trigger { comparison: Comparison::Greater, threshold: I256::try_from(8)?, ..base };
+    open(scene, &scene.denied, above, "is above 8 Cel").await
 }
 
 pub async fn threshold(scene: &Scene) -> eyre::Result<()> {

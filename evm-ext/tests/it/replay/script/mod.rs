@@ -61,6 +61,7 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "01-upgrade", script: private::record_upgrade },
         Segment { name: "02-private-streams", script: private::record_streams },
         Segment { name: "03-private-triggers", script: private::record_facts },
+        Segment { name: "04-measurements", script: private::record_measurements },
     ],
 };
 

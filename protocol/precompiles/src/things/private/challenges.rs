@@ -1,28 +1,24 @@
 //! Challenges of batches that a reader has not received, and the disputes that they become.
 //!
-//! Each trigger has its own response time. The owner can create triggers in any counterparty's name, so a trigger with
-//! a long response time must not delay the notices of the others.
-use super::{Hold, Key, Row, StreamRecord, Table, abi, calling_member, check_passed, rule};
+//! A dispute lets the member's feeds move past the batch, which they report as a gap. No contract or payment depends on it.
+use super::{Key, Row, StreamRecord, Table, abi, calling_member, check_passed, rule};
 use crate::{
     Frame,
     error::check_limit,
-    things::{Result, custom, triggers::private::report_dispute},
+    things::{Result, custom},
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
-    private::{
-        BatchHeader,
-        layout::{narrow, pack, unpack},
-    },
+    private::layout::{narrow, pack, unpack},
 };
 
 const CHALLENGES: u64 = 11;
 const OPEN_CHALLENGES: u64 = 13;
 const DISPUTES: u64 = 14;
 const KEY_BITS: [usize; 2] = [32, 64];
-const CHALLENGE_BITS: [usize; 4] = [32, 64, 64, 64];
+const CHALLENGE_BITS: [usize; 3] = [32, 64, 64];
 
 /// A member's statement that it has not received a valid copy of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,8 +27,6 @@ pub struct Challenge {
     pub member: u32,
     /// The number of the batch.
     pub batch: u64,
-    /// The block time of the challenge.
-    pub challenged_at: u64,
     /// The block time after which `declareDispute` succeeds.
     pub deadline: u64,
 }
@@ -47,12 +41,12 @@ impl Row for Challenge {
     }
 
     fn words(&self) -> [U256; 2] {
-        [pack(CHALLENGE_BITS, [self.member.into(), self.batch, self.challenged_at, self.deadline]), U256::ZERO]
+        [pack(CHALLENGE_BITS, [self.member.into(), self.batch, self.deadline]), U256::ZERO]
     }
 
     fn from_words([fields, _]: [U256; 2]) -> Self {
-        let [member, batch, challenged_at, deadline] = unpack(CHALLENGE_BITS, fields);
-        Self { member: narrow(member), batch, challenged_at, deadline }
+        let [member, batch, deadline] = unpack(CHALLENGE_BITS, fields);
+        Self { member: narrow(member), batch, deadline }
     }
 }
 
@@ -79,16 +73,6 @@ impl StreamRecord {
         }
         self.count_challenges(frame, member, -1).map(drop)
     }
-
-    /// Returns the triggers that a member's dispute over a batch has yet to reach, shortest response time first.
-    fn concerned(&self, frame: &mut Frame<'_>, member: u32, batch: &BatchHeader) -> Result<Vec<Hold>> {
-        let mut holds = self.holds(frame)?;
-        holds.retain(|hold| {
-            hold.counterparty == member && !hold.is_disputed && batch.overlaps(hold.start_time, hold.expiry)
-        });
-        holds.sort_unstable_by_key(|hold| (hold.response_seconds, hold.trigger));
-        Ok(holds)
-    }
 }
 
 pub(super) fn challenge(frame: &mut Frame<'_>, call: abi::challengeCall) -> Result<abi::challengeReturn> {
@@ -102,12 +86,9 @@ pub(super) fn challenge(frame: &mut Frame<'_>, call: abi::challengeCall) -> Resu
     }
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
     check_limit(Limit::Challenges, stream.count_challenges(frame, member, 1)?, rule(limits.private_challenges_max)?)?;
-    let seconds = match stream.concerned(frame, member, &header)?.first() {
-        Some(hold) => hold.response_seconds,
-        None => rule(limits.response_seconds_default)?,
-    };
+    let seconds = rule(limits.challenge_seconds)?;
     let (batch, deadline) = (call.batch, now.saturating_add(seconds.into()));
-    table.put(frame, &Challenge { member, batch, challenged_at: now, deadline })?;
+    table.put(frame, &Challenge { member, batch, deadline })?;
     stream.revise(frame)?;
     frame.emit(THINGS_ADDRESS, &abi::Challenged { stream: stream.name, member, batch, deadline })?;
     Ok(abi::challengeReturn {})
@@ -124,7 +105,10 @@ pub(super) fn withdraw(
     Ok(abi::withdrawChallengeReturn {})
 }
 
-pub(super) fn declare_dispute(frame: &mut Frame<'_>, call: abi::declareDisputeCall) -> Result<bool> {
+pub(super) fn declare_dispute(
+    frame: &mut Frame<'_>,
+    call: abi::declareDisputeCall,
+) -> Result<abi::declareDisputeReturn> {
     let (stream, member, batch) = (StreamRecord::load(frame, call.stream)?, call.member, call.batch);
     let found = stream.challenge_table().get(frame, key_of(member, batch))?;
     let challenge = found.ok_or_else(|| custom(&abi::NotOpen { member }))?;
@@ -134,21 +118,9 @@ pub(super) fn declare_dispute(frame: &mut Frame<'_>, call: abi::declareDisputeCa
         frame.store(THINGS_ADDRESS, slot, U256::ONE)?;
         frame.emit(THINGS_ADDRESS, &abi::DisputeDeclared { stream: stream.name, member, batch })?;
     }
-    let (header, now) = (stream.batch(frame, batch)?, frame.call().block_timestamp);
-    let deadline_of = |hold: &Hold| challenge.challenged_at.saturating_add(hold.response_seconds.into());
-    let mut holds = stream.concerned(frame, member, &header)?.into_iter().peekable();
-    for _ in 0..rule(frame.rules().limits.dispute_notices_max)? {
-        let Some(hold) = holds.next_if(|hold| deadline_of(hold) < now) else { break };
-        stream.hold_table().put(frame, &Hold { is_disputed: true, ..hold })?;
-        report_dispute(frame, hold.trigger, batch)?;
-    }
-    let next = holds.next();
-    match &next {
-        Some(hold) => stream.challenge_table().put(frame, &Challenge { deadline: deadline_of(hold), ..challenge })?,
-        None => stream.close_challenge(frame, member, batch)?,
-    }
+    stream.close_challenge(frame, member, batch)?;
     stream.revise(frame)?;
-    Ok(next.is_none())
+    Ok(abi::declareDisputeReturn {})
 }
 
 /// Returns the open challenges of a stream.

@@ -94,25 +94,6 @@ impl StreamRecord {
         load_pair(frame, first, index).map(Tombstone::from_words)
     }
 
-    /// Returns whether a tombstone erases the messages of a device in a batch. It reads the tombstones since that batch.
-    pub(in crate::things) fn is_erased(
-        &self,
-        frame: &mut Frame<'_>,
-        batch: &abi::BatchHeader,
-        device: B256,
-    ) -> Result<bool> {
-        for index in (0..self.counters(frame)?.tombstones).rev() {
-            let tombstone = self.tombstone(frame, index)?;
-            if tombstone.throughBatch < batch.number {
-                break;
-            }
-            if tombstone.erases(batch, device) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// Returns the days that may have batches, and that are older than the retention period and every open trigger.
     fn expired_days(&self, frame: &mut Frame<'_>) -> Result<Range<u32>> {
         let (counters, retention_days) = (self.counters(frame)?, self.settings(frame)?.retention_days);

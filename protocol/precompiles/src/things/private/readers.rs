@@ -1,5 +1,5 @@
 //! The members that may read a private stream.
-use super::{Key, Row, StreamRecord, Table, abi, rule};
+use super::{Holder, Key, Row, StreamRecord, Table, abi, rule};
 use crate::{
     Frame,
     error::check_limit,
@@ -70,6 +70,7 @@ pub fn scope(stream: &PrivateStream, readers: &[Reader], member: u32, batch: &Ba
     let applies = |reader: &&Reader| reader.member == member && batch.overlaps(reader.from_time, reader.to_time);
     let mut devices: Vec<_> = readers.iter().filter(applies).map(|reader| reader.device).collect();
     devices.sort_unstable();
+    devices.dedup();
     match devices.first() {
         _ if member == stream.member => Scope::All,
         Some(device) if device.is_zero() => Scope::All,
@@ -122,14 +123,30 @@ impl StreamRecord {
         device: B256,
         batch: &BatchHeader,
     ) -> Result<bool> {
-        self.has_reader(frame, member, device, |reader| batch.overlaps(reader.from_time, reader.to_time))
+        let overlaps = |reader: &Reader| batch.overlaps(reader.from_time, reader.to_time);
+        let applies = |reader: &Reader| (reader.member, reader.device) == (member, device) && overlaps(reader);
+        Ok(self.has_reader(frame, member, device, overlaps)? || self.measuring_readers(frame)?.iter().any(applies))
+    }
+
+    /// Returns the readers that measurements add. An arbiter has an empty span until the parties disagree.
+    fn measuring_readers(&self, frame: &mut Frame<'_>) -> Result<Vec<Reader>> {
+        let mut readers = Vec::new();
+        for hold in self.holds(frame)? {
+            let Holder::Measurement { arbiter, is_in_arbitration, .. } = hold.holder else { continue };
+            let device = if hold.device == self.name { B256::ZERO } else { hold.device };
+            let until = |member, to_time| Reader { member, device, from_time: hold.start_time, to_time };
+            readers.push(until(hold.counterparty, hold.expiry));
+            readers.push(until(arbiter, if is_in_arbitration { hold.expiry } else { hold.start_time }));
+        }
+        Ok(readers)
     }
 
     /// Reverts if an open trigger relies on the span that `reader` has just lost.
     fn check_still_readable(&self, frame: &mut Frame<'_>, reader: &Reader) -> Result<()> {
         for hold in self.holds(frame)? {
             let times = hold.start_time..hold.expiry;
-            if hold.counterparty == reader.member
+            if hold.trigger().is_some()
+                && hold.counterparty == reader.member
                 && hold.is_on(reader.device)
                 && !self.has_reader(frame, reader.member, hold.device, |other| other.covers(&times))?
             {
@@ -168,10 +185,12 @@ pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Resul
     Ok(abi::readerOfReturn { fromTime: from, toTime: to })
 }
 
-/// Returns the readers of a stream. The owner's member may read everything without being listed.
+/// Returns the readers of a stream, including those that measurements add. The owner's member may read everything
+/// without being listed.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
-    StreamRecord::load(frame, stream)?.reader_table().rows(frame)
+    let stream = StreamRecord::load(frame, stream)?;
+    Ok([stream.reader_table().rows(frame)?, stream.measuring_readers(frame)?].concat())
 }

@@ -197,9 +197,5 @@ pub(in crate::things) fn exposure_of(
     if trigger.config.kind != TriggerKind::Exposure {
         return Err(custom(&IThings::NotExposure { triggerId: trigger.id }));
     }
-    let subject = match trigger.is_private && call.subject.is_zero() {
-        true => private::trigger(frame, trigger.id)?.subject(),
-        false => call.subject,
-    };
-    step::exposure(frame, &trigger, call.thing, subject, call.fromTime..call.toTime)
+    step::exposure(frame, &trigger, call.thing, call.subject, call.fromTime..call.toTime)
 }

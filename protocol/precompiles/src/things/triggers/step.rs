@@ -74,7 +74,7 @@ fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading)
     Ok(Area::of(config).zip(Position::unpack(reading.value)).map(|(area, position)| area.side_of(config, position)))
 }
 
-pub(super) fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
+fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
     let key = Trigger::subject_key(frame, thing, subject)?;
     trigger.subject_slot(frame, key)
 }
@@ -87,7 +87,7 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        kind if trigger.is_private && kind != TriggerKind::Exposure => private::is_beyond(frame, id, thing, subject)?,
+        _ if trigger.is_private => private::is_beyond(frame, id, thing, subject)?,
         TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence => Track::from_word(state).has_fired(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
@@ -118,7 +118,7 @@ fn track(
     Ok(kind.map(|kind| Firing { late: slot != live_slot, ..firing_of(kind, thing, reading) }))
 }
 
-pub(super) fn bitmap_slot(state: U256, index: u64) -> U256 {
+fn bitmap_slot(state: U256, index: u64) -> U256 {
     offset(state, index.saturating_add(1))
 }
 

@@ -23,6 +23,7 @@ use crate::{
         IThings::{Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
         Result, balances,
         queue::{self, QueueEntry, ScheduledCall},
+        uptime::Clock,
         wheel,
     },
 };
@@ -174,6 +175,11 @@ fn restart_parked(frame: &mut Frame<'_>, trigger: &mut Trigger) -> Result<()> {
 }
 
 fn check_subject(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Result<()> {
+    // After a halt, the subject's messages may still be in a backlog.
+    let recovered_at = Clock::load(frame)?.recovered_at;
+    if frame.call().block_timestamp < recovered_at {
+        return wheel::put(frame, recovered_at, trigger.owner, timer(trigger, key));
+    }
     let (slot, mut monitor) = load_monitor(frame, trigger, key)?;
     let check = monitor.check(&trigger.config, trigger.marks.resumed_at, frame.call().block_timestamp);
     frame.store(THINGS_ADDRESS, slot, monitor.word())?;

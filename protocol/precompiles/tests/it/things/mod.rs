@@ -1,4 +1,5 @@
 //! Tests of the Things precompile.
+mod agreements;
 mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;

@@ -25,7 +25,6 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     terms(chain, &threshold);
     marks(chain, &threshold);
     disclosures(chain, &mut stream, &threshold);
-    slots(chain, &mut stream, &threshold);
     claims(chain, &mut stream);
     chain.wait(86_400);
     chain.blocks(2);
@@ -82,7 +81,7 @@ fn terms(chain: &mut Recorder, threshold: &Trigger) {
 
 fn endorsement(id: U256, marks: &[(u64, bool)]) -> endorseCall {
     let marks = marks.iter().map(|&(time_ms, beyond)| Mark { timeMs: time_ms, beyond }).collect();
-    endorseCall { triggerId: id, marks, slots: Vec::new() }
+    endorseCall { triggerId: id, marks }
 }
 
 /// Endorses marks in a pseudorandom order, at distances that reach four levels of their tree.
@@ -103,8 +102,7 @@ fn marks(chain: &mut Recorder, threshold: &Trigger) {
     chain.send(OWNER, endorsement(id, &[(start_ms - 1, true)])).gives("FactFault.OutsidePeriod");
     chain.limit(OWNER, "FactFault.OutsidePeriod", 86_399_999, |ms| endorsement(id, &[(start_ms + ms as u64, true)]));
     chain.limit(OWNER, "Limit.BatchItems", 64, |count| endorsement(id, &vec![(start_ms, true); count]));
-    let slots = vec![SlotWord { index: 0, bits: U256::ONE }];
-    chain.send(OWNER, endorseCall { slots, ..endorsement(id, &[]) }).gives("FactFault.WrongKind");
+    chain.send(OTHER, claimSilenceCall { triggerId: id, time: start_ms / 1_000 }).gives("FactFault.WrongKind");
 }
 
 fn disclosures(chain: &mut Recorder, stream: &mut Stream, threshold: &Trigger) {
@@ -155,29 +153,6 @@ fn disclosures(chain: &mut Recorder, stream: &mut Stream, threshold: &Trigger) {
     });
     let changes = [id, fence].map(|id| chain.get(OTHER, privateTriggerOfCall { triggerId: id }).changes);
     assert_eq!(changes, [5, 4]);
-}
-
-fn slots(chain: &mut Recorder, stream: &mut Stream, threshold: &Trigger) {
-    chain.wait(10);
-    let (start, end) = (chain.now, chain.now + 130 * 60);
-    let kind = TriggerKind::Exposure;
-    let exposure = Trigger { kind, startTime: start, endTime: end, interval: 60, duration: 180, ..threshold.clone() };
-    let id = open(chain, exposure, DEVICE);
-    let word =
-        |index, bits: usize| endorseCall { slots: vec![SlotWord { index, bits: uint(bits) }], ..endorsement(id, &[]) };
-    chain.send(OWNER, word(0, 0b11_01_11_00));
-    chain.send(OTHER, word(0, 0b01_11_11_00));
-    chain.send(OWNER, word(1, 0b11_00));
-    chain.send(OTHER, word(1, 0b11_01));
-    chain.send(OWNER, word(1, 0b01_00_00)).gives("FactFault.OutsidePeriod");
-    chain.send(OWNER, word(0, 0b10)).gives("FactFault.ExposedNotCovered");
-    chain.send(OWNER, endorsement(id, &[(start * 1_000, true)])).gives("FactFault.WrongKind");
-    let batch = stream.commit(chain, &[(DEVICE, r#"{"n":9}"#)]);
-    chain.send(OTHER, discloseCall { triggerId: id, disclosures: vec![stream.disclosure(batch, 0)] });
-    let view = IThings::exposureOfCall { triggerId: id, thing: DEVICE, subject: DEVICE, fromTime: start, toTime: end };
-    let found = chain.get(OTHER, view);
-    assert_eq!((found.exposedSeconds, found.coveredSeconds), (3 * 60, 5 * 60));
-    chain.send(OTHER, claimSilenceCall { triggerId: id, time: start }).gives("FactFault.WrongKind");
 }
 
 fn claims(chain: &mut Recorder, stream: &mut Stream) {

@@ -1,8 +1,10 @@
 //! A network that activates version 2 by vote, and then uses private streams.
 mod facts;
+mod measurements;
 mod streams;
 
 pub(super) use facts::record as record_facts;
+pub(super) use measurements::record as record_measurements;
 pub(super) use streams::record as record_streams;
 
 use super::{devices::*, governance::schedule_upgrade, triggers, *};
@@ -10,6 +12,7 @@ use crate::replay::recorder::Recorder;
 use pervade_chainspec::ProtocolVersion;
 use pervade_contracts::{
     IGovernance::{Readiness, protocolVersionCall},
+    IMeasurements::IMeasurementsCalls,
     IPrivateStreams::*,
     IThings, private as hashes,
 };
@@ -43,7 +46,7 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
     chain.announced = ProtocolVersion::V2;
     chain.send(VALIDATORS[0], schedule_upgrade(2, chain.now + 3_600, Readiness::AllValidators).proposal(chain));
     chain.wait(3_600);
-    for selector in IPrivateStreamsCalls::SELECTORS {
+    for selector in [IPrivateStreamsCalls::SELECTORS, IMeasurementsCalls::SELECTORS].concat() {
         chain.transact(OWNER, THINGS_ADDRESS.into(), selector.to_vec()).gives("UnknownFunction");
     }
     chain.send(OWNER, stream_registration(2, false)).gives("UnknownFunction");

@@ -122,15 +122,6 @@ fn challenges(chain: &mut Recorder) {
     let stream = batches.name;
     chain.send(OWNER, reader(stream, RETAILER, device));
     chain.send(OWNER, reader(stream, AUDITOR, B256::ZERO));
-    // One more trigger than a call notifies, and one with a longer response time.
-    let first = open(chain, silence(stream), device);
-    for _ in 0..32 {
-        open(chain, silence(stream), device);
-    }
-    let mut patient = private_trigger(chain, silence(stream), device);
-    patient.terms.responseSeconds = 120;
-    let patient = chain.get(consumer(0), patient);
-    chain.send(OWNER, approveTriggerCall { triggerId: patient });
     for _ in 0..17 {
         batches.commit(chain, &[(device, "on")]);
     }
@@ -148,20 +139,10 @@ fn challenges(chain: &mut Recorder) {
     chain.send(ADMIN, challenge(1));
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 });
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 }).gives("NotOpen");
-    chain.wait(60);
-    chain.send(OUTSIDER, dispute(RETAILER)).gives("ResponsePending");
-    chain.wait(1);
-    for _ in 0..2 {
-        assert!(!chain.get(OUTSIDER, dispute(RETAILER)));
-    }
-    chain.send(OUTSIDER, dispute(RETAILER)).gives("ResponsePending");
-    chain.wait(60);
-    assert!(chain.get(OUTSIDER, dispute(RETAILER)));
-    chain.wait(600 - 121);
+    chain.wait(600);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("ResponsePending");
     chain.wait(1);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("DisputeDeclared");
-    chain.send(OUTSIDER, privateTriggerOfCall { triggerId: first });
 }
 
 fn erasures(chain: &mut Recorder) {

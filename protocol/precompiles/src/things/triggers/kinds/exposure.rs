@@ -74,17 +74,6 @@ impl Bitmap {
         Self(self.0 & bits_from(slots.start) & !bits_from(slots.end))
     }
 
-    /// Returns whether every exposed slot is also covered.
-    pub(crate) fn is_consistent(self) -> bool {
-        (self.0.wrapping_shr(1) & COVERED_BITS & !self.0).is_zero()
-    }
-
-    /// Returns the exposed slots in ascending order, given that this is the word at `index`.
-    pub(crate) fn exposed_slots(self, index: u64) -> impl Iterator<Item = u64> {
-        let exposed = (0..SLOTS_PER_WORD).filter(move |slot| self.0.bit(bit_position(*slot).saturating_add(1)));
-        exposed.map(move |slot| index.saturating_mul(SLOTS_PER_WORD).saturating_add(slot))
-    }
-
     pub(crate) fn covered(self) -> u64 {
         (self.0 & COVERED_BITS).count_ones() as u64
     }

@@ -8,7 +8,7 @@ use crate::{
         IThings::{self, FiringKind, TriggerKind, TriggerStatus},
         Result, TrustLevel, custom,
         observations::load_decoder,
-        private::{Hold, StreamRecord, rule},
+        private::{Hold, Holder, StreamRecord, rule},
         triggers::{functions, record::Trigger, timers, to_ms},
     },
 };
@@ -26,7 +26,7 @@ use std::ops::Range;
 
 const TERMS: u64 = 7;
 const DEVICE: u64 = 8;
-const TERMS_BITS: [usize; 7] = [32, 40, 32, 32, 40, 40, 40];
+const TERMS_BITS: [usize; 6] = [32, 40, 32, 32, 40, 40];
 
 /// A private trigger.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,19 +47,12 @@ pub struct PrivateTrigger {
     pub is_open: bool,
     /// The number of changes of side that the established marks show.
     pub changes: u64,
-    /// The batch of the first dispute that was reported to the trigger, or zero.
-    pub disputed_batch: u64,
 }
 
 impl PrivateTrigger {
     /// Returns whether the trigger counts the messages of a batch.
     pub const fn counts(&self, batch: &BatchHeader) -> bool {
         batch.overlaps(self.config.startTime, self.terms.expiry)
-    }
-
-    /// Returns whether a batch was committed early enough for the counterparty to miss it and to finish a dispute.
-    pub(super) fn can_dispute(&self, batch: &BatchHeader) -> bool {
-        batch.blockTime.saturating_add(u64::from(self.terms.responseSeconds).saturating_mul(2)) < self.terms.expiry
     }
 
     /// Returns the subject whose readings the trigger evaluates.
@@ -96,7 +89,7 @@ impl Agreement {
         if !record.is_private {
             return Err(custom(&abi::NotPrivateTrigger { triggerId: id }));
         }
-        let [counterparty, expiry, response, owner_member, approved_at, changes, disputed_batch] =
+        let [counterparty, expiry, response, owner_member, approved_at, changes] =
             unpack(TERMS_BITS, frame.load(THINGS_ADDRESS, record.slot(TERMS))?);
         let device = frame.load(THINGS_ADDRESS, record.slot(DEVICE))?.into();
         let trigger = PrivateTrigger {
@@ -108,7 +101,6 @@ impl Agreement {
             approved_at,
             is_open: approved_at != 0 && record.status != TriggerStatus::Ended && frame.call().block_timestamp < expiry,
             changes,
-            disputed_batch,
         };
         Ok(Self { record, trigger })
     }
@@ -132,10 +124,9 @@ impl Agreement {
     }
 
     pub(super) fn save(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        let PrivateTrigger { owner_member, approved_at, changes, disputed_batch, .. } = self.trigger;
+        let PrivateTrigger { owner_member, approved_at, changes, .. } = self.trigger;
         let Terms { counterparty, expiry, responseSeconds: response, .. } = self.trigger.terms;
-        let fields =
-            [counterparty.into(), expiry, response.into(), owner_member.into(), approved_at, changes, disputed_batch];
+        let fields = [counterparty.into(), expiry, response.into(), owner_member.into(), approved_at, changes];
         frame.store(THINGS_ADDRESS, self.record.slot(TERMS), pack(TERMS_BITS, fields))?;
         self.record.commit(frame)
     }
@@ -143,7 +134,7 @@ impl Agreement {
 
 /// Checks what a private trigger must satisfy in addition to the rules for all triggers.
 fn check_terms(frame: &mut Frame<'_>, config: &IThings::Trigger, terms: &Terms) -> Result<()> {
-    use TriggerKind::{Exposure, Geofence, Silence, Threshold};
+    use TriggerKind::{Geofence, Silence, Threshold};
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
     let maximum = rule(limits.response_seconds_max)?;
     if terms.responseSeconds > maximum {
@@ -157,7 +148,7 @@ fn check_terms(frame: &mut Frame<'_>, config: &IThings::Trigger, terms: &Terms) 
     let has_filter = [config.mappingId, config.property, config.subject].iter().any(|filter| !filter.is_zero());
     let earliest_expiry = now.max(config.startTime).saturating_add(1).max(config.endTime);
     let faults = [
-        (TermsFault::UnsupportedKind, !matches!(config.kind, Threshold | Exposure | Geofence | Silence)),
+        (TermsFault::UnsupportedKind, !matches!(config.kind, Threshold | Geofence | Silence)),
         (TermsFault::InvalidMapping, !is_silence && !has_mapping),
         (TermsFault::SilenceFilter, is_silence && has_filter),
         (TermsFault::TrustLevelTooHigh, config.minTrustLevel as u8 > TrustLevel::Gateway as u8),
@@ -198,7 +189,6 @@ pub(in crate::things) fn create(frame: &mut Frame<'_>, call: abi::createPrivateT
         approved_at: 0,
         is_open: false,
         changes: 0,
-        disputed_batch: 0,
     };
     Agreement { record, trigger }.save(frame)?;
     Ok(id)
@@ -216,24 +206,16 @@ pub(in crate::things) fn approve(
     if trigger.is_open {
         return Err(custom(&abi::AlreadyApproved { triggerId: trigger.id }));
     }
-    let Terms { device, counterparty, expiry, responseSeconds: response_seconds } = trigger.terms;
+    let Terms { device, counterparty, expiry, .. } = trigger.terms;
     stream.check_reader(frame, counterparty, device, trigger.access())?;
     let (id, start_time) = (trigger.id, trigger.config.startTime);
-    let hold = Hold { trigger: id, device, counterparty, start_time, expiry, response_seconds, is_disputed: false };
-    stream.add_hold(frame, &hold)?;
+    let hold = Hold { holder: Holder::Trigger(id), device, counterparty, start_time, expiry };
+    stream.put_hold(frame, &hold)?;
     agreement.trigger.approved_at = frame.call().block_timestamp;
     agreement.record.push_notice(frame, FiringKind::Approved, 0)?;
     frame.emit(THINGS_ADDRESS, &abi::TriggerApproved { triggerId: id, stream: stream.name })?;
     agreement.save(frame)?;
     Ok(abi::approveTriggerReturn {})
-}
-
-/// Queues the `Disputed` notice of a trigger, even if its queue is full.
-pub(in crate::things) fn report_dispute(frame: &mut Frame<'_>, id: U256, batch: u64) -> Result<()> {
-    let mut agreement = Agreement::load(frame, id)?;
-    agreement.trigger.disputed_batch = batch;
-    agreement.record.push_notice(frame, FiringKind::Disputed, batch)?;
-    agreement.save(frame)
 }
 
 /// Checks that the caller owns the stream of a private trigger, and has not approved the trigger.
@@ -260,8 +242,8 @@ pub(in crate::things) fn private_trigger_of(
     frame: &mut Frame<'_>,
     call: abi::privateTriggerOfCall,
 ) -> Result<abi::privateTriggerOfReturn> {
-    let PrivateTrigger { terms, approved_at, changes, disputed_batch, .. } = trigger(frame, call.triggerId)?;
-    Ok(abi::privateTriggerOfReturn { terms, approvedAt: approved_at, changes, disputedBatch: disputed_batch })
+    let PrivateTrigger { terms, approved_at, changes, .. } = trigger(frame, call.triggerId)?;
+    Ok(abi::privateTriggerOfReturn { terms, approvedAt: approved_at, changes })
 }
 
 /// Returns a private trigger, whether or not it is open.
@@ -278,5 +260,5 @@ pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<PrivateTrigger> {
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn open_triggers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PrivateTrigger>> {
     let holds = StreamRecord::load(frame, stream)?.holds(frame)?;
-    holds.iter().map(|hold| trigger(frame, hold.trigger)).collect()
+    holds.iter().filter_map(Hold::trigger).map(|id| trigger(frame, id)).collect()
 }

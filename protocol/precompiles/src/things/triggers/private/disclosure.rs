@@ -1,8 +1,5 @@
 //! Verifies messages against their commitments, and establishes the facts in them.
-use super::{
-    agreement::Agreement,
-    facts::{Fact, invalid},
-};
+use super::{agreement::Agreement, facts::invalid};
 use crate::{
     Frame,
     error::check_limit,
@@ -83,20 +80,11 @@ impl Agreement {
             let is_selected = disclosure.readingTimeMs == 0 || disclosure.readingTimeMs == observation.time_ms;
             let Some(reading) = self.trigger.reading(observation).filter(|_| is_selected) else { continue };
             frame.charge(side_gas)?;
-            match self.trigger.fact(&reading) {
-                Some(Fact::Slot { is_exposed: false, .. }) if !self.is_checkable(frame, &header)? => {}
-                Some(fact) => self.establish(frame, &fact)?,
-                None => {}
+            if let Some(mark) = self.trigger.mark(&reading) {
+                self.establish_mark(frame, mark)?;
             }
         }
         Ok(())
-    }
-
-    /// Returns whether the counterparty had the chance to search a batch for a breach. The owner could otherwise cover a
-    /// slot with a harmless reading from a batch that also exposes it.
-    fn is_checkable(&self, frame: &mut Frame<'_>, batch: &BatchHeader) -> Result<bool> {
-        Ok(self.trigger.can_dispute(batch)
-            && !self.stream(frame)?.is_erased(frame, batch, self.trigger.terms.device)?)
     }
 }
 

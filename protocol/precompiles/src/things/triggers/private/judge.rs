@@ -3,7 +3,7 @@
 //! Consecutive marks on the same side form a *run*. The chain shows every change of side once it has one mark of each
 //! run. Both parties endorse the first one, so they agree without talking to each other.
 use super::{
-    Claim, Fact, PrivateTrigger,
+    Claim, PrivateTrigger,
     agreement::Agreement,
     marks::{Direction, MarkKey, MarkSet},
 };
@@ -13,12 +13,10 @@ use crate::{
         IThings::TriggerKind,
         Result,
         private::{Decoder, rule},
-        triggers::{kinds::Bitmap, step::bitmap_slot, to_ms},
+        triggers::to_ms,
     },
 };
-use alloy_primitives::U256;
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::private::{BatchHeader, Mark, MessageRef, SlotWord, layout::narrow};
+use pervade_contracts::private::{BatchHeader, Mark, MessageRef};
 use std::collections::BTreeMap;
 
 /// The place of the reading or commitment that shows a fact.
@@ -36,25 +34,9 @@ pub struct Source {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unproven {
     /// The fact.
-    pub fact: Fact,
+    pub mark: Mark,
     /// What proves it, or `None` for a silence, which must be claimed.
     pub source: Option<Source>,
-}
-
-/// The arguments of a call of `endorse`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Endorsement {
-    /// The marks.
-    pub marks: Vec<Mark>,
-    /// The words of slots.
-    pub slots: Vec<SlotWord>,
-}
-
-impl Endorsement {
-    /// Returns whether there is nothing to endorse.
-    pub const fn is_empty(&self) -> bool {
-        self.marks.is_empty() && self.slots.is_empty()
-    }
 }
 
 /// Consecutive marks on the same side, with the source of the first.
@@ -80,16 +62,12 @@ pub struct Judge {
     trigger: PrivateTrigger,
     /// The marks of readings or, for a `Silence` trigger, of commitments.
     marks: BTreeMap<MarkKey, Source>,
-    /// The covered slots that a disclosure can establish, with whether each is exposed.
-    slots: BTreeMap<u64, (bool, Source)>,
-    /// All covered slots as words, by index.
-    words: BTreeMap<u64, Bitmap>,
 }
 
 impl Judge {
     /// Creates a judge that has seen nothing.
     pub const fn new(trigger: PrivateTrigger) -> Self {
-        Self { trigger, marks: BTreeMap::new(), slots: BTreeMap::new(), words: BTreeMap::new() }
+        Self { trigger, marks: BTreeMap::new() }
     }
 
     /// Returns the trigger as it was passed to [`Self::new`].
@@ -117,18 +95,8 @@ impl Judge {
         };
         for reading in decoded.observations.iter().filter_map(|observation| self.trigger.reading(observation)) {
             let source = Source { batch: batch.number, index, time_ms: reading.time_ms };
-            match self.trigger.fact(&reading) {
-                Some(Fact::Mark(mark)) => {
-                    self.marks.entry(MarkKey::new(mark.timeMs, mark.beyond)).or_insert(source);
-                }
-                Some(Fact::Slot { slot, is_exposed }) => {
-                    let word = self.words.entry(Bitmap::index_of(slot)).or_insert(Bitmap(U256::ZERO));
-                    let proves_coverage = self.trigger.can_dispute(batch) && !self.slots.contains_key(&slot);
-                    if word.mark(slot, is_exposed) || proves_coverage {
-                        self.slots.insert(slot, (is_exposed, source));
-                    }
-                }
-                None => {}
+            if let Some(mark) = self.trigger.mark(&reading) {
+                self.marks.entry(mark).or_insert(source);
             }
         }
     }
@@ -168,44 +136,26 @@ impl Judge {
         }
         runs
     }
-
-    /// Returns the bits that are not established, for each word that has any.
-    fn missing_words(&self, frame: &mut Frame<'_>, agreement: &Agreement) -> Result<BTreeMap<u64, Bitmap>> {
-        let (state, mut missing) = (agreement.exposure_slot(frame)?, BTreeMap::new());
-        for (index, word) in &self.words {
-            let bits = word.0 & !frame.load(THINGS_ADDRESS, bitmap_slot(state, *index))?;
-            if !bits.is_zero() {
-                missing.insert(*index, Bitmap(bits));
-            }
-        }
-        Ok(missing)
-    }
 }
 
-/// Returns the arguments of a member's next call of `endorse`. They are empty unless it is a party to an open trigger.
+/// Returns the marks for a member's next call of `endorse`. They are empty unless it is a party to an open trigger.
 ///
 /// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
 ///
 /// # Errors
 /// Returns an error if the trigger does not exist or the state cannot be read.
-pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_before: u64) -> Result<Endorsement> {
-    let (agreement, mut next) = (Agreement::load(frame, judge.trigger.id)?, Endorsement::default());
+pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_before: u64) -> Result<Vec<Mark>> {
+    let (agreement, mut next) = (Agreement::load(frame, judge.trigger.id)?, Vec::new());
     if !agreement.trigger.is_open || agreement.trigger.other_party(member).is_none() {
         return Ok(next);
     }
     let maximum = rule(frame.rules().limits.private_items_max)?;
     for run in judge.runs(complete_before) {
-        if next.marks.len() < maximum
-            && agreement.endorsement(frame, member, run.first.0)?.1.is_zero()
+        if next.len() < maximum
+            && !agreement.has_endorsed(frame, member, run.first)?
             && !run.is_established(frame, &agreement)?
         {
-            next.marks.push(run.first.mark());
-        }
-    }
-    for (index, missing) in judge.missing_words(frame, &agreement)? {
-        let unstated = missing.0 & !agreement.endorsement(frame, member, index)?.1;
-        if let Some(word) = judge.words.get(&index).filter(|_| next.slots.len() < maximum && !unstated.is_zero()) {
-            next.slots.push(SlotWord { index: narrow(index), bits: word.0 });
+            next.push(run.first.mark());
         }
     }
     Ok(next)
@@ -226,15 +176,7 @@ pub fn unproven(frame: &mut Frame<'_>, judge: &Judge, complete_before: u64) -> R
     let maximum = frame.rules().limits.exposure_slots_max;
     for run in runs {
         if (facts.len() as u64) < maximum && !run.is_established(frame, &agreement)? {
-            facts.push(Unproven { fact: Fact::Mark(run.first.mark()), source: run.source });
-        }
-    }
-    let missing = judge.missing_words(frame, &agreement)?;
-    for (&slot, &(is_exposed, source)) in &judge.slots {
-        let mut own = Bitmap(U256::ZERO);
-        own.mark(slot, is_exposed);
-        if missing.get(&Bitmap::index_of(slot)).is_some_and(|word| !(word.0 & own.0).is_zero()) {
-            facts.push(Unproven { fact: Fact::Slot { slot, is_exposed }, source: Some(source) });
+            facts.push(Unproven { mark: run.first.mark(), source: run.source });
         }
     }
     Ok(facts)

@@ -10,10 +10,9 @@
 //! extends the record of a trigger:
 //!
 //! ```text
-//!   +5   the established slots, as for a public Exposure trigger         facts.rs
 //!   +7   terms and counters, +8 device                                   agreement.rs
 //!   +9   the established marks                                           marks.rs
-//!   +10  mapping(party and mark or word index => what it has endorsed)   facts.rs
+//!   +10  mapping(party and mark => whether it has endorsed the mark)     facts.rs
 //!   +11  table of claims                                                 silence.rs
 //! ```
 mod agreement;
@@ -24,11 +23,10 @@ mod marks;
 mod silence;
 
 pub use agreement::{PrivateTrigger, open_triggers, trigger};
-pub(in crate::things) use agreement::{approve, create, private_trigger_of, report_dispute};
+pub(in crate::things) use agreement::{approve, create, private_trigger_of};
 pub(super) use agreement::{check_owner_may_delete, is_beyond};
 pub(in crate::things) use disclosure::disclose;
-pub use facts::Fact;
 pub(in crate::things) use facts::endorse;
-pub use judge::{Endorsement, Judge, Source, Unproven, to_endorse, unproven};
+pub use judge::{Judge, Source, Unproven, to_endorse, unproven};
 pub use silence::{Claim, claims};
 pub(in crate::things) use silence::{claim, conclude, refute};

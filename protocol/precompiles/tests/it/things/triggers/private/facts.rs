@@ -10,17 +10,13 @@ fn changes(firings: &[Firing]) -> Vec<(bool, u64, bool)> {
     firings.iter().map(change).collect()
 }
 
-fn slots(id: U256, index: u32, bits: U256) -> abi::endorseCall {
-    abi::endorseCall { triggerId: id, marks: vec![], slots: vec![SlotWord { index, bits }] }
-}
-
 #[test]
 fn a_mark_needs_both_parties() {
     let mut fleet = Fleet::new();
     let id = fleet.open(Fleet::threshold);
     assert_eq!(fleet.endorse(OTHER, id, &[mark(5, true), mark(5, true)]), []);
     assert_eq!(fleet.endorse(OWNER, id, &[mark(6, true), mark(5, false)]), []);
-    let call = abi::endorseCall { triggerId: id, marks: vec![mark(5, true)], slots: vec![] };
+    let call = abi::endorseCall { triggerId: id, marks: vec![mark(5, true)] };
     fleet.assert_reverts(RIVAL_ACCOUNT, &call, &NotAuthorized { caller: RIVAL_ACCOUNT });
     fleet.assert_reverts(RELAYER, &call, &abi::MemberRequired { account: RELAYER });
     fleet.query(|frame, _| pervade_precompiles::governance::record_creation(frame, OWNER, OTHER_CONTRACT));
@@ -36,21 +32,13 @@ fn a_mark_needs_both_parties() {
 #[test]
 fn rejects_endorsements_that_do_not_fit_the_trigger() {
     let mut fleet = Fleet::new();
-    let (id, exposure) = (fleet.open(Fleet::threshold), fleet.open(Fleet::exposure));
-    let marks = |id, marks| abi::endorseCall { triggerId: id, marks, slots: vec![] };
+    let id = fleet.open(Fleet::threshold);
+    let marks = |id, marks| abi::endorseCall { triggerId: id, marks };
     let at = |time_ms| marks(id, vec![Mark { timeMs: time_ms, beyond: true }]);
-    for (call, fault) in [
-        (slots(id, 0, U256::ONE), FactFault::WrongKind),
-        (marks(exposure, vec![mark(1, true)]), FactFault::WrongKind),
-        (at(ms(0) - 1), FactFault::OutsidePeriod),
-        (at(EXPIRY * 1_000), FactFault::OutsidePeriod),
-        (slots(exposure, 2, U256::ONE << 88), FactFault::OutsidePeriod),
-        (slots(exposure, u32::MAX, U256::ONE), FactFault::OutsidePeriod),
-        (slots(exposure, 0, U256::from(0b0110)), FactFault::ExposedNotCovered),
-    ] {
-        fleet.assert_reverts(OWNER, &call, &invalid(fault));
+    for call in [at(ms(0) - 1), at(EXPIRY * 1_000)] {
+        fleet.assert_reverts(OWNER, &call, &invalid(FactFault::OutsidePeriod));
     }
-    for call in [at(ms(0)), at(EXPIRY * 1_000 - 1), slots(exposure, 2, U256::from(3) << 86)] {
+    for call in [at(ms(0)), at(EXPIRY * 1_000 - 1)] {
         fleet.send(OWNER, &call);
     }
     let most = Rules::V2.limits.private_items_max.unwrap();
@@ -165,55 +153,10 @@ fn limits_the_size_of_disclosures() {
 }
 
 #[test]
-fn a_reader_proves_the_exposure_that_the_owner_denies() {
-    let mut fleet = Fleet::new();
-    let id = fleet.open(Fleet::exposure);
-    let batch = fleet.commit_readings(&[(0, 4), (10, 4), (11, 9), (12, 9), (20, 9), (30, 9), (40, 9)]);
-    let judge = fleet.judge(id, std::slice::from_ref(&batch));
-    assert!(fleet.run_agent(&judge, RETAILER) && !fleet.run_agent(&judge, RETAILER));
-    assert_eq!(fleet.exposed(id), (0, 0));
-    fleet.send(OWNER, &slots(id, 0, U256::from(0b01_01_01_01_01_01)));
-    assert_eq!(fleet.exposed(id), (0, 50));
-    let sources: Vec<_> = fleet.unproven(&judge).iter().map(|unproven| unproven.source.unwrap().index).collect();
-    assert_eq!(sources, [2, 4, 5, 6]);
-    let firings = fleet.disclose(id, sources.iter().map(|index| batch.disclosure(TRUCK, *index)).collect());
-    let [firing] = firings.as_slice() else { panic!("{firings:?}") };
-    assert_eq!((firing.kind, firing.value, firing.timeMs), (FiringKind::Triggered, int(30), ms(30)));
-    assert_eq!((fleet.exposed(id), fleet.unproven(&judge)), ((40, 50), vec![]));
-}
-
-#[test]
-fn a_batch_that_is_too_late_to_dispute_proves_exposure_but_no_coverage() {
-    for (margin, covered) in [(1, 20), (0, 10)] {
-        let mut fleet = Fleet::new();
-        let batch = fleet.commit_readings(&[(0, 4), (10, 9)]);
-        let expiry = batch.header.blockTime + 2 * 5_000 + margin;
-        let late = fleet.open_with(fleet.exposure(), Terms { expiry, responseSeconds: 5_000, ..TERMS });
-        let judge = fleet.judge(late, std::slice::from_ref(&batch));
-        assert_eq!(fleet.unproven(&judge).len() as u64, covered / 10);
-        fleet.disclose(late, vec![batch.disclosure(TRUCK, 0), batch.disclosure(TRUCK, 1)]);
-        assert_eq!(fleet.exposed(late), (10, covered));
-    }
-}
-
-#[test]
-fn a_batch_that_was_erased_before_the_approval_proves_exposure_but_no_coverage() {
-    for (device, covered) in [(B256::repeat_byte(0xee), 20), (TRUCK, 10), (B256::ZERO, 10)] {
-        let mut fleet = Fleet::new();
-        let batch = fleet.commit_readings(&[(0, 4), (10, 9)]);
-        let stream = fleet.stream;
-        fleet.send(OWNER, &abi::eraseCall { stream, device, firstDay: 0, lastDay: u32::MAX });
-        let id = fleet.open(Fleet::exposure);
-        fleet.disclose(id, vec![batch.disclosure(TRUCK, 0), batch.disclosure(TRUCK, 1)]);
-        assert_eq!(fleet.exposed(id), (10, covered));
-    }
-}
-
-#[test]
 fn one_reading_proves_the_first_breach_of_a_threshold() {
     let mut fleet = Fleet::new();
     let (id, batch) = (fleet.open(Fleet::threshold), fleet.commit_readings(&[(1, 4), (2, 9), (3, 12), (4, 4)]));
     let judge = fleet.judge(id, &[batch]);
     let source = Some(queries::Source { batch: 1, index: 1, time_ms: ms(2) });
-    assert_eq!(fleet.unproven(&judge), [queries::Unproven { fact: queries::Fact::Mark(mark(2, true)), source }]);
+    assert_eq!(fleet.unproven(&judge), [queries::Unproven { mark: mark(2, true), source }]);
 }

@@ -13,7 +13,7 @@ use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
     IPrivateStreams::{self as abi, FactFault},
     ProtocolVersion, Rules,
-    private::{self, BatchHeader, Disclosure, Mark, PrivateMessage, SlotWord, Terms},
+    private::{self, BatchHeader, Disclosure, Mark, PrivateMessage, Terms},
 };
 use pervade_evm_ext::test_utils::forwarder;
 use pervade_precompiles::{
@@ -184,11 +184,6 @@ impl Fleet {
         Trigger { thing: self.stream, mappingId: self.mapping, startTime: EPOCH, ..public }
     }
 
-    /// Returns a trigger with 300 slots of 10 seconds, which fires once three are exposed.
-    fn exposure(&self) -> Trigger {
-        Trigger { kind: TriggerKind::Exposure, endTime: EPOCH + 3_000, interval: 10, duration: 25, ..self.threshold() }
-    }
-
     /// Returns a trigger that fires after 100 seconds of silence from [`START`].
     fn silence(&self) -> Trigger {
         Trigger { thing: self.stream, startTime: START, duration: 100, ..self.on_thing(TriggerKind::Silence) }
@@ -211,7 +206,7 @@ impl Fleet {
     }
 
     fn endorse(&mut self, from: Address, id: U256, marks: &[Mark]) -> Vec<Firing> {
-        self.send(from, &abi::endorseCall { triggerId: id, marks: marks.to_vec(), slots: Vec::new() });
+        self.send(from, &abi::endorseCall { triggerId: id, marks: marks.to_vec() });
         self.deliver()
     }
 
@@ -222,14 +217,6 @@ impl Fleet {
 
     fn state(&mut self, id: U256) -> abi::privateTriggerOfReturn {
         self.send(OTHER, &abi::privateTriggerOfCall { triggerId: id })
-    }
-
-    /// Returns the exposed and the covered seconds of [`TRUCK`].
-    fn exposed(&mut self, id: U256) -> (u64, u64) {
-        let call =
-            IThings::exposureOfCall { triggerId: id, thing: TRUCK, subject: B256::ZERO, fromTime: 0, toTime: u64::MAX };
-        let exposure = self.send(OTHER, &call);
-        (exposure.exposedSeconds, exposure.coveredSeconds)
     }
 
     /// Returns a judge that has seen these batches.
@@ -252,7 +239,7 @@ impl Fleet {
         let next = self.query(|frame, _| queries::to_endorse(frame, judge, member, now));
         let has_work = !next.is_empty();
         if has_work {
-            let call = abi::endorseCall { triggerId: judge.trigger().id, marks: next.marks, slots: next.slots };
+            let call = abi::endorseCall { triggerId: judge.trigger().id, marks: next };
             self.send(if member == CARRIER { OWNER } else { OTHER }, &call);
         }
         has_work

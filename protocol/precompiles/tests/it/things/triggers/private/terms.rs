@@ -10,6 +10,7 @@ fn rejects_invalid_terms() {
     let expiring = |expiry| Terms { expiry, ..TERMS };
     let cases = [
         (Trigger { kind: TriggerKind::Published, ..valid() }, TERMS, UnsupportedKind),
+        (Trigger { kind: TriggerKind::Exposure, endTime: START, interval: 10, ..valid() }, TERMS, UnsupportedKind),
         (Trigger { mappingId: B256::ZERO, ..valid() }, TERMS, InvalidMapping),
         (Trigger { model: VAN, ..valid() }, TERMS, InvalidMapping),
         (Trigger { mappingId: fleet.mapping, ..silence() }, TERMS, SilenceFilter),
@@ -94,7 +95,7 @@ fn an_open_trigger_binds_the_owner_until_its_expiry() {
 
     // The transactions of a block run before its timers are checked.
     fleet.harness.start_block(1);
-    let endorse = abi::endorseCall { triggerId: id, marks: vec![mark(1, true)], slots: vec![] };
+    let endorse = abi::endorseCall { triggerId: id, marks: vec![mark(1, true)] };
     fleet.assert_reverts(OTHER, &endorse, &IThings::TriggerEnded { triggerId: id });
     fleet.set_reader(RETAILER, TRUCK, 0, 0).unwrap();
     fleet.send(OWNER, &retire);
@@ -118,7 +119,7 @@ fn a_suspended_trigger_misses_no_fact() {
 fn one_transaction_can_check_the_most_triggers() {
     let mut fleet = Fleet::new();
     let (stream, limits) = (fleet.stream, Rules::V2.limits);
-    let (most, notices) = (limits.private_triggers_max.unwrap(), limits.dispute_notices_max.unwrap());
+    let most = limits.private_triggers_max.unwrap();
     fleet.commit_readings(&[]);
     for number in 1..=most {
         let (device, trigger) = (B256::from(U256::from(number)), fleet.silence());
@@ -131,12 +132,5 @@ fn one_transaction_can_check_the_most_triggers() {
     fleet.harness.gas_limit = TRANSACTION_GAS_MAX;
     let approve = abi::approveTriggerCall { triggerId: fleet.propose(fleet.silence(), TERMS) };
     fleet.assert_reverts(OWNER, &approve, &exceeded(Limit::PrivateTriggers, most));
-    fleet.send(OTHER, &abi::challengeCall { stream, batch: 1, device: B256::ZERO });
     fleet.set_reader(RETAILER, B256::ZERO, 0, 0).unwrap();
-    fleet.harness.next_block(RESPONSE + 1);
-    for call in 1..=2 {
-        assert!(!fleet.send(OTHER, &abi::declareDisputeCall { stream, member: RETAILER, batch: 1 }));
-        let last = call * notices;
-        assert_eq!([last, last + 1].map(|id| fleet.state(U256::from(id)).disputedBatch), [1, 0]);
-    }
 }

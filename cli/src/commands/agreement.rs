@@ -1,0 +1,320 @@
+//! `pervade agreement`: describes an escrow that is built on `Agreement.sol`, and takes a party's steps.
+use super::{
+    governance::format_duration,
+    names, print_field,
+    private::{
+        Members, confirm, format_time, now,
+        terms::{comparison, decimal, position, printable},
+    },
+};
+use crate::{
+    account::{Account, AccountArgs},
+    remote::{Remote, RemoteArgs},
+};
+use alloy_primitives::{Address, B256, I256, U256};
+use alloy_sol_types::{SolCall, SolEvent};
+use clap::{Args, Subcommand};
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{
+    Agreement::{self, Payment, Phase},
+    ColdChain,
+    IMeasurements::{self, MeasurementTerms, Outcome, Progress, Stage},
+    ISemantics, IThings,
+};
+use pervade_node::NodeError;
+use serde_json::{Value, json};
+
+/// The creation code of the template in hex, without the compiler's metadata.
+const TEMPLATE: &str = include_str!("../../../tests/contracts/ColdChain.hex");
+
+alloy_sol_types::sol! {
+    /// The function of ERC-20. Some tokens return nothing.
+    function approve(address spender, uint256 value) external;
+}
+
+/// The subcommands of `pervade agreement`.
+#[derive(Debug, Subcommand)]
+pub enum AgreementCommand {
+    /// Show the parties, the terms, whom each side must trust, the amount so far and the next deadline
+    Show(ShowArgs),
+    /// As the supplier, review the agreement, start its measurement and deposit the arbitration fee
+    Accept(StepArgs),
+    /// As the customer, review the agreement and deposit the price and the arbitration fee
+    Fund(StepArgs),
+    /// Collect the account's share
+    Withdraw(PartyArgs),
+}
+
+/// Arguments of `pervade agreement show`.
+#[derive(Debug, Args)]
+pub struct ShowArgs {
+    /// Address of the contract
+    #[arg(value_name = "ADDRESS")]
+    pub address: Address,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+/// Arguments of `pervade agreement withdraw`.
+#[derive(Debug, Args)]
+pub struct PartyArgs {
+    /// Address of the contract
+    #[arg(value_name = "ADDRESS")]
+    pub address: Address,
+    /// The party's account.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade agreement accept` and `fund`.
+#[derive(Debug, Args)]
+pub struct StepArgs {
+    /// The contract and the account.
+    #[command(flatten)]
+    pub party: PartyArgs,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+/// Runs `pervade agreement`.
+///
+/// # Errors
+/// Returns an error if the contract is not an agreement, or if the chain rejects a transaction.
+pub fn run(command: &AgreementCommand) -> Result<(), NodeError> {
+    super::block_on(Box::pin(async {
+        match command {
+            AgreementCommand::Show(args) => {
+                Escrow::read(&Remote::new(&args.remote.rpc), args.address).await?.print().await
+            }
+            AgreementCommand::Accept(args) => deposit(args, Phase::Offered).await,
+            AgreementCommand::Fund(args) => deposit(args, Phase::Accepted).await,
+            AgreementCommand::Withdraw(args) => withdraw(args).await,
+        }
+    }))?
+}
+
+/// Takes the step that follows the phase `from`.
+async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), NodeError> {
+    let account = Account::open(&party.account).await?;
+    let escrow = Escrow::read(&account.node, party.address).await?;
+    escrow.print().await?;
+    let (fee, price) = (U256::from(escrow.payment.arbitrationFee), U256::from(escrow.payment.price));
+    let (expected, amount, input, done) = match from {
+        Phase::Offered => (escrow.terms.supplier, fee, Agreement::acceptCall {}.abi_encode(), "accepted"),
+        _ => (escrow.terms.customer, price + fee, Agreement::fundCall {}.abi_encode(), "funded"),
+    };
+    if (escrow.phase, account.address()) != (from, expected) {
+        let reason = format!("this step needs the phase {from:?}, and the key of {expected} as --key");
+        return Err(NodeError::Call { reason });
+    }
+    confirm(&format!("Agree, and deposit {}?", escrow.amount(amount)), *yes)?;
+    if escrow.progress.stage == Stage::Proposed {
+        account
+            .send(THINGS_ADDRESS, &IMeasurements::approveMeasurementCall { measurement: escrow.measurement })
+            .await?;
+    }
+    let value = if escrow.payment.token.is_zero() { amount } else { U256::ZERO };
+    if value != amount {
+        let approval = approveCall { spender: party.address, value: amount };
+        account.transact(escrow.payment.token, U256::ZERO, approval.abi_encode().into()).await?;
+    }
+    account.transact(party.address, value, input.into()).await?;
+    print_field(done, &format!("with a deposit of {}", escrow.amount(amount)));
+    Ok(())
+}
+
+async fn withdraw(args: &PartyArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let escrow = Escrow::read(&account.node, args.address).await?;
+    let credit = escrow.view(&Agreement::creditCall { account: account.address() }).await?;
+    if !credit.is_zero() {
+        account.send(args.address, &Agreement::withdrawCall { to: account.address() }).await?;
+    }
+    print_field("withdrawn", &escrow.amount(credit));
+    Ok(())
+}
+
+/// An agreement with its measurement.
+struct Escrow<'a> {
+    node: &'a Remote,
+    address: Address,
+    phase: Phase,
+    payment: Payment,
+    measurement: u64,
+    terms: MeasurementTerms,
+    progress: Progress,
+}
+
+impl<'a> Escrow<'a> {
+    async fn read(node: &'a Remote, address: Address) -> Result<Self, NodeError> {
+        let invalid = |reason| NodeError::Argument { name: "ADDRESS", reason };
+        let found = node.view_unless_reverted(address, &Agreement::measurementCall {}).await?;
+        let measurement = found.ok_or_else(|| invalid(format!("{address} is not built on Agreement.sol")))?;
+        let progress = node.view(None, THINGS_ADDRESS, &IMeasurements::progressOfCall { measurement }).await?;
+        if progress.creator != address {
+            return Err(invalid(format!(
+                "{} can cancel the measurement of {address}; do not use it",
+                progress.creator
+            )));
+        }
+        let terms = node.view(None, THINGS_ADDRESS, &IMeasurements::termsOfCall { measurement }).await?;
+        let phase = node.view(None, address, &Agreement::phaseCall {}).await?;
+        let payment = node.view(None, address, &Agreement::paymentCall {}).await?;
+        Ok(Self { node, address, phase, payment, measurement, terms, progress })
+    }
+
+    async fn view<C: SolCall>(&self, call: &C) -> Result<C::Return, NodeError> {
+        self.node.view(None, self.address, call).await
+    }
+
+    fn amount(&self, units: U256) -> String {
+        match self.payment.token {
+            Address::ZERO => format!("{} ether", decimal(I256::from_raw(units), -18)),
+            token => format!("{units} units of the token {token}"),
+        }
+    }
+
+    const fn is_private(&self) -> bool {
+        self.progress.arbiter.member != 0
+    }
+
+    async fn print(&self) -> Result<(), NodeError> {
+        let (terms, progress, members) = (&self.terms, &self.progress, Members::read(self.node).await?);
+        print_field("agreement", &format!("{}  {:?}, measurement {}", self.address, self.phase, self.measurement));
+        let roles = [
+            ("supplier", terms.supplier, &progress.supplier),
+            ("customer", terms.customer, &progress.customer),
+            ("arbiter", terms.arbiter, &progress.arbiter),
+        ];
+        for (role, account, part) in roles.into_iter().take(if self.is_private() { 3 } else { 2 }) {
+            let member = if self.is_private() { format!(" of {}", members.name(part.member)) } else { String::new() };
+            let credit = self.view(&Agreement::creditCall { account }).await?;
+            print_field(role, &format!("{account}{member}, can withdraw {}", self.amount(credit)));
+            if part.hasStated && progress.stage != Stage::Final {
+                print_field("  states", &self.describe(&part.statement).await?);
+            }
+        }
+        self.print_terms().await?;
+        self.print_trust().await?;
+        let call = IMeasurements::outcomeOfCall { measurement: self.measurement };
+        if let Some(outcome) = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await? {
+            print_field(
+                if progress.stage == Stage::Final { "outcome" } else { "so far" },
+                &self.describe(&outcome).await?,
+            );
+        }
+        let deadline = format_time(progress.deadline);
+        let next = match progress.stage {
+            Stage::Proposed => "the supplier accepts".to_owned(),
+            Stage::Measuring if self.phase != Phase::Funded => "the parties deposit; do not start work yet".to_owned(),
+            Stage::Measuring => format!("the period ends at {deadline}"),
+            Stage::Grace => format!("stored readings count until at least {deadline}"),
+            Stage::Stating => format!("the parties' nodes state the outcome until at least {deadline}"),
+            Stage::Collecting | Stage::Ruling => "the arbiter's node decides".to_owned(),
+            _ => return Ok(()),
+        };
+        print_field("next", &next);
+        Ok(())
+    }
+
+    async fn print_terms(&self) -> Result<(), NodeError> {
+        let (terms, node) = (&self.terms, self.node);
+        let mapping =
+            node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: terms.mappingId }).await?;
+        let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
+        print_field("device", &format!("{}, {}", terms.source(), if self.is_private() { "private" } else { "public" }));
+        if !terms.subject.is_zero() {
+            print_field("subject", &terms.subject.to_string());
+        }
+        print_field("mapping", &terms.mappingId.to_string());
+        if let Some(property) = model.properties.iter().find(|property| property.property == terms.property) {
+            let (side, limit) = (comparison(terms.comparison), decimal(terms.threshold, terms.exponent));
+            let text = format!("{} is {side} {limit} {}", property.iri, property.unit);
+            let slot = format_duration(terms.interval.into());
+            print_field(
+                "breach",
+                &format!("each slot of {slot} that lacks readings, or in which {}", printable(text.as_bytes())),
+            );
+        }
+        match &terms.destination.iter().map(|point| position(*point)).collect::<Vec<_>>()[..] {
+            [] => {}
+            [center] => print_field("arrival", &format!("within {} m of {center}", terms.radiusMeters)),
+            vertices => print_field("arrival", &format!("in the polygon {}", vertices.join(", "))),
+        }
+        let ([start, end], grace) =
+            ([terms.startTime, terms.endTime].map(format_time), format_duration(terms.graceSeconds.into()));
+        print_field("period", &format!("{start} until {end}, and {grace} for stored readings"));
+        print_field("price", &self.amount(U256::from(self.payment.price)));
+        if !self.is_template().await? {
+            print_field(
+                "warning",
+                "this is not a known deployment of the template, and may pay anything; review its source and constructor",
+            );
+            return Ok(());
+        }
+        let free = self.view(&ColdChain::allowedSecondsCall {}).await?;
+        let penalty = self.amount(U256::from(self.view(&ColdChain::penaltyPerSecondCall {}).await?) * U256::from(60));
+        print_field("penalty", &format!("{penalty} per minute of breach beyond {free} s"));
+        print_field("code", "this release's cold-chain template");
+        Ok(())
+    }
+
+    /// Returns whether a transaction has deployed the template's creation code at this address. The runtime code would
+    /// prove nothing, because another constructor could give it any storage.
+    async fn is_template(&self) -> Result<bool, NodeError> {
+        let topics =
+            json!([IMeasurements::MeasurementCreated::SIGNATURE_HASH, B256::from(U256::from(self.measurement))]);
+        let Some(log) = names::logs(self.node, &topics).await?.pop() else { return Ok(false) };
+        let receipt: Value = self.node.call("eth_getTransactionReceipt", json!([log.transaction_hash])).await?;
+        let transaction: Value = self.node.call("eth_getTransactionByHash", json!([log.transaction_hash])).await?;
+        let created = receipt["contractAddress"].as_str().and_then(|address| address.parse().ok());
+        let code = transaction["input"].as_str().and_then(|input| input.strip_prefix("0x"));
+        Ok(created == Some(self.address) && code.is_some_and(|code| code.starts_with(TEMPLATE.trim())))
+    }
+
+    async fn print_trust(&self) -> Result<(), NodeError> {
+        let terms = &self.terms;
+        if !terms.key.is_empty() {
+            print_field("trust", &format!("that only the device can use the {:?} key {}", terms.keyType, terms.key));
+        } else if self.is_private() {
+            print_field("warning", "no key is pinned, so the supplier can invent or omit readings");
+        } else {
+            let call = IThings::gatewaysOfCall { thing: terms.thing };
+            let gateways = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await?.unwrap_or_default();
+            print_field(
+                "warning",
+                &format!("no key is pinned, so the supplier and the gateways {gateways:?} can invent or omit readings"),
+            );
+        }
+        if self.is_private() {
+            let (fee, time) =
+                (self.amount(U256::from(self.payment.arbitrationFee)), format_duration(terms.responseSeconds.into()));
+            print_field(
+                "trust",
+                &format!("the arbiter, for {fee} from each party, if their nodes do not agree within {time}"),
+            );
+            print_field(
+                "shares",
+                "the readings with the customer and, in that case, the arbiter; the outcome with everyone",
+            );
+        } else if self.progress.stage == Stage::Proposed && terms.lead_time() < now() {
+            print_field("warning", "readings that are already on chain do not count, and may leave gaps");
+        }
+        Ok(())
+    }
+
+    async fn describe(&self, outcome: &Outcome) -> Result<String, NodeError> {
+        let amount = self.amount(self.view(&Agreement::amountForCall::from(outcome)).await?);
+        let arrival = match outcome.arrivalTime {
+            _ if self.terms.destination.is_empty() => String::new(),
+            0 => ", not arrived".to_owned(),
+            time => format!(", arrived at {}", format_time(time)),
+        };
+        Ok(format!(
+            "{} s beyond the limit, {} s of gaps{arrival}, which pays {amount}",
+            outcome.exposedSeconds, outcome.gapSeconds
+        ))
+    }
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {IMeasurements} from "./IMeasurements.sol";
+import {IERC20, SafeERC20} from "./openzeppelin/token/ERC20/utils/SafeERC20.sol";
+
+/// @title Base contract for an escrow that pays a supplier according to the readings of its public or private device
+/// @notice Override `_amountOwed`. docs/concepts/agreements.md states what each party can rely on.
+///
+///     Offered ──accept──► Accepted ──fund──► Funded ──the outcome is final, or both propose the same──► Settled
+///
+/// The shares are a function of the measurement's state, so settling takes no transaction or callback. The deployer has no rights.
+abstract contract Agreement {
+    using SafeERC20 for IERC20;
+
+    enum Phase { Offered, Accepted, Funded, Settled }
+
+    /// @param token An ERC-20 token that neither party controls and whose balances change only by transfers, or zero for ether.
+    /// @param price The most that the supplier can earn.
+    /// @param arbitrationFee The deposit of each party. The arbiter gets both if it decides, and otherwise they are returned.
+    struct Payment { IERC20 token; uint128 price; uint128 arbitrationFee; }
+
+    /// @notice A party's proposal to settle by paying `amount` to the supplier.
+    struct Proposal { bool isOpen; uint128 amount; }
+
+    IMeasurements internal constant MEASUREMENTS = IMeasurements(address(0x7101));
+
+    uint64 public measurement;
+    address public supplier;
+    address public customer;
+    address public arbiter;
+    Payment public payment;
+    mapping(address party => Proposal) public proposalOf;
+    mapping(address account => uint256) public withdrawn;
+    /// @dev The last of the steps Offered, Accepted and Funded that was taken.
+    Phase private _step;
+
+    event Accepted();
+    event Funded();
+    event SettlementProposed(address indexed party, uint128 amount);
+    event ProposalRetracted(address indexed party);
+    event Withdrawn(address indexed account, address to, uint256 amount);
+
+    /// @notice Account {caller} may not call this function.
+    error NotAllowed(address caller);
+    /// @notice This is not possible while the phase is {phase}.
+    error WrongPhase(Phase phase);
+    /// @notice The supplier must have approved measurement {measurement}, and its period must not have ended.
+    error NotMeasuring(uint64 measurement);
+    /// @notice The amount must be from {least} to {most}.
+    error WrongAmount(uint256 least, uint256 most);
+    /// @notice Account {to} rejected the payment; withdraw to another account.
+    error PaymentFailed(address to);
+
+    modifier onlyParties() {
+        if (msg.sender != supplier && msg.sender != customer) revert NotAllowed(msg.sender);
+        _;
+    }
+
+    constructor(IMeasurements.MeasurementTerms memory terms, Payment memory payment_) {
+        (supplier, customer, arbiter, payment) = (terms.supplier, terms.customer, terms.arbiter, payment_);
+        measurement = MEASUREMENTS.createMeasurement(terms);
+    }
+
+    /// @dev Returns what the supplier has earned, of which it gets at most the price. The result must depend only on the arguments and
+    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival, and the function must not revert.
+    /// @param breachSeconds The time beyond the limit or without readings. A gap that cost less would pay for withholding a reading.
+    /// @param arrivalTime The time of the arrival, or zero.
+    function _amountOwed(uint64 breachSeconds, uint64 arrivalTime) internal view virtual returns (uint256);
+
+    /// @notice Lets the supplier accept the offer and deposit the arbitration fee. It must have approved the measurement.
+    function accept() external payable {
+        _deposit(supplier, Phase.Offered, payment.arbitrationFee);
+        emit Accepted();
+    }
+
+    /// @notice Lets the customer deposit the price and the arbitration fee. The supplier should not start work before that.
+    function fund() external payable {
+        _deposit(customer, Phase.Accepted, uint256(payment.price) + payment.arbitrationFee);
+        emit Funded();
+    }
+
+    /// @notice Ends an agreement that is not funded.
+    function abandon() external onlyParties {
+        if (phase() >= Phase.Funded) revert WrongPhase(phase());
+        MEASUREMENTS.cancelMeasurement(measurement);
+    }
+
+    /// @notice Proposes to pay `amount` to the supplier, whatever the outcome. The other party can match it until it is retracted.
+    function proposeSettlement(uint128 amount) external onlyParties {
+        if (phase() != Phase.Funded) revert WrongPhase(phase());
+        (uint256 least, uint256 most) = _bounds(MEASUREMENTS.progressOf(measurement));
+        if (amount < least || amount > most) revert WrongAmount(least, most);
+        proposalOf[msg.sender] = Proposal(true, amount);
+        emit SettlementProposed(msg.sender, amount);
+        Proposal storage other = proposalOf[msg.sender == supplier ? customer : supplier];
+        if (other.isOpen && other.amount == amount) MEASUREMENTS.cancelMeasurement(measurement);
+    }
+
+    function retractProposal() external onlyParties {
+        if (phase() != Phase.Funded) revert WrongPhase(phase());
+        delete proposalOf[msg.sender];
+        emit ProposalRetracted(msg.sender);
+    }
+
+    /// @notice Sends the caller's credit to `to`.
+    function withdraw(address to) external {
+        uint256 amount = credit(msg.sender);
+        if (amount == 0) return;
+        withdrawn[msg.sender] += amount;
+        emit Withdrawn(msg.sender, to, amount);
+        if (address(payment.token) != address(0)) return payment.token.safeTransfer(to, amount);
+        (bool isPaid,) = to.call{value: amount}("");
+        if (!isPaid) revert PaymentFailed(to);
+    }
+
+    function phase() public view returns (Phase) {
+        return MEASUREMENTS.progressOf(measurement).stage >= IMeasurements.Stage.Final ? Phase.Settled : _step;
+    }
+
+    /// @notice Returns what the supplier gets for an outcome.
+    function amountFor(IMeasurements.Outcome memory outcome) public view returns (uint256) {
+        return _clamp(_amountOwed(outcome.exposedSeconds + outcome.gapSeconds, outcome.arrivalTime), 0, payment.price);
+    }
+
+    /// @notice Returns what an account can withdraw now. While the arbiter has not decided, this is the undisputed part.
+    function credit(address account) public view returns (uint256) {
+        return _share(account) - withdrawn[account];
+    }
+
+    /// @dev Returns all that an account has become entitled to. It never decreases.
+    function _share(address account) private view returns (uint256) {
+        IMeasurements.Progress memory progress = MEASUREMENTS.progressOf(measurement);
+        uint256 fee = progress.stage >= IMeasurements.Stage.Final ? payment.arbitrationFee : 0;
+        if (_step != Phase.Funded) return _step == Phase.Accepted && account == supplier ? fee : 0;
+        (uint256 least, uint256 most) = _bounds(progress);
+        uint256 refund = progress.arbiter.hasStated ? 0 : fee;
+        if (account == supplier) return least + refund;
+        if (account == customer) return payment.price - most + refund;
+        return account == arbiter ? 2 * (fee - refund) : 0;
+    }
+
+    /// @dev Returns the range in which the supplier's amount will end up. It only narrows, because statements cannot be changed.
+    function _bounds(IMeasurements.Progress memory progress) private view returns (uint256 least, uint256 most) {
+        most = payment.price;
+        if (progress.supplier.hasStated && progress.customer.hasStated) {
+            (least, most) = (amountFor(progress.customer.statement), amountFor(progress.supplier.statement));
+            if (least > most) (least, most) = (most, least);
+        }
+        if (progress.stage == IMeasurements.Stage.Final) {
+            least = most = _clamp(amountFor(MEASUREMENTS.outcomeOf(measurement)), least, most);
+        } else if (progress.stage == IMeasurements.Stage.Canceled) {
+            least = most = proposalOf[supplier].amount;
+        }
+    }
+
+    /// @dev Takes a party's deposit, and moves on from the step `from`.
+    function _deposit(address party, Phase from, uint256 amount) private {
+        if (msg.sender != party) revert NotAllowed(msg.sender);
+        IERC20 token = payment.token;
+        uint256 value = address(token) == address(0) ? amount : 0;
+        if (msg.value != value) revert WrongAmount(value, value);
+        if (value != amount) {
+            uint256 before = token.balanceOf(address(this));
+            token.safeTransferFrom(party, address(this), amount);
+            if (token.balanceOf(address(this)) != before + amount) revert WrongAmount(amount, amount);
+        }
+        // These checks follow the transfer, because a token can call its sender, who could abandon the agreement meanwhile.
+        if (_step != from) revert WrongPhase(phase());
+        if (MEASUREMENTS.progressOf(measurement).stage != IMeasurements.Stage.Measuring) revert NotMeasuring(measurement);
+        _step = Phase(uint8(from) + 1);
+    }
+
+    function _clamp(uint256 amount, uint256 least, uint256 most) private pure returns (uint256) {
+        return amount < least ? least : amount > most ? most : amount;
+    }
+}

@@ -1,0 +1,116 @@
+//! States the outcomes of the measurements in which the member is a party or the arbiter.
+//!
+//! A party states only what follows from all batches. The arbiter does the same if it can. Otherwise it leaves out the
+//! batches that no one has delivered in time, which with a pinned key can only cost the supplier.
+use super::{Round, budget::Priority, policy::Subject, scan::DeviceScan};
+use crate::private::{Result, stream::StreamReport};
+use alloy_primitives::B256;
+use pervade_contracts::{
+    IMeasurements::{Participant, Progress, Stage, submitStatementCall},
+    private::PrivateStream,
+};
+use pervade_evm_ext::private::Assessor;
+use std::{collections::BTreeMap, time::Instant};
+
+/// The measurements of one stream that await an outcome.
+#[derive(Default)]
+pub(super) struct Statements {
+    duties: BTreeMap<u64, Duty>,
+}
+
+struct Duty {
+    progress: Progress,
+    assessor: Assessor,
+    scan: DeviceScan,
+    /// The time at which this node learned of the duty.
+    since: Instant,
+}
+
+fn is_in_arbitration(progress: &Progress) -> bool {
+    matches!(progress.stage, Stage::Collecting | Stage::Ruling)
+}
+
+/// Returns the part of a member, if it may state the outcome at this stage.
+fn part_of(progress: &Progress, member: u32) -> Option<&Participant> {
+    let parties = [&progress.supplier, &progress.customer].into_iter();
+    let mut all = parties.chain(is_in_arbitration(progress).then_some(&progress.arbiter));
+    all.find(|part| part.member == member && (progress.stage == Stage::Stating || is_in_arbitration(progress)))
+}
+
+impl Statements {
+    /// Lists the duties again. Each change of a stage changes the stream's revision.
+    pub(super) fn refresh(&mut self, round: &mut Round<'_>, stream: B256) -> Result<()> {
+        let open = round.head.state.open_measurements(stream)?;
+        self.duties.retain(|id, _| open.contains(id));
+        for id in open {
+            let progress = round.head.state.progress(id)?;
+            let Some(progress) = progress.filter(|progress| part_of(progress, round.member).is_some()) else {
+                continue;
+            };
+            if is_in_arbitration(&progress)
+                && self.duties.get(&id).is_none_or(|duty| !is_in_arbitration(&duty.progress))
+            {
+                tracing::warn!(measurement = id, agreement = %progress.creator, "the parties have not agreed on an outcome; the payment waits for the arbiter");
+            }
+            if let Some(duty) = self.duties.get_mut(&id) {
+                duty.progress = progress;
+            } else if let Some(assessor) = round.head.state.assessor(id)? {
+                let (device, times) = (assessor.terms().source(), assessor.times());
+                let scan = DeviceScan::new(&mut round.head, stream, device, times, progress.lastBatch)?.within_period();
+                self.duties.insert(id, Duty { progress, assessor, scan, since: round.instant });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of measurements that wait for their arbiter.
+    pub(super) fn arbitrations(&self) -> usize {
+        self.duties.values().filter(|duty| is_in_arbitration(&duty.progress)).count()
+    }
+
+    /// Adds the statements that are due. Returns whether there are batches left to examine.
+    pub(super) fn act(
+        &mut self,
+        round: &mut Round<'_>,
+        stream: &PrivateStream,
+        report: &StreamReport,
+        is_healthy: bool,
+    ) -> Result<bool> {
+        // A node does not fetch the batches of an owner that it does not accept, so they would look withheld.
+        let settings = &round.service.settings;
+        if !settings.endorse || !(stream.member == round.member || settings.accepts_owner(stream.member)) {
+            return Ok(false);
+        }
+        let mut is_behind = false;
+        for (id, Duty { assessor, scan, since, .. }) in &mut self.duties {
+            let (store, Some(progress)) = (&round.service.store, round.head.state.progress(*id)?) else { continue };
+            // A node that has yet to apply an erasure would count readings that the others no longer have.
+            if part_of(&progress, round.member).is_none_or(|part| part.hasStated)
+                || store.tombstone_count(assessor.terms().thing) < stream.tombstones
+            {
+                continue;
+            }
+            scan.advance(&mut round.head, store, progress.lastBatch, round.revision, &mut |batch, message| {
+                if let Some((_, message)) = message {
+                    assessor.add(batch, message);
+                }
+            })?;
+            if !scan.has_examined(progress.lastBatch) {
+                is_behind = true;
+                continue;
+            }
+            // The arbiter's own outage must not count against the supplier.
+            let tried = round.instant.saturating_duration_since(report.since.max(*since));
+            let gives_up = (progress.stage, progress.arbiter.member) == (Stage::Ruling, round.member)
+                && is_healthy
+                && tried.as_secs() >= u64::from(assessor.terms().responseSeconds)
+                && scan.gaps.iter().all(|batch| report.failed.contains(batch));
+            if scan.gaps.is_empty() || gives_up {
+                round.party = if stream.member == round.member { progress.customer.member } else { stream.member };
+                let call = submitStatementCall { measurement: *id, statement: assessor.statement() };
+                round.act(Subject::Statement { measurement: *id }, Priority::Outcome, &call);
+            }
+        }
+        Ok(is_behind)
+    }
+}

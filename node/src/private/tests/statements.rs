@@ -1,0 +1,108 @@
+//! Tests the statements of the parties' and the arbiter's nodes. The trip has three slots, of which the second is warm.
+use super::{
+    agent::Party,
+    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, key},
+};
+use alloy_primitives::{I256, keccak256};
+use pervade_contracts::IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage};
+
+const SLOT: u64 = 60;
+const RESPONSE: u64 = 40;
+const TRUTH: Outcome = Outcome { exposedSeconds: SLOT, gapSeconds: 0, arrivalTime: 0 };
+const STATES: [&str; 1] = ["submitStatement"];
+
+/// Returns the supplier, the customer and the arbiter once the grace period of `count` measurements has ended.
+fn trip(network: &Network, count: u64) -> [Party; 3] {
+    let parties = [network.owner(), network.node(READER, 0), network.node(AUDITOR, 0)].map(Party::new);
+    // The nodes have already seen the stream, which did not concern them.
+    parties.iter().for_each(|party| network.sync(&party.node, &[]));
+    let terms = MeasurementTerms {
+        supplier: key(OWNER).address(),
+        customer: key(READER).address(),
+        arbiter: key(AUDITOR).address(),
+        thing: network.stream,
+        device: network.tag("a"),
+        mappingId: network.mapping,
+        startTime: START,
+        endTime: START + 3 * SLOT,
+        interval: SLOT as u32,
+        graceSeconds: 5,
+        responseSeconds: RESPONSE as u32,
+        ..MeasurementTerms::at_most(keccak256(PROPERTY), I256::unchecked_from(8))
+    };
+    for measurement in 1..=count {
+        network.send(READER, &abi::createMeasurementCall { terms: terms.clone() });
+        network.send(OWNER, &abi::approveMeasurementCall { measurement });
+    }
+    for value in [4, 12, 5] {
+        network.commit(&parties[0].node, &[("a", value), ("b", 99)]);
+        run(network, SLOT);
+    }
+    network.wait(5);
+    assert_eq!(progress(&parties[0], 1).stage, Stage::Stating);
+    parties
+}
+
+/// Lets time pass without a halt.
+fn run(network: &Network, seconds: u64) {
+    (0..seconds / 10).for_each(|_| network.wait(10));
+}
+
+fn progress(party: &Party, measurement: u64) -> Progress {
+    party.node.service.head().unwrap().state.progress(measurement).unwrap().unwrap()
+}
+
+fn ruling(party: &Party, measurement: u64) -> Option<Outcome> {
+    let Progress { stage, arbiter, .. } = progress(party, measurement);
+    assert_eq!(stage, Stage::Final);
+    arbiter.hasStated.then_some(arbiter.statement)
+}
+
+#[test]
+fn honest_parties_agree_and_the_arbiter_sees_nothing() {
+    let network = Network::new();
+    let [mut supplier, mut customer, mut arbiter] = trip(&network, 1);
+    assert_eq!([supplier.act(&network, &[]), supplier.act(&network, &[])], [STATES.to_vec(), vec![]]);
+    assert!(arbiter.act(&network, &[&supplier.node]).is_empty());
+    assert_eq!(customer.act(&network, &[&supplier.node]), STATES);
+    assert_eq!((ruling(&customer, 1), progress(&customer, 1).customer.statement), (None, TRUTH));
+    assert!(arbiter.node.values(network.tag("a")).is_empty() && customer.node.values(network.tag("b")).is_empty());
+}
+
+#[test]
+fn the_arbiter_gets_the_readings_that_the_supplier_denies_from_the_customer() {
+    let network = Network::new();
+    let [supplier, mut customer, mut arbiter] = trip(&network, 1);
+    assert_eq!(customer.act(&network, &[&supplier.node]), STATES);
+    network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
+    assert_eq!(arbiter.act(&network, &[&customer.node]), STATES);
+    assert_eq!(ruling(&arbiter, 1), Some(TRUTH));
+}
+
+#[test]
+fn a_silent_customer_affects_only_its_own_measurement() {
+    let network = Network::new();
+    let [mut supplier, _, mut arbiter] = trip(&network, 2);
+    assert_eq!(supplier.act(&network, &[]).len(), 2);
+    network.send(READER, &abi::submitStatementCall { measurement: 2, statement: TRUTH });
+    run(&network, RESPONSE);
+    network.commit(&supplier.node, &[("a", 7)]);
+    assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
+    assert_eq!([1, 2].map(|id| ruling(&arbiter, id)), [Some(TRUTH), None]);
+    assert_eq!(["a", "b"].map(|device| arbiter.node.values(network.tag(device))), [vec![4, 12, 5], vec![]]);
+}
+
+#[test]
+fn withheld_batches_are_gaps_only_after_the_arbiter_itself_has_tried_for_the_response_time() {
+    let network = Network::new();
+    let [mut supplier, mut customer, mut arbiter] = trip(&network, 1);
+    supplier.act(&network, &[]);
+    run(&network, 2 * RESPONSE);
+    assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
+    for _ in 0..RESPONSE / 4 {
+        assert!(customer.act(&network, &[]).is_empty() && arbiter.act(&network, &[]).is_empty());
+        network.wait(4);
+    }
+    assert_eq!((customer.act(&network, &[]), arbiter.act(&network, &[])), (vec![], STATES.to_vec()));
+    assert_eq!(ruling(&arbiter, 1), Some(Outcome { gapSeconds: 3 * SLOT, ..Outcome::default() }));
+}

@@ -1,0 +1,123 @@
+//! [`Assessor`]: computes the statement for a private device off chain, with the tally that the chain uses.
+use super::{
+    record::Measurement,
+    tally::{Cells, Report, Tally},
+    terms,
+};
+use crate::{
+    Frame,
+    things::{Result, private::Decoder},
+};
+use alloy_primitives::{B256, U256, keccak256};
+use pervade_attestation::{CountingMeter, PublicKey};
+use pervade_contracts::{
+    DeviceMessage,
+    IMeasurements::{MeasurementTerms, Outcome},
+    Rules, SigningDomain, digest,
+    private::{BatchHeader, MessageRef},
+};
+use std::{collections::BTreeMap, ops::Range};
+
+impl Cells for &mut BTreeMap<u64, U256> {
+    fn get(&mut self, index: u64) -> Result<U256> {
+        Ok(BTreeMap::get(self, &index).copied().unwrap_or_default())
+    }
+
+    fn set(&mut self, index: u64, word: U256) -> Result<()> {
+        self.insert(index, word);
+        Ok(())
+    }
+
+    fn charge(&mut self, _gas: u64) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// The tally of the private messages seen so far. They may be added in any order, and more than once.
+#[derive(Debug)]
+pub struct Assessor {
+    terms: MeasurementTerms,
+    times: Range<u64>,
+    last_batch: u64,
+    key: Option<PublicKey>,
+    decoder: Decoder,
+    domain: SigningDomain,
+    rules: &'static Rules,
+    cells: BTreeMap<u64, U256>,
+}
+
+impl Assessor {
+    /// Creates an assessor that has seen nothing.
+    ///
+    /// # Errors
+    /// Returns an error if the measurement does not exist, its grace period has not ended, or the state cannot be read.
+    pub fn load(frame: &mut Frame<'_>, id: u64) -> Result<Self> {
+        let measurement = Measurement::load(frame, id)?;
+        let end = measurement.evidence_end();
+        measurement.require_stage(end.is_some())?;
+        Ok(Self {
+            times: measurement.terms.lead_time()..end.unwrap_or_default(),
+            last_batch: measurement.last_batch,
+            key: terms::key(frame, &measurement.terms)?,
+            decoder: Decoder::load(frame, measurement.terms.mappingId)?,
+            terms: measurement.terms,
+            domain: frame.call().domain,
+            rules: frame.rules(),
+            cells: BTreeMap::new(),
+        })
+    }
+
+    /// Returns the terms of the measurement.
+    pub const fn terms(&self) -> &MeasurementTerms {
+        &self.terms
+    }
+
+    /// Returns the Unix seconds that a batch must overlap to count.
+    pub fn times(&self) -> Range<u64> {
+        self.times.clone()
+    }
+
+    /// Adds a message of the device. It is ignored if it is late, forged or undecodable.
+    pub fn add(&mut self, batch: &BatchHeader, message: MessageRef<'_>) {
+        if batch.number > self.last_batch || !batch.overlaps(self.times.start, self.times.end) {
+            return;
+        }
+        // The gateway chooses the time and the mapping of a message, so only the signed ones count if a key is pinned.
+        let (sequence, time_ms, mapping) = match self.key.as_ref().map(|key| self.verify(key, message)) {
+            None => (None, message.time_ms, message.mapping),
+            Some(Some(signed)) => (Some(signed.sequence), signed.observedAtMs, signed.mappingId),
+            Some(None) => return,
+        };
+        let decode = || self.decoder.decode(self.terms.source(), time_ms, message.payload, batch.blockTime);
+        let Ok(decoded) = (mapping == self.terms.mappingId).then(decode).transpose() else { return };
+        let observations = decoded.as_ref().map_or(&[][..], |decoded| &decoded.observations);
+        // Cells in memory cannot fail.
+        let _ = self.tally().add(Report { sequence, mapping, observations });
+    }
+
+    /// Returns the outcome of the messages so far.
+    pub fn statement(&mut self) -> Outcome {
+        self.tally().outcome(u64::MAX).unwrap_or_default()
+    }
+
+    fn tally(&mut self) -> Tally<'_, &mut BTreeMap<u64, U256>> {
+        Tally { terms: &self.terms, rules: self.rules, cells: &mut self.cells }
+    }
+
+    /// Returns what the device has signed, if the message has its signature.
+    fn verify(&self, key: &PublicKey, message: MessageRef<'_>) -> Option<DeviceMessage> {
+        let (sequence, rest) = message.signature.get(B256::len_bytes()..)?.split_first_chunk()?;
+        let (time_ms, rest) = rest.split_first_chunk()?;
+        let (mapping, signature) = rest.split_first_chunk()?;
+        let signed = DeviceMessage {
+            thing: self.terms.source(),
+            generation: 1,
+            sequence: u64::from_be_bytes(*sequence),
+            observedAtMs: u64::from_be_bytes(*time_ms),
+            mappingId: B256::new(*mapping),
+            payloadHash: keccak256(message.payload),
+        };
+        key.verify_device(&digest(&signed, self.domain).0, signature, &mut CountingMeter::default()).ok()?;
+        Some(signed)
+    }
+}

@@ -1,0 +1,145 @@
+//! The functions of `IMeasurements`.
+use super::{
+    record::{Measurement, Role},
+    terms,
+};
+use crate::{
+    Access, Frame,
+    error::{no_value, not_authorized},
+    things::{
+        Result, custom,
+        entry::Thing,
+        private::{self, Holder, StreamRecord, calling_member, rule},
+    },
+};
+use alloy_primitives::{B256, Bytes};
+use alloy_sol_types::SolCall;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IMeasurements::{self as abi, MeasurementFault, Outcome, Participant, Progress, Stage};
+
+/// Executes a function of `IMeasurements`, or else of `IPrivateStreams`.
+pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
+    use Access::{View, Write};
+    match selector {
+        abi::createMeasurementCall::SELECTOR => frame.dispatch(Write, create),
+        abi::approveMeasurementCall::SELECTOR => frame.dispatch(Write, approve),
+        abi::cancelMeasurementCall::SELECTOR => frame.dispatch(Write, cancel),
+        abi::submitStatementCall::SELECTOR => frame.dispatch(Write, submit_statement),
+        abi::termsOfCall::SELECTOR => {
+            frame.dispatch(View, |frame, call: abi::termsOfCall| Ok(Measurement::load(frame, call.measurement)?.terms))
+        }
+        abi::progressOfCall::SELECTOR => {
+            frame.dispatch(View, |frame, call: abi::progressOfCall| progress(frame, call.measurement))
+        }
+        abi::outcomeOfCall::SELECTOR => frame.dispatch(View, outcome_of),
+        _ => private::call(frame, selector),
+    }
+}
+
+fn create(frame: &mut Frame<'_>, call: abi::createMeasurementCall) -> Result<u64> {
+    let (thing, creator, members) = (call.terms.thing, frame.call().caller, terms::check(frame, &call.terms)?);
+    let measurement = Measurement::create(frame, call.terms, members)?;
+    frame.emit(THINGS_ADDRESS, &abi::MeasurementCreated { measurement, thing, creator })?;
+    Ok(measurement)
+}
+
+fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<abi::approveMeasurementReturn> {
+    let (mut measurement, caller) = (Measurement::load(frame, call.measurement)?, frame.call().caller);
+    let thing = Thing::load(frame, measurement.terms.thing)?;
+    if caller != measurement.terms.supplier || caller != thing.owner() {
+        return Err(not_authorized(caller));
+    }
+    measurement.require_stage(measurement.stage == Stage::Proposed)?;
+    // The thing's key may have changed since the proposal. An account never changes its member.
+    let [_, customer, arbiter] = terms::check(frame, &measurement.terms)?;
+    frame.charge(rule(frame.rules().gas.measurement_timers)?)?;
+    measurement.enter(frame, Stage::Measuring)?;
+    let event =
+        abi::MeasurementApproved { measurement: measurement.id, customerMember: customer, arbiterMember: arbiter };
+    frame.emit(THINGS_ADDRESS, &event)?;
+    Ok(abi::approveMeasurementReturn {})
+}
+
+fn cancel(frame: &mut Frame<'_>, call: abi::cancelMeasurementCall) -> Result<abi::cancelMeasurementReturn> {
+    let (mut measurement, caller) = (Measurement::load(frame, call.measurement)?, frame.call().caller);
+    if caller != measurement.creator {
+        return Err(not_authorized(caller));
+    }
+    measurement.require_stage(!measurement.is_over())?;
+    measurement.enter(frame, Stage::Canceled)?;
+    frame.emit(THINGS_ADDRESS, &abi::MeasurementCanceled { measurement: measurement.id })?;
+    Ok(abi::cancelMeasurementReturn {})
+}
+
+fn submit_statement(frame: &mut Frame<'_>, call: abi::submitStatementCall) -> Result<abi::submitStatementReturn> {
+    let (mut measurement, member) = (Measurement::load(frame, call.measurement)?, calling_member(frame)?);
+    let role = [Role::Supplier, Role::Customer, Role::Arbiter].into_iter().find(|it| measurement.member(*it) == member);
+    let role = role.ok_or_else(|| not_authorized(frame.call().caller))?;
+    let is_stating = measurement.stage == Stage::Stating;
+    measurement.require_stage(measurement.is_in_arbitration() || (is_stating && role != Role::Arbiter))?;
+    if measurement.statement(frame, role)?.is_some() {
+        return Err(custom(&abi::AlreadyStated { member }));
+    }
+    // A contract computes with both parties' statements, so an absurd one must not be able to make it revert.
+    let (statement, period) = (call.statement, measurement.terms.startTime..measurement.terms.endTime);
+    let fits = statement.exposedSeconds.saturating_add(statement.gapSeconds) <= period.end.saturating_sub(period.start)
+        && (statement.arrivalTime == 0 || period.contains(&statement.arrivalTime));
+    terms::require(fits, MeasurementFault::Statement)?;
+    measurement.set_statement(frame, role, &statement)?;
+    frame.emit(THINGS_ADDRESS, &abi::StatementSubmitted { measurement: measurement.id, member, statement })?;
+    let both = measurement.statement(frame, Role::Supplier)?.zip(measurement.statement(frame, Role::Customer)?);
+    if role == Role::Arbiter || both.as_ref().is_some_and(|(supplier, customer)| supplier == customer) {
+        measurement.enter(frame, Stage::Final)?;
+    } else if is_stating && both.is_some() {
+        measurement.enter(frame, Stage::Collecting)?;
+    }
+    Ok(abi::submitStatementReturn {})
+}
+
+fn outcome_of(frame: &mut Frame<'_>, call: abi::outcomeOfCall) -> Result<Outcome> {
+    let measurement = Measurement::load(frame, call.measurement)?;
+    let is_final = measurement.stage == Stage::Final;
+    if measurement.is_private() {
+        measurement.require_stage(is_final)?;
+        let ruling = measurement.statement(frame, Role::Arbiter)?;
+        return ruling.or(measurement.statement(frame, Role::Supplier)?).ok_or_else(no_value);
+    }
+    measurement.require_stage(!matches!(measurement.stage, Stage::Proposed | Stage::Canceled))?;
+    let time = if is_final { u64::MAX } else { frame.call().block_timestamp };
+    measurement.tally(frame).outcome(time)
+}
+
+/// Returns the stage of a measurement and the statements so far.
+///
+/// # Errors
+/// Returns an error if it does not exist or the state cannot be read.
+pub fn progress(frame: &mut Frame<'_>, id: u64) -> Result<Progress> {
+    let measurement = Measurement::load(frame, id)?;
+    let mut participant = |role| -> Result<Participant> {
+        let (member, statement) = (measurement.member(role), measurement.statement(frame, role)?);
+        Ok(Participant { member, hasStated: statement.is_some(), statement: statement.unwrap_or_default() })
+    };
+    Ok(Progress {
+        creator: measurement.creator,
+        stage: measurement.stage,
+        deadline: measurement.timer,
+        closedAt: measurement.closed_at,
+        lastBatch: measurement.last_batch,
+        supplier: participant(Role::Supplier)?,
+        customer: participant(Role::Customer)?,
+        arbiter: participant(Role::Arbiter)?,
+    })
+}
+
+/// Returns the approved measurements of a private stream that are neither final nor canceled.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn open_measurements(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<u64>> {
+    let holds = StreamRecord::load(frame, stream)?.holds(frame)?;
+    let ids = holds.into_iter().filter_map(|hold| match hold.holder {
+        Holder::Measurement { id, .. } => Some(id),
+        Holder::Trigger(_) => None,
+    });
+    Ok(ids.collect())
+}

@@ -1,0 +1,21 @@
+//! Measurements, which reduce a device's readings in a period to the outcome that a payment depends on.
+//! `docs/specification/measurements.md` specifies them.
+//!
+//! ```text
+//! public message ──► tally in the state ─────────────────────────────────────────┐
+//! private batch ───► tally on each node (Assessor) ──► statements, or arbiter ───┴──► outcome
+//! ```
+//!
+//! Nothing here reads a balance, quota, permission or grant, and nothing calls a contract. A public message is accepted
+//! only together with its effect on the tally, at its sender's expense.
+mod assessor;
+mod functions;
+mod record;
+mod tally;
+mod terms;
+
+pub use assessor::Assessor;
+pub(super) use functions::call;
+pub use functions::{open_measurements, progress};
+pub(super) use record::{Measurement, check_deadline};
+pub(super) use tally::Report;

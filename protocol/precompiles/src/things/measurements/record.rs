@@ -1,0 +1,284 @@
+//! [`Measurement`]: a stored measurement and its stages.
+//!
+//! ```text
+//! Measurement at keccak256(id . 39):
+//!   +0 hash of the blob with the creator and the terms, +1 stage and times, +2 members
+//!   +3 to +5 the statements of the supplier, the customer and the arbiter, +6 onward the tally of a public device
+//! ```
+use super::tally::{Cells, Report, Tally};
+use crate::{
+    Frame, PrecompileError,
+    error::check_limit,
+    slots::{offset, word},
+    things::{
+        MEASUREMENT_COUNT, MEASUREMENTS, Result, custom,
+        entry::{MEASURED_BY, Thing},
+        private::{self, Hold, Holder, Key, Row, StreamRecord, Table, rule},
+        queue::QueueEntry,
+        uptime::Clock,
+        wheel,
+    },
+};
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IMeasurements::{MeasurementTerms, Outcome, Stage, UnknownMeasurement, WrongStage},
+    IPrecompile::Limit,
+    private::layout::{narrow, pack, unpack},
+};
+
+const HEAD: u64 = 1;
+const MEMBERS: u64 = 2;
+const STATEMENTS: u64 = 3;
+const TALLY: u64 = 6;
+const HEAD_BITS: [usize; 5] = [8, 40, 40, 40, 64];
+const MEMBER_BITS: [usize; 3] = [32; 3];
+const STATEMENT_BITS: [usize; 4] = [1, 64, 64, 64];
+
+/// The part that a member has in a measurement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Supplier,
+    Customer,
+    Arbiter,
+}
+
+/// A measurement. Only [`Self::enter`] and its timer change it.
+pub(in crate::things) struct Measurement {
+    pub(super) id: u64,
+    pub(super) creator: Address,
+    pub(super) terms: MeasurementTerms,
+    pub(super) stage: Stage,
+    /// The time of the timer that counts, or zero. Earlier stages may have left others in the wheel.
+    pub(super) timer: u64,
+    pub(super) closed_at: u64,
+    pub(super) last_batch: u64,
+    /// The uptime at which the stage times out.
+    deadline: u64,
+    members: [u32; 3],
+    slot: U256,
+}
+
+/// The ID of a measurement in the table of a public thing.
+struct Listed(u64);
+
+impl Row for Listed {
+    fn key(&self) -> Key {
+        (U256::from(self.0), B256::ZERO)
+    }
+
+    fn words(&self) -> [U256; 2] {
+        [U256::from(self.0), U256::ZERO]
+    }
+
+    fn from_words([id, _]: [U256; 2]) -> Self {
+        Self(id.saturating_to())
+    }
+}
+
+fn table_of(thing: &Thing) -> Table<Listed> {
+    Table::at(offset(thing.slot, MEASURED_BY))
+}
+
+/// The cells of a tally in the state.
+pub(super) struct StoredCells<'f, 'a> {
+    frame: &'f mut Frame<'a>,
+    first: U256,
+}
+
+impl Cells for StoredCells<'_, '_> {
+    fn get(&mut self, index: u64) -> Result<U256> {
+        self.frame.load(THINGS_ADDRESS, offset(self.first, index))
+    }
+
+    fn set(&mut self, index: u64, word: U256) -> Result<()> {
+        self.frame.store(THINGS_ADDRESS, offset(self.first, index), word)
+    }
+
+    fn charge(&mut self, gas: u64) -> Result<()> {
+        self.frame.charge(gas)
+    }
+}
+
+impl Measurement {
+    /// Stores a proposed measurement of the caller, and returns its ID.
+    pub(super) fn create(frame: &mut Frame<'_>, terms: MeasurementTerms, members: [u32; 3]) -> Result<u64> {
+        let id = frame.load(THINGS_ADDRESS, MEASUREMENT_COUNT)?.saturating_add(U256::ONE);
+        frame.store(THINGS_ADDRESS, MEASUREMENT_COUNT, id)?;
+        let slot = frame.mapping_of(MEASUREMENTS, id)?;
+        let hash = frame.keep_content((frame.call().caller, terms).abi_encode_params())?;
+        frame.store(THINGS_ADDRESS, slot, word(hash))?;
+        frame.store(THINGS_ADDRESS, offset(slot, MEMBERS), pack(MEMBER_BITS, members.map(u64::from)))?;
+        Ok(id.saturating_to())
+    }
+
+    /// Loads a measurement, or reverts.
+    pub(super) fn load(frame: &mut Frame<'_>, id: u64) -> Result<Self> {
+        let slot = frame.mapping_of(MEASUREMENTS, U256::from(id))?;
+        let hash = B256::from(frame.load(THINGS_ADDRESS, slot)?);
+        if hash.is_zero() {
+            return Err(custom(&UnknownMeasurement { measurement: id }));
+        }
+        let blob = frame.content(hash)?;
+        frame.charge_words(blob.len(), frame.rules().gas.abi_word)?;
+        let (creator, terms) =
+            <(Address, MeasurementTerms)>::abi_decode_params(&blob).map_err(PrecompileError::internal)?;
+        let head = frame.load(THINGS_ADDRESS, offset(slot, HEAD))?;
+        let [_, timer, deadline, closed_at, last_batch] = unpack(HEAD_BITS, head);
+        let stage = Stage::try_from(head.byte(0)).map_err(PrecompileError::internal)?;
+        let members = unpack(MEMBER_BITS, frame.load(THINGS_ADDRESS, offset(slot, MEMBERS))?).map(narrow);
+        Ok(Self { id, creator, terms, stage, timer, closed_at, last_batch, deadline, members, slot })
+    }
+
+    /// Loads the measurements that count the messages of a public thing.
+    pub(in crate::things) fn all_of(frame: &mut Frame<'_>, thing: &Thing) -> Result<Vec<Self>> {
+        table_of(thing).rows(frame)?.into_iter().map(|Listed(id)| Self::load(frame, id)).collect()
+    }
+
+    /// Counts a message of a public thing.
+    pub(in crate::things) fn add(&mut self, frame: &mut Frame<'_>, report: Report<'_>) -> Result<()> {
+        frame.charge(frame.rules().gas.trigger_step)?;
+        let has_arrived = self.tally(frame).add(report)?;
+        if has_arrived && self.stage == Stage::Measuring { self.enter(frame, Stage::Grace) } else { Ok(()) }
+    }
+
+    pub(super) fn tally<'f, 'a>(&self, frame: &'f mut Frame<'a>) -> Tally<'_, StoredCells<'f, 'a>> {
+        Tally {
+            terms: &self.terms,
+            rules: frame.rules(),
+            cells: StoredCells { frame, first: offset(self.slot, TALLY) },
+        }
+    }
+
+    pub(super) const fn member(&self, role: Role) -> u32 {
+        self.members[role as usize]
+    }
+
+    pub(super) const fn is_private(&self) -> bool {
+        self.member(Role::Arbiter) != 0
+    }
+
+    pub(super) const fn is_over(&self) -> bool {
+        matches!(self.stage, Stage::Final | Stage::Canceled)
+    }
+
+    pub(super) const fn is_in_arbitration(&self) -> bool {
+        matches!(self.stage, Stage::Collecting | Stage::Ruling)
+    }
+
+    pub(super) fn require_stage(&self, is_right: bool) -> Result<()> {
+        if is_right { Ok(()) } else { Err(custom(&WrongStage { stage: self.stage })) }
+    }
+
+    fn statement_slot(&self, role: Role) -> U256 {
+        offset(self.slot, STATEMENTS.saturating_add(role as u64))
+    }
+
+    pub(super) fn statement(&self, frame: &mut Frame<'_>, role: Role) -> Result<Option<Outcome>> {
+        let [exists, exposed, gap, arrival] =
+            unpack(STATEMENT_BITS, frame.load(THINGS_ADDRESS, self.statement_slot(role))?);
+        Ok((exists != 0).then_some(Outcome { exposedSeconds: exposed, gapSeconds: gap, arrivalTime: arrival }))
+    }
+
+    pub(super) fn set_statement(&self, frame: &mut Frame<'_>, role: Role, outcome: &Outcome) -> Result<()> {
+        let fields = [1, outcome.exposedSeconds, outcome.gapSeconds, outcome.arrivalTime];
+        frame.store(THINGS_ADDRESS, self.statement_slot(role), pack(STATEMENT_BITS, fields))
+    }
+
+    /// Returns the first second whose private batches do not count, once the grace period has ended.
+    pub(super) fn evidence_end(&self) -> Option<u64> {
+        (self.closed_at != 0).then_some(self.closed_at.saturating_add(1))
+    }
+
+    /// Moves to a later stage. This also runs while a block is planned, so it emits no logs.
+    pub(super) fn enter(&mut self, frame: &mut Frame<'_>, stage: Stage) -> Result<()> {
+        let before = std::mem::replace(&mut self.stage, stage);
+        if before == Stage::Grace {
+            self.closed_at = frame.call().block_timestamp;
+        }
+        if stage == Stage::Stating {
+            self.last_batch = private::stream(frame, self.terms.thing)?.batches;
+        }
+        if self.is_private() {
+            self.update_hold(frame)?;
+        } else if stage == Stage::Measuring || (self.is_over() && before != Stage::Proposed) {
+            self.update_thing(frame)?;
+        }
+        let seconds = match stage {
+            Stage::Measuring => return self.save(frame, self.terms.endTime),
+            Stage::Grace => self.terms.graceSeconds,
+            Stage::Stating | Stage::Collecting => self.terms.responseSeconds,
+            _ => return self.save(frame, 0),
+        };
+        let clock = Clock::load(frame)?;
+        self.deadline = clock.set_deadline(frame, seconds)?;
+        self.save(frame, clock.earliest_time(self.deadline))
+    }
+
+    /// Stores the stage, and sets a timer unless `timer` is zero.
+    fn save(&mut self, frame: &mut Frame<'_>, timer: u64) -> Result<()> {
+        self.timer = timer;
+        if timer != 0 {
+            wheel::put(frame, timer, self.creator, QueueEntry::Deadline(self.id))?;
+        }
+        let fields = [self.stage as u64, timer, self.deadline, self.closed_at, self.last_batch];
+        frame.store(THINGS_ADDRESS, offset(self.slot, HEAD), pack(HEAD_BITS, fields))
+    }
+
+    /// Attaches the measurement to its public thing and locks the thing's settings, or undoes that once it is over.
+    fn update_thing(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let mut thing = Thing::at(frame, self.terms.thing)?;
+        let (table, row) = (table_of(&thing), Listed(self.id));
+        if self.is_over() {
+            table.remove(frame, row.key())?;
+            thing.change_locks(frame, -1, 0)?;
+        } else {
+            table.put(frame, &row)?;
+            thing.change_locks(frame, 1, u64::MAX)?;
+        }
+        let count = table.count(frame)?;
+        check_limit(Limit::Measurements, count, rule(frame.rules().limits.thing_measurements_max)?)?;
+        thing.set_measured(frame, count != 0)
+    }
+
+    /// Keeps the readings of a private device from erasure, and shares them with the members that need them now.
+    fn update_hold(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let stream = StreamRecord::load(frame, self.terms.thing)?;
+        let holder = Holder::Measurement {
+            id: self.id,
+            arbiter: self.member(Role::Arbiter),
+            is_in_arbitration: self.is_in_arbitration(),
+        };
+        if self.is_over() {
+            return stream.release_hold(frame, holder);
+        }
+        let hold = Hold {
+            holder,
+            device: self.terms.source(),
+            counterparty: self.member(Role::Customer),
+            start_time: self.terms.lead_time(),
+            expiry: self.evidence_end().unwrap_or(frame.rules().limits.trigger_seconds_max),
+        };
+        stream.put_hold(frame, &hold)
+    }
+}
+
+/// Checks an expired timer. This follows the block's transactions, so those of the last proposer still count.
+pub(in crate::things) fn check_deadline(frame: &mut Frame<'_>, id: u64) -> Result<()> {
+    let (mut measurement, clock) = (Measurement::load(frame, id)?, Clock::load(frame)?);
+    if !(1..=frame.call().block_timestamp).contains(&measurement.timer) {
+        return Ok(());
+    }
+    let next = match measurement.stage {
+        Stage::Measuring => Stage::Grace,
+        _ if !clock.has_passed(measurement.deadline) => {
+            return measurement.save(frame, clock.earliest_time(measurement.deadline));
+        }
+        Stage::Grace if measurement.is_private() => Stage::Stating,
+        Stage::Grace => Stage::Final,
+        Stage::Stating => Stage::Collecting,
+        _ => Stage::Ruling,
+    };
+    measurement.enter(frame, next)
+}

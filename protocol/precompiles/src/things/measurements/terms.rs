@@ -1,0 +1,105 @@
+//! Validates the terms of a measurement.
+use crate::{
+    Frame,
+    error::limit_exceeded,
+    governance,
+    things::{
+        IThings::{Trigger, TriggerKind},
+        Result, custom,
+        entry::Thing,
+        observations::load_decoder,
+        private::{StreamRecord, rule},
+        signatures::parse_key,
+        triggers,
+    },
+};
+use pervade_attestation::{KeyType, PublicKey};
+use pervade_contracts::{
+    IMeasurements::{InvalidMeasurement, MeasurementFault, MeasurementTerms},
+    IPrecompile::Limit,
+};
+use pervade_semantics::ValueKind;
+
+pub(super) fn require(holds: bool, fault: MeasurementFault) -> Result<()> {
+    if holds { Ok(()) } else { Err(custom(&InvalidMeasurement { fault })) }
+}
+
+/// Returns the limit and the destination in the form in which triggers compare readings with them.
+pub(super) fn condition(terms: &MeasurementTerms) -> Trigger {
+    Trigger {
+        comparison: terms.comparison,
+        threshold: terms.threshold,
+        exponent: terms.exponent,
+        area: terms.destination.clone(),
+        radiusMeters: terms.radiusMeters,
+        ..Trigger::new(TriggerKind::Exposure, [0; 4], 0, 0)
+    }
+}
+
+/// Returns the pinned key, if the terms have one.
+pub(super) fn key(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<Option<PublicKey>> {
+    let key = match KeyType::from_index(terms.keyType as u8) {
+        Some(key_type) if !terms.key.is_empty() => parse_key(frame, key_type, &terms.key)?,
+        _ => None,
+    };
+    require(key.is_some() || terms.key.is_empty(), MeasurementFault::Key).map(|()| key)
+}
+
+/// Checks the terms against the current state. Returns the members of the supplier, the customer and the arbiter, which
+/// are zero for a public thing.
+pub(super) fn check(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[u32; 3]> {
+    let MeasurementTerms { supplier, customer, arbiter, .. } = *terms;
+    require(!supplier.is_zero() && !customer.is_zero() && supplier != customer, MeasurementFault::Parties)?;
+    check_numbers(frame, terms)?;
+    check_readings(frame, terms)?;
+    let (thing, key) = (Thing::load(frame, terms.thing)?, key(frame, terms)?);
+    if !thing.is_private() {
+        require(terms.device.is_zero(), MeasurementFault::Device)?;
+        require(key.is_none() || key == thing.key(frame)?, MeasurementFault::Key)?;
+        return Ok([0; 3]);
+    }
+    let settings = StreamRecord::load(frame, terms.thing)?.settings(frame)?;
+    require(settings.is_fleet != terms.device.is_zero() && terms.device != terms.thing, MeasurementFault::Device)?;
+    require(terms.responseSeconds != 0, MeasurementFault::Deadlines)?;
+    // The members follow from the accounts that are paid, so the terms cannot let one party speak for the other.
+    let mut members = [settings.member, 0, 0];
+    for (index, account) in [(1, customer), (2, arbiter)] {
+        let member = governance::acting_member(frame, account)?.unwrap_or_default();
+        require(!members.contains(&member), MeasurementFault::Members)?;
+        members[index] = member;
+    }
+    Ok(members)
+}
+
+fn check_numbers(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
+    let (limits, interval) = (&frame.rules().limits, u64::from(terms.interval));
+    let longest = terms.graceSeconds.max(terms.responseSeconds);
+    let sizes: [(Limit, u64, u64); 3] = [
+        (Limit::MeasuredSlots, terms.slots(), rule(limits.measured_slots_max)?),
+        (Limit::ResponseSeconds, longest.into(), rule(limits.response_seconds_max)?.into()),
+        (Limit::RadiusMeters, terms.radiusMeters.into(), limits.radius_meters_max.into()),
+    ];
+    if let Some((limit, _, maximum)) = sizes.into_iter().find(|(_, value, maximum)| value > maximum) {
+        return Err(limit_exceeded(limit, maximum));
+    }
+    let is_period = terms.slots() > 0
+        && terms.startTime >= interval
+        && terms.endTime.saturating_sub(terms.startTime).is_multiple_of(interval)
+        && terms.endTime > frame.call().block_timestamp
+        && terms.endTime <= limits.trigger_seconds_max;
+    require(is_period, MeasurementFault::Period)?;
+    // The last slot is then complete only with a reading after the period.
+    let needs_next_reading = !terms.key.is_empty() && terms.destination.is_empty();
+    require(terms.graceSeconds >= if needs_next_reading { terms.interval } else { 1 }, MeasurementFault::Deadlines)
+}
+
+fn check_readings(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
+    let decoder = load_decoder(frame, terms.mappingId)?;
+    let properties = || decoder.iter().flat_map(|decoder| decoder.compiled().model().properties());
+    let kind = properties().find(|property| property.id == terms.property).map(|property| property.kind);
+    require(matches!(kind, Some(ValueKind::Number | ValueKind::Bool)), MeasurementFault::Property)?;
+    let is_area = terms.destination.len() as u64 <= frame.rules().limits.polygon_vertices_max
+        && properties().filter(|property| property.kind == ValueKind::Position).count() == 1
+        && triggers::has_area(&condition(terms));
+    require(terms.destination.is_empty() || is_area, MeasurementFault::Destination)
+}

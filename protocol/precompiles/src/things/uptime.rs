@@ -1,0 +1,139 @@
+//! The clock of deadlines, which counts only the time in which a transaction could be included.
+//!
+//! A block that comes much later than it was due ends a *halt*. Neither the halt nor the *recovery* after it, in which
+//! backlogs drain, counts as uptime. No block is due on an idle chain, so it is not halted.
+//!
+//! A deadline passes once validators with more than a third of the power have proposed a block at or after it. One of
+//! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
+//!
+//! ```text
+//! +0 Clock, +1 number and weight of the current round, +2 mapping(validator => 1 + the last round in which it proposed)
+//! ```
+use super::{Result, UPTIME, private::rule, wheel};
+use crate::{
+    Frame,
+    governance::{self, Parameter},
+    slots::offset,
+};
+use alloy_primitives::U256;
+use pervade_chainspec::{BeneficiaryRule, params::THINGS_ADDRESS};
+use pervade_contracts::private::layout::{pack, unpack};
+
+const ROUND: u64 = 1;
+const PROPOSERS: u64 = 2;
+const CLOCK_BITS: [usize; 6] = [40; 6];
+const ROUND_BITS: [usize; 2] = [64, 64];
+
+/// The state of the clock. It is all zeros before protocol version 2.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Clock {
+    /// The time of the latest block in Unix seconds.
+    block_time: u64,
+    /// The end of the recovery from the last halt in Unix seconds.
+    pub(super) recovered_at: u64,
+    /// The seconds that have counted so far. The remaining fields are values of this one.
+    uptime: u64,
+    /// The start of the current round, which ends once enough validators have proposed.
+    round_start: u64,
+    /// The start of the last complete round.
+    confirmed: u64,
+    /// The latest deadline that has been set.
+    horizon: u64,
+}
+
+impl Clock {
+    pub(super) fn load(frame: &mut Frame<'_>) -> Result<Self> {
+        let exists = frame.rules().limits.halt_seconds_min.is_some();
+        let word = if exists { frame.load(THINGS_ADDRESS, UPTIME)? } else { U256::ZERO };
+        let [block_time, recovered_at, uptime, round_start, confirmed, horizon] = unpack(CLOCK_BITS, word);
+        Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, horizon })
+    }
+
+    fn save(self, frame: &mut Frame<'_>) -> Result<()> {
+        let fields = [self.block_time, self.recovered_at, self.uptime, self.round_start, self.confirmed, self.horizon];
+        frame.store(THINGS_ADDRESS, UPTIME, pack(CLOCK_BITS, fields))
+    }
+
+    /// Returns the deadline that is `seconds` of uptime from now, and keeps blocks coming until it has passed.
+    pub(super) fn set_deadline(mut self, frame: &mut Frame<'_>, seconds: u32) -> Result<u64> {
+        let deadline = self.uptime.saturating_add(seconds.into());
+        self.horizon = self.horizon.max(deadline);
+        self.save(frame).map(|()| deadline)
+    }
+
+    pub(super) const fn has_passed(self, deadline: u64) -> bool {
+        self.confirmed >= deadline
+    }
+
+    /// Returns the earliest future time in Unix seconds at which a deadline can pass.
+    pub(super) fn earliest_time(self, deadline: u64) -> u64 {
+        self.block_time.max(self.recovered_at).saturating_add(deadline.saturating_sub(self.uptime).max(1))
+    }
+
+    /// Returns the time at which a timer or a running deadline needs the next block.
+    pub(super) fn next_due(self, frame: &mut Frame<'_>) -> Result<Option<u64>> {
+        let beat = frame.rules().limits.heartbeat_seconds.filter(|_| !self.has_passed(self.horizon));
+        Ok(beat.map(|seconds| self.block_time.saturating_add(seconds)).into_iter().chain(wheel::first(frame)?).min())
+    }
+
+    /// Returns the number of seconds by which this block is late.
+    fn delay(self, frame: &mut Frame<'_>) -> Result<u64> {
+        let number = frame.call().block_number;
+        let mut after = |parameter| -> Result<u64> {
+            Ok(self.block_time.saturating_add(governance::value_at(frame, parameter, number)?.div_ceil(1_000)))
+        };
+        let (earliest, empty) = (after(Parameter::BlockPeriodMs)?, after(Parameter::EmptyBlockPeriodMs)?);
+        let due = self.next_due(frame)?.into_iter().chain((empty > self.block_time).then_some(empty)).min();
+        Ok(due.map_or(0, |due| frame.call().block_timestamp.saturating_sub(due.max(earliest))))
+    }
+
+    /// Counts this block's proposer in the current round, and returns whether that completes the round.
+    fn count_proposer(&mut self, frame: &mut Frame<'_>) -> Result<bool> {
+        let (proposer, set) = (frame.call().beneficiary, governance::set_at(frame, frame.call().block_number)?);
+        let [round, mut weight] = unpack(ROUND_BITS, frame.load(THINGS_ADDRESS, offset(UPTIME, ROUND))?);
+        let next_round = round.saturating_add(1);
+        let is_complete = if frame.call().chain.beneficiary == BeneficiaryRule::Proposer {
+            let slot = frame.mapping_of_account(offset(UPTIME, PROPOSERS), proposer)?;
+            if frame.load(THINGS_ADDRESS, slot)? != U256::from(next_round) {
+                frame.store(THINGS_ADDRESS, slot, U256::from(next_round))?;
+                let own = set.iter().find(|validator| validator.account == proposer);
+                weight = weight.saturating_add(own.map_or(0, |validator| validator.power));
+            }
+            weight > set.iter().map(|validator| validator.power).fold(0, u64::saturating_add) / 3
+        } else {
+            // The header does not name the proposer, so a round is one block for each validator.
+            weight = weight.saturating_add(1);
+            weight >= set.len() as u64
+        };
+        if is_complete {
+            (self.confirmed, self.round_start) = (self.round_start, self.uptime);
+        }
+        let fields = if is_complete { [next_round, 0] } else { [round, weight] };
+        frame.store(THINGS_ADDRESS, offset(UPTIME, ROUND), pack(ROUND_BITS, fields)).map(|()| is_complete)
+    }
+}
+
+/// Advances the clock at the start of a block, before due timers leave the wheel.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
+    let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
+    let Some(halt_seconds) = limits.halt_seconds_min else { return Ok(()) };
+    let mut clock = Clock::load(frame)?;
+    if clock.block_time == 0 {
+        clock.block_time = now;
+    }
+    let delay = clock.delay(frame)?;
+    if delay >= halt_seconds {
+        let recovery = delay.min(rule(limits.recovery_seconds_max)?);
+        clock.recovered_at = clock.recovered_at.max(now.saturating_add(recovery));
+    }
+    let counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
+    (clock.block_time, clock.uptime) = (now, clock.uptime.saturating_add(counted));
+    // A proposer may lack the backlog during a recovery. The block that completes a round also starts the next one.
+    if now >= clock.recovered_at && !clock.has_passed(clock.horizon) && clock.count_proposer(frame)? {
+        clock.count_proposer(frame)?;
+    }
+    clock.save(frame)
+}
