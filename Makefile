@@ -18,7 +18,7 @@ DEVNET ?= devnet
 VALIDATORS ?= 4
 .PHONY: devnet dev demo
 devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 8548
-	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET)
+	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET) --gateway.webhooks 127.0.0.1:8090
 
 dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev
@@ -258,10 +258,9 @@ contracts: ## Recompile the contracts in tests/contracts (needs Node.js)
 explorer: ## Rebuild rpc/explorer/bundle (needs Node.js)
 	cd rpc/explorer && npm ci --silent && npm run --silent check && npm run --silent build
 
-packages: ## Regenerate the SDKs' ABIs and rebuild the JavaScript SDK (needs Node.js)
+packages: ## Regenerate the SDKs' ABIs (needs Node.js)
 	tests/clients/run.sh --install
 	node sdk/interfaces.mjs
-	cd sdk/javascript && npm ci --silent && npm run --silent build
 
 COMMON = devnet dev demo test lint format dist help-all
 help:

@@ -1,4 +1,4 @@
-//! Protocol version 2, which adds private streams and measurements.
+//! Protocol version 2, which adds private streams and measurements. It is not released yet, so its rules may change.
 use crate::{
     GasPrices, Limits, ProtocolVersion, Rules,
     v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
