@@ -9,8 +9,7 @@ use alloy_primitives::{Address, B256, U64};
 use pervade_private_streams::{Position, StoredMessage};
 use pervade_rpc_types::{GapReason, ObservationEntry, TrustLevel};
 use pervade_storage::{
-    Aggregator, Direction, IndexedObservation, ObservationAggregate, ObservationFilter, ObservationOrder,
-    ObservationRecord,
+    Aggregator, IndexedObservation, ObservationAggregate, ObservationFilter, ObservationOrder, ObservationRecord,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},

@@ -395,8 +395,8 @@ impl Store {
         let filter = Filter { device: None, times_ms: time_ms..=time_ms, batches: 0..=u64::MAX };
         stream.search(
             &filter,
-            &mut Smallest::<(), ()>::new(0),
-            |_, _| (),
+            &mut Smallest::<u8, ()>::new(0),
+            |_, _| 0,
             |_, source, part| {
                 let part = Part::open(source, part.offset)?;
                 let (erasure, evidence) = (stream.state.read().tombstones.of(&part.label.commitment), part.evidence()?);

@@ -26,9 +26,14 @@ pub(super) async fn export(fixture: &Fixture, limit: u64, from: &mut EventId) ->
         limit: Some(U64::from(limit)),
         ..Default::default()
     };
-    let (pages, mut file) = (pages(fixture, filter, from).await, Vec::new());
+    let pages = pages(fixture, filter, from).await;
     assert!(pages.iter().all(|page| page.len() as u64 <= limit + 1), "a page ends with the message that fills it");
-    ReadingWriter::new(&mut file, ExportFormat::Jsonl).unwrap().write(&pages.concat()).unwrap();
+    lines(&pages.concat())
+}
+
+fn lines(events: &[Event]) -> Vec<Value> {
+    let mut file = Vec::new();
+    ReadingWriter::new(&mut file, ExportFormat::Jsonl).unwrap().write(events).unwrap();
     serde_json::Deserializer::from_slice(&file).into_iter().map(Result::unwrap).collect()
 }
 
@@ -133,7 +138,9 @@ async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
         loop {
             let read = Feed::new(fixture.local(), filter.clone()).advance(&mut cursor.clone()).await.unwrap();
             let Some(batch) = read.into_iter().find(|batch| batch.end() != cursor) else { break };
-            ids.extend(batch.events.iter().map(|event| event.id));
+            ids.extend(
+                lines(&batch.events).iter().map(|line| line["id"].as_str().unwrap().parse::<EventId>().unwrap()),
+            );
             cursor = batch.end().to_string().parse().unwrap();
         }
         let (private, public): (Vec<EventId>, Vec<_>) = ids.iter().partition(|id| id.private.is_some());
