@@ -73,8 +73,8 @@ impl Trip {
 
     fn on(visibility: Visibility, configure: fn(&mut PervadeConfig)) -> Self {
         let tracker = Device::new(5);
-        let public_key = tracker.key()[..].try_into().unwrap();
-        let validators = (0..4).map(|index| ValidatorConfig { account: validator(index), public_key, power: 1 });
+        let validators =
+            (0..4).map(|index| ValidatorConfig { account: validator(index), public_key: tracker.key(), power: 1 });
         let mut chain = PervadeConfig::new(validators.collect(), 200_000_000);
         let members = [("carrier", SUPPLIER), ("retailer", CUSTOMER), ("auditor", ARBITER)];
         chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
