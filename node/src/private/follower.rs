@@ -128,6 +128,11 @@ impl Follower {
         for owner in full.difference(&self.full) {
             tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
         }
+        // The quota is this node's own outage, so it must lead to neither a challenge nor a ruling.
+        self.streams
+            .values_mut()
+            .filter(|stream| full.contains(&stream.owner()))
+            .for_each(|stream| stream.on_resumed(now));
         self.full = full;
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
@@ -216,15 +221,11 @@ impl Follower {
                 continue;
             };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
                 continue;
             }
             match stream.next_job(context) {
-                Ok(Some(mut job)) => {
-                    // The fetch fails like any other, so the node challenges what it cannot check.
-                    if self.full.contains(&job.owner) {
-                        (job.owner_nodes, job.reader_nodes) = Default::default();
-                    }
+                Ok(Some(job)) => {
                     self.last_turn = *id;
                     self.jobs.push(job.owner);
                     jobs.push(job);

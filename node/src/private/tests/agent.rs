@@ -115,7 +115,7 @@ fn reader_proves_denied_breaches_with_one_reading_per_change_of_side() {
 
     let found = reader.node.service.disclosures(id).unwrap();
     let payloads: Vec<_> = found.messages.iter().map(|message| String::from_utf8_lossy(&message.payload)).collect();
-    assert_eq!(payloads, [r#"{"t":9}"#, r#"{"t":3}"#, r#"{"t":12}"#]);
+    assert_eq!(payloads, [r#"{"t":9,"age":0}"#, r#"{"t":3,"age":0}"#, r#"{"t":12,"age":0}"#]);
     for call in &found.calls {
         network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
     }

@@ -1,8 +1,9 @@
 //! Tests the statements of the parties' and the arbiter's nodes. The trip has three slots, of which the second is warm.
 use super::{
     agent::Party,
-    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, key},
+    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, key, settings},
 };
+use crate::config::PrivateSettings;
 use alloy_primitives::{I256, keccak256};
 use pervade_contracts::IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage};
 
@@ -105,4 +106,18 @@ fn withheld_batches_are_gaps_only_after_the_arbiter_itself_has_tried_for_the_res
     }
     assert_eq!((customer.act(&network, &[]), arbiter.act(&network, &[])), (vec![], STATES.to_vec()));
     assert_eq!(ruling(&arbiter, 1), Some(Outcome { gapSeconds: 3 * SLOT, ..Outcome::default() }));
+}
+
+#[test]
+fn an_arbiter_at_its_quota_does_not_rule_against_the_supplier() {
+    let network = Network::new();
+    let [mut supplier, ..] = trip(&network, 1);
+    let mut arbiter = Party::new(network.node_with(AUDITOR, 1, PrivateSettings { owner_quota: 0, ..settings() }));
+    supplier.act(&network, &[]);
+    run(&network, 2 * RESPONSE);
+    for _ in 0..RESPONSE / 2 {
+        assert!(arbiter.act(&network, &[&supplier.node]).is_empty());
+        network.wait(4);
+    }
+    assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
 }

@@ -74,7 +74,7 @@ async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_tra
 
 #[tokio::test(flavor = "multi_thread")]
 async fn late_backlog_of_a_signing_device_counts_once_at_its_event_times() -> eyre::Result<()> {
-    let (dir, key) = (tempfile::tempdir()?, gateway_key(9));
+    let (dir, key) = (tempfile::tempdir()?, gateway_key(3));
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
     let (file, iri) = (dir.path().join("mapping.json"), "http://qudt.org/vocab/quantitykind/Temperature");
     fs::write(&file, json!({"format": "Json", "observations": [{"property": iri, "value": "$.t"}]}).to_string())?;
@@ -88,7 +88,7 @@ async fn late_backlog_of_a_signing_device_counts_once_at_its_event_times() -> ey
         genesis_hash: serde_json::from_value(rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?,
     };
     let now_ms = UNIX_EPOCH.elapsed()?.as_secs() * 1_000;
-    for (hours, signer) in [(7, &key), (7, &key), (5, &gateway_key(8)), (2, &key)] {
+    for (hours, signer) in [(7, &key), (7, &key), (5, &gateway_key(2)), (2, &key)] {
         let (payload, time_ms) = (json!({ "t": hours }).to_string(), now_ms - hours * 3_600_000);
         let signed = DeviceMessage {
             thing,
