@@ -257,6 +257,9 @@ impl<'a> Escrow<'a> {
         let free = self.view(&ColdChain::allowedSecondsCall {}).await?;
         let penalty = self.amount(U256::from(self.view(&ColdChain::penaltyPerSecondCall {}).await?) * U256::from(60));
         print_field("penalty", &format!("{penalty} per minute of breach beyond {free} s"));
+        if !terms.destination.is_empty() {
+            print_field("penalty", "the whole price, unless the device arrives within the period");
+        }
         print_field("code", "this release's cold-chain template");
         Ok(())
     }

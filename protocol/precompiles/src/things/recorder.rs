@@ -208,7 +208,8 @@ impl<'a> Recorder<'a> {
         provenance: Provenance,
         sequence: Option<u64>,
     ) -> Result<()> {
-        let time_ms = message_time(frame, time_ms).ms;
+        let time = message_time(frame, time_ms);
+        let time_ms = time.ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         if let Some(decoded) = decoded {
             decoded.record(frame, name, provenance)?;
@@ -216,7 +217,7 @@ impl<'a> Recorder<'a> {
         if thing.is_measured() {
             let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);
             for measurement in cached(&mut self.measurements, name, || Measurement::all_of(frame, &thing))? {
-                measurement.add(frame, Report { sequence, mapping, observations })?;
+                measurement.add(frame, Report { sequence, time, mapping, observations })?;
             }
         }
         let trust_level = provenance.trust_level;

@@ -9,13 +9,14 @@ use crate::{
     things::{Result, private::Decoder},
 };
 use alloy_primitives::{B256, U256, keccak256};
-use pervade_attestation::{CountingMeter, PublicKey};
+use pervade_attestation::{AttestationLimits, Exhausted, Meter, PublicKey, Work};
 use pervade_contracts::{
     DeviceMessage,
     IMeasurements::{MeasurementTerms, Outcome},
     Rules, SigningDomain, digest,
     private::{BatchHeader, MessageRef},
 };
+use pervade_semantics::EventTime;
 use std::{collections::BTreeMap, ops::Range};
 
 impl Cells for &mut BTreeMap<u64, U256> {
@@ -30,6 +31,19 @@ impl Cells for &mut BTreeMap<u64, U256> {
 
     fn charge(&mut self, _gas: u64) -> Result<()> {
         Ok(())
+    }
+}
+
+/// A meter that charges nothing, and has the limits of the chain's protocol version.
+struct Unmetered(&'static Rules);
+
+impl Meter for Unmetered {
+    fn spend(&mut self, _work: Work) -> std::result::Result<(), Exhausted> {
+        Ok(())
+    }
+
+    fn limits(&self) -> &'static AttestationLimits {
+        &self.0.attestation
     }
 }
 
@@ -91,8 +105,9 @@ impl Assessor {
         let decode = || self.decoder.decode(self.terms.source(), time_ms, message.payload, batch.blockTime);
         let Ok(decoded) = (mapping == self.terms.mappingId).then(decode).transpose() else { return };
         let observations = decoded.as_ref().map_or(&[][..], |decoded| &decoded.observations);
+        let time = EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
         // Cells in memory cannot fail.
-        let _ = self.tally().add(Report { sequence, mapping, observations });
+        let _ = self.tally().add(Report { sequence, time, mapping, observations });
     }
 
     /// Returns the outcome of the messages so far.
@@ -117,7 +132,7 @@ impl Assessor {
             mappingId: B256::new(*mapping),
             payloadHash: keccak256(message.payload),
         };
-        key.verify_device(&digest(&signed, self.domain).0, signature, &mut CountingMeter::default()).ok()?;
+        key.verify_device(&digest(&signed, self.domain).0, signature, &mut Unmetered(self.rules)).ok()?;
         Some(signed)
     }
 }

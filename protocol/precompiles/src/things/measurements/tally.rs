@@ -16,7 +16,7 @@ use pervade_contracts::{
     Rules,
     private::layout::{pack, unpack},
 };
-use pervade_semantics::{Observation, ValueKind};
+use pervade_semantics::{EventTime, Observation, TimeSource, ValueKind};
 use std::ops::RangeInclusive;
 
 const ARRIVAL: u64 = 0;
@@ -36,6 +36,7 @@ pub(super) trait Cells {
 pub(in crate::things) struct Report<'a> {
     /// The sequence number, if the device has signed the message.
     pub(in crate::things) sequence: Option<u64>,
+    pub(in crate::things) time: EventTime,
     pub(in crate::things) mapping: B256,
     pub(in crate::things) observations: &'a [Observation],
 }
@@ -60,6 +61,8 @@ impl<C: Cells> Tally<'_, C> {
         let (terms, gas) = (self.terms, &self.rules.gas);
         let sequence = match report.sequence {
             _ if terms.key.is_empty() => 0,
+            // Whoever submits a message that is dated by its block could choose its slot.
+            _ if report.time.source == TimeSource::Fallback => return Ok(false),
             Some(sequence) => self.receive(sequence).map(|()| sequence)?,
             None => return Ok(false),
         };

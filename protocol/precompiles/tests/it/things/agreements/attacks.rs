@@ -114,6 +114,18 @@ fn altering_or_dropping_a_signed_reading_leaves_gaps() {
 }
 
 #[test]
+fn messages_without_a_signed_time_cover_nothing() {
+    for visibility in [Public, Private] {
+        let (mut trip, _) = start(visibility);
+        for sequence in 0..READINGS {
+            trip.submit(&[trip.sign(sequence, 0, 4, 59)]).unwrap();
+            trip.block(SLOT / 2);
+        }
+        assert_eq!(trip.settle(&[]), PRICE - SLOTS * SLOT, "{visibility:?}");
+    }
+}
+
+#[test]
 fn an_account_of_the_supplier_cannot_stand_for_the_customer_or_the_arbiter() {
     for (customer, arbiter) in [(RELAYER, ARBITER), (CUSTOMER, RELAYER), (CUSTOMER, CUSTOMER), (CONTRACT, ARBITER)] {
         let mut trip = Trip::on(Private, |chain| {
