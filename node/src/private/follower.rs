@@ -6,11 +6,11 @@ use super::{
     service::{PrivateService, Report},
     stream::{Context, FollowedStream},
 };
-use alloy_primitives::{B256, BloomInput};
+use alloy_primitives::{B256, Bloom, BloomInput};
 use alloy_sol_types::SolEvent;
 use metrics::gauge;
 use pervade_chainspec::NodeId;
-use pervade_contracts::IPrivateStreams::ReaderSet;
+use pervade_contracts::{IMeasurements::MeasurementApproved, IPrivateStreams::ReaderSet};
 use pervade_rpc::PrivateProgress;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,6 +41,8 @@ pub(super) struct Follower {
     others: Vec<B256>,
     /// The owners whose streams the operator has been told are ignored.
     declined: BTreeSet<u32>,
+    /// The owners from which the node stores nothing more.
+    full: BTreeSet<u32>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     /// The stream of the last job. Streams take turns.
@@ -64,6 +66,7 @@ impl Follower {
             streams: BTreeMap::new(),
             others: Vec::new(),
             declined: BTreeSet::new(),
+            full: BTreeSet::new(),
             jobs: Vec::new(),
             last_turn: B256::ZERO,
             has_caught_up: false,
@@ -121,6 +124,16 @@ impl Follower {
             }
             problem = stream.scan(&mut context).err().or(problem);
         }
+        let full = self.full_owners();
+        for owner in full.difference(&self.full) {
+            tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
+        }
+        // The quota is this node's own outage, so it must lead to neither a challenge nor a ruling.
+        self.streams
+            .values_mut()
+            .filter(|stream| full.contains(&stream.owner()))
+            .for_each(|stream| stream.on_resumed(now));
+        self.full = full;
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
@@ -173,14 +186,28 @@ impl Follower {
     fn may_have_new_grants(&self, head: u64) -> Result<bool> {
         let Some(member) = self.member.filter(|_| !self.others.is_empty()) else { return Ok(false) };
         let Some(last) = self.block.filter(|last| head.saturating_sub(*last) <= BLOOMS_MAX) else { return Ok(true) };
-        let topics = [ReaderSet::SIGNATURE_HASH, B256::left_padding_from(&member.to_be_bytes())];
+        let is_match = |bloom: Bloom| {
+            let has = |topic: B256| bloom.contains_input(BloomInput::Raw(&topic.0));
+            has(B256::left_padding_from(&member.to_be_bytes()))
+                && (has(ReaderSet::SIGNATURE_HASH) || has(MeasurementApproved::SIGNATURE_HASH))
+        };
         for number in last + 1..=head {
             let bloom = self.service.storage.header(number)?.map(|header| header.logs_bloom);
-            if bloom.is_none_or(|bloom| topics.iter().all(|topic| bloom.contains_input(BloomInput::Raw(&topic.0)))) {
+            if bloom.is_none_or(is_match) {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Returns the other members whose streams have reached the quota.
+    fn full_owners(&self) -> BTreeSet<u32> {
+        let mut used = BTreeMap::<u32, u64>::new();
+        for (id, stream) in self.streams.iter().filter(|(_, stream)| Some(stream.owner()) != self.member) {
+            *used.entry(stream.owner()).or_default() += self.service.store.statistics(*id).bytes;
+        }
+        let quota = self.service.settings.owner_quota.saturating_mul(1 << 20);
+        used.into_iter().filter(|(_, bytes)| *bytes >= quota).map(|(owner, _)| owner).collect()
     }
 
     /// Adds jobs while there is capacity. Returns the error of a stream, if there is one.
@@ -194,7 +221,7 @@ impl Follower {
                 continue;
             };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
                 continue;
             }
             match stream.next_job(context) {
@@ -235,13 +262,11 @@ impl Follower {
         let reports = self.streams.iter().map(|(id, stream)| Ok((*id, stream.report(head)?)));
         let streams = reports.collect::<Result<BTreeMap<_, _>>>()?;
         let incomplete = streams.iter().filter(|(_, report)| !report.missing.is_empty());
+        let erasing = self.streams.iter().filter(|(id, it)| !it.is_erased(store) && store.statistics(**id).batches > 0);
         let progress = PrivateProgress {
             member: self.member,
-            is_synced: self.has_caught_up
-                && self
-                    .streams
-                    .iter()
-                    .all(|(id, stream)| stream.is_erased(store) || store.statistics(*id).batches == 0),
+            is_synced: self.has_caught_up,
+            erasing: erasing.map(|(id, _)| *id).collect(),
             block: head.number,
             revision: self.revision,
             streams: streams.iter().map(|(id, report)| (*id, report.complete_block)).collect(),

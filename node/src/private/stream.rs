@@ -2,7 +2,7 @@
 use super::{
     Result,
     backlog::Backlog,
-    chain::{AHEAD_SECONDS_MAX, Head, Members, registered_definition, scope},
+    chain::{AHEAD_SECONDS_MAX, Head, Members, access, registered_definition, scope},
     fetch::{Fetched, Job, Wanted},
     ranges::Ranges,
     wire::REQUEST_BATCHES_MAX,
@@ -11,7 +11,9 @@ use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::private::Reader;
-use pervade_private_streams::{BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone};
+use pervade_private_streams::{
+    Access, BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone,
+};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::RangeInclusive,
@@ -49,8 +51,6 @@ pub(super) struct StreamReport {
     pub(super) failed: Ranges,
     /// The time since which the node has been able to fetch.
     pub(super) since: Instant,
-    /// The time at which the node saw the member's grants change.
-    pub(super) granted_at: Instant,
     /// The last block up to which every batch that the member may read is stored, erased or disputed.
     pub(super) complete_block: u64,
     /// The age of the oldest awaited batch, in seconds of chain time.
@@ -72,7 +72,6 @@ pub(super) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
-    granted_at: Instant,
     /// The hash of the last definition that was found in the store.
     definition: Option<B256>,
     /// The time of the next attempt to fetch the definition, or `None` during an attempt.
@@ -101,7 +100,6 @@ impl FollowedStream {
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             since: now,
-            granted_at: now,
             definition: None,
             definition_due: Some(now),
             is_newest_next: false,
@@ -123,6 +121,10 @@ impl FollowedStream {
 
     fn grants(&self) -> impl Iterator<Item = &Reader> {
         self.readers.iter().filter(|reader| Some(reader.member) == self.member)
+    }
+
+    fn access(&self) -> Access {
+        access(&self.info, &self.readers, self.member.as_slice())
     }
 
     /// Returns whether the member owns the stream or may read a part of it.
@@ -183,7 +185,7 @@ impl FollowedStream {
         self.readers = context.head.state.readers(self.id)?;
         if before != self.grants().map(key).collect() {
             // The backlog stays, so that changing a grant cannot make the node forget what the owner withholds.
-            (self.unscanned, self.granted_at) = (vec![1..=batches], context.now);
+            self.unscanned = vec![1..=batches];
         }
         let Some(member) = self.member else { return Ok(()) };
         // Another node of the member may have made and completed a challenge since the last update.
@@ -315,7 +317,7 @@ impl FollowedStream {
         if store.promote(self.id, &Commitment::from(batch))? {
             return Ok(None);
         }
-        Ok(store.missing(self.id, batch.number, &scope)?)
+        Ok(store.missing(self.id, batch.number, &scope, &self.access())?)
     }
 
     fn forget(&mut self, batch: u64) {
@@ -368,7 +370,7 @@ impl FollowedStream {
         });
         let nodes_of = |member| context.members.nodes_of(member).filter(|node| Some(*node) != context.node);
         let (owner_nodes, reader_nodes) = (nodes_of(owner).collect(), readers.into_iter().flat_map(nodes_of).collect());
-        Job { stream: self.id, owner, wanted, owner_nodes, reader_nodes }
+        Job { stream: self.id, owner, wanted, access: self.access(), owner_nodes, reader_nodes }
     }
 
     /// Records the result of a job.
@@ -377,12 +379,13 @@ impl FollowedStream {
             self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
             return;
         };
+        let is_all = *scope == Scope::Whole && fetched.job.access == self.access();
         for number in commitments.iter().map(|commitment| commitment.number) {
-            match (fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)), scope) {
-                (true, Scope::Whole) => self.forget(number),
-                // The member may read more devices than one request names. The next job finds out.
-                (true, Scope::Devices(_)) => self.backlog.on_progress(number),
-                (false, _) => self.backlog.on_failure(number, now),
+            match fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)) {
+                true if is_all => self.forget(number),
+                // The member may read more than the request named, or its access may have grown. The next job finds out.
+                true => self.backlog.on_progress(number),
+                false => self.backlog.on_failure(number, now),
             }
         }
     }
@@ -402,7 +405,6 @@ impl FollowedStream {
             awaited: self.awaited.clone(),
             failed: self.backlog.failed().clone(),
             since: self.since,
-            granted_at: self.granted_at,
             complete_block,
             missing_seconds,
         })

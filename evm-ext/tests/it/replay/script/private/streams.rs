@@ -52,7 +52,7 @@ fn commitments(chain: &mut Recorder) {
     chain.send(OWNER, fund(OWNER)).value(ETHER);
     chain.send(OWNER, IThings::setAllowanceCall { gateway: GATEWAY.address(), value: ETHER.to() });
     triggers::create(chain, consumer(0), silence(stream));
-    // The batches below stay within one hour.
+    // The last batch below spans two hours.
     chain.wait(3_600 - chain.now % 3_600);
     let now_ms = chain.now * 1_000;
     let batch = |sequence| commitCall { stream, sequence, root: word(7), count: 1, firstMs: now_ms, lastMs: now_ms };
@@ -69,13 +69,12 @@ fn commitments(chain: &mut Recorder) {
         ("CommitmentFault.Malformed", commitCall { root: word(7), ..heartbeat.clone() }),
         ("CommitmentFault.Malformed", commitCall { lastMs: 1, ..heartbeat.clone() }),
         ("CommitmentFault.InvalidSpan", commitCall { firstMs: now_ms + 1, ..batch(2) }),
-        ("CommitmentFault.InvalidSpan", commitCall { firstMs: now_ms - 1, ..batch(2) }),
     ] {
         chain.send(GATEWAY, call).gives(fault);
     }
     chain.limit(GATEWAY, "Limit.PrivateMessages", 1 << 20, |count| commitCall { count: count as u32, ..batch(2) });
     chain.limit(GATEWAY, "Limit.ClockSkewMs", 30_000, |ahead| commitCall { lastMs: now_ms + ahead as u64, ..batch(3) });
-    chain.send(GATEWAY, commitCall { firstMs: now_ms - 3_600_000, lastMs: now_ms - 1, ..batch(4) });
+    chain.send(GATEWAY, commitCall { firstMs: now_ms - 3_600_000, ..batch(4) });
     chain.limit(OTHER, "UnknownBatch", 5, |number| batchOfCall { stream, batch: number as u64 });
     chain.send(OTHER, batchOfCall { stream, batch: 0 }).gives("UnknownBatch");
     chain.send(OTHER, sequenceOfCall { stream, gateway: GATEWAY.address() });
@@ -123,15 +122,6 @@ fn challenges(chain: &mut Recorder) {
     let stream = batches.name;
     chain.send(OWNER, reader(stream, RETAILER, device));
     chain.send(OWNER, reader(stream, AUDITOR, B256::ZERO));
-    // One more trigger than a call notifies, and one with a longer response time.
-    let first = open(chain, silence(stream), device);
-    for _ in 0..32 {
-        open(chain, silence(stream), device);
-    }
-    let mut patient = private_trigger(chain, silence(stream), device);
-    patient.terms.responseSeconds = 120;
-    let patient = chain.get(consumer(0), patient);
-    chain.send(OWNER, approveTriggerCall { triggerId: patient });
     for _ in 0..17 {
         batches.commit(chain, &[(device, "on")]);
     }
@@ -149,20 +139,10 @@ fn challenges(chain: &mut Recorder) {
     chain.send(ADMIN, challenge(1));
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 });
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 }).gives("NotOpen");
-    chain.wait(60);
-    chain.send(OUTSIDER, dispute(RETAILER)).gives("ResponsePending");
-    chain.wait(1);
-    for _ in 0..2 {
-        assert!(!chain.get(OUTSIDER, dispute(RETAILER)));
-    }
-    chain.send(OUTSIDER, dispute(RETAILER)).gives("ResponsePending");
-    chain.wait(60);
-    assert!(chain.get(OUTSIDER, dispute(RETAILER)));
-    chain.wait(600 - 121);
+    chain.wait(600);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("ResponsePending");
     chain.wait(1);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("DisputeDeclared");
-    chain.send(OUTSIDER, privateTriggerOfCall { triggerId: first });
 }
 
 fn erasures(chain: &mut Recorder) {
