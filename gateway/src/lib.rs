@@ -65,7 +65,6 @@ mod tls;
 mod transport;
 mod webhook;
 
-pub use self::opcua::INTERVAL_TERM;
 pub use compression::{COMPRESSION_TERM, decompress};
 pub use config::GatewayConfig;
 pub use device_field::{DEVICE_FIELD_TERM, DEVICE_TERM};
@@ -76,11 +75,14 @@ pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM};
 pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition, Variables};
 pub use ipfs::IpfsContent;
 pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal};
-pub use modbus::{ABSENT_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+pub use modbus::{
+    ABSENT_TERM, BITS_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, SCALE_FACTOR_TERM, SCALE_TERM,
+    TIMEOUT_TERM,
+};
 pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};
 pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
-pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM};
+pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, READ_BACK_TERM};
 pub use scheme::Scheme;
 pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};
 pub use telegram::CIPHER_TERM;

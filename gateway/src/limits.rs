@@ -80,8 +80,32 @@ pub const HEARTBEAT_DEFAULT: Duration = Duration::from_secs(60);
 pub const SAMPLING_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The maximum sampling interval and heartbeat.
 pub const SAMPLING_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// The time that a Modbus server has to respond. Meanwhile, the other units behind it have to wait.
+/// The maximum number of values in a group, which is the number of properties that its model can have.
+pub const GROUP_MEMBERS_MAX: usize = pervade_semantics::limits::PROPERTIES_MAX;
+/// The number of consecutive polls that may take longer than their interval before that is listed as a problem.
+pub const LATE_POLLS_MAX: u32 = 2;
+/// The time that a device has to show a written value, unless its form specifies one.
+pub const READ_BACK_TIME_DEFAULT: Duration = Duration::from_secs(3);
+/// The longest such time that a form may specify. It must end within the attempt.
+pub const READ_BACK_TIME_MAX: Duration = Duration::from_secs(8);
+/// The time between two reads of a written value.
+pub const READ_BACK_INTERVAL: Duration = Duration::from_millis(250);
+/// The default time that a Modbus server has to respond. Meanwhile, the other units behind it have to wait.
 pub const MODBUS_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum timeout, delay and wait between messages that a Modbus form may specify.
+pub const MODBUS_TIME_MAX: Duration = Duration::from_secs(8);
+/// The default wait between an RTU response and the next request, in which the unit releases the line.
+pub const MODBUS_SERIAL_WAIT: Duration = Duration::from_millis(30);
+/// The time for which an idle Modbus line collects reads before it combines them.
+pub const MODBUS_GATHERING_TIME: Duration = Duration::from_millis(10);
+/// The number of consecutive requests without a response after which a Modbus unit or address counts as dead.
+pub const MODBUS_SILENCES_MAX: u32 = 2;
+/// The time that the living units of a Modbus line get, as a multiple of the time that is spent on the dead ones.
+pub const MODBUS_RETRY_FACTOR: u32 = 19;
+/// The time for which a Modbus line remembers how its units have behaved.
+pub const MODBUS_MEMORY: Duration = Duration::from_secs(60 * 60);
+/// The maximum number of silent units and addresses that a Modbus line remembers.
+pub const MODBUS_FAULTS_MAX: usize = 4_096;
 /// The maximum number of addresses in one Modbus read. This is the protocol's limit for registers.
 pub const MODBUS_READ_REGISTERS_MAX: usize = 125;
 /// The maximum number of addresses in one Modbus write. This is the protocol's limit for registers.

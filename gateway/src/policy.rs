@@ -90,8 +90,10 @@ impl Policy {
         self.check_allow_list(&target)?;
         let alias = self.config.aliases.iter().find(|(host, _)| *host == target.host);
         let address = match (alias, &target.host) {
-            // The sender opens the connection, so there is no address to pin.
-            _ if target.scheme.profile().messages == MessageDelivery::Pushed => Ipv4Addr::UNSPECIFIED.into(),
+            // The sender opens the connection, or there is none, so there is no address to pin.
+            _ if target.scheme.profile().messages == MessageDelivery::Pushed || target.scheme.is_serial() => {
+                Ipv4Addr::UNSPECIFIED.into()
+            }
             (Some((_, address)), _) => *address,
             (None, TargetHost::Address(address)) => self.first_address(&target, &[*address])?,
             (None, TargetHost::Name(name)) => {

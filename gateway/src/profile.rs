@@ -205,15 +205,20 @@ static AMQP: Profile = Profile {
 
 static MODBUS: Profile = Profile {
     protocol: Protocol::Modbus,
-    name: "Modbus TCP",
+    name: "Modbus",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Unkeyed,
     corroboration: Corroboration::OwnSamples,
-    schemes: &[SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false }],
+    schemes: &[
+        SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false },
+        SchemeSpec { name: "modbus+rtu+tcp", default_port: 502, has_tls: false },
+        // The port of a serial line only serves to match allow rules.
+        SchemeSpec { name: "modbus+rtu", default_port: 502, has_tls: false },
+    ],
     prefix: "modv",
     vocabularies: &["https://www.w3.org/2019/wot/modbus#", "https://www.w3.org/2019/wot/modbus"],
     method_terms: &[],
-    section: None,
+    section: Some("serial"),
 };
 
 static OPCUA: Profile = Profile {

@@ -40,6 +40,11 @@ impl Scheme {
         self.profile
     }
 
+    /// Returns whether the host of a URL is the name of one of the operator's serial lines.
+    pub(crate) fn is_serial(self) -> bool {
+        self.name().ends_with("+rtu")
+    }
+
     /// Returns whether the scheme uses TLS.
     pub(crate) const fn has_tls(self) -> bool {
         self.spec.has_tls

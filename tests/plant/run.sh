@@ -2,6 +2,7 @@
 # Starts a simulated controller on 127.0.0.1, for the tests and the guides of the Modbus and OPC UA bindings.
 #
 #     run.sh pymodbus PORT      a cooler, over Modbus TCP
+#     run.sh meters-MODE PORT   meters on a shared line; meters.py lists the modes
 #     run.sh asyncua PORT       an oven, over OPC UA
 #     run.sh node-opcua PORT    the same oven on another OPC UA stack
 #     run.sh --install          only installs the servers
@@ -34,7 +35,8 @@ install_javascript() (
 case ${1:-} in
   --install) install_python; install_javascript ;;
   pymodbus) install_python; exec "$cache/venv/bin/python" "$here/cooler.py" "$2" ;;
+  meters-*) install_python; exec "$cache/venv/bin/python" "$here/meters.py" "$2" "${1#meters-}" ;;
   asyncua) install_python; exec "$cache/venv/bin/python" "$here/oven.py" "$2" ;;
   node-opcua) install_javascript; NODE_PATH=$cache/node_modules exec "$cache"/node_modules/node-linux-*/bin/node "$here/oven.cjs" "$2" "$cache/pki" ;;
-  *) echo "usage: $0 (pymodbus | asyncua | node-opcua) PORT" >&2 && exit 2 ;;
+  *) echo "usage: $0 (pymodbus | meters-MODE | asyncua | node-opcua) PORT" >&2 && exit 2 ;;
 esac

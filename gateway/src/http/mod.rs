@@ -3,6 +3,7 @@
 //! Each request uses a new connection to the address that the policy approved. Redirects, proxies, cookies and
 //! compression are not supported. The number of bytes read is limited, including headers and informational (1xx)
 //! responses.
+mod interval;
 mod long_poll;
 
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
     limits,
     policy::{Admitted, Policy},
     profile,
+    sampling::{INTERVAL_TERM, Schedule},
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
     thing::{Form, Operation, Security},
@@ -41,6 +43,7 @@ pub(crate) struct HttpBinding;
 impl Binding for HttpBinding {
     fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
         method(form, operation)?;
+        Schedule::of(form, INTERVAL_TERM)?;
         check_traversal(target)
     }
 
@@ -53,6 +56,9 @@ impl Binding for HttpBinding {
     }
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+        if call.exchange.form.terms.contains_key(INTERVAL_TERM) {
+            return interval::run_subscription(call, sink).await;
+        }
         long_poll::run_subscription(call, sink).await
     }
 }

@@ -1,120 +1,170 @@
-//! The Modbus TCP binding, which follows the W3C WoT Modbus binding. A property is one value in a device's coils or
-//! registers.
+//! The Modbus binding, which follows the W3C WoT Modbus binding. A property is one value in a device's coils or
+//! registers, or a group of them.
 //!
 //! Modbus has no subscriptions, times, qualities or authentication. The gateway polls, and dates each reading itself.
-mod link;
+//!
+//! ```text
+//!  form ──► points ──► bus: planner ──► line: TCP, RTU over TCP, or RTU on a serial port
+//! ```
+mod bus;
+mod line;
+mod planner;
 mod point;
+mod serial;
+mod station;
 mod value;
 
-pub use point::{ABSENT_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+pub use point::{ABSENT_TERM, BITS_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+pub use station::{DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, TIMEOUT_TERM};
 
 use crate::{
     binding::{Binding, Call},
-    error::{Failure, FailureCode},
+    config::Settings,
+    error::{Failure, GatewayError},
     exchange::BindingResponse,
     sampling::{
-        READ_BACK_TERM, Reporter, Sample, Schedule, after_command, empty_response, flag, read_back_mismatch,
-        read_response, until_next,
+        Member, Poller, Pool, ReadBack, Sample, Schedule, after_command, combined, empty_response, members,
+        read_response, unless_all_failed,
     },
     subscription::SubscriptionSink,
     target::Target,
     thing::{Form, Operation},
 };
 use async_trait::async_trait;
-use link::Link;
-use point::Point;
-use std::convert::Infallible;
-use tokio::time::{Instant, sleep};
+use bus::Bus;
+use futures_util::future::join_all;
+use line::Endpoint;
+use point::{ADDRESS_TERM, Point};
+use serial::SerialLines;
+use station::Station;
+use std::{convert::Infallible, path::Path, sync::Arc};
 
 const POLLING_TERM: &str = "modv:pollingTime";
 
-/// The Modbus TCP binding.
+/// The Modbus binding.
 pub(crate) struct ModbusBinding;
 
 #[async_trait]
 impl Binding for ModbusBinding {
+    fn configure(&self, section: toml::Value, directory: &Path) -> Result<Settings, GatewayError> {
+        Ok(Arc::new(SerialLines::parse(section, directory)?))
+    }
+
     fn locate(&self, target: &mut Target, form: &Form, operation: Operation) -> Result<(), Failure> {
         if operation == Operation::SubscribeEvent {
             return Err(Failure::unsupported("Modbus has no events; use an observable property"));
         }
         point::locate(target, form)?;
-        let point = Point::of(target, form)?;
-        if operation.is_command() {
-            point.check_writable()?;
+        for member in members(form, ADDRESS_TERM)? {
+            let point = point_of(target, &member)?;
+            if operation.is_command() {
+                member.check_writable()?;
+                point.check_writable()?;
+            }
+            Station::of(point.unit, form)?;
+            Schedule::of(&member.form, POLLING_TERM)?;
         }
-        flag(form, READ_BACK_TERM, true)?;
-        Schedule::of(form, POLLING_TERM).map(drop)
+        ReadBack::start(form).map(drop)
     }
 
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
-        let (point, link) = open(call)?;
-        if !call.exchange.operation.is_command() {
-            return read_response(sample(&link, &point).await?);
-        }
+        let property = Property::open(call)?;
+        let Property { bus, station, points, members } = &property;
+        let Some(point) = points.first().filter(|_| call.exchange.operation.is_command()) else {
+            let samples = property.sample().await?;
+            return read_response(combined(members.iter().zip(samples)));
+        };
         let data = call.exchange.data.as_ref();
         let words = point.encode(data.ok_or_else(|| Failure::malformed("a Modbus write needs data"))?)?;
-        link.write(&point, &words).await?;
-        if !flag(&call.exchange.form, READ_BACK_TERM, true)? {
-            return Ok(empty_response());
-        }
-        let found = link.read(&point).await.map_err(after_command)?;
-        match point.decode(&found) {
-            sample if found == words => read_response(sample),
-            sample => Err(read_back_mismatch(&sample)),
+        bus.write(*station, point, &words).await?;
+        let Some(read_back) = ReadBack::start(&call.exchange.form)? else { return Ok(empty_response()) };
+        loop {
+            match bus.read(*station, point).await {
+                Ok(found) if found == words => return read_response(point.decode(&found)),
+                Ok(found) => read_back.retry(point.decode(&found)).await?,
+                // A device may be busy while it applies the value.
+                Err(failure) if failure.transient && read_back.retry(Err(failure.to_string())).await.is_ok() => {}
+                Err(failure) => return Err(after_command(failure)),
+            }
         }
     }
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
-        let (point, link) = open(call)?;
-        let schedule = Schedule::of(&call.exchange.form, POLLING_TERM)?;
-        let mut reporter = Reporter::new(sink, call.admitted.target().path.clone(), &schedule);
-        // The first read fails the subscription, so that a wrong address is reported as such.
-        reporter.report(sample(&link, &point).await.map_err(retried)?).await?;
-        let mut heartbeat = Instant::now() + until_next(schedule.heartbeat);
+        let (property, schedule) = (Property::open(call)?, Schedule::of(&call.exchange.form, POLLING_TERM)?);
+        let mut poller = Poller::new(sink, call.admitted.target().path.clone(), schedule, &property.members)?;
         loop {
-            sleep(until_next(schedule.interval)).await;
-            let sample = match sample(&link, &point).await {
-                Ok(sample) => sample,
-                Err(failure) if failure.code == FailureCode::RejectedByThing => Err(failure.reason),
-                Err(failure) => return Err(retried(failure)),
-            };
-            if Instant::now() < heartbeat {
-                reporter.report_change(sample).await?;
-                continue;
-            }
-            reporter.report(sample).await?;
-            heartbeat = Instant::now() + until_next(schedule.heartbeat);
+            poller.complete(property.sample().await).await?;
         }
     }
 
     async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
-        let (point, link) = open(call)?;
-        if call.exchange.operation.is_command() {
-            return link.connect().await.map(|()| Vec::new());
+        let property = Property::open(call)?;
+        if let Some(point) = property.points.first().filter(|_| call.exchange.operation.is_command()) {
+            return property.bus.connect(property.station, point).await.map(|()| Vec::new());
         }
-        Ok(sample(&link, &point).await?.err().into_iter().collect())
+        Ok(property.sample().await?.into_iter().filter_map(Result::err).collect())
     }
 }
 
-/// Returns the point of a call and the link to its device.
-///
-/// # Errors
-/// Returns a `NotAllowed` failure unless every address that the point covers is on the allow list.
-fn open(call: Call<'_>) -> Result<(Point, Link), Failure> {
-    let point = Point::of(call.admitted.target(), &call.exchange.form)?;
-    let mut target = call.admitted.target().clone();
-    for address in point.addresses() {
-        point::set_path(&mut target, point.unit, point.table, address)?;
-        call.context.policy.check_allow_list(&target)?;
+/// Returns the point of a member of the property at `target`.
+fn point_of(target: &Target, member: &Member) -> Result<Point, Failure> {
+    let mut target = target.clone();
+    if member.name.is_some() {
+        let unit = target.names()?.into_iter().next().unwrap_or_default();
+        (target.path, target.query) = (format!("/{unit}"), None);
+        point::locate(&mut target, &member.form)?;
     }
-    Ok((point, Link::to(call)))
+    Point::of(&target, &member.form)
 }
 
-async fn sample(link: &Link, point: &Point) -> Result<Sample, Failure> {
-    Ok(point.decode(&link.read(point).await?))
+fn endpoint(call: Call<'_>) -> Result<Endpoint, Failure> {
+    let Target { scheme, host, .. } = call.admitted.target();
+    match scheme.name() {
+        "modbus+tcp" => Ok(Endpoint::Tcp(call.admitted.address())),
+        "modbus+rtu+tcp" => Ok(Endpoint::RtuOverTcp(call.admitted.address())),
+        _ => {
+            let line = call.context.policy.config().settings::<SerialLines>().and_then(|lines| lines.0.get(host));
+            let missing =
+                || Failure::not_allowed(format!("the gateway has no [[serial]] section with the name {host}"));
+            line.cloned().map(Endpoint::Serial).ok_or_else(missing)
+        }
+    }
 }
 
-/// Makes a subscription reconnect. A device that is starting may respond with any exception.
-fn retried(failure: Failure) -> Failure {
-    Failure { transient: true, ..failure }
+/// The values of a call, and the bus of their unit.
+struct Property {
+    members: Vec<Member>,
+    /// The point of each member.
+    points: Vec<Point>,
+    station: Station,
+    bus: Arc<Bus>,
+}
+
+impl Property {
+    /// Resolves the values of a call.
+    ///
+    /// # Errors
+    /// Returns a `NotAllowed` failure unless every address that they cover is on the allow list.
+    fn open(call: Call<'_>) -> Result<Self, Failure> {
+        let (mut target, form) = (call.admitted.target().clone(), &call.exchange.form);
+        let members = members(form, ADDRESS_TERM)?;
+        let points: Vec<_> = members.iter().map(|member| point_of(&target, member)).collect::<Result<_, _>>()?;
+        for point in &points {
+            for address in point.span().first..=point.span().last {
+                point::set_path(&mut target, point.unit, point.table, address)?;
+                call.context.policy.check_allow_list(&target)?;
+            }
+        }
+        let mut station = Station::of(points.first().map_or(0, |point| point.unit), form)?;
+        station.timeout = station.timeout.min(call.context.policy.config().attempt_timeout);
+        let endpoint = endpoint(call)?;
+        let bus = call.context.state::<Pool<Endpoint, Bus>>().get(endpoint.clone(), || Bus::start(endpoint));
+        Ok(Self { members, points, station, bus })
+    }
+
+    async fn sample(&self) -> Result<Vec<Sample>, Failure> {
+        let reads: Vec<_> = self.points.iter().map(|point| self.bus.read(self.station, point)).collect();
+        let results = join_all(reads).await.into_iter().zip(&self.points);
+        unless_all_failed(results.map(|(words, point)| Ok(point.decode(&words?))).collect())
+    }
 }

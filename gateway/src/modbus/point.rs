@@ -14,7 +14,7 @@ use crate::{
 };
 use pervade_semantics::number::Rational;
 use serde_json::Value;
-use std::{fmt, ops::RangeInclusive};
+use std::fmt;
 
 /// The form term for the factor by which a raw number is multiplied.
 pub const SCALE_TERM: &str = "pervade:scale";
@@ -22,9 +22,13 @@ pub const SCALE_TERM: &str = "pervade:scale";
 pub const SCALE_FACTOR_TERM: &str = "pervade:scaleFactor";
 /// The form term that lists the raw numbers with which a device reports that it has no value.
 pub const ABSENT_TERM: &str = "pervade:absent";
+/// The form term that selects one bit of an integer as a Boolean, or `[LOWEST, HIGHEST]` bits as a number.
+pub const BITS_TERM: &str = "pervade:bits";
+/// The term for the address of a value that the URL does not name.
+pub(super) const ADDRESS_TERM: &str = "modv:address";
 
 /// One of the four address spaces of a Modbus device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Table {
     Coil,
     Discrete,
@@ -66,6 +70,37 @@ impl Table {
     }
 }
 
+/// Consecutive addresses of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Span {
+    pub(super) table: Table,
+    pub(super) first: u16,
+    pub(super) last: u16,
+}
+
+impl Span {
+    pub(super) fn count(self) -> usize {
+        (self.first..=self.last).len()
+    }
+}
+
+/// A part of an integer. The least significant bit is number 0.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Bits {
+    Flag(u64),
+    Field { lowest: u64, highest: u64 },
+}
+
+impl Bits {
+    fn parse(term: &Value, data_type: DataType) -> Option<Self> {
+        let DataType::Integer { is_signed: false, registers } = data_type else { return None };
+        let bit = |number: &Value| number.as_u64().filter(|bit| *bit < 16 * u64::from(registers));
+        let Some([lowest, highest]) = term.as_array().map(Vec::as_slice) else { return bit(term).map(Self::Flag) };
+        let (lowest, highest) = (bit(lowest)?, bit(highest)?);
+        (lowest <= highest).then_some(Self::Field { lowest, highest })
+    }
+}
+
 /// A value of a Modbus device.
 #[derive(Debug, Clone)]
 pub(super) struct Point {
@@ -76,6 +111,7 @@ pub(super) struct Point {
     /// The number of bits or registers, at least 1.
     pub(super) quantity: u16,
     pub(super) data_type: DataType,
+    pub(super) bits: Option<Bits>,
     pub(super) swaps_bytes: bool,
     pub(super) swaps_words: bool,
     pub(super) scale: Rational,
@@ -93,10 +129,13 @@ pub(super) fn locate(target: &mut Target, form: &Form) -> Result<(), Failure> {
     let names = target.names()?;
     let mut numbers = names.iter().filter(|name| !name.is_empty()).map(|name| name.parse::<u64>().ok());
     let mut next = |term: &str| numbers.next().unwrap_or_else(|| form.terms.get(term).and_then(Value::as_u64));
-    let (unit, address) = (next("modv:unitID").and_then(|unit| u8::try_from(unit).ok()), next("modv:address"));
+    let (unit, address) = (next("modv:unitID").and_then(|unit| u8::try_from(unit).ok()), next(ADDRESS_TERM));
     let (Some(unit), Some(address), None) = (unit, address, numbers.next()) else {
         return Err(Failure::malformed("a Modbus URL must be modbus+tcp://HOST/UNIT/ADDRESS, with a unit up to 255"));
     };
+    if unit == 0 && target.scheme.name().contains("+rtu") {
+        return Err(Failure::malformed("with RTU, the unit 0 addresses all devices at once; name a single unit"));
+    }
     set_path(target, unit, Table::of(form)?, wire_address(form, address)?)
 }
 
@@ -141,12 +180,18 @@ impl Point {
         });
         let absent = form.terms.get(ABSENT_TERM);
         let absent = absent.map_or(Some(Vec::new()), |list| list.as_array()?.iter().map(exact).collect());
+        let bits = form.terms.get(BITS_TERM).map(|term| {
+            let expected =
+                "a bit of an unsigned integer type, counted from 0, or the lowest and the highest of several";
+            Bits::parse(term, data_type).ok_or_else(|| invalid_term(BITS_TERM, expected))
+        });
         let point = Self {
             unit,
             table,
             address,
             quantity,
             data_type,
+            bits: bits.transpose()?,
             swaps_bytes: !flag(form, "modv:mostSignificantByte", true)?,
             swaps_words: !flag(form, "modv:mostSignificantWord", true)?,
             scale: scale.ok_or_else(|| invalid_term(SCALE_TERM, "a number other than 0"))?,
@@ -155,7 +200,7 @@ impl Point {
             measured_in: form.schema.get("unit").and_then(Value::as_str).map(str::to_owned),
             writes_multiple: form.term("modv:function").is_some_and(|name| name.starts_with("writeMultiple")),
         };
-        if address.checked_add(quantity - 1).is_none() || point.addresses().len() > MODBUS_READ_REGISTERS_MAX {
+        if address.checked_add(quantity - 1).is_none() || point.span().count() > MODBUS_READ_REGISTERS_MAX {
             return Err(Failure::malformed(format!(
                 "{point}: a value and its scale factor must lie within {MODBUS_READ_REGISTERS_MAX} addresses, below 65536"
             )));
@@ -164,15 +209,16 @@ impl Point {
     }
 
     /// Returns the addresses that a read covers. A scale factor can change, so it is read together with its value.
-    pub(super) fn addresses(&self) -> RangeInclusive<u16> {
+    pub(super) fn span(&self) -> Span {
         let (last, other) = (self.address.saturating_add(self.quantity - 1), self.scale_factor.unwrap_or(self.address));
-        self.address.min(other)..=last.max(other)
+        Span { table: self.table, first: self.address.min(other), last: last.max(other) }
     }
 
     /// Checks that the point can be written in one request.
     pub(super) fn check_writable(&self) -> Result<(), Failure> {
         let problem = match self.table {
             Table::Discrete | Table::Input => "only coils and holding registers can be written",
+            _ if self.bits.is_some() => "a part of a register cannot be written; write the whole register",
             _ if self.scale_factor.is_some() => "a value with a scale factor cannot be written",
             _ if usize::from(self.quantity) > MODBUS_WRITE_REGISTERS_MAX => "a write covers at most 123 addresses",
             _ => return Ok(()),

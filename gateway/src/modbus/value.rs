@@ -1,10 +1,10 @@
 //! Converts between registers and JSON values.
-use super::point::Point;
+use super::point::{Bits, Point};
 use crate::{
     error::Failure,
     sampling::{Reading, Sample, exact, invalid_term, shortest_decimal},
 };
-use num_bigint::{BigInt, Sign};
+use num_bigint::BigInt;
 use pervade_semantics::{
     json::DocumentValue,
     number::{Decimal, Rational, Rounding},
@@ -72,9 +72,9 @@ impl DataType {
 }
 
 impl Point {
-    /// Decodes the words at [`Self::addresses`].
+    /// Decodes the words at [`Self::span`].
     pub(super) fn decode(&self, read: &[u16]) -> Sample {
-        let at = |address: u16| usize::from(address.saturating_sub(*self.addresses().start()));
+        let at = |address: u16| usize::from(address.saturating_sub(self.span().first));
         let words: Vec<u16> = read.iter().skip(at(self.address)).take(self.quantity.into()).copied().collect();
         let bytes: Vec<u8> = self.reordered(words.clone()).into_iter().flat_map(u16::to_be_bytes).collect();
         let bit = |word: &u16| DocumentValue::Bool(*word != 0);
@@ -93,7 +93,18 @@ impl Point {
             (DataType::Integer { is_signed: true, .. }, _) => {
                 number(Decimal::new(BigInt::from_signed_bytes_be(&bytes), 0).ok())?
             }
-            (DataType::Integer { .. }, _) => number(Decimal::new(BigInt::from_bytes_be(Sign::Plus, &bytes), 0).ok())?,
+            (DataType::Integer { .. }, _) => {
+                let whole = bytes.iter().fold(0, |whole, byte| (whole << 8) | u64::from(*byte));
+                // A sentinel applies to the whole integer, whose bits then mean nothing.
+                let value = number(Some(whole.into()))?;
+                match self.bits {
+                    None => value,
+                    Some(Bits::Flag(bit)) => DocumentValue::Bool((whole >> bit) & 1 == 1),
+                    Some(Bits::Field { lowest, highest }) => {
+                        number(Some(((whole & (u64::MAX >> (63 - highest))) >> lowest).into()))?
+                    }
+                }
+            }
             (DataType::Float, _) => {
                 number(bytes.first_chunk().and_then(|it| shortest_decimal(f32::from_be_bytes(*it))))?
             }
@@ -220,6 +231,20 @@ mod tests {
             assert_eq!(decoded(terms.clone(), words).unwrap(), text, "{terms}");
             assert_eq!(point("/1/1", terms).unwrap().encode(&text.parse().unwrap()).unwrap(), words, "{text}");
         }
+    }
+
+    #[test]
+    fn selects_bits_within_the_integer() {
+        let bits = |bits: Value| decoded(json!({"pervade:bits": bits}), &[0x0105]).unwrap();
+        assert_eq!([json!(8), json!(15), json!([1, 7]), json!([0, 15])].map(bits), ["true", "false", "2", "261"]);
+        let wide =
+            json!({"pervade:bits": [60, 63], "modv:type": "xsd:unsignedLong", "modv:mostSignificantWord": false});
+        assert_eq!(decoded(wide, &[1, 1, 1, 0xa000]).unwrap(), "10");
+        assert_eq!(decoded(json!({"pervade:bits": 0, "pervade:absent": [65535]}), &[0xffff]), None);
+        for bits in [json!(16), json!([0, 16]), json!([2, 1]), json!([1])] {
+            assert!(point("/1/1", json!({"pervade:bits": bits})).is_err(), "{bits}");
+        }
+        assert!(point("/1/1", json!({"pervade:bits": 0})).unwrap().check_writable().is_err());
     }
 
     #[test]

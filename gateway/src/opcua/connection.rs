@@ -78,7 +78,7 @@ impl Connection {
         // Servers advertise their own host names. With an IP address, the library neither resolves nor follows them.
         let url = format!("opc.tcp://{address}{endpoint}");
         let key = SessionKey { address, endpoint, access: access.clone() };
-        let slot = call.context.state::<Pool<SessionKey, Slot>>().get(key);
+        let slot = call.context.state::<Pool<SessionKey, Slot>>().get(key, Slot::default);
         let mut current = slot.lock().await;
         if let Some(known) = current.upgrade()
             && known.ready().await.is_ok()

@@ -16,8 +16,7 @@ use crate::{
     exchange::BindingResponse,
     policy::Policy,
     sampling::{
-        READ_BACK_TERM, Reporter, Sample, Schedule, after_command, empty_response, flag, read_back_mismatch,
-        read_response, until_next,
+        INTERVAL_TERM, ReadBack, Reporter, Sample, Schedule, after_command, empty_response, read_response, until_next,
     },
     subscription::SubscriptionSink,
     target::Target,
@@ -26,15 +25,12 @@ use crate::{
 use async_trait::async_trait;
 use connection::{Connection, failure, rejection};
 use node::Place;
-use opcua::types::{AttributeId, DataValue, DateTime, NodeId, Variant, WriteValue};
+use opcua::types::{AttributeId, DataValue, DateTime, NodeId, WriteValue};
 use security::{Access, OpcUaSettings};
 use serde_json::Value;
 use std::{convert::Infallible, path::Path, sync::Arc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use value::ValueType;
-
-/// The form term for the minimum time in milliseconds between two reported changes of an OPC UA variable.
-pub const INTERVAL_TERM: &str = "pervade:interval";
 
 /// The OPC UA binding.
 pub(crate) struct OpcUaBinding;
@@ -50,7 +46,7 @@ impl Binding for OpcUaBinding {
             return Err(Failure::unsupported("OPC UA events are not supported; observe a variable instead"));
         }
         node::locate(target, form)?;
-        flag(form, READ_BACK_TERM, true)?;
+        ReadBack::start(form)?;
         Schedule::of(form, INTERVAL_TERM).map(drop)
     }
 
@@ -149,14 +145,13 @@ async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, F
     if !status.is_good() {
         return Err(rejection("the write", *status));
     }
-    if !flag(&call.exchange.form, READ_BACK_TERM, true)? {
-        return Ok(empty_response());
-    }
-    let found = variable.read().await.map_err(after_command)?;
-    let json = |variant: &Variant| value::to_json(variant).ok();
-    match value::current(&found, variable.unit.clone()) {
-        Ok(reading) if Some(&reading.value) == json(&value).as_ref() => read_response(Ok(reading)),
-        sample => Err(read_back_mismatch(&sample)),
+    let Some(read_back) = ReadBack::start(&call.exchange.form)? else { return Ok(empty_response()) };
+    let written = value::to_json(&value).ok();
+    loop {
+        match variable.current().await.map_err(after_command)? {
+            Ok(reading) if Some(&reading.value) == written.as_ref() => return read_response(Ok(reading)),
+            sample => read_back.retry(sample).await?,
+        }
     }
 }
 

@@ -6,11 +6,18 @@
 //!  poll or notification ──► sample ──► changed beyond the deadband, ──► good? ── yes ──► JSON message
 //!                                      or is a heartbeat due?             └───── no ───► rejection in the status
 //! ```
+mod group;
+mod poller;
 mod pool;
+mod read_back;
 mod schedule;
 
+pub(crate) use group::{Member, combined, members, unless_all_failed};
+pub(crate) use poller::Poller;
 pub(crate) use pool::Pool;
-pub(crate) use schedule::{Schedule, until_next};
+pub use read_back::READ_BACK_TERM;
+pub(crate) use read_back::ReadBack;
+pub(crate) use schedule::{Schedule, milliseconds, until_next};
 
 use crate::{
     error::Failure,
@@ -32,8 +39,8 @@ use std::{collections::BTreeMap, fmt::Display};
 pub const DEADBAND_TERM: &str = "pervade:deadband";
 /// The form term for the interval in milliseconds at which a value is reported even if it has not changed.
 pub const HEARTBEAT_TERM: &str = "pervade:heartbeat";
-/// The form term that, when `false`, skips the read that verifies a write.
-pub const READ_BACK_TERM: &str = "pervade:readBack";
+/// The form term for the time in milliseconds between two samples of an OPC UA variable or an HTTP resource.
+pub const INTERVAL_TERM: &str = "pervade:interval";
 
 const JSON: &str = "application/json";
 
@@ -99,12 +106,6 @@ pub(crate) fn after_command(failure: Failure) -> Failure {
     Failure { transient: false, reason: format!("the command may have been executed: {}", failure.reason), ..failure }
 }
 
-/// Returns the failure of a write that the device confirmed without taking the value.
-pub(crate) fn read_back_mismatch(found: &Sample) -> Failure {
-    let found = found.as_ref().map_or_else(Clone::clone, |reading| json::write(&reading.value));
-    Failure::rejected(format!("the device confirmed the write, but reading it back gave: {found}"))
-}
-
 /// Returns the failure for a form term with an invalid value.
 pub(crate) fn invalid_term(name: &str, expected: impl Display) -> Failure {
     Failure::malformed(format!("{name} must be {expected}"))
@@ -137,11 +138,13 @@ pub(crate) struct Reporter<'a> {
     place: String,
     deadband: Rational,
     last: Option<Sample>,
+    /// A warning that the messages carry.
+    loss: Option<&'static str>,
 }
 
 impl<'a> Reporter<'a> {
     pub(crate) fn new(sink: &'a SubscriptionSink, place: String, schedule: &Schedule) -> Self {
-        Self { sink, window: AckWindow::new(), place, deadband: schedule.deadband.clone(), last: None }
+        Self { sink, window: AckWindow::new(), place, deadband: schedule.deadband.clone(), last: None, loss: None }
     }
 
     /// Reports a sample if it is the first one or differs from the last reported one. Returns whether it did.
@@ -175,7 +178,7 @@ impl<'a> Reporter<'a> {
                 }
                 let identity = Identity { connection: self.sink.connection, ..Identity::default() };
                 let message = self.window.put(payload, Some(JSON.to_owned()));
-                Ok(InboundMessage { identity, topic: self.place.clone(), ..message })
+                Ok(InboundMessage { identity, topic: self.place.clone(), loss: self.loss, ..message })
             }
             Err(failure) => Err(failure.of_message(self.place.clone(), Variables::new())),
         };

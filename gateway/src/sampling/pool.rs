@@ -15,15 +15,15 @@ impl<K, V> Default for Pool<K, V> {
     }
 }
 
-impl<K: Eq + Hash, V: Default> Pool<K, V> {
+impl<K: Eq + Hash, V> Pool<K, V> {
     /// Returns the value that is in use for `key`, or a new one.
-    pub(crate) fn get(&self, key: K) -> Arc<V> {
+    pub(crate) fn get(&self, key: K, create: impl FnOnce() -> V) -> Arc<V> {
         let mut values = self.0.lock();
         if let Some(value) = values.get(&key).and_then(Weak::upgrade) {
             return value;
         }
         values.retain(|_, value| value.strong_count() > 0);
-        let value = Arc::new(V::default());
+        let value = Arc::new(create());
         values.insert(key, Arc::downgrade(&value));
         value
     }

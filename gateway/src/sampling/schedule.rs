@@ -6,7 +6,10 @@ use crate::{
     thing::Form,
 };
 use pervade_semantics::number::Rational;
-use std::time::{Duration, SystemTime};
+use std::{
+    ops::RangeInclusive,
+    time::{Duration, SystemTime},
+};
 
 /// The timing and the deadband of a subscription.
 #[derive(Debug, Clone)]
@@ -24,25 +27,32 @@ impl Schedule {
     /// # Errors
     /// Returns a `Malformed` failure that names the invalid term.
     pub(crate) fn of(form: &Form, interval_term: &str) -> Result<Self, Failure> {
-        let duration = |name: &str, default: Duration| {
-            let Some(value) = form.terms.get(name) else { return Ok(default) };
-            let duration = value.as_u64().map(Duration::from_millis);
-            duration.filter(|duration| (SAMPLING_INTERVAL_MIN..=SAMPLING_INTERVAL_MAX).contains(duration)).ok_or_else(
-                || {
-                    let (least, most) = (SAMPLING_INTERVAL_MIN.as_millis(), SAMPLING_INTERVAL_MAX.as_millis());
-                    invalid_term(name, format!("between {least} and {most} milliseconds"))
-                },
-            )
-        };
-        let interval = duration(interval_term, SAMPLING_INTERVAL_DEFAULT)?;
-        let deadband = form.terms.get(DEADBAND_TERM).map_or(Some(Rational::zero()), exact);
-        let deadband = deadband.filter(|deadband| !deadband.is_negative());
-        Ok(Self {
-            interval,
-            heartbeat: duration(HEARTBEAT_TERM, HEARTBEAT_DEFAULT)?.max(interval),
-            deadband: deadband.ok_or_else(|| invalid_term(DEADBAND_TERM, "a number that is not negative"))?,
-        })
+        let duration = |name| milliseconds(form, name, SAMPLING_INTERVAL_MIN..=SAMPLING_INTERVAL_MAX);
+        let interval = duration(interval_term)?.unwrap_or(SAMPLING_INTERVAL_DEFAULT);
+        let heartbeat = duration(HEARTBEAT_TERM)?.unwrap_or(HEARTBEAT_DEFAULT).max(interval);
+        Ok(Self { interval, heartbeat, deadband: deadband(form)? })
     }
+}
+
+pub(super) fn deadband(form: &Form) -> Result<Rational, Failure> {
+    let deadband = form.terms.get(DEADBAND_TERM).map_or(Some(Rational::zero()), exact);
+    let deadband = deadband.filter(|deadband| !deadband.is_negative());
+    deadband.ok_or_else(|| invalid_term(DEADBAND_TERM, "a number that is not negative"))
+}
+
+/// Returns the value of a form term that is a time in milliseconds, if the form has it.
+///
+/// # Errors
+/// Returns a `Malformed` failure if the time is not in `range`.
+pub(crate) fn milliseconds(
+    form: &Form,
+    name: &str,
+    range: RangeInclusive<Duration>,
+) -> Result<Option<Duration>, Failure> {
+    let Some(value) = form.terms.get(name) else { return Ok(None) };
+    let (least, most) = (range.start().as_millis(), range.end().as_millis());
+    let time = value.as_u64().map(Duration::from_millis).filter(|time| range.contains(time));
+    time.map(Some).ok_or_else(|| invalid_term(name, format!("between {least} and {most} milliseconds")))
 }
 
 /// Returns the time until the next multiple of `period` in Unix time. Gateways with synchronized clocks thus sample at

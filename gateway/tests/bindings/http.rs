@@ -96,6 +96,21 @@ async fn each_long_poll_response_is_a_message() {
 }
 
 #[tokio::test]
+async fn polled_resource_is_repeated_only_at_heartbeats() {
+    for (heartbeat, is_repeated) in [(100, true), (86_400_000, false)] {
+        let (port, mut requests) = server(ok("4")).await;
+        let terms = format!(r#", "pervade:interval": 100, "pervade:heartbeat": {heartbeat}"#);
+        let sensor = thing(&format!("http://service.example:{port}/"), &terms);
+        let mut messages = subscribe(&bindings(&config(port), MockResolver::none()), &sensor).await;
+        assert_eq!(message(&mut messages).await.body[..], *b"4");
+        for _ in 0..4 {
+            requests.recv().await.unwrap();
+        }
+        assert_eq!(futures_util::FutureExt::now_or_never(messages.next()).is_some(), is_repeated);
+    }
+}
+
+#[tokio::test]
 async fn command_carries_idempotency_key_and_data() {
     let (port, mut requests) = server("HTTP/1.1 204 No Content\r\n\r\n").await;
     let gateway = bindings(&config(port), MockResolver::none());

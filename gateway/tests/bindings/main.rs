@@ -7,6 +7,7 @@ mod http;
 mod ipfs;
 mod libcoap;
 mod modbus;
+mod modbus_lines;
 mod mosquitto;
 mod mqtt;
 mod nginx;

@@ -166,9 +166,9 @@ async fn read_back_exposes_a_write_that_was_only_confirmed() {
             .await;
     let gateway = gateway(server.port, "");
     let wide =
-        |read_back: bool| point(server.port, "1/0", &json!({"modv:type": "xsd:int", "pervade:readBack": read_back}));
-    assert_fails(write(&gateway, &wide(true), "65537").await, FailureCode::RejectedByThing, "back gave: 65536");
-    assert!(write(&gateway, &wide(false), "65537").await.unwrap().body.is_empty());
+        |read_back: Value| point(server.port, "1/0", &json!({"modv:type": "xsd:int", "pervade:readBack": read_back}));
+    assert_fails(write(&gateway, &wide(0.into()), "65537").await, FailureCode::RejectedByThing, "back gave: 65536");
+    assert!(write(&gateway, &wide(false.into()), "65537").await.unwrap().body.is_empty());
     assert_eq!(*server.requests.lock().unwrap(), [[0, 16], [0, 3], [1, 16]]);
 }
 

@@ -56,6 +56,13 @@ pub fn thing_with(mut form: Value, scheme: &Value) -> Thing {
     Thing::parse(description.to_string().as_bytes()).unwrap().with_origin(DescriptionOrigin::Owner(principal(OWNER)))
 }
 
+/// Returns a thing whose property `p` is a group with the given form and members.
+pub fn group_with(mut form: Value, members: &Value) -> Thing {
+    form["op"] = json!(["readproperty", "writeproperty", "observeproperty"]);
+    let description = json!({"properties": {"p": {"type": "object", "properties": members, "forms": [form]}}});
+    Thing::parse(description.to_string().as_bytes()).unwrap().with_origin(DescriptionOrigin::Owner(principal(OWNER)))
+}
+
 /// Returns the members of `base` and of `more`.
 pub fn merged(mut base: Value, more: &Value) -> Value {
     base.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

@@ -55,6 +55,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("*", "coap://127.0.0.1:PORT/"),
     ("*", "coap://2130706433:PORT/"),
     ("*", "modbus+tcp://2130706433:PORT/1/1"),
+    ("*", "modbus+rtu+tcp://2130706433:PORT/1/1"),
     ("*", "opc.tcp://loopback.evil.example:PORT/?id=i=85"),
     ("*", "coap://0x7f.1:PORT/"),
     ("*", "coap://0177.1:PORT/"),
@@ -193,7 +194,9 @@ fn gateway(kind: &str, port: u16) -> Bindings {
     config +=
         &format!("[[allow]]\n{SERVES}scheme = 'http'\nhost = 'allowed.example'\nport = {port}\npath = '/good/*'\n");
     if kind != "list" {
-        for scheme in ["http", "https", "coap", "mqtt", "mqtts", "amqp", "amqps", "modbus+tcp", "opc.tcp"] {
+        for scheme in
+            ["http", "https", "coap", "mqtt", "mqtts", "amqp", "amqps", "modbus+tcp", "modbus+rtu+tcp", "opc.tcp"]
+        {
             config += &allow(scheme, "*.evil.example", port);
             for host in [
                 "127.0.0.1",

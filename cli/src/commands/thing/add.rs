@@ -38,6 +38,9 @@ pub struct AddArgs {
     /// AMQP queue that the device publishes to, such as amqp://broker/vhost/queue
     #[arg(long, value_name = "URL", conflicts_with = "description")]
     pub amqp: Option<String>,
+    /// URL at which the device serves its state, such as http://10.0.0.7/status. It is polled at --interval
+    #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description"])]
+    pub http: Option<String>,
     /// The webhook that receives the messages.
     #[command(flatten)]
     pub webhook: WebhookArgs,
@@ -49,7 +52,7 @@ pub struct AddArgs {
     #[arg(long, value_name = "PATH", conflicts_with = "description")]
     pub device_field: Option<String>,
     /// Thing Description (JSON) of the thing, or the Thing Model of a fleet
-    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "webhook", "modbus", "opcua"])]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "http", "webhook", "modbus", "opcua"])]
     pub description: Option<PathBuf>,
     /// Mapping (JSON) that decodes the messages. Without one, payloads stay raw bytes
     #[arg(long, value_name = "FILE")]
@@ -258,10 +261,11 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
         let text = std::fs::read(file).map_err(NodeError::file("read", file))?;
         return description::from_file(file, &text, mapping, &args.properties);
     }
-    let url = match (&args.mqtt, &args.amqp) {
-        (Some(url), _) => description::check_address("mqtt", url).map(|()| url.clone())?,
-        (_, Some(url)) => description::check_address("amqp", url).map(|()| url.clone())?,
-        (None, None) => webhook::url(&args.id, args.device_field().is_some()),
+    let url = match (&args.mqtt, &args.amqp, &args.http) {
+        (Some(url), ..) => description::check_address("mqtt", url).map(|()| url.clone())?,
+        (_, Some(url), _) => description::check_address("amqp", url).map(|()| url.clone())?,
+        (.., Some(url)) => description::check_address("http", url).map(|()| url.clone())?,
+        (None, None, None) => webhook::url(&args.id, args.device_field().is_some()),
     };
     let (url, property) = (url.as_str(), args.property()?);
     description::check_will(&args.id, &args.will)?;
@@ -270,6 +274,9 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
     let mut document = description::document(&args.id, &source, mapping);
     if args.webhook.webhook.is_some() {
         webhook::describe(&mut document, property, &args.webhook);
+    }
+    if args.http.is_some() {
+        plant::poll(&mut document["properties"][property], &args.plant);
     }
     if let Some(path) = args.device_field() {
         description::set_device_field(&mut document, &source, &args.id, path)?;

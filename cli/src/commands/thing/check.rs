@@ -75,7 +75,7 @@ pub(super) async fn probe(
             Err(_) if is_verified_later => break,
             Err(failure) => {
                 let problem = match failure.code {
-                    FailureCode::NotAllowed => "not checked, because it needs credentials".to_owned(),
+                    FailureCode::NotAllowed => "not checked, because it needs credentials or a serial line".to_owned(),
                     _ => format!("fails from this machine: {}", failure.reason),
                 };
                 print_field("warning", &format!("{name} {problem}. To check as the gateway, pass --gateway-config"));

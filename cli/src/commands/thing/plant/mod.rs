@@ -1,4 +1,5 @@
 //! `pervade thing add --modbus` and `--opcua`: propose the description of a controller and a mapping for each value.
+mod groups;
 mod modbus;
 mod models;
 mod opcua;
@@ -10,27 +11,51 @@ use super::{
 };
 use crate::account::Account;
 use clap::Args;
+pub(super) use groups::is_group;
 use models::Decoder;
-use pervade_gateway::{DEADBAND_TERM, HEARTBEAT_TERM, MAPPING_TERM};
+use pervade_gateway::{
+    DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, MAPPING_TERM,
+    limits::{DESCRIPTION_BYTES_MAX, SAMPLING_INTERVAL_DEFAULT},
+};
 use pervade_node::NodeError;
 use serde_json::{Map, Number, Value, json};
 use std::collections::BTreeMap;
 
+/// The bytes that the ID of its mapping adds to a property.
+const MAPPING_BYTES: usize = MAPPING_TERM.len() + r#","":"0x""#.len() + 64;
+
 /// The arguments that describe a Modbus or OPC UA server.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("controller").args(["modbus", "opcua"])
-    .conflicts_with_all(["mqtt", "amqp", "webhook", "description", "cipher", "device_field"]))]
+    .conflicts_with_all(["mqtt", "amqp", "http", "webhook", "description", "cipher", "device_field"]))]
+#[command(group = clap::ArgGroup::new("polled").args(["modbus", "opcua", "http"]))]
 pub struct PlantArgs {
-    /// Modbus TCP device to poll, as HOST[:PORT][/UNIT]. The port defaults to 502 and the unit to 1
+    /// Modbus device to poll, as HOST[:PORT][/UNIT]. The port defaults to 502 and the unit to 1
+    ///
+    /// For RTU over TCP, write modbus+rtu+tcp://HOST:PORT/UNIT. For a serial line in the gateway's configuration, write
+    /// modbus+rtu://LINE/UNIT.
     #[arg(long, value_name = "ADDRESS", requires = "registers", conflicts_with_all = ["login", "properties"])]
     pub modbus: Option<String>,
     /// Value of the Modbus device, such as temperature=input:0,int16,scale=0.1,unit=Cel; can be repeated
     ///
     /// TABLE is coil, discrete, input or holding. ADDRESS counts from 0, as on the wire. The options are a type (uint16
     /// by default, int16, uint32, int32, uint64, int64, float32, float64, bool or text=REGISTERS), swap-words,
-    /// swap-bytes, scale=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N, property=IRI and writable.
+    /// swap-bytes, bit=N, bits=LOWEST-HIGHEST, scale=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N,
+    /// property=IRI, writable, write-multiple (function 15 or 16) and read-back=SECONDS or read-back=off.
     #[arg(long = "register", value_name = "NAME=TABLE:ADDRESS[,OPTION...]", requires = "modbus")]
     pub registers: Vec<String>,
+    /// Seconds that the Modbus device has to respond [default: 2]
+    #[arg(long, value_name = "SECONDS", requires = "modbus", value_parser = milliseconds)]
+    pub timeout: Option<u64>,
+    /// Seconds between connecting to the Modbus device and the first request [default: as needed]
+    #[arg(long, value_name = "SECONDS", requires = "modbus", value_parser = milliseconds)]
+    pub delay: Option<u64>,
+    /// Seconds between a Modbus response and the next request [default: 0.03 for RTU, otherwise 0]
+    #[arg(long, value_name = "SECONDS", requires = "modbus", value_parser = milliseconds)]
+    pub message_wait: Option<u64>,
+    /// Number of adjacent Modbus registers to read in one request [default: as many as the device accepts]
+    #[arg(long, value_name = "COUNT", requires = "modbus")]
+    pub max_registers: Option<u64>,
     /// OPC UA server to browse and subscribe to, such as opc.tcp://plc.example:4840. --property selects variables
     #[arg(long, value_name = "URL")]
     pub opcua: Option<String>,
@@ -40,11 +65,11 @@ pub struct PlantArgs {
     /// OPC UA variable that contracts may write, or method that they may call; can be repeated
     #[arg(long, value_name = "NAME", requires = "opcua")]
     pub writable: Vec<String>,
-    /// Seconds between two samples of a Modbus or OPC UA value [default: 1]
-    #[arg(long, value_name = "SECONDS", requires = "controller", value_parser = milliseconds)]
+    /// Seconds between two samples of a Modbus, OPC UA or HTTP value [default: 1]
+    #[arg(long, value_name = "SECONDS", requires = "polled", value_parser = milliseconds)]
     pub interval: Option<u64>,
-    /// Seconds after which an unchanged Modbus or OPC UA value is reported again [default: 60]
-    #[arg(long, value_name = "SECONDS", requires = "controller", value_parser = milliseconds)]
+    /// Seconds after which an unchanged Modbus, OPC UA or HTTP value is reported again [default: 60]
+    #[arg(long, value_name = "SECONDS", requires = "polled", value_parser = milliseconds)]
     pub heartbeat: Option<u64>,
     /// Amount by which a Modbus or OPC UA number must change to be reported [default: any change]
     #[arg(long, value_name = "NUMBER", requires = "controller")]
@@ -83,14 +108,29 @@ pub(super) async fn propose(args: &AddArgs) -> Result<Option<Proposal>, NodeErro
         (None, Some(url)) => Box::pin(opcua::describe(&mut description, url, args)).await.map(|()| BTreeMap::new())?,
         (None, None) => return Ok(None),
     };
-    let properties = description["properties"].as_object().cloned().unwrap_or_default();
-    let decoders = match args.mapping {
-        Some(_) => BTreeMap::new(),
-        None => {
-            let namespace = if args.private.private { GENERATED_MODEL } else { &args.id };
-            models::decoders(namespace, &properties, &chosen, args.model.as_deref())?
-        }
+    let size = |description: &Value| {
+        description.to_string().len() + description["properties"].as_object().map_or(0, Map::len) * MAPPING_BYTES
     };
+    let mut decoders = BTreeMap::new();
+    if args.mapping.is_none() {
+        let mut properties = description["properties"].as_object().cloned().unwrap_or_default();
+        decoders = models::shared_decoders(&properties, &chosen, args.model.as_deref())?;
+        if size(&description) > DESCRIPTION_BYTES_MAX {
+            groups::form(&mut properties, |name| !decoders.contains_key(name));
+            description["properties"] = properties.clone().into();
+        }
+        properties.retain(|name, _| !decoders.contains_key(name));
+        decoders
+            .extend(models::own_decoders(if args.private.private { GENERATED_MODEL } else { &args.id }, &properties));
+    }
+    if size(&description) > DESCRIPTION_BYTES_MAX && !args.plant.dry_run {
+        let reason = format!(
+            "would have {} bytes, but the limit is {DESCRIPTION_BYTES_MAX}; divide the values among several things with \
+             --register, --node or --property. --dry-run lists them",
+            size(&description)
+        );
+        return Err(invalid("description", reason));
+    }
     Ok(Some(Proposal { description, decoders }))
 }
 
@@ -131,6 +171,12 @@ impl Proposal {
         }
         Ok(self.description.to_string())
     }
+}
+
+/// Makes the gateway poll an HTTP property.
+pub(super) fn poll(property: &mut Value, args: &PlantArgs) {
+    property["forms"][0][INTERVAL_TERM] = args.interval.unwrap_or(SAMPLING_INTERVAL_DEFAULT.as_millis() as u64).into();
+    observe(property, false, INTERVAL_TERM, args);
 }
 
 /// Completes a property and its first form with the operations and the schedule.

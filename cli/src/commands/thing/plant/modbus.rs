@@ -1,6 +1,9 @@
 //! Builds the description of a Modbus device from `--register` arguments.
-use super::{Affordances, PlantArgs, invalid, observe};
-use pervade_gateway::{ABSENT_TERM, DEADBAND_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+use super::{Affordances, PlantArgs, invalid, milliseconds, observe};
+use pervade_gateway::{
+    ABSENT_TERM, BITS_TERM, DEADBAND_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, READ_BACK_TERM,
+    SCALE_FACTOR_TERM, SCALE_TERM, Scheme, TIMEOUT_TERM,
+};
 use pervade_node::NodeError;
 use serde_json::{Number, Value, json};
 use std::collections::BTreeMap;
@@ -23,7 +26,13 @@ pub(super) fn describe(
     address: &str,
     args: &PlantArgs,
 ) -> Result<BTreeMap<String, String>, NodeError> {
-    let address = address.strip_prefix("modbus+tcp://").unwrap_or(address).trim_end_matches('/');
+    let (scheme, address) = address.split_once("://").unwrap_or(("modbus+tcp", address));
+    if !scheme.starts_with("modbus") || Scheme::named(scheme).is_none() || address.starts_with('/') {
+        let reason = "expected modbus+tcp://HOST, modbus+rtu+tcp://HOST, or modbus+rtu://LINE with the name of a \
+                      [[serial]] section in the gateway's configuration";
+        return Err(invalid("modbus", reason));
+    }
+    let address = address.trim_end_matches('/');
     let (host, unit) = address.split_once('/').unwrap_or((address, "1"));
     if host.is_empty() || host.contains('@') || unit.parse::<u8>().is_err() {
         return Err(invalid("modbus", "expected HOST[:PORT][/UNIT] with a unit up to 255, such as 10.0.0.7:502/1"));
@@ -33,13 +42,23 @@ pub(super) fn describe(
         let failed = |reason: String| invalid("register", format!("{text}: {reason}"));
         let Register { name, mut property, iri, is_writable } = parse(text).map_err(failed)?;
         observe(&mut property, is_writable, "modv:pollingTime", args);
+        for (term, value) in [
+            (TIMEOUT_TERM, args.timeout),
+            (DELAY_TERM, args.delay),
+            (MESSAGE_WAIT_TERM, args.message_wait),
+            (MAX_REGISTERS_TERM, args.max_registers),
+        ] {
+            if let Some(value) = value {
+                property["forms"][0][term] = value.into();
+            }
+        }
         chosen.extend(iri.map(|iri| (name.clone(), iri)));
         if properties.insert(name, property).is_some() {
             return Err(failed("another register has this name".into()));
         }
     }
     description["@context"] = json!([description["@context"].take(), {"modv": "https://www.w3.org/2019/wot/modbus#"}]);
-    description["base"] = format!("modbus+tcp://{host}/{unit}/").into();
+    description["base"] = format!("{scheme}://{host}/{unit}/").into();
     description["securityDefinitions"] = json!({"server": {"scheme": "nosec"}});
     description["properties"] = properties.into();
     Ok(chosen)
@@ -87,7 +106,21 @@ fn parse(text: &str) -> Result<Register, String> {
             (("writable", ""), _) if matches!(table, "coil" | "holding") => register.is_writable = true,
             (("writable", ""), _) => return Err("only coils and holding registers can be written".into()),
             (("property", iri), _) => register.iri = Some(iri.to_owned()),
-            _ if is_bit => return Err(format!("a bit has only the options writable and property, not {option}")),
+            (("write-multiple", ""), _) => {
+                form["modv:function"] =
+                    if is_bit { "writeMultipleCoils" } else { "writeMultipleHoldingRegisters" }.into();
+            }
+            (("read-back", "off"), _) => form[READ_BACK_TERM] = false.into(),
+            (("read-back", seconds), _) => form[READ_BACK_TERM] = milliseconds(seconds)?.into(),
+            _ if is_bit => return Err(format!("the option {option} does not apply to coils and discrete inputs")),
+            (("bit", bit), _) => {
+                (form[BITS_TERM], register.property["type"]) = (integer(bit)?.into(), "boolean".into())
+            }
+            (("bits", range), _) => {
+                let (lowest, highest) =
+                    range.split_once('-').ok_or("expected bits=LOWEST-HIGHEST, such as bits=4-7")?;
+                form[BITS_TERM] = json!([integer(lowest)?, integer(highest)?]);
+            }
             (_, Some((_, name, registers))) => (form["modv:type"], quantity) = ((*name).into(), *registers),
             (("bool", ""), _) => {
                 (form["modv:type"], register.property["type"]) = ("xsd:boolean".into(), "boolean".into())
@@ -105,6 +138,9 @@ fn parse(text: &str) -> Result<Register, String> {
             (("unit", unit), _) => register.property["unit"] = unit.into(),
             _ => return Err(format!("unknown option {option}; see `pervade thing add --help`")),
         }
+    }
+    if register.is_writable && form.get(BITS_TERM).is_some() {
+        return Err("a part of a register cannot be written; add the whole register under another name".into());
     }
     if !absent.is_empty() {
         form[ABSENT_TERM] = absent.into();

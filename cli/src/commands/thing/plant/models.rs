@@ -2,9 +2,11 @@
 //!
 //! A value goes to the property of a shared model that has its name and a compatible unit, so that contracts can treat
 //! it like that of any other device. All other values form a model of the thing's own.
-use super::{Affordances, invalid};
+use super::{Affordances, invalid, is_group};
 use pervade_node::NodeError;
-use pervade_semantics::{Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter, subject, ucum::Unit};
+use pervade_semantics::{
+    Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter, limits::PROPERTIES_MAX, subject, ucum::Unit,
+};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, path::Path};
 
@@ -21,15 +23,14 @@ const EXPONENT: i8 = -6;
 
 /// The documents that decode one value.
 pub(super) struct Decoder {
-    /// The IRI of the model's property.
+    /// The IRI of the model's property, or the first of several with their number.
     pub(super) iri: String,
     pub(super) model: Value,
     pub(super) mapping: Value,
 }
 
-/// Returns a decoder for each property that is not an array. `chosen` has the IRIs that the user has picked.
-pub(super) fn decoders(
-    id: &str,
+/// Returns a decoder for each property that fits the best shared model. `chosen` has the IRIs that the user has picked.
+pub(super) fn shared_decoders(
     properties: &Affordances,
     chosen: &BTreeMap<String, String>,
     model: Option<&Path>,
@@ -51,15 +52,82 @@ pub(super) fn decoders(
             format!("{name}: the model has no unused property {iri} with a compatible type and unit; see --model");
         return Err(invalid("register", reason));
     }
-    let rest = properties.iter().filter(|(name, _)| !best.contains_key(*name));
-    let own: Vec<_> = rest.filter_map(|(name, schema)| Some((name, own_property(id, name, schema)?))).collect();
-    let model = json!({"iri": id, "properties": own.iter().map(|(_, property)| property).collect::<Vec<_>>()});
-    for (name, property) in own {
-        let iri = property["iri"].as_str().unwrap_or_default().to_owned();
-        let mapping = mapping(id, &iri, property.get("unit").is_some());
-        best.insert(name.clone(), Decoder { iri, model: model.clone(), mapping });
-    }
     Ok(best)
+}
+
+/// A scalar within the payload of a property.
+struct Scalar {
+    name: String,
+    path: String,
+    /// The property of the thing's own model.
+    property: Value,
+}
+
+/// Returns decoders into models of the thing's own, and prints the names of the values that none of them maps.
+pub(super) fn own_decoders(id: &str, properties: &Affordances) -> BTreeMap<String, Decoder> {
+    // A mapping has one model, so the scalars of a property stay together.
+    let (mut models, mut room) = (Vec::<Vec<(&String, Vec<Scalar>)>>::new(), 0);
+    for (name, schema) in properties {
+        let mut scalars = Vec::new();
+        collect(id, name, "$.value", schema, &mut scalars);
+        if let Some(first) = scalars.get(PROPERTIES_MAX) {
+            eprintln!(
+                "not mapped: {name} from {} on, because a model has at most {PROPERTIES_MAX} properties",
+                first.name
+            );
+            scalars.truncate(PROPERTIES_MAX);
+        }
+        if scalars.len() > room {
+            models.push(Vec::new());
+            room = PROPERTIES_MAX;
+        }
+        room -= scalars.len();
+        if let Some(model) = models.last_mut() {
+            model.push((name, scalars));
+        }
+    }
+    let mut decoders = BTreeMap::new();
+    for members in models {
+        let all: Vec<_> = members.iter().flat_map(|(_, scalars)| scalars).map(|scalar| &scalar.property).collect();
+        let model = json!({"iri": id, "properties": all});
+        for (name, scalars) in &members {
+            let rule = |Scalar { path, property, .. }: &Scalar| {
+                let mut rule = json!({"property": property["iri"], "value": path});
+                if property.get("unit").is_some() && properties[*name].get("unit").is_some() {
+                    rule["unit"] = json!({"path": "$.unit"});
+                }
+                rule
+            };
+            let Some(first) = scalars.first().and_then(|first| first.property["iri"].as_str()) else { continue };
+            let iri =
+                if scalars.len() == 1 { first.to_owned() } else { format!("{first} and {} more", scalars.len() - 1) };
+            let mapping = document(id, &scalars.iter().map(rule).collect::<Vec<_>>());
+            decoders.insert((*name).clone(), Decoder { iri, model: model.clone(), mapping });
+        }
+    }
+    decoders
+}
+
+/// Adds the scalars of a schema, and stops after one more than a model can hold.
+fn collect(id: &str, name: &str, path: &str, schema: &Value, scalars: &mut Vec<Scalar>) {
+    if scalars.len() > PROPERTIES_MAX {
+        return;
+    }
+    if let Some(members) = schema["properties"].as_object() {
+        for (member, inner) in members {
+            let name = if is_group(schema) { member.clone() } else { format!("{name}.{member}") };
+            collect(id, &name, &format!("{path}[{}]", json!(member)), inner, scalars);
+        }
+    } else if let Some(length @ 1..) = schema["maxItems"].as_u64() {
+        let mut item = schema["items"].clone();
+        item["unit"] = schema["unit"].clone();
+        (0..length)
+            .for_each(|index| collect(id, &format!("{name}.{index}"), &format!("{path}[{index}]"), &item, scalars));
+    } else if let Some(property) = own_property(id, name, schema) {
+        scalars.push(Scalar { name: name.to_owned(), path: path.to_owned(), property });
+    } else {
+        eprintln!("not mapped: {name}, because it is empty or its type is not supported");
+    }
 }
 
 /// Returns the decoders for the values that fit a model. Each of its properties takes at most one value.
@@ -142,8 +210,12 @@ fn mapping(model: &str, property: &str, has_unit: bool) -> Value {
     if has_unit {
         rule["unit"] = json!({"path": "$.unit"});
     }
+    document(model, &[rule])
+}
+
+fn document(model: &str, rules: &[Value]) -> Value {
     let time = json!({"path": "$.time", "format": "rfc3339", "optional": true});
-    json!({"model": model, "format": "Json", "time": time, "observations": [rule]})
+    json!({"model": model, "format": "Json", "time": time, "observations": rules})
 }
 
 #[cfg(test)]
@@ -153,7 +225,10 @@ mod tests {
     const ID: &str = "urn:example:oven";
 
     fn proposed(properties: &Value) -> BTreeMap<String, Decoder> {
-        decoders(ID, properties.as_object().unwrap(), &BTreeMap::new(), None).unwrap()
+        let properties = properties.as_object().unwrap();
+        let mut found = own_decoders(ID, properties);
+        found.extend(shared_decoders(properties, &BTreeMap::new(), None).unwrap());
+        found
     }
 
     /// Returns the value that the chain decodes from a payload.
@@ -184,7 +259,7 @@ mod tests {
     fn a_chosen_property_must_exist() {
         let properties = json!({"air": {"type": "number", "unit": "Cel"}});
         let choose =
-            |iri: &str| decoders(ID, properties.as_object().unwrap(), &[("air".into(), iri.into())].into(), None);
+            |iri: &str| shared_decoders(properties.as_object().unwrap(), &[("air".into(), iri.into())].into(), None);
         assert!(choose("http://qudt.org/vocab/quantitykind/Temperature").unwrap()["air"].iri.ends_with("Temperature"));
         assert!(choose("http://qudt.org/vocab/quantitykind/Voltage").is_err());
     }

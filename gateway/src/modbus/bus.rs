@@ -1,0 +1,189 @@
+//! The task that owns a line. A caller that gives up cannot interrupt a request, so the line stays in a known state.
+use super::{
+    line::{Endpoint, Line, Problem},
+    planner::{Job, Planner, Turn},
+    point::{Point, Span, Table},
+    station::Station,
+};
+use crate::{error::Failure, limits::MODBUS_GATHERING_TIME, sampling::after_command};
+use std::{
+    sync::{Arc, Weak},
+    time::Instant,
+};
+use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio_modbus::{ExceptionCode, Request, Response};
+
+/// A handle to the task of a line, which ends with its last handle. Each caller waits for its jobs, so the limits on
+/// subscriptions and attempts also bound the queue.
+pub(super) struct Bus {
+    jobs: mpsc::UnboundedSender<Job<Work>>,
+    line: Arc<Mutex<Line>>,
+}
+
+struct Work {
+    write: Option<Request<'static>>,
+    reply: oneshot::Sender<Result<Answer, Problem>>,
+    /// A handle that keeps a second task from using the line while this job is in progress.
+    _bus: Arc<Bus>,
+}
+
+/// A response, and the addresses that it covers.
+#[derive(Clone)]
+struct Answer {
+    span: Span,
+    response: Response,
+}
+
+impl Bus {
+    pub(super) fn start(endpoint: Endpoint) -> Self {
+        let (sender, jobs) = mpsc::unbounded_channel();
+        let line = Arc::new(Mutex::new(Line::new(endpoint)));
+        tokio::spawn(run(Arc::downgrade(&line), jobs));
+        Self { jobs: sender, line }
+    }
+
+    /// Opens the line without sending anything.
+    pub(super) async fn connect(&self, station: Station, point: &Point) -> Result<(), Failure> {
+        self.line.lock().await.connect(station).await.map_err(|problem| failure(point, problem))
+    }
+
+    async fn submit(
+        self: &Arc<Self>,
+        station: Station,
+        span: Span,
+        write: Option<Request<'static>>,
+    ) -> Result<Answer, Problem> {
+        let (reply, answer) = oneshot::channel();
+        let _ = self.jobs.send(Job {
+            station,
+            span,
+            is_write: write.is_some(),
+            work: Work { write, reply, _bus: self.clone() },
+        });
+        answer.await.unwrap_or(Err(Problem::Disconnected))
+    }
+
+    /// Reads all addresses of a point in one request. A bit is returned as the word 0 or 1.
+    pub(super) async fn read(self: &Arc<Self>, station: Station, point: &Point) -> Result<Vec<u16>, Failure> {
+        let own = point.span();
+        let Answer { span, response } =
+            self.submit(station, own, None).await.map_err(|problem| failure(point, problem))?;
+        Ok(words(&response).into_iter().skip((own.first - span.first).into()).take(own.count()).collect())
+    }
+
+    /// Writes a point once. A failure is transient only if the device has certainly not executed the write.
+    pub(super) async fn write(self: &Arc<Self>, station: Station, point: &Point, words: &[u16]) -> Result<(), Failure> {
+        let (address, count) = (point.address, words.len() as u16);
+        let bits: Vec<bool> = words.iter().map(|word| *word != 0).collect();
+        let (request, echo) = match (point.table, words) {
+            (Table::Coil, &[word]) if !point.writes_multiple => {
+                (Request::WriteSingleCoil(address, word != 0), Response::WriteSingleCoil(address, word != 0))
+            }
+            (Table::Coil, _) => {
+                (Request::WriteMultipleCoils(address, bits.into()), Response::WriteMultipleCoils(address, count))
+            }
+            (_, &[word]) if !point.writes_multiple => {
+                (Request::WriteSingleRegister(address, word), Response::WriteSingleRegister(address, word))
+            }
+            _ => (
+                Request::WriteMultipleRegisters(address, words.to_vec().into()),
+                Response::WriteMultipleRegisters(address, count),
+            ),
+        };
+        match self.submit(station, point.span(), Some(request)).await.map(|answer| answer.response) {
+            Ok(response) if response == echo => Ok(()),
+            Ok(response) => Err(after_command(Failure::rejected(format!(
+                "{point}: the device confirmed another write: {response:?}"
+            )))),
+            Err(Problem::Exception(ExceptionCode::IllegalFunction)) if count == 1 && !point.writes_multiple => {
+                Err(Failure::rejected(format!("{point}: exception 1; the device may need the option write-multiple")))
+            }
+            Err(Problem::Withheld) => Err(Failure::unreachable(failure(point, Problem::Withheld).reason)),
+            Err(
+                refusal @ (Problem::Unreachable(_)
+                | Problem::Exception(
+                    ExceptionCode::IllegalFunction
+                    | ExceptionCode::IllegalDataAddress
+                    | ExceptionCode::IllegalDataValue
+                    | ExceptionCode::ServerDeviceBusy
+                    | ExceptionCode::GatewayPathUnavailable,
+                )),
+            ) => Err(failure(point, refusal)),
+            Err(problem) => Err(after_command(failure(point, problem))),
+        }
+    }
+}
+
+async fn run(line: Weak<Mutex<Line>>, mut jobs: mpsc::UnboundedReceiver<Job<Work>>) {
+    let mut planner = Planner::new();
+    while let Some(job) = jobs.recv().await {
+        planner.queue.push(job);
+        // Subscriptions sample at the same moments, so the others are about to follow.
+        tokio::time::sleep(MODBUS_GATHERING_TIME).await;
+        loop {
+            // The last handle closes the line at once, so that the next bus finds a serial port unlocked.
+            let Some(line) = line.upgrade() else { return };
+            let mut line = line.lock().await;
+            planner.queue.extend(std::iter::from_fn(|| jobs.try_recv().ok()));
+            planner.queue.retain(|job| !job.work.reply.is_closed());
+            let started = Instant::now();
+            let Some(turn) = planner.next(started) else { break };
+            let result = send(&mut line, &turn).await.map(|response| Answer { span: turn.span, response });
+            let cost = started.elapsed() + line.opening_time(turn.station);
+            for job in planner.finish(turn, result.as_ref().err(), cost, Instant::now()) {
+                let _ = job.work.reply.send(result.clone());
+            }
+        }
+    }
+}
+
+async fn send(line: &mut Line, turn: &Turn<Work>) -> Result<Response, Problem> {
+    if turn.is_withheld {
+        return Err(Problem::Withheld);
+    }
+    let is_wanted = || turn.jobs.iter().any(|job| !job.work.reply.is_closed());
+    if let Some(request) = turn.jobs.first().and_then(|job| job.work.write.as_ref()) {
+        return line.write(turn.station, request, &is_wanted).await;
+    }
+    let (first, count) = (turn.span.first, turn.span.count());
+    let (request, expected) = match turn.span.table {
+        Table::Coil => (Request::ReadCoils(first, count as u16), count.next_multiple_of(8)),
+        Table::Discrete => (Request::ReadDiscreteInputs(first, count as u16), count.next_multiple_of(8)),
+        Table::Holding => (Request::ReadHoldingRegisters(first, count as u16), count),
+        Table::Input => (Request::ReadInputRegisters(first, count as u16), count),
+    };
+    let response = line.read(turn.station, &request, &is_wanted).await?;
+    match words(&response).len() {
+        found if found == expected => Ok(response),
+        found => Err(Problem::Invalid(format!("the device returned {found} of {expected} values"))),
+    }
+}
+
+fn words(response: &Response) -> Vec<u16> {
+    match response {
+        Response::ReadCoils(bits) | Response::ReadDiscreteInputs(bits) => bits.iter().copied().map(u16::from).collect(),
+        Response::ReadHoldingRegisters(words) | Response::ReadInputRegisters(words) => words.clone(),
+        _ => Vec::new(),
+    }
+}
+
+fn failure(point: &Point, problem: Problem) -> Failure {
+    let exception = match problem {
+        Problem::Silent | Problem::Withheld | Problem::Exception(ExceptionCode::GatewayTargetDevice) => {
+            let advice =
+                "check that the unit is on, its ID, the table and the line's settings, or raise the timeout or delay";
+            return Failure { reason: format!("{point}: no response; {advice}"), ..Failure::timeout() };
+        }
+        Problem::Unreachable(reason) => return Failure::unreachable(reason),
+        Problem::Disconnected => return Failure::unreachable(format!("{point}: the connection was closed")),
+        Problem::Invalid(reason) => return Failure::malformed(format!("{point}: invalid response: {reason}")),
+        Problem::Exception(exception) => exception,
+    };
+    let reason = format!("{point}: exception {} ({exception})", u8::from(exception));
+    match exception {
+        ExceptionCode::IllegalDataAddress => Failure::rejected(format!("{reason}; a manual may count from 1")),
+        ExceptionCode::ServerDeviceFailure => Failure::rejected(format!("{reason}; the unit ID may be wrong")),
+        ExceptionCode::ServerDeviceBusy | ExceptionCode::GatewayPathUnavailable => Failure::unreachable(reason),
+        _ => Failure::rejected(reason),
+    }
+}

@@ -1,0 +1,205 @@
+//! The connection or serial line that all units at one address share.
+//!
+//! A late response must never be taken for the next one. A connection whose request was not completed correctly is
+//! therefore closed. RTU has no transaction IDs, so it also waits for the late response and discards it.
+use super::{serial::SerialLine, station::Station};
+use crate::limits::{MODBUS_RESPONSE_TIMEOUT, MODBUS_SERIAL_WAIT};
+use std::{
+    fmt,
+    fs::File,
+    io::{self, Read},
+    net::SocketAddr,
+    os::fd::AsFd,
+    time::Duration,
+};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tokio_modbus::{
+    Error, ExceptionCode, Request, Response, Slave,
+    client::{Client, Context, rtu, tcp},
+    slave::SlaveContext,
+};
+
+/// The length of the longest RTU frame.
+const FRAME_BYTES_MAX: u32 = 256;
+/// The silence that separates RTU frames, rounded up from 3.5 characters.
+const GAP_CHARACTERS: u32 = 4;
+/// The maximum amount of unrequested input that is discarded before a request.
+const DISCARDED_BYTES_MAX: u64 = 64 * 1024;
+
+/// The place and the framing of a line.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Endpoint {
+    Tcp(SocketAddr),
+    RtuOverTcp(SocketAddr),
+    Serial(SerialLine),
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(address) | Self::RtuOverTcp(address) => address.fmt(f),
+            Self::Serial(line) => write!(f, "serial line {}", line.name),
+        }
+    }
+}
+
+/// The reason why a request has no response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Problem {
+    /// The request was not sent, because the line cannot be opened.
+    Unreachable(String),
+    /// The request was not sent, because earlier ones had no response or its caller has given up.
+    Withheld,
+    Silent,
+    Disconnected,
+    Invalid(String),
+    Exception(ExceptionCode),
+}
+
+struct Connection {
+    client: Context,
+    /// A second, non-blocking handle, through which input is discarded.
+    input: File,
+    opened_at: Instant,
+}
+
+/// A line with at most one request in flight, because servers drop or reorder pipelined ones.
+pub(super) struct Line {
+    endpoint: Endpoint,
+    connection: Option<Connection>,
+    /// The time after connecting for which the server was found to ignore requests.
+    deaf_for: Duration,
+    idle_since: Instant,
+}
+
+impl Line {
+    pub(super) fn new(endpoint: Endpoint) -> Self {
+        Self { endpoint, connection: None, deaf_for: Duration::ZERO, idle_since: Instant::now() }
+    }
+
+    /// Returns the time that the next request will wait because the line has to be opened.
+    pub(super) fn opening_time(&self, station: Station) -> Duration {
+        if self.connection.is_some() { Duration::ZERO } else { station.delay.max(self.deaf_for) }
+    }
+
+    /// Sends a read, which is safe to repeat. Nothing is sent once `is_wanted` returns false.
+    pub(super) async fn read(
+        &mut self,
+        station: Station,
+        request: &Request<'_>,
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Response, Problem> {
+        if let Some(mut connection) = self.connection.take() {
+            match self.exchange(&mut connection, station, request, is_wanted).await {
+                // Servers close idle connections.
+                Err(Problem::Disconnected) => {}
+                result => return self.keep(connection, result),
+            }
+        }
+        let mut connection = self.open(station).await?;
+        let mut result = self.exchange(&mut connection, station, request, is_wanted).await;
+        if result == Err(Problem::Silent) && self.deaf_for.is_zero() && matches!(self.endpoint, Endpoint::Tcp(_)) {
+            // Some adapters ignore requests just after connecting. Another new connection would fare no better.
+            let age = connection.opened_at.elapsed();
+            let again = self.exchange(&mut connection, station, request, is_wanted).await;
+            if again.is_ok() {
+                (result, self.deaf_for) = (again, age);
+            }
+        }
+        self.keep(connection, result)
+    }
+
+    /// Sends a write at most once.
+    pub(super) async fn write(
+        &mut self,
+        station: Station,
+        request: &Request<'_>,
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Response, Problem> {
+        // The server may have closed an idle connection. A write on it would fail without saying whether it happened.
+        let serial = self.connection.take().filter(|_| matches!(self.endpoint, Endpoint::Serial(_)));
+        let mut connection = match serial {
+            Some(connection) => connection,
+            None => self.open(station).await?,
+        };
+        let result = self.exchange(&mut connection, station, request, is_wanted).await;
+        self.keep(connection, result)
+    }
+
+    /// Opens the line unless it is open.
+    pub(super) async fn connect(&mut self, station: Station) -> Result<(), Problem> {
+        if self.connection.is_none() {
+            self.connection = Some(self.open(station).await?);
+        }
+        Ok(())
+    }
+
+    /// Keeps a connection unless it has an outstanding request.
+    fn keep(&mut self, connection: Connection, result: Result<Response, Problem>) -> Result<Response, Problem> {
+        if matches!(result, Ok(_) | Err(Problem::Exception(_) | Problem::Withheld)) {
+            self.connection = Some(connection);
+        }
+        result
+    }
+
+    async fn open(&mut self, station: Station) -> Result<Connection, Problem> {
+        let (endpoint, is_rtu) = (&self.endpoint, self.is_rtu());
+        let opening = async {
+            let address = match endpoint {
+                Endpoint::Serial(line) => return line.open().map(|(port, input)| (rtu::attach(port), input)),
+                Endpoint::Tcp(address) | Endpoint::RtuOverTcp(address) => *address,
+            };
+            let stream = timeout(station.timeout.max(MODBUS_RESPONSE_TIMEOUT), TcpStream::connect(address)).await??;
+            stream.set_nodelay(true)?;
+            let input = File::from(stream.as_fd().try_clone_to_owned()?);
+            Ok((if is_rtu { rtu::attach(stream) } else { tcp::attach(stream) }, input))
+        };
+        let unreachable = |error: io::Error| Problem::Unreachable(format!("{endpoint}: {error}"));
+        let (client, input) = opening.await.map_err(unreachable)?;
+        Ok(Connection { client, input, opened_at: Instant::now() })
+    }
+
+    const fn is_rtu(&self) -> bool {
+        !matches!(self.endpoint, Endpoint::Tcp(_))
+    }
+
+    async fn exchange(
+        &mut self,
+        connection: &mut Connection,
+        station: Station,
+        request: &Request<'_>,
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Response, Problem> {
+        let mut wait = station.message_wait.unwrap_or(if self.is_rtu() { MODBUS_SERIAL_WAIT } else { Duration::ZERO });
+        let mut limit = station.timeout;
+        if let Endpoint::Serial(line) = &self.endpoint {
+            (wait, limit) = (wait.max(line.time_of(GAP_CHARACTERS)), limit + line.time_of(FRAME_BYTES_MAX));
+        }
+        sleep_until((self.idle_since + wait).max(connection.opened_at + station.delay.max(self.deaf_for))).await;
+        if !is_wanted() {
+            return Err(Problem::Withheld);
+        }
+        // This ends with an error as soon as there is no more input.
+        let _ = (&connection.input).take(DISCARDED_BYTES_MAX).read_to_end(&mut Vec::new());
+        connection.client.set_slave(Slave(station.unit));
+        let result = match timeout(limit, connection.client.call(request.clone())).await {
+            Err(_) => Err(Problem::Silent),
+            Ok(Err(Error::Transport(error))) if error.kind() == io::ErrorKind::InvalidData => {
+                Err(Problem::Invalid(error.to_string()))
+            }
+            // At the end of the stream, the library returns an unrelated error of the operating system.
+            Ok(Err(Error::Transport(_))) => Err(Problem::Disconnected),
+            Ok(Err(Error::Protocol(error))) => Err(Problem::Invalid(error.to_string())),
+            Ok(Ok(response)) => response.map_err(Problem::Exception),
+        };
+        if self.is_rtu() && matches!(result, Err(Problem::Silent | Problem::Invalid(_))) {
+            // The next request may be another thing's, so a short timeout does not shorten this wait.
+            sleep(station.timeout.max(MODBUS_RESPONSE_TIMEOUT)).await;
+        }
+        self.idle_since = Instant::now();
+        result
+    }
+}
