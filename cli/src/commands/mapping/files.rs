@@ -21,6 +21,16 @@ pub(super) const MODELS: [&str; 5] = [
     include_str!("../../../../contracts/models/cold-chain/model.json"),
 ];
 
+/// The maximum size of a mapping file, which may also contain its model.
+pub(super) const FILE_BYTES_MAX: usize = 2 * Rules::LATEST.mapping.program_bytes_max;
+
+/// Replaces a model that a mapping file contains with its IRI, as the chain expects, and returns it.
+fn take_model(document: &mut DocumentValue) -> Option<DocumentValue> {
+    let DocumentValue::Object(members) = document else { return None };
+    let iri = members.get("model")?.get("iri")?.clone();
+    members.insert("model".to_owned(), iri)
+}
+
 /// Returns the model in `model.json` next to the mapping, or else the bundled one that the mapping names.
 fn default_model(file: &Path, document: &DocumentValue) -> Result<SemanticModel, NodeError> {
     let (sibling, iri) = (file.with_file_name("model.json"), document.get("model").and_then(DocumentValue::as_text));
@@ -36,11 +46,21 @@ fn read_model(file: &Path) -> Result<SemanticModel, NodeError> {
         .map_err(|error| mapping_error(file, &error))
 }
 
-/// Compiles a mapping file against its model. Returns the mapping and the file's bytes.
+/// Compiles a mapping file against its model. Returns the mapping and its document for the chain.
 pub(in crate::commands) fn load(file: &Path, model: Option<&Path>) -> Result<(Mapping, Vec<u8>), NodeError> {
-    let program = read(file, Rules::LATEST.mapping.program_bytes_max)?;
-    let document = json::parse(&program, DOCUMENT_DEPTH_MAX).map_err(|error| mapping_error(file, &error))?;
-    let model = model.map_or_else(|| default_model(file, &document), read_model)?;
+    let mut program = read(file, FILE_BYTES_MAX)?;
+    let mut document = json::parse(&program, DOCUMENT_DEPTH_MAX).map_err(|error| mapping_error(file, &error))?;
+    let own = take_model(&mut document);
+    if own.is_some() {
+        program = json::write(&document).into_bytes();
+    }
+    let model = match (model, own) {
+        (Some(file), _) => read_model(file)?,
+        (None, Some(own)) => {
+            SemanticModel::parse(json::write(&own).as_bytes()).map_err(|error| mapping_error(file, &error))?
+        }
+        (None, None) => default_model(file, &document)?,
+    };
     let format = document.get("format").and_then(DocumentValue::as_text).and_then(Format::from_name);
     let format = format.ok_or_else(|| {
         let names: Vec<_> = Format::ALL.iter().map(|format| format.name()).collect();

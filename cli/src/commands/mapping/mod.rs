@@ -8,7 +8,6 @@ use crate::account::{Account, AccountArgs};
 use alloy_primitives::keccak256;
 use clap::{Args, Subcommand};
 pub(super) use files::load;
-use pervade_contracts::Rules;
 use pervade_node::NodeError;
 use std::path::PathBuf;
 
@@ -19,7 +18,7 @@ pub enum MappingCommand {
     Check(MappingArgs),
     /// Decode a payload with a mapping and print the observations
     Run(RunArgs),
-    /// Generate a draft mapping from an example JSON or SenML payload
+    /// Generate a draft mapping from example JSON or SenML payloads
     Init(InitArgs),
     /// Print the subject ID and the canonical form of an identifier
     Subject(SubjectArgs),
@@ -43,11 +42,15 @@ pub struct DefineArgs {
 /// Arguments of `pervade mapping init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Example payload (JSON, or SenML in JSON)
-    #[arg(long, value_name = "FILE")]
-    pub from: PathBuf,
-    /// Model (JSON) [default: the bundled model that best matches the example]
-    #[arg(long, value_name = "FILE")]
+    /// Example payloads (JSON, or SenML in JSON). Pass one of each kind of message that the device sends
+    #[arg(long, value_name = "FILE", required = true, num_args = 1..)]
+    pub from: Vec<PathBuf>,
+    /// UCUM unit of a field, such as battery=V; can be repeated
+    #[arg(long = "unit", value_name = "FIELD=UNIT", value_parser = init::parse_unit)]
+    pub units: Vec<(String, String)>,
+    /// Model file, or climate, cold-chain, energy-meter, machine-state or position [default: a bundled model that takes
+    /// every value, or else a generated one]
+    #[arg(long, value_name = "MODEL")]
     pub model: Option<PathBuf>,
 }
 
@@ -135,14 +138,23 @@ pub fn run(command: MappingCommand) -> Result<(), NodeError> {
 
 fn wrap(args: &WrapArgs) -> Result<(), NodeError> {
     let read = |file: &PathBuf| {
-        let bytes = files::read(file, Rules::LATEST.mapping.program_bytes_max)?;
+        let bytes = files::read(file, files::FILE_BYTES_MAX)?;
         serde_json::from_slice::<serde_json::Value>(&bytes).map_err(|error| files::file_error(file, error.to_string()))
     };
-    let (mut envelope, mapping) = (read(&args.envelope)?, read(&args.mapping)?);
+    let (mut envelope, mut mapping) = (read(&args.envelope)?, read(&args.mapping)?);
     let content = envelope.get_mut("content").and_then(serde_json::Value::as_object_mut);
     let content = content
         .ok_or_else(|| files::file_error(&args.envelope, "/content: must specify where the payload is".into()))?;
+    // Only the outermost document may contain its model.
+    let model = mapping.get_mut("model").filter(|model| model.is_object());
+    let model = model.map(|model| {
+        let iri = model["iri"].clone();
+        std::mem::replace(model, iri)
+    });
     content.insert("mapping".to_owned(), mapping);
+    if let Some(model) = model {
+        envelope["model"] = model;
+    }
     println!("{envelope:#}");
     Ok(())
 }

@@ -1,0 +1,309 @@
+//! Finds the values in the examples, and the selectors that address them.
+use pervade_semantics::{
+    WorkCounter,
+    json::{self, DocumentValue},
+    number::Decimal,
+    senml::{self, Measurement, Record},
+};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+const TIMES: [&str; 11] = [
+    "time",
+    "timestamp",
+    "ts",
+    "unixtime",
+    "tst",
+    "datetime",
+    "observedat",
+    "sourcetimestamp",
+    "lastseen",
+    "at",
+    "receivedat",
+];
+/// The prefix and suffix of LwM2M record names, with their meaning.
+const RESOURCES: [(&str, &str, &str); 14] = [
+    ("3303/", "/5700", "temperature"),
+    ("3304/", "/5700", "humidity"),
+    ("3315/", "/5700", "pressure"),
+    ("3316/", "/5700", "voltage"),
+    ("3317/", "/5700", "current"),
+    ("3328/", "/5700", "power"),
+    ("3305/", "/5800", "power"),
+    ("3305/", "/5805", "energy"),
+    ("3331/", "/5805", "energy"),
+    ("3336/", "/5514", "latitude"),
+    ("3336/", "/5515", "longitude"),
+    ("6/", "/0", "latitude"),
+    ("6/", "/1", "longitude"),
+    ("6/", "/2", "altitude"),
+];
+/// The SenML units, with the quantity that each measures.
+const UNITS: [(&str, &str); 13] = [
+    ("Cel", "temperature"),
+    ("K", "temperature"),
+    ("%RH", "humidity"),
+    ("Pa", "pressure"),
+    ("V", "voltage"),
+    ("A", "current"),
+    ("W", "power"),
+    ("J", "energy"),
+    ("Wh", "energy"),
+    ("kWh", "energy"),
+    ("lat", "latitude"),
+    ("lon", "longitude"),
+    ("m/s", "speed"),
+];
+/// The members that name the elements of a list of different measurements.
+const KEYS: [&str; 7] = ["name", "type", "key", "label", "variable", "measurementId", "channel"];
+
+/// A place at which the examples have a scalar.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Field {
+    /// The selector. It starts with `@` within a series.
+    pub(super) path: String,
+    pub(super) series: Option<Series>,
+    /// The names that lead to the field.
+    pub(super) label: Vec<String>,
+    /// The name that says what the field measures.
+    pub(super) name: String,
+    /// The values in all examples, except `null`.
+    pub(super) values: Vec<DocumentValue>,
+    pub(super) unit: Option<StatedUnit>,
+    /// Whether the selector depends on the order and the length of an array.
+    pub(super) is_positional: bool,
+}
+
+/// An array of records that each have a time.
+#[derive(Debug, Clone)]
+pub(super) struct Series {
+    pub(super) path: String,
+    pub(super) time: Value,
+}
+
+/// A unit that the payload states.
+#[derive(Debug, Clone)]
+pub(super) struct StatedUnit {
+    pub(super) text: String,
+    /// The selector of the unit, or `None` if it is part of a SenML record.
+    pub(super) path: Option<String>,
+}
+
+impl Field {
+    pub(super) fn at(path: &str) -> Self {
+        Self { path: path.to_owned(), ..Self::default() }
+    }
+
+    /// Returns the place in the payload of a selector that is used next to this field.
+    pub(super) fn locate(&self, path: &str) -> String {
+        self.series
+            .as_ref()
+            .map_or_else(|| path.to_owned(), |series| path.replacen('@', &format!("{}[*]", series.path), 1))
+    }
+
+    /// Returns the selector as a rule needs it. That of a SenML record may be an object.
+    pub(super) fn selector(&self) -> Value {
+        serde_json::from_str(&self.path).ok().filter(Value::is_object).unwrap_or_else(|| self.path.as_str().into())
+    }
+
+    pub(super) fn place(&self) -> String {
+        self.locate(&self.path)
+    }
+
+    fn step(&self, selector: &str, name: &str) -> Self {
+        let label = self.label.iter().cloned().chain([name.to_owned()]).collect();
+        Self { path: format!("{}{selector}", self.path), label, name: name.to_owned(), ..self.clone() }
+    }
+
+    fn member(&self, name: &str) -> Self {
+        let is_plain = name.starts_with(|first: char| !first.is_ascii_digit())
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let member = self.step(&if is_plain { format!(".{name}") } else { format!("[{}]", json!(name)) }, name);
+        if is_value(name) { Self { name: self.name.clone(), ..member } } else { member }
+    }
+}
+
+fn is_value(name: &str) -> bool {
+    matches!(plain(name).as_str(), "value" | "measurementvalue")
+}
+
+/// Returns a name in lowercase, without punctuation.
+pub(super) fn plain(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase()
+}
+
+fn record(fields: &mut Vec<Field>, field: Field, value: Option<&DocumentValue>) {
+    match fields.iter_mut().find(|known| known.path == field.path && known.place() == field.place()) {
+        Some(known) => {
+            known.values.extend(value.cloned());
+            known.unit = known.unit.take().or(field.unit);
+        }
+        None => fields.push(Field { values: Vec::from_iter(value.cloned()), ..field }),
+    }
+}
+
+/// Adds the scalars of a JSON value to `fields`.
+pub(super) fn collect(value: &DocumentValue, at: Field, fields: &mut Vec<Field>) {
+    match value {
+        DocumentValue::Object(members) if !members.is_empty() => {
+            for (name, value) in members {
+                collect(value, describe(&at, name, members), fields);
+            }
+        }
+        DocumentValue::Array(elements) if !elements.is_empty() => collect_elements(elements, &at, fields),
+        DocumentValue::Null | DocumentValue::Object(_) | DocumentValue::Array(_) => record(fields, at, None),
+        scalar => record(fields, at, Some(scalar)),
+    }
+}
+
+/// Returns the field of a member, with the unit that its neighbors state.
+fn describe(parent: &Field, name: &str, members: &BTreeMap<String, DocumentValue>) -> Field {
+    let mut field = Field { unit: None, ..parent.member(name) };
+    let stated =
+        |at: Field, unit: &DocumentValue| Some(StatedUnit { text: unit.as_text()?.to_owned(), path: Some(at.path) });
+    // Home Assistant describes its `state` in `attributes`.
+    if let Some(attributes) = members.get("attributes").filter(|_| name == "state") {
+        field.name = attributes.get("device_class").and_then(DocumentValue::as_text).unwrap_or(name).to_owned();
+        let at = parent.member("attributes").member("unit_of_measurement");
+        field.unit = attributes.get("unit_of_measurement").and_then(|unit| stated(at, unit));
+        return field;
+    }
+    let mut numbers =
+        members.iter().filter(|(name, value)| value.as_number().is_some() && !TIMES.contains(&plain(name).as_str()));
+    let is_only_number = numbers.next().is_some_and(|(only, _)| only == name) && numbers.next().is_none();
+    let is_its_unit = |other: &str| match plain(other).trim_end_matches('s').strip_suffix("unit") {
+        Some("") => is_value(name) || is_only_number && !members.keys().any(|name| is_value(name)),
+        Some(of) => of == plain(name),
+        None => false,
+    };
+    field.unit = members
+        .iter()
+        .find(|(other, _)| is_its_unit(other))
+        .and_then(|(other, unit)| stated(parent.member(other), unit));
+    field
+}
+
+/// Applies the units that Tasmota states once for all of its sensors.
+pub(super) fn apply_common_units(fields: &mut [Field]) {
+    for (path, names) in [("$.TempUnit", ["Temperature", "DewPoint"]), ("$.PressureUnit", ["Pressure", "SeaPressure"])]
+    {
+        let text = fields.iter().find(|field| field.path == path).and_then(|field| field.values.first()?.as_text());
+        let unit = text.map(|text| StatedUnit { text: text.to_owned(), path: Some(path.to_owned()) });
+        let lacking = fields.iter_mut().filter(|field| field.unit.is_none() && names.contains(&field.name.as_str()));
+        lacking.for_each(|field| field.unit.clone_from(&unit));
+    }
+}
+
+/// Addresses the elements of an array by their time, or else by their name, or else by their position.
+fn collect_elements(elements: &[DocumentValue], at: &Field, fields: &mut Vec<Field>) {
+    let distinct = |key: &str| {
+        let values = elements.iter().filter_map(|element| element.get(key));
+        let scalars = values.filter(|value| value.as_text().is_some() || value.as_number().is_some());
+        scalars.map(json::write).collect::<BTreeSet<_>>().len()
+    };
+    let mut own = Vec::new();
+    elements.iter().take(1).for_each(|first| collect(first, Field::at("@"), &mut own));
+    own.retain(|field| field.label.len() == 1 && distinct(&field.name) == elements.len());
+    let is_one_kind = KEYS.iter().all(|key| distinct(key) <= 1) && at.series.is_none();
+    let series = time(&own).filter(|_| is_one_kind).map(|time| Series { path: at.path.clone(), time });
+    let key = KEYS.iter().find(|key| distinct(key) == elements.len());
+    for (index, element) in elements.iter().enumerate() {
+        let field = match key.and_then(|key| Some((key, element.get(key)?))) {
+            Some((key, name)) => {
+                let literal = json::write(name);
+                at.step(&format!("[?@.{key}=={literal}]"), name.as_text().unwrap_or(&literal))
+            }
+            None if series.is_some() => Field { path: "@".to_owned(), series: series.clone(), ..at.clone() },
+            None => Field { is_positional: true, ..at.step(&format!("[{index}]"), &index.to_string()) },
+        };
+        collect(element, field, fields);
+    }
+}
+
+/// Returns the example's records if it is a SenML pack (RFC 8428 or LwM2M 1.0).
+pub(super) fn pack_of(example: &DocumentValue) -> Option<Vec<Record>> {
+    let records = example.as_array().or_else(|| example.get("e")?.as_array())?;
+    let has_name = |record: &DocumentValue| ["n", "bn"].iter().any(|name| record.get(name).is_some());
+    let pack = records
+        .iter()
+        .any(has_name)
+        .then(|| senml::resolve(example, super::trial::NOW_MS, &mut WorkCounter::default()))?
+        .ok()?;
+    Some(pack).filter(|pack| !pack.is_empty())
+}
+
+/// Returns the fields of SenML packs. A selector omits the device and the instance, unless it would then match
+/// several sensors of one pack.
+pub(super) fn of_packs(packs: &[Vec<Record>]) -> Vec<Field> {
+    let mut fields = Vec::new();
+    for entry in packs.iter().flatten() {
+        let value = entry.value.as_ref().map(|value| match value {
+            Measurement::Number(number) => DocumentValue::Number(number.clone()),
+            Measurement::Text(text) => DocumentValue::Text(text.clone()),
+            Measurement::Bool(truth) => DocumentValue::Bool(*truth),
+            Measurement::Data(bytes) => DocumentValue::Bytes(bytes.clone()),
+        });
+        let resource = RESOURCES.iter().find_map(|(object, end, meaning)| {
+            let start = entry.name.find(object).filter(|start| *start == 0 || entry.name[..*start].ends_with('/'))?;
+            entry.name.ends_with(end).then_some((entry.name.get(..start + object.len())?, *end, *meaning))
+        });
+        let suffix = entry.name.rsplit([':', '/']).next().unwrap_or_default();
+        let by_unit = UNITS.iter().find(|(unit, _)| entry.unit.as_deref() == Some(unit));
+        let (start, end, name) = resource.unwrap_or(("", suffix, by_unit.map_or(suffix, |(_, meaning)| meaning)));
+        let is_ambiguous = |pack: &Vec<Record>| {
+            let names =
+                pack.iter().map(|other| &other.name).filter(|name| name.starts_with(start) && name.ends_with(end));
+            names.collect::<BTreeSet<_>>().len() > 1
+        };
+        let is_whole = end == entry.name || packs.iter().any(is_ambiguous);
+        let path = if is_whole { entry.name.clone() } else { format!("{start}*{end}") };
+        let (label, unit) =
+            (vec![path.replace('*', "")], entry.unit.clone().map(|text| StatedUnit { text, path: None }));
+        let value = value.or_else(|| entry.sum.clone().map(DocumentValue::Number));
+        // RFC 8428 has packs whose records differ only in their unit.
+        let is_by_unit = packs.iter().flatten().any(|other| other.name == entry.name && other.unit != entry.unit);
+        let field = match entry.unit.as_ref().filter(|_| is_by_unit) {
+            Some(unit) => {
+                Field { label: vec![unit.clone()], ..Field::at(&json!({"suffix": end, "unit": unit}).to_string()) }
+            }
+            None => Field { label, ..Field::at(&path) },
+        };
+        record(&mut fields, Field { name: name.to_owned(), unit, ..field }, value.as_ref());
+    }
+    fields
+}
+
+/// Returns a rule for the least nested timestamp. More deeply nested ones apply only to parts of the message.
+pub(super) fn time(fields: &[Field]) -> Option<Value> {
+    let candidates = fields.iter().filter(|field| field.series.is_none()).filter_map(|field| {
+        let (rank, value) = (TIMES.iter().position(|known| *known == plain(&field.name))?, field.values.first()?);
+        Some(((field.label.len(), rank), &field.path, value, time_format(value)?))
+    });
+    let (_, path, value, format) = candidates.min_by_key(|(rank, ..)| *rank)?;
+    let mut time = json!({"path": path, "format": format});
+    let text = value.as_text().filter(|_| format == "iso8601").unwrap_or("Z");
+    if text.split_once(['T', ' ']).is_some_and(|(_, clock)| !clock.contains(['Z', 'z', '+', '-'])) {
+        time["zone"] = "UTC".into();
+    }
+    Some(time)
+}
+
+/// Detects the format of a timestamp. Returns `None` for other values, such as a time of day without a date.
+fn time_format(value: &DocumentValue) -> Option<&'static str> {
+    let of_number = |number: &Decimal| {
+        let above = |power: u32| *number > 10i64.pow(power).into();
+        let formats = [(17, "unix-ns"), (14, "unix-us"), (11, "unix-ms"), (9, "unix-s")];
+        formats.into_iter().find(|(power, _)| above(*power)).map(|(_, format)| format)
+    };
+    match value {
+        DocumentValue::Number(number) => of_number(number),
+        DocumentValue::Text(text) if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') => {
+            of_number(&Decimal::parse(text).ok()?)
+        }
+        DocumentValue::Text(text) => {
+            let digits = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'-').count();
+            (digits >= 8 && text.starts_with(|first: char| first.is_ascii_digit())).then_some("iso8601")
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,203 @@
+//! Infers the kind, the quantity and the unit of a field. Every unit records where it comes from.
+use super::{
+    fields::{Field, StatedUnit, plain},
+    trial::Examples,
+};
+use pervade_semantics::{Format, ValueKind, json::DocumentValue, number::Decimal};
+use serde_json::json;
+use std::ops::RangeInclusive;
+
+/// A quantity that the bundled models have.
+struct Quantity {
+    /// The end of the property's IRI.
+    property: &'static str,
+    names: &'static [&'static str],
+    /// The endings of such a name that state a unit.
+    endings: &'static [(&'static str, &'static str)],
+    /// The customary units, each with the values for which it is assumed.
+    customary: &'static [(&'static str, RangeInclusive<i32>)],
+}
+
+const ANY: RangeInclusive<i32> = i32::MIN..=i32::MAX;
+static QUANTITIES: [Quantity; 14] = [
+    Quantity {
+        property: "Temperature",
+        names: &["temperature", "temp", "airtemperature", "ambienttemperature"],
+        endings: &[("c", "Cel"), ("f", "[degF]")],
+        customary: &[("Cel", -90..=200)],
+    },
+    Quantity {
+        property: "RelativeHumidity",
+        names: &["humidity", "relativehumidity", "airhumidity", "hum", "rh"],
+        endings: &[],
+        customary: &[("%", 0..=100)],
+    },
+    Quantity {
+        property: "AtmosphericPressure",
+        names: &["pressure", "barometricpressure", "airpressure", "baro", "barometer"],
+        endings: &[("hpa", "hPa")],
+        customary: &[("hPa", 800..=1_100), ("Pa", 80_000..=110_000)],
+    },
+    Quantity {
+        property: "carbon_dioxide_in_air",
+        names: &["co2", "carbondioxide"],
+        endings: &[("ppm", "[ppm]")],
+        customary: &[("[ppm]", 100..=100_000)],
+    },
+    Quantity {
+        property: "Voltage",
+        names: &["voltage", "volt", "batteryvoltage", "batv", "vbat"],
+        endings: &[("v", "V"), ("mv", "mV")],
+        customary: &[("V", 0..=999)],
+    },
+    Quantity {
+        property: "StateOfCharge",
+        names: &["battery", "batterylevel", "batt", "soc"],
+        endings: &[("percent", "%"), ("percentage", "%"), ("pct", "%")],
+        customary: &[],
+    },
+    Quantity {
+        property: "ActivePower",
+        names: &["power", "activepower", "apower", "watt"],
+        endings: &[("w", "W"), ("kw", "kW")],
+        customary: &[("W", ANY)],
+    },
+    Quantity {
+        property: "ActiveEnergy",
+        names: &["energy", "activeenergy", "totalenergy"],
+        endings: &[("wh", "W.h"), ("kwh", "kW.h")],
+        customary: &[],
+    },
+    Quantity {
+        property: "ElectricCurrent",
+        names: &["current", "ampere", "amps"],
+        endings: &[("ma", "mA")],
+        customary: &[("A", ANY)],
+    },
+    Quantity { property: "Altitude", names: &["altitude", "alt"], endings: &[("m", "m")], customary: &[("m", ANY)] },
+    Quantity {
+        property: "Speed",
+        names: &["speed", "velocity", "vel"],
+        endings: &[("kmh", "km/h"), ("kmph", "km/h"), ("mph", "[mi_i]/h")],
+        customary: &[],
+    },
+    Quantity { property: "State", names: &["state", "status"], endings: &[], customary: &[] },
+    Quantity { property: "Count", names: &["count", "counter", "parts"], endings: &[], customary: &[("1", ANY)] },
+    Quantity {
+        property: "RotationalFrequency",
+        names: &["rpm", "spindlespeed"],
+        endings: &[],
+        customary: &[("/min", ANY)],
+    },
+];
+/// The last words of other names that state a unit. A single letter could also be a phase or a channel.
+const UNIT_WORDS: &str = "kwh=kW.h wh=W.h kw=kW mv=mV ma=mA hz=Hz hpa=hPa kpa=kPa ppm=[ppm] ppb=[ppb] mm=mm cm=cm lux=lx \
+                          percent=% celsius=Cel";
+/// The units that are tried for a unit that a payload spells in its own way.
+const COMMON_UNITS: &str = "Cel [degF] % V mV A mA W kW W.h kW.h Pa hPa kPa bar [ppm] [ppb] lx m mm m/s km/h deg s ug/m3 \
+                            m3 L W/m2 uS/cm /min 1";
+/// The parts of names whose digits are not an amount.
+const IDENTIFIERS: [&str; 10] =
+    ["version", "firmware", "hardware", "software", "fw", "hw", "serial", "raw", "payload", "eui"];
+
+/// The source of a unit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Basis {
+    Option,
+    Payload,
+    Name,
+    Assumed,
+}
+
+/// The inferred meaning of a field.
+#[derive(Debug, Clone)]
+pub(super) struct Meaning {
+    pub(super) kind: ValueKind,
+    /// The end of the IRI of a shared property that the field's name suggests.
+    pub(super) property: Option<&'static str>,
+    pub(super) unit: Option<(String, Basis)>,
+}
+
+/// Returns the number in a value. Codecs often format numbers as strings, but digits with leading zeros are a code.
+pub(super) fn number(value: &DocumentValue) -> Option<Decimal> {
+    let Some(text) = value.as_text() else { return value.as_number().cloned() };
+    text.parse::<serde_json::Number>()
+        .ok()
+        .filter(|_| !text.contains(['e', 'E']))
+        .and_then(|_| Decimal::parse(text).ok())
+}
+
+fn kind(field: &Field) -> ValueKind {
+    let name = plain(&field.label.concat());
+    let is_identifier = name.ends_with("id") || IDENTIFIERS.iter().any(|part| name.contains(part));
+    let all = |test: fn(&DocumentValue) -> bool| field.values.iter().all(test);
+    if all(|value| value.as_number().is_some()) || !is_identifier && all(|value| number(value).is_some()) {
+        ValueKind::Number
+    } else if all(|value| matches!(value, DocumentValue::Bool(_))) {
+        ValueKind::Bool
+    } else if all(|value| matches!(value, DocumentValue::Bytes(_))) {
+        ValueKind::Bytes
+    } else {
+        ValueKind::Text
+    }
+}
+
+/// Returns the UCUM unit in which the chain reads a number with a stated unit unchanged.
+fn resolve(stated: &StatedUnit) -> Option<String> {
+    let payloads = vec![json!({"v": 7, "u": stated.text}).to_string().into_bytes()];
+    let (examples, codes) =
+        (Examples { format: Format::Json, payloads }, if stated.path.is_some() { "ucum" } else { "senml" });
+    let rule = json!({"value": "$.v", "unit": {"path": "$.u", "codes": codes}});
+    let is_same = |unit: &&str| {
+        let values = examples.values(&json!({"iri": "urn:v", "unit": unit, "exponent": -6}), &rule);
+        values == Ok(vec![DocumentValue::Number(7.into())])
+    };
+    let mut units = COMMON_UNITS.split(' ').chain([stated.text.as_str()]).filter(|_| !stated.text.is_empty());
+    units.find(is_same).map(str::to_owned)
+}
+
+/// Returns the property and the unit that a widespread firmware is known to use for a field.
+fn of_firmware(field: &Field, all: &[Field]) -> Option<(&'static str, &'static str)> {
+    let is_zigbee2mqtt = || all.iter().any(|other| other.name == "linkquality");
+    match field.name.as_str() {
+        // Tasmota
+        "Total" if field.path.ends_with("ENERGY.Total") => Some(("ActiveEnergy", "kW.h")),
+        // Shelly
+        "total" if field.path.ends_with(".aenergy.total") => Some(("ActiveEnergy", "W.h")),
+        "tC" => Some(("Temperature", "Cel")),
+        "tF" => Some(("Temperature", "[degF]")),
+        "energy" if is_zigbee2mqtt() => Some(("ActiveEnergy", "kW.h")),
+        "battery" if is_zigbee2mqtt() => Some(("StateOfCharge", "%")),
+        _ => None,
+    }
+}
+
+impl Meaning {
+    /// Infers the meaning of one of `all` fields. `given` is the unit that the user has specified for it.
+    pub(super) fn of(field: &Field, all: &[Field], given: Option<&str>) -> Self {
+        let (name, kind, firmware) = (plain(&field.name), kind(field), of_firmware(field, all));
+        let named = QUANTITIES.iter().find_map(|quantity| {
+            quantity.names.iter().filter_map(|known| name.strip_prefix(known)).find_map(|rest| {
+                let unit = quantity.endings.iter().find(|(ending, _)| *ending == rest).map(|(_, unit)| *unit);
+                (rest.is_empty() || unit.is_some()).then_some((quantity, unit))
+            })
+        });
+        let word = field.name.rsplit(['_', ' ', '-']).next().unwrap_or_default().to_lowercase();
+        let by_word = UNIT_WORDS.split(' ').find_map(|pair| pair.strip_prefix(word.as_str())?.strip_prefix('='));
+        let covers = |range: &RangeInclusive<i32>| {
+            let range = Decimal::from(*range.start())..=Decimal::from(*range.end());
+            field.values.iter().filter_map(number).all(|value| range.contains(&value))
+        };
+        let customary = named.and_then(|(quantity, _)| quantity.customary.iter().find(|(_, range)| covers(range)));
+        let assumed = firmware.map(|(_, unit)| unit).or(customary.map(|(unit, _)| *unit));
+        let unit = match (given, &field.unit, named.and_then(|(_, unit)| unit).or(by_word)) {
+            _ if kind != ValueKind::Number => None,
+            (Some(unit), ..) => Some((unit.to_owned(), Basis::Option)),
+            (_, Some(stated), _) => resolve(stated).map(|unit| (unit, Basis::Payload)),
+            (.., Some(unit)) => Some((unit.to_owned(), Basis::Name)),
+            (None, None, None) => assumed.map(|unit| (unit.to_owned(), Basis::Assumed)),
+        };
+        let property = firmware.map(|(property, _)| property).or(named.map(|(quantity, _)| quantity.property));
+        Self { kind, property, unit }
+    }
+}

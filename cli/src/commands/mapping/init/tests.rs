@@ -1,0 +1,170 @@
+use super::*;
+use pervade_semantics::{WorkCounter, limits::PROPERTIES_MAX, subject};
+use proptest::prelude::*;
+
+fn proposed_with(examples: &[&str], model: Option<&str>, units: &[&str]) -> Result<Proposal, String> {
+    let examples: Vec<_> = examples.iter().map(|text| json::parse(text.as_bytes(), DEPTH_MAX).unwrap()).collect();
+    let units: Vec<_> = units.iter().map(|text| parse_unit(text).unwrap()).collect();
+    propose(&examples, model.map(|name| chosen_model(Path::new(name)).unwrap()), &units)
+}
+
+fn proposed(example: &str) -> Proposal {
+    proposed_with(&[example], None, &[]).unwrap()
+}
+
+/// Loads the proposal as the other commands do, and returns its sorted readings of a payload as `NAME=VALUE UNIT`.
+fn readings(proposal: &Proposal, payload: &str) -> Vec<String> {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("draft.json");
+    std::fs::write(&file, format!("{:#}", proposal.document)).unwrap();
+    let (mapping, _) = files::load(&file, None).unwrap();
+    let decoded = mapping.read(subject(""), payload.as_bytes(), 0, &mut WorkCounter::default()).unwrap();
+    let lines = decoded.observations.iter().map(|it| {
+        let iri = &mapping.model().properties().iter().find(|property| property.id == it.property).unwrap().iri;
+        let (name, value) =
+            (iri.rsplit(['/', ':']).next().unwrap(), json::write(it.to_value("").get("value").unwrap()));
+        format!("{name}={value} {}", it.unit).trim_end().to_owned()
+    });
+    let mut lines: Vec<_> = lines.collect();
+    lines.sort();
+    lines
+}
+
+#[track_caller]
+fn assert_reports(proposal: &Proposal, text: &str) {
+    assert!(proposal.report.iter().any(|line| line.contains(text)), "{:#?}", proposal.report);
+}
+
+#[test]
+fn keeps_every_value_of_a_codec_and_points_out_uncertain_units() {
+    let uplink = r#"{"deviceInfo":{"devEui":"1000000000000001"},"fPort":2,"data":"AQ==",
+        "object":{"battery":2.978,"sensorTemperature":4.5,"humidity":50,"pulseCount":12,"probe":null}}"#;
+    let draft = proposed(uplink);
+    assert_eq!(
+        readings(&draft, uplink),
+        ["RelativeHumidity=50 %", "battery=2.978", "pulseCount=12", "sensorTemperature=4.5"]
+    );
+    for text in ["2.978 (unit unknown)", "ASSUMED to be %", "not mapped: $.object.probe", "$.data, $.fPort"] {
+        assert_reports(&draft, text);
+    }
+    assert_eq!(readings(&proposed_with(&[uplink], None, &["battery=V"]).unwrap(), uplink)[1], "battery=2.978 V");
+    assert!(proposed_with(&[uplink], None, &["batery=V"]).is_err());
+    let chosen = proposed_with(&[uplink], Some("cold-chain"), &[]).unwrap();
+    assert_eq!(readings(&chosen, uplink), ["RelativeHumidity=50 %"]);
+    assert_reports(&chosen, "not mapped: $.object.battery: its unit is unknown");
+    assert_reports(&chosen, "not mapped: $.object.pulseCount");
+}
+
+#[test]
+fn uses_a_bundled_model_only_if_it_loses_nothing() {
+    let reefer = r#"{"time": "2026-03-01T12:00:00Z", "tempF": 39.2, "gps": {"lat": 52.52, "lng": 13.4}}"#;
+    assert_eq!(proposed(reefer).document["model"], "urn:pervade:model:cold-chain:1");
+    assert_eq!(proposed(r#"{"temperature":4.12}"#).document["model"], "urn:pervade:model:climate:1");
+    assert!(proposed(r#"{"temperature":4.125}"#).document["model"].is_object());
+}
+
+#[test]
+fn infers_units_and_kinds() {
+    for (example, expected) in [
+        (r#"{"aenergy":{"total":11679.7}}"#, "ActiveEnergy=11679.7 W.h"),
+        (r#"{"ENERGY":{"Total":3.1}}"#, "ActiveEnergy=3100 W.h"),
+        (r#"{"energy":3.18,"linkquality":9}"#, "ActiveEnergy=3180 W.h, linkquality=9"),
+        (r#"{"temperature_F":70.7}"#, "Temperature=21.5 Cel"),
+        (r#"{"A":{"Temperature":70.7},"TempUnit":"F"}"#, "Temperature=21.5 Cel"),
+        (
+            r#"{"import_kwh":7,"voltage_c":230,"fw":"1.10","level":"1.10"}"#,
+            r#"fw="1.10", import_kwh=7 kW.h, level=1.1, voltage_c=230"#,
+        ),
+        (r#"{"soil":{"value":0,"unit":"°C"},"depth":3}"#, "depth=3, soil.value=0 Cel"),
+        (
+            r#"{"state":"72.5","attributes":{"device_class":"temperature","unit_of_measurement":"F"}}"#,
+            r#"Temperature=22.5 Cel, attributes.device_class="temperature""#,
+        ),
+    ] {
+        assert_eq!(readings(&proposed(example), example).join(", "), expected);
+    }
+}
+
+#[test]
+fn combines_examples_and_reads_arrays_of_another_length_or_order() {
+    let both = proposed_with(&[r#"{"a":1,"b":null}"#, r#"{"b":true}"#], None, &[]).unwrap();
+    assert_eq!(readings(&both, r#"{"a":1.5,"b":false}"#), ["a=1.5", "b=false"]);
+    let series = proposed(r#"[{"ts":1797609600,"v":1}]"#);
+    assert_eq!(readings(&series, r#"[{"ts":1797609600,"v":2},{"ts":1797609660,"v":3}]"#), ["v=2", "v=3"]);
+    let named = proposed(r#"[{"type":"a","value":1},{"type":"b","value":2}]"#);
+    assert_eq!(readings(&named, r#"[{"type":"b","value":3}]"#), [r#"b.type="b""#, "b.value=3"]);
+}
+
+#[test]
+fn lists_the_values_that_exceed_a_model() {
+    let unmapped = |count| proposed(&json!(vec![1; count]).to_string()).report.concat().matches("not mapped").count();
+    assert_eq!([PROPERTIES_MAX, PROPERTIES_MAX + 1].map(unmapped), [0, 1]);
+}
+
+#[test]
+fn picks_top_level_timestamp() {
+    for (text, path, format) in [
+        (r#"{"v":1,"params":{"sys":{"time":"17:00"},"ts":1797609600.5}}"#, "$.params.ts", "unix-s"),
+        (r#"{"v":1,"a":{"timestamp":1797600000},"timestamp":1797609600000}"#, "$.timestamp", "unix-ms"),
+        (r#"{"v":1,"timestamp":"1797609600"}"#, "$.timestamp", "unix-s"),
+        (r#"{"v":1,"ts":1797609600000000}"#, "$.ts", "unix-us"),
+        (r#"{"v":1,"at":"20261218T170000Z"}"#, "$.at", "iso8601"),
+    ] {
+        assert_eq!(proposed(text).document["time"], json!({"path": path, "format": format}), "{text}");
+    }
+    assert_eq!(proposed(r#"{"v":1,"time":"17:00","uptime":5}"#).document["time"], Value::Null);
+}
+
+#[test]
+fn recognizes_senml_records_by_object_name_and_unit() {
+    let pack = r#"[{"bn":"/3303/0/","n":"5700","v":21.5},{"bn":"urn:dev:mac:0024befffe804ff1/","n":"rh","v":48},
+        {"n":"u1","u":"V","v":1},{"n":"x","u":"dBm","v":2}]"#;
+    let other = pack.replace("/0/", "/1/").replace("ff1", "ff2");
+    assert_eq!(
+        readings(&proposed(pack), &other),
+        ["RelativeHumidity=48 %", "Temperature=21.5 Cel", "Voltage=1 V", "x=2"]
+    );
+    assert!(proposed(pack).document["subject"].is_null());
+    assert!(proposed(r#"[{"n":"urn:dev:mac:0024befffe804ff1/rh","v":48}]"#).document["subject"].is_object());
+    let probes = r#"{"e":[{"n":"/3303/0/5700","v":1},{"n":"/3303/1/5700","v":2}]}"#;
+    assert_eq!(readings(&proposed(probes), probes), ["%2F3303%2F1%2F5700=2 Cel", "Temperature=1 Cel"]);
+    let by_unit = r#"[{"bn":"urn:dev:ow:10e2","u":"%RH","v":20},{"u":"Cel","v":3}]"#;
+    assert_eq!(readings(&proposed(by_unit), by_unit), ["RelativeHumidity=20 %", "Temperature=3 Cel"]);
+    for other in [r#"{"t":1}"#, "[1,2]", r#"[{"temp":21.5}]"#] {
+        assert_eq!(proposed(other).document["format"], "Json", "{other}");
+    }
+}
+
+fn scalars(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(scalars).collect(),
+        Value::Object(members) => members.values().flat_map(scalars).collect(),
+        scalar => vec![scalar.to_string()],
+    }
+}
+
+fn documents() -> impl Strategy<Value = Value> {
+    let fraction = (-999..999).prop_map(|number| json!(f64::from(2 * number + 1) / 256.0));
+    let scalar = prop_oneof![fraction, any::<bool>().prop_map(Value::from), "x[a-c']{0,2}".prop_map(Value::from)];
+    scalar.prop_recursive(3, 27, 3, |inner| {
+        let members = prop::collection::btree_map("temp|battery|type|value|[a1.'\"@ é]{0,2}", inner.clone(), 1..4);
+        prop_oneof![
+            members.prop_map(|members| json!(members)),
+            prop::collection::vec(inner, 1..4).prop_map(Value::from)
+        ]
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn every_scalar_is_read_once_and_unchanged(document in documents()) {
+        let (text, mut expected) = (document.to_string(), scalars(&document));
+        let readings = readings(&proposed(&text), &text);
+        let mut found: Vec<_> = readings.iter().map(|line| line.split(['=', ' ']).nth(1).unwrap()).collect();
+        found.sort_unstable();
+        expected.sort();
+        prop_assert_eq!(found, expected);
+    }
+}
