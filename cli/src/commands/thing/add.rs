@@ -4,7 +4,7 @@ use super::{
     check::{self, CheckArgs},
     definitions::define,
     description::{self, BrokerEndpoint, WillArgs},
-    grant, names,
+    grant, merge, names,
     plant::{self, PlantArgs},
     print_field,
     private::{PrivateArgs, Registration},
@@ -21,7 +21,7 @@ use pervade_contracts::{IThings, Rules, thing_name};
 use pervade_gateway::{WebhookSender, limits::NAME_LEVELS_MAX};
 use pervade_node::NodeError;
 use pervade_rpc_types::{GatewayStatus, RegisteredThing};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::PathBuf;
 
 /// Arguments of `pervade thing add`.
@@ -78,12 +78,16 @@ pub struct AddArgs {
     /// The MQTT last will of the device.
     #[command(flatten)]
     pub will: WillArgs,
-    /// Account of a gateway that serves the thing; can be repeated [default: the node's embedded gateway]
+    /// Account of a gateway that serves the thing; can be repeated [default: unchanged, or the node's embedded
+    /// gateway]
     #[arg(long = "gateway", value_name = "ADDRESS")]
     pub gateways: Vec<Address>,
-    /// Minimum trust level for messages that the device does not sign
-    #[arg(long, value_name = "LEVEL", value_enum, default_value_t = TrustLevel::Gateway)]
-    pub min_trust: TrustLevel,
+    /// Minimum trust level for messages that the device does not sign [default: unchanged, or gateway]
+    #[arg(long, value_name = "LEVEL", value_enum)]
+    pub min_trust: Option<TrustLevel>,
+    /// Remove the values that earlier commands have added to the thing, as --description always does
+    #[arg(long)]
+    pub replace: bool,
     /// Contract that may read and watch the thing; can be repeated
     #[arg(long = "grant", value_name = "CONTRACT")]
     pub grants: Vec<Address>,
@@ -155,6 +159,7 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
             let gateways = gateways(&account, args).await?;
             check::probe(&account, &proposal.draft(), &gateways, &args.check).await?;
             let description = proposal.define(&account, args).await?;
+            let description = with_earlier(&account, args, private.as_ref(), &description).await?;
             let thing = register(&account, &args.id, description, private, &gateways).await?;
             (account, thing)
         }
@@ -185,12 +190,46 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
         (Some(file), None) => Some(define(&account, file, args.model.as_deref()).await?),
         (None, _) => None,
     };
-    let description = describe(args, mapping)?;
+    let description = with_earlier(&account, args, private.as_ref(), &describe(args, mapping)?).await?;
     let thing = match args.webhook.webhook {
         Some(_) => register_webhook(&account, args, &description, private, &gateways).await?,
         None => register(&account, &args.id, description, private, &gateways).await?,
     };
     Ok((account, thing))
+}
+
+async fn registered_description(
+    account: &Account,
+    args: &AddArgs,
+    private: Option<&Registration>,
+) -> Result<Option<String>, NodeError> {
+    Ok(match private {
+        Some(private) => private.description(),
+        None => find(account, &args.id).await?.map(|known| known.description),
+    })
+}
+
+/// Adds the values of the registered description to a new one, and prints what becomes of them.
+async fn with_earlier(
+    account: &Account,
+    args: &AddArgs,
+    private: Option<&Registration>,
+    new: &str,
+) -> Result<String, NodeError> {
+    let earlier = registered_description(account, args, private).await?.unwrap_or_default();
+    let (Ok(earlier), Ok(new)) = (earlier.parse::<Value>(), new.parse::<Value>()) else { return Ok(new.to_owned()) };
+    let result = if args.replace || args.description.is_some() { new.clone() } else { merge::merged(&new, &earlier) };
+    let missing = |all, some| Vec::from_iter(&merge::names(all) - &merge::names(some));
+    for (label, names, advice) in [
+        ("kept", missing(&result, &new), "; to remove them, pass --replace"),
+        ("replaced", merge::redirected(&new, &earlier), "; to add a source instead, name it with --property"),
+        ("removed", missing(&earlier, &result), ""),
+    ] {
+        if !names.is_empty() {
+            print_field(label, &(names.join(", ") + advice));
+        }
+    }
+    Ok(result.to_string())
 }
 
 /// Registers a description with a secret for each gateway, and prints the new ones.
@@ -201,10 +240,7 @@ async fn register_webhook(
     private: Option<Registration>,
     gateways: &[Address],
 ) -> Result<B256, NodeError> {
-    let known = match &private {
-        Some(private) => private.description(),
-        None => find(account, &args.id).await?.map(|known| known.description),
-    };
+    let known = registered_description(account, args, private.as_ref()).await?;
     let (known, property) = (known.filter(|_| !args.webhook.new_secret), args.property()?);
     let secrets = webhook::secrets(gateways, known.as_deref(), property);
     let description = webhook::with_secrets(description, property, &secrets);
@@ -215,7 +251,13 @@ async fn register_webhook(
 
 async fn gateways(account: &Account, args: &AddArgs) -> Result<Vec<Address>, NodeError> {
     match args.gateways.as_slice() {
-        [] => embedded_gateway(account).await,
+        // A thing without a trust level has not been connected yet, and shows the chain's gateways.
+        [] => match find(account, &args.id).await?.filter(|known| {
+            !known.gateways.is_empty() && (known.private || known.trust_level != pervade_rpc_types::TrustLevel::None)
+        }) {
+            Some(known) => Ok(known.gateways),
+            None => embedded_gateway(account).await,
+        },
         named => Ok(named.to_vec()),
     }
 }
@@ -242,12 +284,21 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
 async fn assign_gateways(
     account: &Account,
     thing: B256,
-    min_trust: TrustLevel,
+    min_trust: Option<TrustLevel>,
     gateways: &[Address],
 ) -> Result<(), NodeError> {
-    let (minimum, description) = match min_trust {
-        TrustLevel::Gateway => (IThings::TrustLevel::Gateway, "gateway: one gateway's attestation is enough"),
-        TrustLevel::Quorum => (IThings::TrustLevel::Quorum, "quorum: more than two thirds of the gateways must attest"),
+    let current = account.view(THINGS_ADDRESS, &IThings::minTrustLevelOfCall { thing }).await?;
+    let has_key = names::get(&account.node, thing).await?.is_some_and(|known| !known.key.is_empty());
+    let minimum = match (min_trust, current) {
+        (Some(TrustLevel::Gateway), _) => IThings::TrustLevel::Gateway,
+        (Some(TrustLevel::Quorum), _) => IThings::TrustLevel::Quorum,
+        (None, IThings::TrustLevel::None) if !has_key => IThings::TrustLevel::Gateway,
+        (None, current) => current,
+    };
+    let description = match minimum {
+        IThings::TrustLevel::Gateway => "gateway: one gateway's attestation is enough",
+        IThings::TrustLevel::Quorum => "quorum: more than two thirds of the gateways must attest",
+        _ => "device: only signed messages count; to accept others, pass --min-trust",
     };
     // Set the trust level before assigning gateways. They receive the broker's retained messages at once, and those
     // would otherwise be rejected.

@@ -5,6 +5,7 @@ mod check;
 pub(super) mod description;
 pub mod fleet;
 mod history;
+mod merge;
 mod plant;
 mod private;
 mod rejections;

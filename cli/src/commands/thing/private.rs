@@ -63,7 +63,7 @@ impl Registration {
         if !args.private.private {
             return check_not_private(account, &args.id).await.map(|()| None);
         }
-        if args.min_trust == TrustLevel::Quorum {
+        if args.min_trust == Some(TrustLevel::Quorum) {
             return Err(invalid("min-trust", "a private stream supports only the trust level `gateway`"));
         }
         check_public_documents(args, draft)?;
