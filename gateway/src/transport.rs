@@ -26,7 +26,9 @@ pub(crate) async fn connect_with_alpn(
     alpn: Option<&str>,
 ) -> Result<Box<dyn Transport>, Failure> {
     let target = admitted.target();
-    let unreachable = |error: std::io::Error| Failure::unreachable(format!("{}: {error}", admitted.address()));
+    let unreachable = |error: std::io::Error| {
+        Failure::unreachable(pervade_tls::with_advice(format!("{}: {error}", admitted.address())))
+    };
     let tls = if target.scheme.has_tls() { Some(context.tls.connector(&context.policy, target, alpn)?) } else { None };
     let stream = TcpStream::connect(admitted.address()).await.map_err(unreachable)?;
     // Requests are small and latency-sensitive.

@@ -36,7 +36,8 @@ class Postgres:
         programs = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), default=pathlib.Path("/usr/bin"))
         create = [programs / "initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync", self.path]
         subprocess.run(create, check=True, stdout=subprocess.DEVNULL, cwd=scope.path, **self.user)
-        (self.path / "pg_hba.conf").write_text("host all postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n")
+        by_certificate = "hostssl all certified 127.0.0.1/32 trust clientcert=verify-ca\n" if "--ssl=on" in settings else ""
+        (self.path / "pg_hba.conf").write_text(by_certificate + "host all postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n")
         command = [programs / "postgres", "-D", self.path, "-p", self.port, "-h", "127.0.0.1", "-k", "", *settings]
         self.process = Process(scope, "postgres", command, **self.user)
         scope.callback(self.process.kill, signal.SIGQUIT)

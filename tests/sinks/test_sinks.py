@@ -44,11 +44,11 @@ class Sinks(unittest.TestCase):
     def setUpClass(cls):
         cls.scope = scope = cls.enterClassContext(Scope())
         certificate = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=Pervade test", "-keyout", "key.pem", "-out", "ca.pem"]
-        extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
+        extensions = ["-addext", "subjectAltName=IP:127.0.0.1"]
         subprocess.run(["openssl", "req", "-x509", *certificate, *extensions], cwd=scope.path, check=True, capture_output=True)
         if os.geteuid() == 0:
             os.chown(scope.path / "key.pem", servers.NOBODY, servers.NOBODY)
-        tls = ["--ssl=on", f"--ssl_cert_file={scope.path}/ca.pem", f"--ssl_key_file={scope.path}/key.pem"]
+        tls = ["--ssl=on", f"--ssl_ca_file={scope.path}/ca.pem", f"--ssl_cert_file={scope.path}/ca.pem", f"--ssl_key_file={scope.path}/key.pem"]
         cls.postgres, cls.kafka, cls.node = servers.Postgres(scope, *tls), servers.Kafka(scope), Node(scope)
         node = cls.node
         fleet = node.add_fleet(DEVICES)
@@ -172,6 +172,14 @@ class Sinks(unittest.TestCase):
         self.assertIn("UnknownIssuer", self.once(url, "--schema", "tls", succeeds=False))
         self.once(url, "--schema", "tls", "--ca", "ca.pem")
         check_exactly_once(self.expected, stored_readings(self.postgres, "tls"))
+        self.once(self.postgres.url + "?sslrootcert=ca.pem&sslmode=verify-full", "--schema", "tls")
+        self.assertIn("subjectAltName", self.once(url.replace("127.0.0.1", "localhost"), "--ca", "ca.pem", succeeds=False))
+
+    def test_postgres_accepts_a_client_certificate(self):
+        self.postgres.query("CREATE USER certified SUPERUSER")
+        arguments = [self.postgres.url.replace("//postgres", "//certified"), "--schema", "certified", "--ca", "ca.pem"]
+        self.assertIn("client certificate", self.once(*arguments, succeeds=False))
+        self.once(*arguments, "--certificate", "ca.pem", "--key", "key.pem")
 
     def empty_schema(self, schema):
         self.store(schema, "--events", "none")
@@ -278,6 +286,16 @@ class Sinks(unittest.TestCase):
         self.assert_recovers(sink, "hook", "full", f"for event {stuck}", lambda: answer.insert(0, 200))
         check_at_least_once(self.expected, [reading for reading, _ in attempts])
         self.assertEqual(len([reading for reading, _ in attempts if reading.id != stuck]), len(self.expected) - 1)
+
+    def test_webhook_sends_a_token(self):
+        secret = new_secret()
+        (self.scope.path / "signing").write_text(secret)
+        (self.scope.path / "token").write_text("t0ken\n")
+        for name, value, flags in [("authorization", "Bearer t0ken", []), ("x-api-key", "t0ken", ["--header", "X-Api-Key"])]:
+            url = self.receive(secret, lambda _, request: 200 if request["headers"].get(name) == value else 401)
+            arguments = [url, "--secret", "signing", "--cursor", f"{name}.cursor", "--events", "firing"]
+            self.assertIn("--token", self.once(*arguments, succeeds=False))
+            self.once(*arguments, "--token", "token", *flags)
 
     def test_exports_have_the_readings_of_the_period(self):
         self.node.run("readings", "export", "all.jsonl")

@@ -28,9 +28,21 @@ pub struct SinkConfig {
     /// File with the password for PostgreSQL or Kafka, or with a webhook's signing secret, which is created if missing
     #[arg(long, value_name = "FILE")]
     pub secret: Option<PathBuf>,
-    /// PEM file with additional certificate authorities for the target
+    /// PEM file with additional certificate authorities, or with the target's own certificate
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
+    /// PEM file with a client certificate to present to the target
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// PEM file with the private key of --certificate
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
+    /// File with a bearer token or an API key for a webhook
+    #[arg(long, value_name = "FILE")]
+    pub token: Option<PathBuf>,
+    /// Header whose whole value is the token, such as X-Api-Key [default: Authorization: Bearer TOKEN]
+    #[arg(long, value_name = "NAME")]
+    pub header: Option<String>,
     /// PostgreSQL schema for the tables and the cursor [default: pervade]
     #[arg(long, value_name = "NAME")]
     pub schema: Option<String>,

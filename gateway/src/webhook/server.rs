@@ -5,7 +5,6 @@ use crate::{
     config::{invalid_field, read, section},
     error::GatewayError,
     limits,
-    tls::identity,
     transport::Transport,
 };
 use hyper::{server::conn::http1, service::service_fn};
@@ -84,7 +83,7 @@ impl WebhookSettings {
 }
 
 fn acceptor(pem: &[u8]) -> Option<TlsAcceptor> {
-    let (chain, key) = identity(pem)?;
+    let (chain, key) = pervade_tls::identity(pem)?;
     let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let config = builder.with_safe_default_protocol_versions().ok()?.with_no_client_auth().with_single_cert(chain, key);
     Some(Arc::new(config.ok()?).into())

@@ -17,8 +17,9 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
     "pervade-fs",
+    "pervade-tls",
     "pervade-rules",
     "pervade-contracts",
     "pervade-light",
@@ -45,8 +46,9 @@ const LAYERS: [&str; 24] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 14] = [
+const STANDALONE: [(&str, &[&str]); 15] = [
     ("pervade-fs", &[]),
+    ("pervade-tls", &[]),
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
@@ -65,9 +67,13 @@ const STANDALONE: [(&str, &[&str]); 14] = [
             "pervade-semantics",
             "pervade-private-streams",
             "pervade-fs",
+            "pervade-tls",
         ],
     ),
-    ("pervade-sinks", &["pervade-fs", "pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"]),
+    (
+        "pervade-sinks",
+        &["pervade-fs", "pervade-tls", "pervade-client", "pervade-contracts", "pervade-rpc-types", "pervade-semantics"],
+    ),
     ("pervade-semantics", &["pervade-rules"]),
     ("pervade-attestation", &["pervade-rules"]),
     ("pervade-p2p", &["pervade-fs", "pervade-chainspec"]),

@@ -9,11 +9,12 @@ use alloy_primitives::{B256, hex, keccak256};
 use async_trait::async_trait;
 use cursor_file::CursorFile;
 use pervade_rpc_types::SinkProblem;
-use rustls::{
-    ClientConfig, RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject},
+use pervade_tls::Trust;
+use rustls::ClientConfig;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
 };
-use std::{path::Path, sync::Arc, time::Duration};
 
 /// The maximum time to connect to a target.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(15);
@@ -62,7 +63,11 @@ impl Destination {
             ("schema", config.schema.is_some() && !matches!(destination, Self::Postgres(_))),
             ("cursor", config.cursor.is_some() && !destination.needs_cursor_file()),
             ("connections", config.connections.is_some() && !matches!(destination, Self::Webhook(_))),
+            ("token", config.token.is_some() && !matches!(destination, Self::Webhook(_))),
         ];
+        if config.header.is_some() && config.token.is_none() {
+            return Err(SinkError::config("--header: name the file with its value in --token"));
+        }
         match misplaced.into_iter().find(|(_, is_misplaced)| *is_misplaced) {
             Some((flag, _)) => Err(SinkError::config(format!("--{flag} does not apply to this kind of target"))),
             None => Ok(destination),
@@ -118,31 +123,21 @@ async fn within<T>(time: Duration, operation: impl Future<Output = Result<T, Sin
     tokio::time::timeout(time, Box::pin(operation)).await.map_err(late)?
 }
 
-/// Returns the first line of the secret file, if there is one.
-fn password(config: &SinkConfig) -> Result<Option<String>, SinkError> {
-    let Some(path) = &config.secret else { return Ok(None) };
+/// Returns the first line of a secret file, if there is one.
+fn secret(file: Option<&Path>) -> Result<Option<String>, SinkError> {
+    let Some(path) = file else { return Ok(None) };
     let text = std::fs::read_to_string(path).map_err(SinkError::file(path))?;
     Ok(Some(text.lines().next().unwrap_or_default().to_owned()))
 }
 
-/// Returns TLS settings that trust the configured authorities. With `is_public`, they also trust those of the system and
-/// the bundled ones, which take a while to load.
-fn tls(config: &SinkConfig, is_public: bool) -> Result<ClientConfig, SinkError> {
-    let mut roots = RootCertStore::empty();
-    if is_public {
-        roots.roots.extend_from_slice(webpki_roots::TLS_SERVER_ROOTS);
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    }
-    if let Some(path) = &config.ca {
-        let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        if roots.add_parsable_certificates(certificates.map_err(SinkError::file(path))?).0 == 0 {
-            return Err(SinkError::file(path)("the file has no certificate"));
-        }
-    }
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let builder =
-        builder.with_safe_default_protocol_versions().map_err(|error| SinkError::config(error.to_string()))?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+/// Reads the files of the TLS settings.
+fn tls(config: &SinkConfig) -> Result<ClientConfig, SinkError> {
+    let read = |path: &PathBuf| std::fs::read(path).map_err(SinkError::file(path));
+    let trust = Trust::new(config.ca.as_ref().map(read).transpose()?.as_slice());
+    let trust = trust.map_err(|error| SinkError::config(format!("--ca: {error}")))?;
+    let own = config.certificate.iter().chain(&config.key).map(read).collect::<Result<Vec<_>, _>>()?;
+    let own = (!own.is_empty()).then(|| own.join(&b'\n'));
+    trust.client(own.as_deref()).map_err(|error| SinkError::config(format!("--certificate and --key: {error}")))
 }
 
 #[cfg(test)]

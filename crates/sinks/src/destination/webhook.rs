@@ -1,5 +1,5 @@
 //! Posts each event as a CloudEvent in structured mode, signed by the Standard Webhooks convention.
-use super::{CLOUD_EVENT_TYPE, CONNECT_TIME_MAX, CursorFile, Target, tls};
+use super::{CLOUD_EVENT_TYPE, CONNECT_TIME_MAX, CursorFile, Target, secret, tls};
 use crate::{Batch, Event, EventId, SinkConfig, SinkError, error::with_causes};
 use alloy_primitives::{B256, keccak256};
 use async_trait::async_trait;
@@ -79,7 +79,8 @@ impl WebhookAddress {
 
     pub(super) fn connect(&self, config: &SinkConfig, cursor: CursorFile) -> Result<WebhookTarget, SinkError> {
         let client = Client::builder()
-            .use_preconfigured_tls(tls(config, self.url.scheme() == "https")?)
+            .use_preconfigured_tls(tls(config)?)
+            .default_headers(credential(config)?)
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIME_MAX)
             .timeout(REQUEST_TIME_MAX)
@@ -92,6 +93,21 @@ impl WebhookAddress {
             cursor,
         })
     }
+}
+
+/// Returns the header that carries the token, if there is one.
+fn credential(config: &SinkConfig) -> Result<header::HeaderMap, SinkError> {
+    let Some(token) = secret(config.token.as_deref())? else { return Ok(header::HeaderMap::new()) };
+    let (name, value) = match &config.header {
+        Some(name) => {
+            (name.parse().map_err(|_| SinkError::config("--header: expected only a name, such as X-Api-Key"))?, token)
+        }
+        None => (header::AUTHORIZATION, format!("Bearer {token}")),
+    };
+    let value = header::HeaderValue::from_str(&value);
+    let mut value = value.map_err(|_| SinkError::config("--token: the file contains control characters"))?;
+    value.set_sensitive(true);
+    Ok([(name, value)].into_iter().collect())
 }
 
 /// Reads one secret per line, or creates the file with a new one. Several secrets allow a rotation without downtime.
@@ -144,8 +160,9 @@ impl WebhookTarget {
             .header(HEADER_WEBHOOK_TIMESTAMP, now)
             .header(HEADER_WEBHOOK_SIGNATURE, signatures.join(" "));
         let response = request.body(body).send().await;
-        let mut response =
-            response.map_err(|error| failed(SinkProblem::Unreachable, with_causes(&error.without_url())))?;
+        let mut response = response.map_err(|error| {
+            failed(SinkProblem::Unreachable, pervade_tls::with_advice(with_causes(&error.without_url())))
+        })?;
         let status = response.status();
         if status.is_success() {
             let mut bytes = 0;
@@ -158,7 +175,7 @@ impl WebhookTarget {
         }
         let (problem, hint) = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                (SinkProblem::Authentication, "; check that the receiver has the secret from --secret, and both clocks")
+                (SinkProblem::Authentication, "; check --token, both clocks, and that the receiver has the --secret")
             }
             StatusCode::TOO_MANY_REQUESTS | StatusCode::INSUFFICIENT_STORAGE => (SinkProblem::Full, ""),
             status if status.is_server_error() => (SinkProblem::Unreachable, ""),

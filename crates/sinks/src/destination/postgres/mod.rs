@@ -5,7 +5,7 @@
 mod copy;
 mod schema;
 
-use super::{Target, other_chain, password, tls, within};
+use super::{Target, other_chain, secret, tls, within};
 use crate::{
     Batch, Event, EventId, SinkConfig, SinkError,
     error::with_causes,
@@ -59,10 +59,30 @@ pub(super) struct PostgresTarget {
 /// The thing, subject, mapping and property that identify a series.
 type SeriesKey = [B256; 4];
 
+/// Moves libpq's parameters for TLS files from the URL into the settings, which take precedence.
+fn with_tls_files(sink: &SinkConfig) -> SinkConfig {
+    let (mut moved, mut others) = (sink.clone(), Vec::new());
+    let Some((address, query)) = sink.url.rsplit_once('?') else { return moved };
+    for pair in query.split('&') {
+        let escaped = pair.replace('+', "%2B");
+        let (name, file) = url::form_urlencoded::parse(escaped.as_bytes()).next().unwrap_or_default();
+        match &*name {
+            "sslrootcert" if file == "system" => {}
+            "sslrootcert" => moved.ca = moved.ca.or(Some(file.into_owned().into())),
+            "sslcert" => moved.certificate = moved.certificate.or(Some(file.into_owned().into())),
+            "sslkey" => moved.key = moved.key.or(Some(file.into_owned().into())),
+            _ => others.push(pair),
+        }
+    }
+    SinkConfig { url: format!("{address}?{}", others.join("&")), ..moved }
+}
+
 impl PostgresAddress {
     pub(super) fn parse(sink: &SinkConfig) -> Result<Self, SinkError> {
+        let sink = &with_tls_files(sink);
         // Certificates are always verified, which libpq calls `verify-full`.
-        let url = sink.url.replace("sslmode=verify-full", "sslmode=require");
+        let url =
+            sink.url.replace("sslmode=verify-full", "sslmode=require").replace("sslmode=verify-ca", "sslmode=require");
         let config = url.parse::<Config>();
         let mut config =
             config.map_err(|error| SinkError::config(format!("the URL is invalid: {}", with_causes(&error))))?;
@@ -71,8 +91,8 @@ impl PostgresAddress {
                 Host::Tcp(name) => name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()),
                 Host::Unix(_) => true,
             };
-            let is_local = config.get_hosts().iter().all(is_local);
-            config.ssl_mode(if is_local { SslMode::Disable } else { SslMode::Require });
+            let is_plain = config.get_hosts().iter().all(is_local) && sink.ca.is_none() && sink.certificate.is_none();
+            config.ssl_mode(if is_plain { SslMode::Disable } else { SslMode::Require });
         }
         if config.get_application_name().is_none() {
             config.application_name("pervade");
@@ -98,10 +118,10 @@ impl PostgresAddress {
 
     pub(super) async fn connect(&self, sink: &SinkConfig, genesis_hash: B256) -> Result<PostgresTarget, SinkError> {
         let mut config = self.config.clone();
-        if let Some(password) = password(sink)? {
+        if let Some(password) = secret(sink.secret.as_deref())? {
             config.password(password);
         }
-        let tls = MakeRustlsConnect::new(tls(sink, config.get_ssl_mode() != SslMode::Disable)?);
+        let tls = MakeRustlsConnect::new(tls(&with_tls_files(sink))?);
         let (mut client, connection) = config.connect(tls).await.map_err(explain)?;
         let mut task = JoinSet::new();
         task.spawn(connection);
@@ -329,10 +349,11 @@ fn explain(error: tokio_postgres::Error) -> SinkError {
             _ if detail.contains("password missing") => {
                 SinkError::new(SinkProblem::Authentication, "the server requires a password; name a file with --secret")
             }
-            _ if detail.contains("TLS") => {
-                SinkError::new(SinkProblem::Unreachable, format!("{detail}; set --ca, or ?sslmode=disable in the URL"))
-            }
-            _ => SinkError::new(SinkProblem::Unreachable, detail),
+            _ if detail.contains("does not support TLS") => SinkError::new(
+                SinkProblem::Unreachable,
+                format!("{detail}; enable it there, or set ?sslmode=disable in the URL"),
+            ),
+            _ => SinkError::new(SinkProblem::Unreachable, pervade_tls::with_advice(detail)),
         };
     };
     let code = server.code().code();
