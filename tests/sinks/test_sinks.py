@@ -297,6 +297,19 @@ class Sinks(unittest.TestCase):
             self.assertIn("--token", self.once(*arguments, succeeds=False))
             self.once(*arguments, "--token", "token", *flags)
 
+    def test_webhook_gets_a_notice_for_an_event_that_it_finds_too_large(self):
+        secret, large, accepted = new_secret(), self.expected[3].id, []
+
+        def accept(event, _):
+            if event.get_id() == large and "bytes" not in event.get_data():
+                return 413
+            accepted.append((event.get_id(), event.get_type().endswith(".omitted")))
+            return 200
+
+        (self.scope.path / "small").write_text(secret)
+        self.once(self.receive(secret, accept), "--secret", "small", "--cursor", "small.cursor", "--events", "reading")
+        self.assertEqual(accepted, [(reading.id, reading.id == large) for reading in self.expected])
+
     def test_exports_have_the_readings_of_the_period(self):
         self.node.run("readings", "export", "all.jsonl")
         lines = [json.loads(line) for line in (self.scope.path / "all.jsonl").read_text().splitlines()]

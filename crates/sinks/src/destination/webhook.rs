@@ -51,6 +51,7 @@ struct Undelivered {
     id: EventId,
     error: SinkError,
     retry_after: Duration,
+    is_too_large: bool,
 }
 
 impl WebhookAddress {
@@ -134,22 +135,38 @@ fn read_secrets(path: &Path) -> Result<Vec<Webhook>, SinkError> {
     })
 }
 
+/// Returns the notice that stands in for a CloudEvent. It has the same attributes, but not the data.
+fn omission(event: &[u8]) -> Vec<u8> {
+    let mut notice: serde_json::Value = serde_json::from_slice(event).unwrap_or_default();
+    notice["type"] = format!("{}.omitted", notice["type"].as_str().unwrap_or_default()).into();
+    notice["data"] = serde_json::json!({"bytes": event.len()});
+    notice.to_string().into_bytes()
+}
+
 impl WebhookTarget {
     /// Posts events one after the other, and stops at the first that is not accepted.
     async fn post_all(&self, events: Vec<&Event>, genesis_hash: B256) -> Result<(), Undelivered> {
         for event in events {
-            self.post(event, genesis_hash).await?;
+            match self.post(event, event.cloud_event(genesis_hash)).await {
+                // Repeating the event would hold up all later ones forever.
+                Err(Undelivered { is_too_large: true, .. }) => {
+                    self.post(event, omission(&event.cloud_event(genesis_hash))).await?;
+                    tracing::warn!(event = %event.id, "event too large for the webhook; delivered a notice instead");
+                }
+                result => result?,
+            }
         }
         Ok(())
     }
 
-    async fn post(&self, event: &Event, genesis_hash: B256) -> Result<(), Undelivered> {
+    async fn post(&self, event: &Event, body: Vec<u8>) -> Result<(), Undelivered> {
         let failed = |problem, detail: String| Undelivered {
             id: event.id,
             error: SinkError::new(problem, detail),
             retry_after: Duration::ZERO,
+            is_too_large: false,
         };
-        let (id, body) = (event.id.to_string(), event.cloud_event(genesis_hash));
+        let id = event.id.to_string();
         // Each attempt has its own timestamp, because receivers reject those older than five minutes.
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
         let signatures: Result<Vec<_>, _> = self.signers.iter().map(|signer| signer.sign(&id, now, &body)).collect();
@@ -186,7 +203,12 @@ impl WebhookTarget {
         };
         let seconds = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let retry_after = Duration::from_secs(seconds.unwrap_or(0)).min(RETRY_AFTER_MAX);
-        Err(Undelivered { retry_after, ..failed(problem, format!("HTTP status {status} for event {id}{hint}")) })
+        let is_too_large = status == StatusCode::PAYLOAD_TOO_LARGE;
+        Err(Undelivered {
+            retry_after,
+            is_too_large,
+            ..failed(problem, format!("HTTP status {status} for event {id}{hint}"))
+        })
     }
 }
 
@@ -215,7 +237,7 @@ impl Target for WebhookTarget {
                 posts.push(self.post_all(lane, batch.genesis_hash));
             }
             let failure = join_all(posts).await.into_iter().filter_map(Result::err).min_by_key(|failure| failure.id);
-            if let Some(Undelivered { id, error, retry_after }) = failure {
+            if let Some(Undelivered { id, error, retry_after, .. }) = failure {
                 self.cursor.save(id).await?;
                 tokio::time::sleep(retry_after).await;
                 return Err(error);
