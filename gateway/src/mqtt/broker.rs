@@ -25,12 +25,14 @@ use tokio::time::timeout;
 
 /// The session expiry that the gateway asks for by default.
 const SESSION_SECONDS: u32 = limits::SESSION_EXPIRY.as_secs() as u32;
-/// The shortest wait for the response to an MQTT 5 CONNECT packet. Otherwise it is a third of the attempt timeout.
+/// The shortest wait for the response to an MQTT 5 CONNECT packet.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
+/// The divisors of the attempt timeout that give the waits for the first and the second such packet.
+const SILENCE_DIVISORS: [u32; 2] = [2, 5];
 /// The time for which a broker that has ignored MQTT 5 is not asked again.
 const SILENCE_MEMORY: Duration = Duration::from_secs(600);
-/// The maximum number of such brokers that are remembered.
-const SILENT_BROKERS_MAX: u32 = 256;
+/// The maximum number of brokers whose version is remembered.
+const KNOWN_BROKERS_MAX: u32 = 256;
 /// The maximum length of an ALPN protocol name (RFC 7301), and of the other names in a section.
 const NAME_BYTES_MAX: usize = 255;
 
@@ -126,12 +128,19 @@ impl BrokerTerms {
     }
 }
 
-/// The brokers that have ignored an MQTT 5 CONNECT packet and accepted 3.1.1, with the time at which they did.
-struct SilentBrokers(Mutex<LruMap<SocketAddr, Instant>>);
+/// What a broker has done with MQTT 5.
+#[derive(Clone, Copy)]
+enum Experience {
+    Accepted,
+    /// It has ignored the CONNECT packets at this time, and accepted 3.1.1.
+    Ignored(Instant),
+}
 
-impl Default for SilentBrokers {
+struct KnownBrokers(Mutex<LruMap<SocketAddr, Experience>>);
+
+impl Default for KnownBrokers {
     fn default() -> Self {
-        Self(Mutex::new(LruMap::new(ByLength::new(SILENT_BROKERS_MAX))))
+        Self(Mutex::new(LruMap::new(ByLength::new(KNOWN_BROKERS_MAX))))
     }
 }
 
@@ -219,24 +228,31 @@ impl<'a> Broker<'a> {
     /// Connects with the configured protocol version, or else with the newest one that the broker supports.
     async fn negotiate(&self, options: &ConnectOptions) -> Result<MqttConnection, Failure> {
         let (context, address) = (self.call.context, self.call.admitted.address());
-        let silent = context.state::<SilentBrokers>();
-        let was_silent = silent.0.lock().get(&address).is_some_and(|since| since.elapsed() < SILENCE_MEMORY);
+        let known = context.state::<KnownBrokers>();
+        let experience = known.0.lock().get(&address).copied();
+        let was_silent = matches!(experience, Some(Experience::Ignored(since)) if since.elapsed() < SILENCE_MEMORY);
         let configured = self.settings.and_then(|settings| settings.version);
         let mut is_silent = false;
-        if configured.is_none() && !was_silent {
+        // amqtt neither responds nor closes the connection, but one silence may also be a broker that is busy.
+        for divisor in if configured.is_none() && !was_silent { &SILENCE_DIVISORS[..] } else { &[] } {
             let handshake = MqttConnection::open(self.connect().await?, Version::V5, options);
-            match timeout(SILENCE_MIN.max(context.policy.config().attempt_timeout / 3), handshake).await {
-                Ok(Ok(connection)) => return Ok(connection),
+            let outcome = timeout(SILENCE_MIN.max(context.policy.config().attempt_timeout / *divisor), handshake).await;
+            is_silent = outcome.is_err();
+            match outcome {
+                Ok(Ok(connection)) => {
+                    known.0.lock().insert(address, Experience::Accepted);
+                    return Ok(connection);
+                }
                 Ok(Err(ConnectError::Failed(failure))) => return Err(failure),
-                Ok(Err(ConnectError::OtherVersion)) => {}
-                // amqtt neither responds nor closes the connection.
-                Err(_) => is_silent = true,
+                Ok(Err(ConnectError::OtherVersion)) => break,
+                Err(_) if matches!(experience, Some(Experience::Accepted)) => return Err(Failure::timeout()),
+                Err(_) => {}
             }
         }
         match MqttConnection::open(self.connect().await?, configured.unwrap_or(Version::V311), options).await {
             Ok(connection) => {
                 if is_silent {
-                    silent.0.lock().insert(address, Instant::now());
+                    known.0.lock().insert(address, Experience::Ignored(Instant::now()));
                 }
                 Ok(connection)
             }

@@ -135,3 +135,21 @@ async fn mqtt_311_session_is_persistent_and_acknowledged_in_order() {
     socket.write_all(&[0x32, 6, 0, 1, b't', 0, 10, b'c']).await.unwrap();
     assert_eq!(message(&mut events).await.body[..], *b"c");
 }
+
+#[tokio::test]
+async fn one_missing_connack_does_not_downgrade() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let config = alias("broker.example", "127.0.0.1") + &allow("mqtt", "broker.example", port);
+    let gateway = bindings(&format!("attempt_ms = 3000\n{config}"), MockResolver::none());
+    let _events = subscribe(&gateway, &thing(&format!("mqtt://broker.example:{port}/t"), "")).await;
+    // Once the broker has accepted MQTT 5, not even repeated silence counts.
+    for responds in [false, true, false, false, true] {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        assert_eq!(packet(&mut socket).await.unwrap().1[6], 5);
+        if responds {
+            socket.write_all(&[0x20, 3, 0, 0, 0]).await.unwrap();
+        }
+        packet(&mut socket).await;
+    }
+}
