@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, time::Duration};
 /// The interval at which a wait for the broker checks whether the broker has stopped reading.
 const BLOCKED_POLL: Duration = Duration::from_millis(100);
 /// The reply code of a normal close (AMQP 0-9-1, section 1.2).
-const REPLY_SUCCESS: u16 = 200;
+pub(super) const REPLY_SUCCESS: u16 = 200;
 /// The longest wait for the last acknowledgments of a connection.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
 
@@ -107,7 +107,7 @@ async fn store(
     channel.basic_publish(short_string("")?, queue.clone(), options, body.as_bytes(), properties).await.map_err(failure)
 }
 
-async fn unless_blocked<T>(status: &ConnectionStatus, work: impl Future<Output = T>) -> Result<T, Blocked> {
+pub(super) async fn unless_blocked<T>(status: &ConnectionStatus, work: impl Future<Output = T>) -> Result<T, Blocked> {
     let blocked = async {
         while !status.blocked() {
             tokio::time::sleep(BLOCKED_POLL).await;

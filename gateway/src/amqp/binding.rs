@@ -24,10 +24,10 @@ use lapin::{
 };
 use std::convert::Infallible;
 
-/// Returns whether a queue has the name that a gateway gives to the queue of a subscription, or to its count of
-/// acknowledgments. Anyone can derive these names from the chain.
+/// Returns whether a queue has the name that a gateway gives to the queue of a subscription, or to its record of
+/// acknowledgments or its binding. Anyone can derive these names from the chain.
 fn is_gateway_queue(name: &str) -> bool {
-    let digits = name.strip_suffix(".acks").unwrap_or(name).strip_prefix("pv");
+    let digits = name.strip_suffix(".acks").or(name.strip_suffix(".binding")).unwrap_or(name).strip_prefix("pv");
     digits.is_some_and(|digits| digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 

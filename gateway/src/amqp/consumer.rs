@@ -4,7 +4,7 @@ use super::{
     acks::{Acks, Blocked, Counter, Disposition},
     body, content_type, declare, failure,
     meter::MemoryMeter,
-    next, reply_code, short_string,
+    next, rebind, reply_code, short_string,
 };
 use crate::{
     error::{Failure, FailureCode},
@@ -67,7 +67,12 @@ pub(super) async fn run_subscription(
             let (exchange, key) = destination.exchange_and_key()?;
             let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
             channel.queue_bind(name.clone(), exchange, key, options, arguments).await.map_err(failure)?;
-            match Counter::open(&client, &await_vacancy(&channel, &name).await?).await {
+            let queue = await_vacancy(&channel, &name).await?;
+            let prepared = async {
+                rebind::forget_previous(&client, &name, &destination).await?;
+                Counter::open(&client, &queue).await
+            };
+            match Box::pin(prepared).await {
                 Ok(opened) => counter = opened,
                 Err(Blocked) => client = connect().await?,
             }

@@ -16,6 +16,7 @@ mod binding;
 mod body;
 mod consumer;
 mod meter;
+mod rebind;
 mod stream;
 
 pub(crate) use binding::AmqpBinding;

@@ -464,3 +464,17 @@ async fn slow_rabbitmq_redelivers_in_order_and_resumes_streams() {
         assert!(flags.eq((1..=4).map(|data| data < 4 && kind != "stream")), "{kind}: {again:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_rabbitmq_unbinds_the_previous_routing_key() {
+    let broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    for key in ["old", "old", "new"] {
+        let sensor = exchange(broker.port, "amq.topic", key);
+        let (mut events, input) = (subscribe(&gateway, &sensor).await, format!(r#"{{"data": "{key}"}}"#));
+        with_retries(|| invoke(&gateway, &sensor, &input)).await.unwrap();
+        crate::fixtures::message_with_body(&mut events, &format!("{key:?}")).await.ack_handle.accept();
+    }
+    let failure = invoke(&gateway, &exchange(broker.port, "amq.topic", "old"), "{}").await.unwrap_err();
+    assert!(failure.reason.contains("unroutable"), "{failure}");
+}
