@@ -87,6 +87,7 @@ impl Binding for WebhookBinding {
             filter: filter.map_or_else(|| TopicFilter::parse(&admitted.target().names()?.join("/")), Ok)?,
             secrets,
             sender: WebhookSender::of(&exchange.form)?,
+            accepts_get: exchange.form.term("htv:methodName") == Some("GET"),
             requests: Semaphore::new(limits::WEBHOOK_REQUESTS_MAX),
             posts,
         };
@@ -201,6 +202,8 @@ struct Route {
     filter: TopicFilter,
     secrets: Vec<B256>,
     sender: Option<WebhookSender>,
+    /// Whether a GET request is a message, which consists of its query.
+    accepts_get: bool,
     /// The permits for requests in progress.
     requests: Semaphore,
     posts: mpsc::Sender<Post>,

@@ -17,7 +17,8 @@ use hyper::{
     http::request::Parts,
 };
 use parking_lot::Mutex;
-use std::sync::Arc;
+use serde_json::{Value, json};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::oneshot, time::timeout};
 use url::form_urlencoded;
 
@@ -48,7 +49,9 @@ impl Outcome {
             Self::Unauthorized => {
                 ("unauthorized", StatusCode::UNAUTHORIZED, "send the secret as `Authorization: Bearer SECRET`\n")
             }
-            Self::WrongMethod => ("wrong-method", StatusCode::METHOD_NOT_ALLOWED, "use POST or PUT\n"),
+            Self::WrongMethod => {
+                ("wrong-method", StatusCode::METHOD_NOT_ALLOWED, "use POST or PUT; GET needs --webhook-get\n")
+            }
             Self::Incomplete => ("incomplete", StatusCode::REQUEST_TIMEOUT, "the body did not arrive\n"),
             Self::Busy => ("busy", StatusCode::SERVICE_UNAVAILABLE, "the message is not stored yet; retry\n"),
         };
@@ -76,7 +79,7 @@ pub(super) async fn handle(
     let outcome = match find(hub, &head) {
         None => Outcome::NotFound,
         Some(matched) if !is_authorized(&matched.route, &head) => Outcome::Unauthorized,
-        Some(_) if ![Method::POST, Method::PUT].contains(&head.method) => Outcome::WrongMethod,
+        Some(matched) if !is_allowed(&matched.route, &head.method) => Outcome::WrongMethod,
         Some(matched) => {
             *serving.lock() = Some(matched.route.tenant);
             let outcome = receive(matched, &head, body).await;
@@ -106,6 +109,21 @@ fn find(hub: &Hub, head: &Parts) -> Option<Matched> {
     Some(Matched { route, path, variables })
 }
 
+fn is_allowed(route: &Route, method: &Method) -> bool {
+    [Method::POST, Method::PUT].contains(method) || route.accepts_get && method == Method::GET
+}
+
+/// Returns a query without its secret, as a JSON object of strings. The values of a repeated name form an array.
+fn query_message(head: &Parts) -> Bytes {
+    let mut members = BTreeMap::<_, Vec<_>>::new();
+    for (name, value) in form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes()) {
+        members.entry(name).or_default().push(value);
+    }
+    members.remove("secret");
+    let value = |values: &[_]| if let [one] = values { json!(one) } else { json!(values) };
+    members.into_iter().map(|(name, values)| (name, value(&values))).collect::<Value>().to_string().into()
+}
+
 fn query(head: &Parts, name: &str) -> Option<String> {
     let mut pairs = form_urlencoded::parse(head.uri.query()?.as_bytes());
     pairs.find(|(found, _)| found == name).map(|(_, value)| value.into_owned())
@@ -133,6 +151,7 @@ async fn receive(matched: Matched, head: &Parts, body: Incoming) -> Outcome {
     let Ok(_permit) = route.requests.try_acquire() else { return Outcome::Busy };
     let body = match timeout(limits::WEBHOOK_READ_TIMEOUT, Limited::new(body, limits::UPLINK_BYTES_MAX).collect()).await
     {
+        Ok(Ok(_)) if head.method == Method::GET => Ok(query_message(head)),
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX)),
         _ => return Outcome::Incomplete,
@@ -156,5 +175,16 @@ async fn receive(matched: Matched, head: &Parts, body: Incoming) -> Outcome {
     match timeout(limits::WEBHOOK_JOURNAL_TIMEOUT, is_accepted).await {
         Ok(Ok(())) => Outcome::Accepted,
         _ => Outcome::Busy,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_is_published_without_its_secret() {
+        let (head, ()) = Request::get("/up?secret=a&t=5&%73ecret=b&u=1&u=2").body(()).unwrap().into_parts();
+        assert_eq!(query_message(&head), r#"{"t":"5","u":["1","2"]}"#);
     }
 }

@@ -28,6 +28,9 @@ pub struct WebhookArgs {
     /// Replace the webhook's secrets. Without this, a repeated command keeps them
     #[arg(long, requires = "webhook")]
     pub new_secret: bool,
+    /// Also accept GET requests, whose query becomes a JSON object, as in ?secret=SECRET&temperature=5
+    #[arg(long, requires = "webhook")]
+    pub webhook_get: bool,
 }
 
 /// The sender of a webhook's requests.
@@ -64,6 +67,9 @@ pub(super) fn describe(document: &mut Value, property: &str, args: &WebhookArgs)
         (json!({ "secret": { "scheme": "bearer" } }), "secret".into());
     let form = &mut document["properties"][property]["forms"][0];
     form[SECRETS_TERM] = json!([]);
+    if args.webhook_get {
+        form["htv:methodName"] = "GET".into();
+    }
     if let Some(server) = args.server() {
         form[SENDER_TERM] = server.name().into();
     }
