@@ -120,6 +120,12 @@ pub const OPCUA_MESSAGE_BYTES_MAX: usize = 2 * RESPONSE_BYTES_MAX;
 pub const OPCUA_ARGUMENTS_MAX: usize = 32;
 /// The maximum number of OPC UA nodes that are browsed, including the one at which browsing starts.
 pub const OPCUA_BROWSED_NODES_MAX: usize = 1_024;
+/// The maximum nesting depth of the definition of an OPC UA structure.
+pub const OPCUA_STRUCTURE_DEPTH_MAX: usize = 8;
+/// The maximum number of data types that one OPC UA structure uses.
+pub const OPCUA_STRUCTURE_TYPES_MAX: usize = 128;
+/// The maximum number of fields and elements in the structures of one OPC UA value.
+pub const OPCUA_STRUCTURE_VALUES_MAX: usize = 16_384;
 /// The maximum time for browsing a server.
 pub const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 

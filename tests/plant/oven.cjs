@@ -54,6 +54,21 @@ async function main(port, directory) {
   variable("Dwell", "Duration", { dataType: DataType.Double, value: 1000 });
   variable("Profile", "UInt16", { dataType: DataType.UInt16, arrayType: ua.VariantArrayType.Array, value: [100, 150] }, { valueRank: 1 });
   variable("Batch", "String", { dataType: DataType.String, value: "B-17" }, readOnly);
+  variable("Link", "NodeId", { dataType: DataType.NodeId, value: ua.coerceNodeId("i=85") }, readOnly);
+
+  const structure = (browseName, fields) => {
+    const partialDefinition = fields.map(([name, type, more]) => ({ name, dataType: ua.resolveNodeId(type), valueRank: -1, ...more }));
+    const type = plant.createDataType({ browseName, isAbstract: false, subtypeOf: "Structure", partialDefinition });
+    plant.addObject({ browseName: { name: "Default Binary", namespaceIndex: 0 }, encodingOf: type, typeDefinition: "DataTypeEncodingType" });
+    return type.nodeId;
+  };
+  const bearing = structure("Bearing", [["Worn", "Boolean"]]);
+  const motor = structure("Motor", [["Temp", "Double"], ["Fault", "String", { isOptional: true }], ["Currents", "Float", { valueRank: 1 }], ["Front", bearing]]);
+  // The server has cached its data types before these were added.
+  delete space.$$extraDataTypeManager;
+  await ua.ensureDatatypeExtracted(space);
+  const fan = space.constructExtensionObject(motor, { temp: 61.5, currents: [1.1, 1.2], front: { worn: true } });
+  variable("Fan", motor, { dataType: DataType.ExtensionObject, value: fan });
 
   const method = (name, inputs, outputs, run) => {
     const floats = (names) => names.map((name) => ({ name, dataType: DataType.Float }));

@@ -6,6 +6,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 from asyncua import Server, ua
+from asyncua.common.structures104 import new_struct, new_struct_field
 from asyncua.crypto.permission_rules import User, UserRole
 
 CERTIFICATES = Path(__file__).parent / "certificates"
@@ -52,6 +53,16 @@ async def main():
     profile = await variable("Profile", [100, 150], Type.UInt16)
     await profile.write_value_rank(1)
     await variable("Batch", "B-17", Type.String, writable=False)
+    await variable("Link", ua.NodeId(85), Type.NodeId, writable=False)
+
+    bearing, _ = await new_struct(server, index, "Bearing", [new_struct_field("Worn", Type.Boolean)])
+    motor, _ = await new_struct(server, index, "Motor", [
+        new_struct_field("Temp", Type.Double), new_struct_field("Fault", Type.String, optional=True),
+        new_struct_field("Currents", Type.Float, array=True), new_struct_field("Front", bearing),
+    ])
+    await server.load_data_type_definitions()
+    fan = ua.Motor(Temp=61.5, Fault=None, Currents=[1.1, 1.2], Front=ua.Bearing(Worn=True))
+    await variable("Fan", fan, Type.ExtensionObject, datatype=motor.nodeid)
 
     async def report(degrees, status):
         now = datetime.now(timezone.utc)

@@ -3,6 +3,7 @@ use super::{
     connection::{Connection, failure, rejection},
     method::{Parameter, Signature},
     node::NodeName,
+    structure::Layout,
     value::ValueType,
 };
 use crate::{
@@ -11,7 +12,7 @@ use crate::{
 };
 use opcua::types::{
     AttributeId, BrowseDescription, BrowseDirection, BrowseResultMask, EUInformation, NodeClass, NodeId,
-    ReferenceDescription, ReferenceTypeId, Variant,
+    ReferenceDescription, ReferenceTypeId, Variant, VariantScalarTypeId,
 };
 use pervade_semantics::cefact;
 use serde_json::{Map, Value, json};
@@ -91,23 +92,32 @@ struct Found {
 }
 
 /// Returns the variables and methods below `root` as the `properties` and `actions` of a Thing Description.
+/// `skipped` has the reason for each one that cannot be described.
 pub(super) async fn affordances(connection: &Connection, root: NodeId) -> Result<Value, Failure> {
     let found = walk(connection, root).await?;
-    let (mut properties, mut actions) = (Map::new(), Map::new());
+    let (mut properties, mut actions, mut skipped) = (Map::new(), Map::new(), Map::new());
     for Found { path, node, is_method } in &found {
         // A browse name is qualified with its path only if it occurs more than once.
         let is_unique = found.iter().filter(|other| other.path.last() == path.last()).count() == 1;
         let name = if is_unique { path.last().cloned().unwrap_or_default() } else { path.join(".") };
         let (described, all) = match is_method {
-            true => (action(connection, node).await?, &mut actions),
-            false => (variable(connection, node).await?, &mut properties),
+            true => (action(connection, node).await, &mut actions),
+            false => (variable(connection, node).await, &mut properties),
         };
-        if let Some(Value::Object(mut members)) = described {
-            members.insert("forms".into(), json!([{"href": NodeName::of(node, &connection.namespaces).href()}]));
-            all.entry(name).or_insert(Value::Object(members));
-        }
+        let reason = match described {
+            Ok(_) if all.contains_key(&name) => "another node has the same name".to_owned(),
+            Ok(Some(Value::Object(mut members))) => {
+                members.insert("forms".into(), json!([{"href": NodeName::of(node, &connection.namespaces).href()}]));
+                all.insert(name, members.into());
+                continue;
+            }
+            Ok(_) => "its type is not supported".to_owned(),
+            Err(failure) if failure.code == FailureCode::RejectedByThing => failure.reason,
+            Err(failure) => return Err(failure),
+        };
+        skipped.insert(name, reason.into());
     }
-    Ok(json!({"properties": properties, "actions": actions}))
+    Ok(json!({"properties": properties, "actions": actions, "skipped": skipped}))
 }
 
 /// Searches the objects below `root`, breadth first. The standard nodes, such as `Server`, are skipped.
@@ -136,16 +146,24 @@ async fn walk(connection: &Connection, root: NodeId) -> Result<Vec<Found>, Failu
     Ok(found)
 }
 
-/// Describes a variable, unless its type is not supported or the user may not see it.
+/// Describes a variable, unless its type is not supported.
 async fn variable(connection: &Connection, node: &NodeId) -> Result<Option<Value>, Failure> {
-    let schema = match ValueType::of_variable(connection, node).await {
-        Err(failure) if failure.code == FailureCode::RejectedByThing => None,
-        value_type => value_type?.schema(),
+    let value_type = ValueType::of_variable(connection, node).await?;
+    let [access, current] = connection.read(node, [AttributeId::AccessLevel, AttributeId::Value]).await?;
+    let (current, is_structure) =
+        (current.value.unwrap_or_default(), value_type.scalar == Some(VariantScalarTypeId::ExtensionObject));
+    let schema = if is_structure {
+        let layout = Layout::of_variable(connection, node).await?;
+        Some(layout.schema(&layout.decode(&current).map_err(Failure::rejected)?))
+    } else if let Some(elements) = current.as_array() {
+        let items = ValueType { rank: -1, ..value_type }.schema();
+        items.map(|items| json!({"type": "array", "items": items, "maxItems": elements.len()}))
+    } else {
+        value_type.schema()
     };
     let Some(Value::Object(mut members)) = schema else { return Ok(None) };
-    let [access] = connection.read(node, [AttributeId::AccessLevel]).await?;
     let is_writable = matches!(access.value, Some(Variant::Byte(level)) if level & CURRENT_WRITE != 0);
-    members.insert("readOnly".into(), (!is_writable).into());
+    members.insert("readOnly".into(), (is_structure || !is_writable).into());
     members.extend(unit(connection, node).await?.map(|unit| ("unit".to_owned(), unit.into())));
     Ok(Some(members.into()))
 }

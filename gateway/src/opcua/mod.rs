@@ -3,10 +3,12 @@
 //! All operations on one server with the same identity share a session, because controllers accept only a few.
 mod browse;
 mod connection;
+mod group;
 mod method;
 mod monitor;
 mod node;
 mod security;
+mod structure;
 mod value;
 
 use crate::{
@@ -16,7 +18,8 @@ use crate::{
     exchange::BindingResponse,
     policy::Policy,
     sampling::{
-        INTERVAL_TERM, ReadBack, Reporter, Sample, Schedule, after_command, empty_response, read_response, until_next,
+        INTERVAL_TERM, Poller, ReadBack, Reporter, Sample, Schedule, after_command, combined, empty_response, members,
+        read_response, until_next,
     },
     subscription::SubscriptionSink,
     target::Target,
@@ -24,12 +27,18 @@ use crate::{
 };
 use async_trait::async_trait;
 use connection::{Connection, failure, rejection};
+use group::Group;
 use node::Place;
-use opcua::types::{AttributeId, DataValue, DateTime, NodeId, WriteValue};
+use opcua::types::{AttributeId, DataValue, DateTime, NodeId, Variant, VariantScalarTypeId, WriteValue};
+use pervade_semantics::json::DocumentValue;
 use security::{Access, OpcUaSettings};
 use serde_json::Value;
 use std::{convert::Infallible, path::Path, sync::Arc};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use structure::Layout;
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep, sleep_until, timeout},
+};
 use value::ValueType;
 
 /// The OPC UA binding.
@@ -46,6 +55,12 @@ impl Binding for OpcUaBinding {
             return Err(Failure::unsupported("OPC UA events are not supported; observe a variable instead"));
         }
         node::locate(target, form)?;
+        for member in members(form, node::NODE_TERM)?.iter().filter(|member| member.name.is_some()) {
+            node::of_member(&member.form)?;
+            if operation.is_command() {
+                member.check_writable()?;
+            }
+        }
         ReadBack::start(form)?;
         Schedule::of(form, INTERVAL_TERM).map(drop)
     }
@@ -55,6 +70,10 @@ impl Binding for OpcUaBinding {
     }
 
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
+        if let Some(group) = Group::open(call).await? {
+            let samples = group.sample().await?;
+            return read_response(combined(group.members.iter().zip(samples)));
+        }
         let object = node::named_object(call)?;
         let (connection, node) = open(call).await?;
         match call.exchange.operation {
@@ -81,9 +100,12 @@ impl Binding for OpcUaBinding {
         if Place::of(call.admitted.target())?.node.has_namespace_index() {
             warnings.push("namespace indexes can change when the server restarts; use nsu= instead of ns=".to_owned());
         }
-        match call.exchange.operation {
-            Operation::InvokeAction => drop(method::Signature::read(&connection, &node).await?),
-            _ => warnings.extend(Variable::open(call, connection, node).await?.current().await?.err()),
+        match Group::open(call).await? {
+            Some(group) => warnings.extend(group.sample().await?.into_iter().filter_map(Result::err)),
+            None if call.exchange.operation == Operation::InvokeAction => {
+                drop(method::Signature::read(&connection, &node).await?)
+            }
+            None => warnings.extend(Variable::open(call, connection, node).await?.current().await?.err()),
         }
         Ok(warnings)
     }
@@ -109,22 +131,33 @@ struct Variable {
     node: NodeId,
     /// The server's engineering unit, or else the unit in the description.
     unit: Option<String>,
+    /// The layout, once the variable has had a structure as its value.
+    layout: OnceCell<Arc<Layout>>,
 }
 
 impl Variable {
     async fn open(call: Call<'_>, connection: Arc<Connection>, node: NodeId) -> Result<Self, Failure> {
         let described = call.exchange.form.schema.get("unit").and_then(Value::as_str).map(str::to_owned);
         let unit = browse::unit(&connection, &node).await?.or(described);
-        Ok(Self { connection, node, unit })
+        Ok(Self { connection, node, unit, layout: OnceCell::new() })
     }
 
-    async fn read(&self) -> Result<DataValue, Failure> {
-        let [value] = self.connection.read(&self.node, [AttributeId::Value]).await?;
-        Ok(value)
+    /// Reads the layout if a value is the variable's first structure.
+    async fn prepare_for(&self, value: &DataValue) -> Result<(), Failure> {
+        if value.value.as_ref().and_then(Variant::scalar_type_id) == Some(VariantScalarTypeId::ExtensionObject) {
+            self.layout.get_or_try_init(|| Box::pin(Layout::of_variable(&self.connection, &self.node))).await?;
+        }
+        Ok(())
+    }
+
+    fn decode(&self, value: &Variant) -> Result<DocumentValue, String> {
+        self.layout.get().map_or_else(|| value::to_json(value), |layout| layout.decode(value))
     }
 
     async fn current(&self) -> Result<Sample, Failure> {
-        Ok(value::current(&self.read().await?, self.unit.clone()))
+        let [found] = self.connection.read(&self.node, [AttributeId::Value]).await?;
+        self.prepare_for(&found).await?;
+        Ok(value::current(&found, self.unit.clone(), &|value| self.decode(value)))
     }
 }
 
@@ -141,7 +174,8 @@ async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, F
         ..WriteValue::default()
     };
     let results = connection.session.write(&[write]).await.map_err(|error| after_command(failure(&error)))?;
-    let status = results.first().ok_or_else(|| Failure::malformed("the server did not respond to the write"))?;
+    let status =
+        results.first().ok_or_else(|| after_command(Failure::malformed("the server did not respond to the write")))?;
     if !status.is_good() {
         return Err(rejection("the write", *status));
     }
@@ -160,15 +194,23 @@ async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, F
 /// The deadband and the rate limit are applied here, because servers implement them inconsistently.
 async fn observe(call: Call<'_>, sink: &SubscriptionSink) -> Result<Infallible, Failure> {
     let schedule = Schedule::of(&call.exchange.form, INTERVAL_TERM)?;
+    let (limit, place) =
+        (call.context.policy.config().attempt_timeout, Place::of(call.admitted.target())?.node.to_string());
+    if let Some(group) = timeout(limit, Group::open(call)).await.map_err(|_| Failure::timeout())?? {
+        let mut poller = Poller::new(sink, place, schedule, &group.members)?;
+        loop {
+            poller.complete(group.sample().await).await?;
+        }
+    }
     let start = async {
         let (connection, node) = open(call).await?;
         let variable = Variable::open(call, connection, node).await?;
         let item = monitor::watch(&variable.connection, &variable.node, schedule.interval).await?;
         Ok::<_, Failure>((variable, item))
     };
-    let started = timeout(call.context.policy.config().attempt_timeout, start).await;
+    let started = timeout(limit, start).await;
     let (variable, mut item) = started.unwrap_or_else(|_| Err(Failure::timeout()))?;
-    let mut reporter = Reporter::new(sink, Place::of(call.admitted.target())?.node.to_string(), &schedule);
+    let mut reporter = Reporter::new(sink, place, &schedule);
     loop {
         // A source time is no sign of life, so the heartbeat reads the value. It supersedes pending notifications.
         item.synchronize().await?;
@@ -183,7 +225,9 @@ async fn observe(call: Call<'_>, sink: &SubscriptionSink) -> Result<Infallible, 
             let Some(notification) = notification else { break };
             // The first notification repeats the current value, so it does not pass as a change.
             let time = value::time_of_change(&notification, reported_at, DateTime::now());
-            if reporter.report_change(value::change(&notification, variable.unit.clone(), time)).await? {
+            variable.prepare_for(&notification).await?;
+            let change = value::change(&notification, variable.unit.clone(), &|value| variable.decode(value), time);
+            if reporter.report_change(change).await? {
                 reported_at = time.unwrap_or_else(DateTime::now);
                 sleep(schedule.interval.min(heartbeat.saturating_duration_since(Instant::now()))).await;
             }

@@ -14,7 +14,7 @@ use crate::{
 use opcua::types::{Identifier, NodeId};
 use std::fmt;
 
-const NODE_TERM: &str = "opcua:nodeId";
+pub(super) const NODE_TERM: &str = "opcua:nodeId";
 /// The term for a method. If a form has it, its node is the object that the method is called on.
 const METHOD_TERM: &str = "opcua:method";
 
@@ -118,14 +118,25 @@ pub(super) fn locate(target: &mut Target, form: &Form) -> Result<(), Failure> {
 /// # Errors
 /// Returns a `NotAllowed` failure if the object is not on the allow list. One method can serve many objects.
 pub(super) fn named_object(call: Call<'_>) -> Result<Option<NodeName>, Failure> {
-    let (mut target, form) = (call.admitted.target().clone(), &call.exchange.form);
+    let form = &call.exchange.form;
     if !form.terms.contains_key(METHOD_TERM) {
         return Ok(None);
     }
-    let (object, mut endpoint) = (named_node(&target, form)?, target.names()?);
+    allowed(call, named_node(call.admitted.target(), form)?).map(Some)
+}
+
+/// Returns the variable of a group's member.
+pub(super) fn of_member(form: &Form) -> Result<NodeName, Failure> {
+    term(form, NODE_TERM)?.ok_or_else(|| invalid_term(NODE_TERM, "a node ID"))
+}
+
+/// Checks a further node of a call's server against the allow list.
+pub(super) fn allowed(call: Call<'_>, node: NodeName) -> Result<NodeName, Failure> {
+    let mut target = call.admitted.target().clone();
+    let mut endpoint = target.names()?;
     endpoint.pop();
-    set_path(&mut target, &endpoint, &object)?;
-    call.context.policy.check_allow_list(&target).map(|()| Some(object))
+    set_path(&mut target, &endpoint, &node)?;
+    call.context.policy.check_allow_list(&target).map(|()| node)
 }
 
 fn set_path(target: &mut Target, endpoint: &[String], node: &NodeName) -> Result<(), Failure> {

@@ -20,15 +20,18 @@ const TYPE_DEPTH_MAX: usize = 8;
 /// The amount by which a server's time may be ahead of the gateway's, in ticks of 100 ns.
 const AHEAD_TICKS_MAX: i64 = 10_000_000;
 
+/// A conversion of values into JSON, such as [`to_json`].
+pub(super) type Decode<'a> = &'a dyn Fn(&Variant) -> Result<DocumentValue, String>;
+
 /// Returns the sample of a value that was read. Its source time is that of the last write, however old.
-pub(super) fn current(value: &DataValue, unit: Option<String>) -> Sample {
+pub(super) fn current(value: &DataValue, unit: Option<String>, decode: Decode<'_>) -> Sample {
     let since = value.source_timestamp.filter(|time| !time.is_null()).map(|time| time.to_rfc3339());
-    sample(value, unit).map(|reading| Reading { since, ..reading })
+    sample(value, unit, decode).map(|reading| Reading { since, ..reading })
 }
 
 /// Returns the sample of a notification.
-pub(super) fn change(value: &DataValue, unit: Option<String>, time: Option<DateTime>) -> Sample {
-    sample(value, unit).map(|reading| Reading { time: time.map(|time| time.to_rfc3339()), ..reading })
+pub(super) fn change(value: &DataValue, unit: Option<String>, decode: Decode<'_>, time: Option<DateTime>) -> Sample {
+    sample(value, unit, decode).map(|reading| Reading { time: time.map(|time| time.to_rfc3339()), ..reading })
 }
 
 /// Returns the source time of a change, or else its server time. A time counts only if it lies between the previous
@@ -40,12 +43,12 @@ pub(super) fn time_of_change(value: &DataValue, reported_at: DateTime, now: Date
 }
 
 /// Judges the severity before the value, because a server may send its last value together with a bad status.
-fn sample(value: &DataValue, unit: Option<String>) -> Sample {
+fn sample(value: &DataValue, unit: Option<String>, decode: Decode<'_>) -> Sample {
     let status = value.status.unwrap_or(StatusCode::Good);
     if status.bits() >> 30 != 0 {
         return Err(format!("the value has the status {} ({:#010x})", status.sub_code().name(), status.bits()));
     }
-    let value = to_json(value.value.as_ref().unwrap_or(&Variant::Empty))?;
+    let value = decode(value.value.as_ref().unwrap_or(&Variant::Empty))?;
     Ok(Reading { status: status.sub_code().name(), ..Reading::good(value, unit) })
 }
 
@@ -74,6 +77,7 @@ pub(super) fn to_json(value: &Variant) -> Result<DocumentValue, String> {
         Variant::Guid(guid) => DocumentValue::Text(guid.to_string()),
         Variant::ByteString(bytes) => DocumentValue::Text(hex::encode_prefixed(bytes)),
         Variant::Array(array) => DocumentValue::Array(array.values.iter().map(to_json).collect::<Result<_, _>>()?),
+        Variant::Variant(inner) => to_json(inner)?,
         Variant::Empty => return Err("the variable has no value".to_owned()),
         other => return Err(format!("values of the type {:?} are not supported", other.scalar_type_id())),
     })
@@ -83,9 +87,9 @@ pub(super) fn to_json(value: &Variant) -> Result<DocumentValue, String> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ValueType {
     /// The type of the elements, or `None` for an abstract or unknown type.
-    scalar: Option<Scalar>,
+    pub(super) scalar: Option<Scalar>,
     /// The `ValueRank`: -1 for a scalar, -2 or -3 for a scalar or an array, and otherwise an array.
-    rank: i32,
+    pub(super) rank: i32,
 }
 
 impl ValueType {
@@ -138,6 +142,9 @@ impl ValueType {
     /// Returns the reason if the type cannot hold the data.
     pub(super) fn encode(self, data: &Value) -> Result<Variant, String> {
         let scalar = self.scalar.ok_or("the data type is abstract or unknown")?;
+        if scalar == Scalar::ExtensionObject {
+            return Err("structures cannot be written".to_owned());
+        }
         let one = |data: &Value| encode_scalar(scalar, data).ok_or_else(|| format!("{data} is not a valid {scalar:?}"));
         match (data, self.rank) {
             (Value::Array(items), -3 | -2 | 0 | 1) => {
@@ -179,13 +186,17 @@ mod tests {
 
     #[test]
     fn only_the_severity_decides_whether_a_value_counts() {
-        let with = |bits: u32| sample(&DataValue { status: Some(bits.into()), ..DataValue::value_only(4.5) }, None);
+        let with =
+            |bits: u32| sample(&DataValue { status: Some(bits.into()), ..DataValue::value_only(4.5) }, None, &to_json);
         // The overflow bit, and GoodLocalOverride.
         assert_eq!((with(0x480).unwrap().status, with(0x0096_0000).unwrap().status), ("Good", "GoodLocalOverride"));
         assert!(with(0x808c_0000).unwrap_err().contains("BadSensorFailure"));
         assert!(with(0x4090_0000).unwrap_err().contains("UncertainLastUsableValue"));
         assert!(with(0xc000_0000).is_err());
-        assert!(sample(&DataValue::value_only(f32::NAN), None).is_err() && sample(&DataValue::null(), None).is_err());
+        assert!(
+            sample(&DataValue::value_only(f32::NAN), None, &to_json).is_err()
+                && sample(&DataValue::null(), None, &to_json).is_err()
+        );
     }
 
     #[test]

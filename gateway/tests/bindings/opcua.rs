@@ -1,7 +1,7 @@
 //! Tests of the OPC UA binding. The same scenarios run against asyncua and node-opcua.
 use crate::{
     fixtures::{MockResolver, SERVES, TcpProxy, alias, allow, bindings_in, invoke, message, read, write},
-    plant::{Controller, PLANT, accept, assert_fails, body, merged, next, observe, thing_with},
+    plant::{Controller, PLANT, accept, assert_fails, body, group_with, merged, next, observe, thing_with},
 };
 use pervade_gateway::{Bindings, FailureCode, Operation, Thing};
 use serde_json::{Value, json};
@@ -88,6 +88,7 @@ async fn works_with_node_opcua() {
 
 async fn every_scenario(oven: &Oven, unit: &str) {
     Box::pin(reads_and_writes(oven, unit)).await;
+    Box::pin(reads_structures_and_groups(oven)).await;
     Box::pin(proposes_a_description(oven, unit)).await;
     Box::pin(secures_the_channel(oven)).await;
     Box::pin(reports_changes(oven)).await;
@@ -118,11 +119,27 @@ async fn reads_and_writes(oven: &Oven, unit: &str) {
     );
 }
 
+async fn reads_structures_and_groups(oven: &Oven) {
+    let (gateway, port) = (oven.gateway("", ""), oven.proxy.port);
+    let id = |name: &str| json!({"opcua:nodeId": format!("nsu=urn:example:plant;s=Oven.{name}")});
+    let form = merged(json!({"href": format!("opc.tcp://plc.example:{port}")}), &id("Batch"));
+    let group = group_with(form, &json!({"batch": id("Batch"), "t": id("Temperature")}));
+    let fan = json!({"Temp": 61.5, "Fault": null, "Currents": [1.1, 1.2], "Front": {"Worn": true}});
+    for (thing, value) in [(&oven.node("Oven.Fan"), fan), (&group, json!({"batch": "B-17", "t": 21.7}))] {
+        assert_eq!(body(read(&gateway, thing).await)["value"], value);
+        assert_eq!(next(&mut observe(&gateway, thing).await).await.unwrap()["value"], value);
+        assert!(write(&gateway, thing, "{}").await.unwrap_err().reason.contains("cannot be written"));
+    }
+    let rule = allow("opc.tcp", "plc.example", port).replace("/**", "/*Batch");
+    let narrow = crate::fixtures::bindings(&(rule + &alias("plc.example", "127.0.0.1")), MockResolver::none());
+    assert_fails(read(&narrow, &group).await, FailureCode::NotAllowed, "Oven.Temperature");
+}
+
 async fn proposes_a_description(oven: &Oven, unit: &str) {
     let root = json!({"href": format!("opc.tcp://plc.example:{}?id=i=85", oven.proxy.port)});
     let found = oven.gateway("", "").discover(&thing_with(root, &json!({"scheme": "auto"})), "p").await.unwrap();
     let names = |kind: &str| found[kind].as_object().unwrap().keys().cloned().collect::<Vec<_>>();
-    assert_eq!(names("properties"), ["Batch", "Dwell", "Profile", "Setpoint", "Temperature"]);
+    assert_eq!(names("properties"), ["Batch", "Dwell", "Fan", "Profile", "Setpoint", "Temperature"]);
     assert_eq!(names("actions"), ["BreakSensor", "Heat"]);
     let forms = json!([{"href": "?id=nsu=urn:example:plant;s=Oven.Temperature"}]);
     assert_eq!(
@@ -131,6 +148,9 @@ async fn proposes_a_description(oven: &Oven, unit: &str) {
     );
     assert_eq!(found["properties"]["Setpoint"]["readOnly"], false);
     assert_eq!(found["properties"]["Profile"]["items"]["type"], "integer");
+    assert_eq!(found["properties"]["Profile"]["maxItems"], 3);
+    assert_eq!(found["properties"]["Fan"]["properties"]["Front"]["properties"], json!({"Worn": {"type": "boolean"}}));
+    assert_eq!(names("skipped"), ["Link"]);
     assert_eq!(found["actions"]["Heat"]["input"]["properties"], json!({"degrees": {"type": "number"}}));
 }
 

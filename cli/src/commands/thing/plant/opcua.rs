@@ -4,8 +4,6 @@ use pervade_gateway::{Bindings, DescriptionOrigin, FailureCode, INTERVAL_TERM, T
 use pervade_node::{NodeError, gateway::bindings};
 use serde_json::{Value, json};
 
-/// The maximum number of variables of one thing. More would not fit into its description.
-const VARIABLES_MAX: usize = 48;
 /// The Objects folder.
 const ROOT: &str = "i=85";
 
@@ -22,6 +20,9 @@ pub(super) async fn describe(description: &mut Value, url: &str, args: &AddArgs)
     let mut found = browse(description.clone(), args).await?;
     let mut take = |kind: &str| found[kind].as_object_mut().map(std::mem::take).unwrap_or_default();
     let (mut properties, mut actions) = (take("properties"), take("actions"));
+    for (name, reason) in take("skipped") {
+        eprintln!("skipped: {name}: {}", reason.as_str().unwrap_or_default());
+    }
     let (selected, writable) = (&args.properties, &args.plant.writable);
     if let Some(name) = selected.iter().find(|name| !properties.contains_key(*name)) {
         return Err(invalid("property", format!("{name} is not one of the variables {}", names(&properties))));
@@ -34,10 +35,6 @@ pub(super) async fn describe(description: &mut Value, url: &str, args: &AddArgs)
     }
     properties.retain(|name, _| selected.is_empty() || selected.contains(name) || writable.contains(name));
     actions.retain(|name, _| writable.contains(name));
-    if properties.len() > VARIABLES_MAX {
-        let reason = format!("is required to select at most {VARIABLES_MAX} of the variables {}", names(&properties));
-        return Err(invalid("property", reason));
-    }
     if properties.is_empty() && actions.is_empty() {
         return Err(invalid("node", "has no variables of a supported type below it; name an object or a folder"));
     }
