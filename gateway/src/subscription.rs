@@ -11,7 +11,7 @@
 use crate::{
     compression::decompress,
     device_field::DeviceField,
-    error::Failure,
+    error::{Failure, FailureCode},
     identity::{ConnectionId, Identity, StreamPosition, Variables},
     limits,
     sparkplug::SparkplugHost,
@@ -101,6 +101,8 @@ pub enum Delivery {
 pub struct AckHandle {
     number: u64,
     bytes: usize,
+    reaches_sender: bool,
+    is_refused: bool,
     settlements: Option<mpsc::Sender<Settlement>>,
 }
 
@@ -110,10 +112,26 @@ impl AckHandle {
         self.settle(true);
     }
 
+    /// Settles a message that is too large. A protocol that cannot refuse a message acknowledges it.
+    pub(crate) fn refuse(mut self) {
+        self.is_refused = true;
+        self.settle(true);
+    }
+
+    /// Returns whether the sender would learn of a refusal.
+    pub(crate) fn reaches_sender(&self) -> bool {
+        self.reaches_sender
+    }
+
     fn settle(&mut self, accepted: bool) {
         if let Some(settlements) = self.settlements.take() {
             // The channel has capacity for every outstanding handle, so this fails only if the connection is gone.
-            let _ = settlements.try_send(Settlement { number: self.number, bytes: self.bytes, accepted });
+            let _ = settlements.try_send(Settlement {
+                number: self.number,
+                bytes: self.bytes,
+                accepted,
+                is_refused: self.is_refused,
+            });
         }
     }
 }
@@ -175,7 +193,10 @@ impl Subscription {
             Ok::<_, Failure>(())
         };
         let Err(failure) = open() else { return Ok(message) };
-        message.ack_handle.accept();
+        match failure.code {
+            FailureCode::TooLarge => message.ack_handle.refuse(),
+            _ => message.ack_handle.accept(),
+        }
         Err(failure.of_message(message.topic, message.variables))
     }
 
@@ -296,6 +317,8 @@ pub(crate) struct Settlement {
     /// The length of the message's body.
     pub(crate) bytes: usize,
     pub(crate) accepted: bool,
+    /// Whether the message is settled without having been stored, because it is too large.
+    pub(crate) is_refused: bool,
 }
 
 /// The flow-control window of one connection, which tracks delivered but unsettled messages.
@@ -303,6 +326,7 @@ pub(crate) struct AckWindow {
     sender: mpsc::Sender<Settlement>,
     receiver: mpsc::Receiver<Settlement>,
     next: u64,
+    reaches_sender: bool,
     outstanding: usize,
     bytes: usize,
 }
@@ -310,7 +334,12 @@ pub(crate) struct AckWindow {
 impl AckWindow {
     pub(crate) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(limits::UNSETTLED_MAX);
-        Self { sender, receiver, next: 0, outstanding: 0, bytes: 0 }
+        Self { sender, receiver, next: 0, reaches_sender: false, outstanding: 0, bytes: 0 }
+    }
+
+    /// Creates the window of a protocol in which the sender itself waits for the settlement.
+    pub(crate) fn reaching_sender() -> Self {
+        Self { reaches_sender: true, ..Self::new() }
     }
 
     /// Returns whether the window lacks the capacity for another message of the maximum size.
@@ -321,7 +350,13 @@ impl AckWindow {
 
     /// Adds a message to the window. Messages are numbered from 0, and each settlement carries its message's number.
     pub(crate) fn put(&mut self, body: Bytes, content_type: Option<String>) -> InboundMessage {
-        let ack_handle = AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()) };
+        let ack_handle = AckHandle {
+            number: self.next,
+            bytes: body.len(),
+            reaches_sender: self.reaches_sender,
+            is_refused: false,
+            settlements: Some(self.sender.clone()),
+        };
         self.next = self.next.saturating_add(1);
         self.outstanding = self.outstanding.saturating_add(1);
         self.bytes = self.bytes.saturating_add(body.len());
@@ -362,8 +397,8 @@ mod tests {
         let mut window = AckWindow::new();
         window.put(Bytes::from_static(b"one"), None).ack_handle.accept();
         drop(window.put(Bytes::new(), None));
-        assert_eq!(window.settled().await, Settlement { number: 0, bytes: 3, accepted: true });
-        assert_eq!(window.settled().await, Settlement { number: 1, bytes: 0, accepted: false });
+        assert_eq!(window.settled().await, Settlement { number: 0, bytes: 3, accepted: true, is_refused: false });
+        assert_eq!(window.settled().await, Settlement { number: 1, bytes: 0, accepted: false, is_refused: false });
         assert!(window.receiver.try_recv().is_err());
     }
 

@@ -153,7 +153,8 @@ pub(super) async fn run_subscription(
                     MessageId::Offset(offset) => Some(StreamPosition::After { endpoint, offset }),
                     _ => None,
                 };
-                acks.settle(tag, Disposition::Acknowledged);
+                let is_dead = settlement.is_refused && !matches!(id, MessageId::Offset(_));
+                acks.settle(tag, if is_dead { Disposition::DeadLettered } else { Disposition::Acknowledged });
             }
             sent = acks.send(), if acks.is_due() => sent?,
         }

@@ -76,6 +76,8 @@ storage_errors!(redb::CommitError, redb::DatabaseError, redb::CompactionError);
 pub(crate) struct Append {
     /// The entry, or `None` if the message is not to be published. The journal assigns its number.
     pub(crate) entry: Option<JournaledMessage>,
+    /// The payloads that take the place of the message's own, if it was split. They are committed atomically.
+    pub(crate) parts: Vec<alloy_primitives::Bytes>,
     pub(crate) feed: Option<FeedUpdate>,
     /// Called on the journal's thread once this append and all earlier ones are durable.
     pub(crate) on_synced: Box<dyn FnOnce() + Send>,
@@ -222,7 +224,8 @@ impl Journal {
         self.enqueue(QueuedAppend { append, private: Some(entry), tenant, bytes, origin: None }).await;
     }
 
-    async fn enqueue(&self, queued: QueuedAppend) {
+    async fn enqueue(&self, mut queued: QueuedAppend) {
+        queued.bytes = queued.bytes.saturating_add(queued.append.parts.iter().map(|part| part.len() as u64).sum());
         let QueuedAppend { tenant, bytes, origin, .. } = queued;
         let has_message = queued.append.entry.is_some() || queued.private.is_some();
         loop {
@@ -251,7 +254,7 @@ impl Journal {
     pub(crate) async fn flush(&self) {
         let (sender, synced) = oneshot::channel();
         let on_synced = Box::new(move || sender.send(()).unwrap_or_default());
-        self.append(Tenant::Anyone, Append { entry: None, feed: None, on_synced }).await;
+        self.append(Tenant::Anyone, Append { parts: Vec::new(), entry: None, feed: None, on_synced }).await;
         let _ = synced.await;
     }
 

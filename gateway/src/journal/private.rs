@@ -20,6 +20,7 @@ const RECEIPTS: u8 = 1;
 pub(super) const RECEIPT_BYTES: usize = 16;
 
 /// A message of a private stream that is not committed yet.
+#[derive(Clone)]
 pub(crate) struct PrivateEntry {
     pub(crate) stream: B256,
     pub(crate) message: DeviceMessage,

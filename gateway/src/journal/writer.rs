@@ -8,6 +8,7 @@ use alloy_primitives::{Address, hex};
 use metrics::counter;
 use redb::{CompactionMode, Database, WriteTransaction};
 use std::{
+    borrow::Cow,
     sync::{
         Arc,
         mpsc::{Receiver, RecvTimeoutError},
@@ -280,19 +281,29 @@ impl Writer {
 /// Numbers and inserts the entries of a group, and updates their subscriptions.
 fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend], now_ms: u64) -> Result<(), JournalError> {
     let mut number = counter(transaction, LAST_NUMBER)?;
-    for Append { entry, feed, .. } in appends.iter().map(|queued| &queued.append) {
+    for Append { entry, parts, feed, .. } in appends.iter().map(|queued| &queued.append) {
         let novelty = match feed.and_then(|feed| Some((feed.id, feed.latest?))) {
             Some((id, latest)) => transaction.replace_latest(id, latest)?,
             None => Novelty::New,
         };
         if let Some(entry) = entry.as_ref().filter(|_| novelty != Novelty::Known) {
-            number = number.saturating_add(1);
             let is_possible_duplicate = entry.is_possible_duplicate || novelty == Novelty::Uncertain;
-            transaction.insert(&JournaledMessage { number, is_possible_duplicate, ..entry.clone() })?;
+            for payload in parts.iter().chain(parts.is_empty().then_some(&entry.payload)).cloned() {
+                number = number.saturating_add(1);
+                transaction.insert(&JournaledMessage { number, is_possible_duplicate, payload, ..entry.clone() })?;
+            }
         }
     }
-    let private = appends.iter().filter_map(|queued| Some((queued.tenant, queued.private.as_ref()?)));
-    transaction.insert_private(private, now_ms)?;
+    let mut private = Vec::new();
+    for (queued, entry) in appends.iter().filter_map(|queued| Some((queued, queued.private.as_ref()?))) {
+        private.extend(queued.append.parts.is_empty().then_some((queued.tenant, Cow::Borrowed(entry))));
+        for payload in &queued.append.parts {
+            let mut part = entry.clone();
+            part.message.message.payload = payload.clone();
+            private.push((queued.tenant, Cow::Owned(part)));
+        }
+    }
+    transaction.insert_private(private.iter().map(|(tenant, entry)| (*tenant, &**entry)), now_ms)?;
     transaction.update_feeds(appends.iter().filter_map(|queued| queued.append.feed), now_ms)?;
     set_counter(transaction, LAST_NUMBER, number)
 }

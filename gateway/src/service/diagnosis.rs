@@ -90,7 +90,7 @@ pub(super) fn topic_of(description: &str, mapping: B256) -> Option<String> {
     Some(named.unwrap_or(&form.href).to_owned())
 }
 
-async fn fetch_mapping(chain: &Chain, id: B256) -> Option<Mapping> {
+pub(super) async fn fetch_mapping(chain: &Chain, id: B256) -> Option<Mapping> {
     let call = ISemantics::mappingOfCall { mappingId: id };
     let mapping = chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?;
     let call = ISemantics::modelOfCall { model: mapping.model };

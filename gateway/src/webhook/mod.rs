@@ -8,7 +8,7 @@
 //! `/THING/up/DEVICE`, where `THING` is the on-chain identifier. No owner can therefore claim another one's path.
 //!
 //! Some senders never retry, and others disable a webhook after a few errors. An authenticated request therefore fails
-//! only if a retry could help. A message that the gateway cannot use is counted among its rejections.
+//! only if a retry or a smaller message could help. A message that the gateway cannot use is counted among its rejections.
 mod request;
 mod secret;
 mod sender;
@@ -21,7 +21,7 @@ pub(crate) use server::WebhookSettings;
 use crate::{
     binding::{Binding, Call},
     config::Settings,
-    error::{Failure, GatewayError},
+    error::{Failure, FailureCode, GatewayError},
     exchange::{BindingContext, BindingResponse},
     filter::TopicFilter,
     identity::{Identity, MessageId, Variables},
@@ -149,7 +149,7 @@ fn secrets(call: Call<'_>) -> Result<(Assignment, Vec<B256>), Failure> {
 
 /// Hands the messages of one route to the subscriber, and tells each request whether its message was accepted.
 async fn forward(mut received: mpsc::Receiver<Post>, sink: &SubscriptionSink) -> Result<Infallible, Failure> {
-    let (sender, mut window) = (sink.sender(), AckWindow::new());
+    let (sender, mut window) = (sink.sender(), AckWindow::reaching_sender());
     let (mut waiting, mut next_number) = (BTreeMap::new(), 0_u64);
     loop {
         let next = async { Ok::<_, Failure>((sender.reserve().await?, received.recv().await)) };
@@ -167,15 +167,16 @@ async fn forward(mut received: mpsc::Receiver<Post>, sink: &SubscriptionSink) ->
                         next_number = next_number.saturating_add(1);
                     }
                     Err(failure) => {
+                        let fits = failure.code != FailureCode::TooLarge;
                         permit.send(Err(failure.of_message(path, variables)));
-                        let _ = accepted.send(());
+                        let _ = accepted.send(fits);
                     }
                 }
             }
             settlement = window.settled() => {
                 if let Some(accepted) = waiting.remove(&settlement.number).filter(|_| settlement.accepted) {
                     // The sender may have given up.
-                    let _ = accepted.send(());
+                    let _ = accepted.send(!settlement.is_refused);
                 }
             }
         }
@@ -191,8 +192,8 @@ struct Post {
     variables: Variables,
     /// The hash of the key by which a retry is recognized.
     key: Option<u64>,
-    /// Completes once the message is durable or rejected. It is dropped if neither will happen.
-    accepted: oneshot::Sender<()>,
+    /// Completes once the message is durable or rejected, with `false` if it is too large. It is dropped otherwise.
+    accepted: oneshot::Sender<bool>,
 }
 
 /// The webhook of one subscription.

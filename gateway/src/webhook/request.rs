@@ -37,6 +37,7 @@ enum Outcome {
     Unauthorized,
     WrongMethod,
     Incomplete,
+    TooLarge,
     Busy,
 }
 
@@ -53,6 +54,7 @@ impl Outcome {
                 ("wrong-method", StatusCode::METHOD_NOT_ALLOWED, "use POST or PUT; GET needs --webhook-get\n")
             }
             Self::Incomplete => ("incomplete", StatusCode::REQUEST_TIMEOUT, "the body did not arrive\n"),
+            Self::TooLarge => ("too-large", StatusCode::PAYLOAD_TOO_LARGE, "send fewer readings at a time\n"),
             Self::Busy => ("busy", StatusCode::SERVICE_UNAVAILABLE, "the message is not stored yet; retry\n"),
         };
         metrics::counter!("pervade_gateway_webhook_requests_total", "outcome" => label).increment(1);
@@ -173,7 +175,8 @@ async fn receive(matched: Matched, head: &Parts, body: Incoming) -> Outcome {
         return Outcome::Busy;
     }
     match timeout(limits::WEBHOOK_JOURNAL_TIMEOUT, is_accepted).await {
-        Ok(Ok(())) => Outcome::Accepted,
+        Ok(Ok(true)) => Outcome::Accepted,
+        Ok(Ok(false)) => Outcome::TooLarge,
         _ => Outcome::Busy,
     }
 }

@@ -172,7 +172,7 @@ async fn enforces_the_size_limits() {
     let (mut events, path) = (site.subscribe(&plain(), THING, "up").await, format!("/{THING}/up"));
     let _largest = site.post(&path, AUTHORIZED, vec![b'a'; UPLINK_BYTES_MAX]);
     assert_eq!(message(&mut events).await.body.len(), UPLINK_BYTES_MAX);
-    assert_eq!(site.post(&path, AUTHORIZED, vec![b'a'; UPLINK_BYTES_MAX + 1]).await.unwrap(), 200);
+    assert_eq!(site.post(&path, AUTHORIZED, vec![b'a'; UPLINK_BYTES_MAX + 1]).await.unwrap(), 413);
     assert_eq!(events.next().await.unwrap().unwrap_err().code, FailureCode::TooLarge);
     let padded = |bytes: usize| site.post(&path, &format!("X: {}\r\n", "a".repeat(bytes)), "");
     assert_eq!(padded(WEBHOOK_HEAD_BYTES_MAX - 200).await.unwrap(), 401);

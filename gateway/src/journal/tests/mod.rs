@@ -24,7 +24,11 @@ impl Journal {
 
     /// Appends an entry and returns its number once it is durable.
     pub(crate) async fn push(&self, entry: JournaledMessage) -> u64 {
-        self.append(entry.tenant, Append { entry: Some(entry), feed: None, on_synced: Box::new(|| {}) }).await;
+        self.append(
+            entry.tenant,
+            Append { parts: Vec::new(), entry: Some(entry), feed: None, on_synced: Box::new(|| {}) },
+        )
+        .await;
         self.flush().await;
         self.last_number()
     }
@@ -32,7 +36,7 @@ impl Journal {
     /// Appends messages of a private stream, and waits until they are durable.
     pub(crate) async fn push_private(&self, stream: B256, messages: impl IntoIterator<Item = DeviceMessage>) {
         for message in messages {
-            let append = Append { entry: None, feed: None, on_synced: Box::new(|| {}) };
+            let append = Append { parts: Vec::new(), entry: None, feed: None, on_synced: Box::new(|| {}) };
             self.append_private(Tenant::Anyone, PrivateEntry { stream, message }, append).await;
         }
         self.flush().await;
@@ -109,7 +113,7 @@ fn numbered(index: u64, acknowledged: &Arc<AtomicU64>) -> Append {
     let feed =
         FeedUpdate { id: FeedId::default(), state, receipt: Some(Receipt { id: index, digest: 0 }), latest: None };
     let on_synced = Box::new(move || assert_eq!(acknowledged.swap(index, Ordering::SeqCst), index - 1));
-    Append { entry: Some(entry), feed: Some(feed), on_synced }
+    Append { parts: Vec::new(), entry: Some(entry), feed: Some(feed), on_synced }
 }
 
 async fn until(condition: impl Fn() -> bool) {
@@ -217,7 +221,7 @@ async fn full_tenant_waits_for_space_without_blocking_others() {
 #[tokio::test]
 async fn full_share_takes_one_batch_of_each_subscription_with_a_quorum() {
     let entry = |feed| JournaledMessage { feed, ..JournaledMessage::default() };
-    let append = |feed| Append { entry: Some(entry(feed)), feed: None, on_synced: Box::new(|| {}) };
+    let append = |feed| Append { parts: Vec::new(), entry: Some(entry(feed)), feed: None, on_synced: Box::new(|| {}) };
     let (disk, share) = (Disk::new(0), 3 * SPARE_ENTRIES);
     let reopen = || open(&disk, share * entry::charged_bytes(&entry(1).encode()));
     let fill = async |journal: &Journal, feed| {
@@ -251,7 +255,10 @@ async fn queue_of_failing_journal_is_bounded() {
     let disk = Disk::new(0);
     let journal = open(&disk, u64::MAX);
     disk.0.lock().is_broken = true;
-    let append = || journal.append(Tenant::Anyone, Append { entry: None, feed: None, on_synced: Box::new(|| {}) });
+    let append = || {
+        journal
+            .append(Tenant::Anyone, Append { parts: Vec::new(), entry: None, feed: None, on_synced: Box::new(|| {}) })
+    };
     let queued = (0..).take_while(|_| append().now_or_never().is_some()).count();
     assert_eq!(queued as u64, QUEUED_BYTES_MAX / EMPTY_APPEND_BYTES);
 }
@@ -312,7 +319,12 @@ async fn flags_retained_messages_of_topics_beyond_the_limit() {
         journal
             .append(
                 Tenant::Anyone,
-                Append { entry: Some(JournaledMessage::default()), feed, on_synced: Box::new(|| {}) },
+                Append {
+                    parts: Vec::new(),
+                    entry: Some(JournaledMessage::default()),
+                    feed,
+                    on_synced: Box::new(|| {}),
+                },
             )
             .await;
     }
@@ -358,7 +370,12 @@ async fn format_version_1_is_stable() {
     let latest = Some(LatestValue { topic: 10, digest: 11, repetition: Repetition::New });
     let feed = Some(FeedUpdate { id: FeedId([0xff; 16]), state, receipt: Some(Receipt { id: 8, digest: 9 }), latest });
     let journal = Journal::in_memory();
-    journal.append(entry.tenant, Append { entry: Some(entry.clone()), feed, on_synced: Box::new(|| {}) }).await;
+    journal
+        .append(
+            entry.tenant,
+            Append { parts: Vec::new(), entry: Some(entry.clone()), feed, on_synced: Box::new(|| {}) },
+        )
+        .await;
     assert_eq!(journal.all().await, [entry]);
     let dump = |transaction: &mut Transaction<'_>| {
         let mut lines = Vec::new();

@@ -7,6 +7,7 @@
 mod gaps;
 mod latest;
 mod redelivery;
+mod split;
 
 use super::{
     envelope,
@@ -32,6 +33,7 @@ use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_private_streams::{DeviceMessage, Message};
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
+use split::Fit;
 use std::sync::{Arc, atomic::Ordering};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
@@ -42,6 +44,9 @@ const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; c
 
 /// The rejection reason for a message of a private fleet whose device is unknown.
 const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
+
+/// The rejection reason for a message of which the chain would read only a part.
+const INDIVISIBLE: &str = "the message exceeds the chain's limits and cannot be split; send fewer readings at a time";
 
 /// A message in the form in which the journal keeps it.
 #[allow(clippy::large_enum_variant, reason = "it only passes through the stack")]
@@ -98,7 +103,10 @@ impl Intake {
         if state.arrived_at_ms == 0 {
             state.arrived_at_ms = started_ms;
             let feed = Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None });
-            self.to.journal.append(self.feed.tenant, Append { entry: None, feed, on_synced: Box::new(|| ()) }).await;
+            self.to
+                .journal
+                .append(self.feed.tenant, Append { parts: Vec::new(), entry: None, feed, on_synced: Box::new(|| ()) })
+                .await;
         }
     }
 
@@ -115,7 +123,7 @@ impl Intake {
     }
 
     /// Queues a message for the journal, which acknowledges it once it is durable. Waits while the journal is full.
-    pub(super) async fn receive(&mut self, message: InboundMessage) {
+    pub(super) async fn receive(&mut self, mut message: InboundMessage) {
         if let Some(reason) = message.loss {
             count_messages("loss-warning", 1);
             self.to.status.reject(self.feed.source, reason);
@@ -123,6 +131,17 @@ impl Intake {
         let now_ms = self.to.journal.now_ms();
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
+        let parts = match self.fit(&message).await {
+            Fit::Parts(parts) => parts,
+            Fit::TooLarge if message.ack_handle.reaches_sender() => {
+                count_messages("rejected", 1);
+                self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), INDIVISIBLE);
+                return message.ack_handle.refuse();
+            }
+            Fit::Whole | Fit::TooLarge => Vec::new(),
+        };
+        // The newest part stands for the message while it is checked and cached.
+        let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
         let converted = match &self.feed.private {
             Some(private) => self.private_entry(private, &message, arrived_ms),
             None => self.entry(&message, arrived_ms).map(|entry| Some(Converted::Public(entry))),
@@ -132,9 +151,13 @@ impl Intake {
             Ok(None) => return message.ack_handle.accept(),
             Err(reason) => {
                 self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
-                return message.ack_handle.accept();
+                let is_too_large = message.body.len() > Rules::LATEST.limits.payload_bytes_max;
+                return if is_too_large { message.ack_handle.refuse() } else { message.ack_handle.accept() };
             }
         };
+        if let Some(whole) = whole {
+            message.body = whole;
+        }
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
         let topic = fingerprint(values.chain([[u8::from(message.presence.is_some())].as_slice()]));
         let is_retained = message.delivery == Delivery::Retained;
@@ -179,7 +202,7 @@ impl Intake {
             feed.complete_until_ms.store(update.state.complete_until_ms, Ordering::Relaxed);
             drop(unsynced);
         });
-        let (append, tenant) = (Append { entry: None, feed: Some(update), on_synced }, self.feed.tenant);
+        let (append, tenant) = (Append { parts, entry: None, feed: Some(update), on_synced }, self.feed.tenant);
         let is_possible_duplicate = verdict == DeliveryStatus::Uncertain;
         match converted {
             _ if verdict == DeliveryStatus::Duplicate => self.to.journal.append(tenant, append).await,
@@ -202,6 +225,20 @@ impl Intake {
                 self.to.journal.append_private(tenant, entry, append).await;
             }
         }
+    }
+
+    /// Checks an unsigned message against the limits of its mapping.
+    async fn fit(&self, message: &InboundMessage) -> Fit {
+        if message.body.len() < split::CHECKED_BYTES_MIN
+            || self.feed.decoder.get().is_none()
+            || !self.feed.accepts_unsigned.load(Ordering::Relaxed)
+            || envelope::read(&message.body, self.feed.source).is_ok()
+        {
+            return Fit::Whole;
+        }
+        let (feed, body) = (self.feed.clone(), message.body.clone());
+        let fit = move || feed.decoder.get().map_or(Fit::Whole, |mapping| split::fit(mapping, &body));
+        tokio::task::spawn_blocking(fit).await.unwrap_or(Fit::TooLarge)
     }
 
     /// Returns the payload and the mapping of a message.

@@ -17,16 +17,20 @@ use crate::{
 use alloy_primitives::{Address, B256, keccak256};
 use pervade_contracts::fleet;
 use pervade_rpc_types::TrustLevel;
+use pervade_semantics::Mapping;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 use task::SubscriptionTask;
-use tokio::{sync::mpsc, task::AbortHandle};
+use tokio::{
+    sync::{mpsc, watch},
+    task::AbortHandle,
+};
 
 /// The data that all messages of one subscription share.
 #[derive(Debug, Default)]
@@ -44,6 +48,8 @@ pub(crate) struct Feed {
     pub(crate) affordance: Arc<str>,
     /// The mapping that the description specifies, which applies to unsigned payloads.
     pub(crate) mapping: B256,
+    /// That mapping, once it has been read from the chain.
+    pub(crate) decoder: OnceLock<Mapping>,
     /// The version of the source's description, if the subscription's last message can serve read requests.
     pub(crate) cache_version: Option<u64>,
     /// Whether the source's trust level currently allows gateway attestations.
@@ -113,6 +119,8 @@ pub(crate) struct SubscriptionManager {
     status: StatusBoard,
     /// The background task that looks up all things.
     scan: Option<AbortHandle>,
+    /// The client of the current session.
+    chain: watch::Sender<Option<Chain>>,
     /// The last description version that was assigned.
     last_version: u64,
     ownership: Ownership,
@@ -140,6 +148,7 @@ impl SubscriptionManager {
             destinations,
             looked_up,
             scan: None,
+            chain: watch::Sender::default(),
             last_version: 0,
             ownership,
             in_progress: Arc::default(),
@@ -198,6 +207,7 @@ impl SubscriptionManager {
     /// Looks up all registered things in the background, canceling any earlier scan. Subscribed things and the
     /// `known` private streams are looked up too, because they may have been retired.
     pub(crate) fn scan_all(&mut self, chain: Chain, known: Vec<B256>) {
+        self.chain.send_replace(Some(chain.clone()));
         let (own, found, ownership) = (self.own, self.looked_up.clone(), self.ownership.clone());
         let mut first: BTreeSet<_> = self.things.keys().copied().chain(known).collect();
         let (mut cursor, mut has_more) = (None, true);
@@ -348,6 +358,7 @@ impl SubscriptionManager {
                 owner: subscribed.principal.owner,
                 affordance: affordance.as_str().into(),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
+                decoder: OnceLock::new(),
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
                 needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
@@ -369,7 +380,10 @@ impl SubscriptionManager {
                 to: self.destinations.clone(),
                 delay: RESUBSCRIBE_DELAY,
             };
-            tasks.push(RunningFeed { feed, task: tokio::spawn(subscription_task.run()).abort_handle() });
+            tasks.push(RunningFeed {
+                feed,
+                task: tokio::spawn(subscription_task.run_with_mapping(self.chain.subscribe())).abort_handle(),
+            });
         }
         (tasks, true)
     }

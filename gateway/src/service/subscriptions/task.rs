@@ -2,8 +2,10 @@
 use super::Feed;
 use crate::{
     Bindings, Failure, FailureCode, Operation, Subscription, Thing,
-    limits::ATTEMPT_TIMEOUT,
+    limits::{ATTEMPT_TIMEOUT, RECONNECT_DELAY_MAX, RECONNECT_DELAY_MIN},
     service::{
+        chain::Chain,
+        diagnosis::fetch_mapping,
         intake::{Destinations, Intake},
         limits::{INTAKE_TICK, REPEAT_LOG_INTERVAL},
         rejections::Origin,
@@ -14,6 +16,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
+use tokio::sync::watch;
 
 /// The interval at which a new subscription is checked for a connection, for which `pervade thing add` waits.
 const CONNECT_TICK: Duration = Duration::from_millis(25);
@@ -30,7 +33,32 @@ pub(super) struct SubscriptionTask {
     pub(super) delay: Duration,
 }
 
+/// Reads the mapping of a feed, if it has one. Returns whether that has succeeded.
+async fn load_mapping(feed: &Feed, chain: &watch::Receiver<Option<Chain>>) -> bool {
+    let Some(chain) = chain.borrow().clone().filter(|_| !feed.mapping.is_zero()) else { return feed.mapping.is_zero() };
+    let mapping = tokio::time::timeout(ATTEMPT_TIMEOUT, fetch_mapping(&chain, feed.mapping)).await;
+    mapping.ok().flatten().is_some_and(|mapping| feed.decoder.set(mapping).is_ok())
+}
+
 impl SubscriptionTask {
+    /// Reads the mapping by which long messages are split, and then calls [`Self::run`]. Receiving must not depend on
+    /// the node, so further attempts are made while the subscription runs.
+    pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>) {
+        let (feed, mut delay) = (self.feed.clone(), RECONNECT_DELAY_MIN);
+        let mut is_loaded = load_mapping(&feed, &chain).await;
+        let retries = async {
+            while !is_loaded {
+                tokio::time::sleep(delay).await;
+                (is_loaded, delay) = (load_mapping(&feed, &chain).await, (delay * 2).min(RECONNECT_DELAY_MAX));
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = Box::pin(self.run()) => {}
+            () = retries => {}
+        }
+    }
+
     /// Runs the subscription until it fails in a way that only a new description or configuration can fix. External
     /// failures, such as a rejected login or a malformed packet, are retried.
     pub(super) async fn run(mut self) {

@@ -152,3 +152,20 @@ fn unwraps_envelopes_within_the_limits_of_a_batch() {
     assert!(unwrap(signed(SIGNATURE_BYTES_MAX - 80)).is_ok() && unwrap(signed(SIGNATURE_BYTES_MAX - 79)).is_err());
     assert!(unwrap(vec![b'a'; PAYLOAD_BYTES_MAX]).is_ok() && unwrap(vec![b'a'; PAYLOAD_BYTES_MAX + 1]).is_err());
 }
+
+#[tokio::test]
+async fn the_parts_of_a_redelivered_backlog_are_journaled_once() {
+    use pervade_semantics::{Format, Mapping, SemanticModel};
+    let model = SemanticModel::parse(br#"{"iri": "urn:m", "properties": [{"iri": "urn:t"}]}"#).unwrap();
+    let rules = br#"{"observations": [{"property": "urn:t", "each": "$", "value": "@"}]}"#;
+    let (journal, mut window, ones) =
+        (Journal::in_memory(), AckWindow::new(), |count| serde_json::json!(vec![1; count]).to_string());
+    for identity in [packet(1, 7, false), packet(2, 7, true)] {
+        let mut intake = fleet_intake(&journal, OWN, &[OWN]).await;
+        intake.feed.accepts_unsigned.store(true, Ordering::Relaxed);
+        intake.feed.decoder.set(Mapping::compile(&model, Format::Json, rules).unwrap()).unwrap();
+        intake.receive(from(&mut window, "logger", &ones(300), identity)).await;
+        assert!(window.settled().await.accepted);
+        assert_eq!(private_payloads(&journal).await, format!("{0} {0}", ones(150)));
+    }
+}

@@ -192,7 +192,12 @@ impl SessionFixture {
                 arrived_at_ms,
                 ..JournaledMessage::default()
             };
-            let append = crate::journal::Append { entry: Some(entry), feed: None, on_synced: Box::new(|| {}) };
+            let append = crate::journal::Append {
+                parts: Vec::new(),
+                entry: Some(entry),
+                feed: None,
+                on_synced: Box::new(|| {}),
+            };
             self.state.journal.append(tenant, append).await;
         }
         self.state.journal.flush().await;
