@@ -4,6 +4,7 @@ mod devices;
 mod flaws;
 mod permissions;
 mod private;
+mod setup;
 mod signed_responses;
 mod streams;
 mod tenants;

@@ -5,12 +5,12 @@ use pervade_tests::gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until}
 use serde_json::json;
 use std::process::Command;
 
-const WEBHOOKS: &str = "[webhook]\nlisten = '127.0.0.1:0'\n[[allow]]\nscheme = 'webhook'\nhost = 'gateway'\npath = '/**'\n\
+pub(super) const WEBHOOKS: &str = "[webhook]\nlisten = '127.0.0.1:0'\n[[allow]]\nscheme = 'webhook'\nhost = 'gateway'\npath = '/**'\n\
     tenants = ['*']\noperations = ['subscribe']\n";
 const ADD: &str = "fleet add urn:example:{{EUI}} --webhook the-things-stack --admit 1 \
     --mapping models/climate/milesight-em300.mapping.json";
 
-fn printed<'a>(output: &'a str, label: &str) -> &'a str {
+pub(super) fn printed<'a>(output: &'a str, label: &str) -> &'a str {
     let line = output.lines().find_map(|line| line.strip_prefix(label));
     line.and_then(|line| line.split_whitespace().next()).unwrap_or_default()
 }

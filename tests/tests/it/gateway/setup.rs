@@ -1,0 +1,89 @@
+//! Connects devices with `pervade` commands, and checks that all of their values reach the chain.
+use super::webhooks::{WEBHOOKS, printed};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until};
+use serde_json::{Value, json};
+use std::{
+    net::{TcpListener, TcpStream},
+    process::Command,
+    time::UNIX_EPOCH,
+};
+
+/// Sends a request, and returns the status code.
+fn curl(arguments: &[&str]) -> eyre::Result<String> {
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}"]);
+    Ok(String::from_utf8(curl.args(arguments).output()?.stdout)?)
+}
+
+/// Waits until a thing has at least `count` readings, and returns their values in the order of the chain.
+async fn values(testbed: &CliTestbed, added: &str, count: usize) -> eyre::Result<Vec<Value>> {
+    let filter =
+        json!([{"source": printed_id(added, "thing")?, "fromBlock": "0x0", "order": "oldestFirst", "limit": 1_000}]);
+    let mut values = Vec::new();
+    wait_until("all readings", async || {
+        let page = testbed.node.rpc.call("pervade_getObservations", filter.clone()).await?;
+        values = page["observations"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|it| it["observation"]["value"].clone())
+            .collect();
+        Ok(values.len() >= count)
+    })
+    .await?;
+    Ok(values)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_webhook_keeps_what_it_acknowledges() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, WEBHOOKS).await?;
+    let (start, folder) = (UNIX_EPOCH.elapsed()?.as_secs() - 864 * 300, dir.path().display());
+    let reading = |index: u64| json!({"ts": (start + 300 * index) * 1_000, "values": {"t": index}});
+    let backlog = |count: u64| json!({"log": (0..count).map(reading).collect::<Value>()}).to_string();
+    std::fs::write(dir.path().join("log.json"), backlog(2))?;
+    std::fs::write(dir.path().join("query.json"), r#"{"level": "1"}"#)?;
+    std::fs::write(
+        dir.path().join("draft.json"),
+        testbed.run(&format!("mapping init --from {folder}/log.json {folder}/query.json"))?,
+    )?;
+    let add = format!("thing add urn:example:logger --webhook --mapping {folder}/draft.json");
+    let added = testbed.run(&add)?;
+    let url = format!("{}?secret={}", printed(&added, "webhook"), printed(&added, "secret"));
+
+    assert_eq!(curl(&["--data", &"a".repeat(30_000), &url])?, "413");
+    assert_eq!(curl(&["--data", &backlog(864), &url])?, "200");
+    assert_eq!(curl(&[&format!("{url}&level=-1")])?, "405");
+    testbed.run(&format!("{add} --webhook-get"))?;
+    assert_eq!(curl(&[&format!("{url}&level=864")])?, "200");
+    let numbers = values(&testbed, &added, 865).await?.iter().filter_map(Value::as_f64).collect::<Vec<_>>();
+    assert_eq!(numbers, (0..865).map(f64::from).collect::<Vec<_>>());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_command_adds_to_a_meter_with_a_hundred_registers() -> eyre::Result<()> {
+    let (dir, script) = (tempfile::tempdir()?, concat!(env!("CARGO_MANIFEST_DIR"), "/plant/run.sh"));
+    assert!(Command::new(script).arg("--install").status()?.success());
+    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let port = address.port().to_string();
+    let _meters = tokio::process::Command::new(script).args(["meters-tcp", &port]).kill_on_drop(true).spawn()?;
+    wait_until("the meters", async || Ok(TcpStream::connect(address).is_ok())).await?;
+    let rule = format!(
+        "[[allow]]\nscheme = 'modbus+tcp'\nhost = '127.0.0.1'\nport = {port}\npath = '/**'\ntenants = ['*']\noperations = ['subscribe']\n"
+    );
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, &rule).await?;
+    let add = |unit: u8, more: &str| {
+        testbed.run(&format!("thing add urn:example:meter --modbus {address}/{unit} --interval 86400 {more}"))
+    };
+    let registers: Vec<_> = (0..100).map(|address| format!("--register r{address}=holding:{address}")).collect();
+    let added = add(1, &(registers.join(" ") + " --min-trust quorum"))?;
+    values(&testbed, &added, 100).await?;
+    assert_eq!(printed(&add(2, "--register door=holding:0,bit=8")?, "min trust"), "quorum:");
+    // The new description restarts the subscriptions, which report their values again.
+    let found = values(&testbed, &added, 201).await?;
+    assert!((1_000..1_100).all(|number| found[100..].iter().any(|value| value.as_f64() == Some(number.into()))));
+    assert!(found.contains(&json!(true)));
+    assert_eq!(printed(&add(2, "--register door=holding:0,bit=8 --replace")?, "removed"), "r0,");
+    Ok(())
+}
