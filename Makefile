@@ -31,7 +31,7 @@ demo: ## Run the paper's use cases and a cold-chain pilot on four validators, wi
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-upgrade test-delivery test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-slow test-upgrade test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 test: test-deps build ## Run the fast tests, or some of them: make test ONLY=admission
@@ -56,6 +56,13 @@ SCENARIO ?=
 test-delivery: test-deps ## Check that messages reach the chain once and in order despite faults: SCENARIO=mqtt-quorum SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
+
+COMMANDS ?= 50000
+test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and with three gateways: COMMANDS=N SEED=N
+	cargo build --release --package pervade-cli --package pervade-tests --bins
+	for gateways in 1 3; do \
+	  $(TARGET_DIR)/release/gateway commands --gateways $$gateways --count $(COMMANDS) --faults $$(($(COMMANDS) / 200)) $(if $(SEED),--seed $(SEED)) || exit; \
+	done
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(TEST_BIN)/pervade

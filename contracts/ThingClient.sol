@@ -17,6 +17,10 @@ import {IThings} from "./IThings.sol";
 abstract contract ThingClient {
     IThings internal constant THINGS = IThings(0x0000000000000000000000000000000000007101);
 
+    /// @notice The outcome of a write or an invocation. Only a confirmed one reaches `_onResult`. After Refused, Replaced and
+    /// NotSent, the device has not executed the command. After HandedOver and Unknown, it may have.
+    enum CommandOutcome { Unknown, Confirmed, Refused, Replaced, NotSent, HandedOver }
+
     /// @notice An account other than the Things precompile called a callback.
     error CallerIsNotThings(address caller);
 
@@ -65,6 +69,14 @@ abstract contract ThingClient {
     function _invoke(bytes32 thing, string memory action, bytes memory data) internal returns (uint256 requestId) {
         bytes memory input = data.length == 0 ? data : abi.encodePacked('{"data":', data, "}");
         return _request(thing, IThings.Operation.InvokeAction, action, input, IThings.Aggregation.Gateway, 0);
+    }
+
+    /// @notice Interprets the code that `_onFailure` receives for a write or an invocation. It never returns Confirmed.
+    function _commandOutcome(uint16 code) internal pure returns (CommandOutcome) {
+        if (code == 2 || code == 7) return CommandOutcome.NotSent;
+        if (code == 3) return CommandOutcome.Refused;
+        if (code == 4 || code == 5 || code == 8) return CommandOutcome.HandedOver;
+        return code == 9 ? CommandOutcome.Replaced : CommandOutcome.Unknown;
     }
 
     /// @param input JSON of the form {"uriVariables": {...}, "data": ...}, or empty.

@@ -76,6 +76,10 @@ pub(crate) trait Binding: Sync {
 
     /// Executes one read, write or invocation. The caller limits its duration.
     ///
+    /// A binding with keyed commands calls [`Exchange::begin_command`] before it sends one, and records in
+    /// [`Exchange::handover`] what it learns afterward. Otherwise a failure counts as an unknown outcome, and a
+    /// response as the device's reply.
+    ///
     /// # Errors
     /// Returns a [`Failure`] with the code to report on chain. The request is retried if the failure is transient.
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure>;

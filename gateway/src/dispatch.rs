@@ -2,6 +2,8 @@
 use crate::{
     DescriptionOrigin, Input, Operation, Thing,
     binding::Call,
+    call,
+    command::{Convention, Handover, Stage},
     compression,
     config::GatewayConfig,
     device_field::DeviceField,
@@ -11,7 +13,7 @@ use crate::{
     ipfs::{self, IpfsContent},
     mqtt,
     policy::{Admitted, Policy, Resolve, SystemResolver},
-    profile::{CommandDelivery, MessageDelivery, Profile},
+    profile::{MessageDelivery, Profile},
     registry::{binding, locate},
     subscription::{Subscription, SubscriptionSink},
     target::Target,
@@ -21,7 +23,7 @@ use crate::{
 };
 use alloy_primitives::{hex, keccak256};
 use futures_util::future::join_all;
-use std::{net::SocketAddr, sync::Arc};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 use tokio::time::{Instant, timeout_at};
 
 /// The result of a successful connection check.
@@ -157,6 +159,7 @@ impl Bindings {
         DeviceField::of(thing, operation, affordance)?;
         let (variables, mut failures) = (thing.variables(operation, affordance, &Default::default()), Vec::new());
         for mut form in thing.forms(operation, affordance)? {
+            Convention::of(&form.schema)?;
             match locate(thing, operation, &mut form, &variables) {
                 Ok(_) => return Ok(()),
                 Err(failure) => failures.push(failure),
@@ -164,6 +167,27 @@ impl Bindings {
         }
         let best = failures.into_iter().min_by_key(|failure| failure.code == FailureCode::UnsupportedForm);
         Err(best.unwrap_or_else(|| Failure::unsupported("no usable form")))
+    }
+
+    /// Returns the limits of the guarantees for commands that follow from the description alone.
+    pub fn command_warnings(thing: &Thing) -> Vec<String> {
+        let (mut warnings, mut routes, mut has_broker) = (BTreeSet::new(), BTreeSet::new(), false);
+        for (operation, name) in thing.commandable() {
+            let Some(mut form) = thing.forms(operation, &name).into_iter().flatten().next() else { continue };
+            warnings.extend(Convention::of(&form.schema).ok().and_then(|convention| convention.warning));
+            let Ok(target) = locate(thing, operation, &mut form, &Default::default()) else { continue };
+            has_broker |= target.scheme.profile().messages == MessageDelivery::Queued;
+            routes.insert(if target.scheme.name().starts_with("amqp") {
+                target.to_string()
+            } else {
+                target.authority()
+            });
+        }
+        if has_broker && routes.len() > 1 {
+            warnings
+                .insert("commands use several servers or queues, so an unconfirmed one can be overtaken".to_owned());
+        }
+        warnings.into_iter().collect()
     }
 
     /// Checks that the thing has a form for an operation that the allow list and the credentials cover. DNS records
@@ -209,31 +233,44 @@ impl Bindings {
         input: &Input,
         key: [u8; 32],
     ) -> Result<BindingResponse, Failure> {
+        self.perform_with(thing, operation, affordance, input, key, Handover::default()).await
+    }
+
+    /// Works like [`Self::perform`]. A command passes the gate of `handover`, and records its progress there.
+    pub(crate) async fn perform_with(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        input: &Input,
+        key: [u8; 32],
+        handover: Handover,
+    ) -> Result<BindingResponse, Failure> {
         let context = &self.context_of(thing, operation);
         let decryptor =
             Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input, locate)?;
         let deadline = Instant::now() + self.config.attempt_timeout;
         // The future contains the resolver's state. Box it to keep the callers' futures small.
         let chosen = Box::pin(timeout_at(deadline, context.choose(thing, operation, affordance, input, key))).await;
-        let (admitted, exchange) = chosen.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        let (admitted, mut exchange) = chosen.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        if operation.is_command() {
+            exchange.prepare_command(handover)?;
+        }
         let (scheme, context) = (admitted.target().scheme, &context.for_form(admitted.target(), &exchange.form));
         let is_shared = scheme.profile().messages == MessageDelivery::Queued && DeviceField::is_named(&exchange.form);
         if is_shared && operation == Operation::ReadProperty {
             return Err(Failure::unsupported("a topic or queue that several devices share cannot be read"));
         }
-        let attempt = binding(scheme.profile()).perform(Call { context, admitted: &admitted, exchange: &exchange });
-        let mut response = timeout_at(deadline, attempt).await.unwrap_or_else(|_| {
-            // The device may have executed the command, and would execute it again.
-            let is_final = operation.is_command() && scheme.profile().commands == CommandDelivery::Unkeyed;
-            Err(Failure { transient: !is_final, ..Failure::timeout() })
-        })?;
+        let mut response = call::run(Call { context, admitted: &admitted, exchange: &exchange }, deadline).await?;
         if compression::is_enabled(thing, operation, affordance)
             && let Some(plain) = compression::decompress(&response.body, crate::limits::RESPONSE_BYTES_MAX)?
         {
             response.body = plain.into();
         }
-        let Some(decryptor) = decryptor else { return Ok(response) };
-        Ok(BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response })
+        if let Some(decryptor) = decryptor {
+            response = BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response };
+        }
+        if exchange.handover.stage() == Stage::Sent { exchange.conclude_with_reply(response) } else { Ok(response) }
     }
 
     /// Fetches a byte range of a file from the configured IPFS gateways, together with the blocks that prove it.
@@ -399,7 +436,7 @@ impl BindingContext {
                     locate(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;
                 let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
                 let data = input.data.clone().filter(|_| operation.is_command());
-                let exchange = Exchange { operation, form, body, data, key };
+                let exchange = Exchange { operation, form, body, data, key, handover: Handover::default() };
                 let policy = self.policy.for_form(&target, &exchange.form);
                 let admitted = admit(policy.clone(), target.clone()).await?;
                 binding(target.scheme.profile()).check_security(&policy, &target, &exchange.form.security)?;

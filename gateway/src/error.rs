@@ -32,6 +32,8 @@ pub struct Failure {
     pub reason: String,
     /// Whether a retry may succeed.
     pub transient: bool,
+    /// Whether a controller may have executed the command in spite of the failure.
+    pub may_have_executed: bool,
     /// The origin of the message, if a subscription reports a problem with one message and not with its connection.
     pub message: Option<Box<MessageOrigin>>,
 }
@@ -49,7 +51,7 @@ impl Failure {
     /// Creates a failure. It is transient if it is a timeout or the device is unreachable.
     pub fn new(code: FailureCode, reason: impl Into<String>) -> Self {
         let transient = matches!(code, FailureCode::Timeout | FailureCode::Unreachable);
-        Self { code, reason: reason.into(), transient, message: None }
+        Self { code, reason: reason.into(), transient, may_have_executed: false, message: None }
     }
 
     /// Attributes the failure to one message of a subscription, which continues.

@@ -1,15 +1,17 @@
 //! The request, response and context types that all bindings share.
 use crate::{
+    command::{COMMAND_TERM, Convention, Handover, Meaning, Stage},
+    error::Failure,
     policy::Policy,
     target::Target,
-    thing::{Assignment, Form, Operation},
+    thing::{Assignment, Form, Input, Operation},
     tls::Tls,
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Map, Value};
-use std::{any::Any, sync::Arc};
+use std::{any::Any, sync::Arc, time::Duration};
 
 /// The name of the JSON member that carries the idempotency key.
 const KEY_MEMBER: &str = "idempotencyKey";
@@ -36,15 +38,64 @@ pub(crate) struct Exchange {
     pub(crate) data: Option<Value>,
     /// The idempotency key, which is the same in every attempt.
     pub(crate) key: [u8; 32],
+    /// The progress of a command.
+    pub(crate) handover: Handover,
 }
 
 impl Exchange {
+    /// Attaches the handover of a command, and wraps its data in the description's payload template.
+    pub(crate) fn prepare_command(&mut self, handover: Handover) -> Result<(), Failure> {
+        self.handover = handover;
+        if let Some(payload) = self.convention()?.payload()? {
+            self.body = Input { data: Some(payload), ..Input::default() }.body(&self.form.content_type)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn convention(&self) -> Result<Convention, Failure> {
+        Ok(Convention::of(&self.form.schema)?.for_command(self.key, self.data.as_ref(), self.handover.deadline_ms()))
+    }
+
+    /// Returns whether the device may receive the request more than once (Thing Description 1.1, section 5.3.1.4).
+    pub(crate) fn is_repeatable(&self) -> bool {
+        let is_set = |member: &str| self.form.schema.get(member) == Some(&Value::Bool(true));
+        !self.operation.is_command() || is_set("idempotent") || is_set("safe")
+    }
+
+    /// Asks for permission to send, directly before the first byte leaves. Returns the time until the deadline.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] if the command must not be sent. A read always may.
+    pub(crate) async fn begin_command(&self) -> Result<Duration, Failure> {
+        self.handover.begin(self.is_repeatable()).await
+    }
+
+    /// Ends a command with the only reply that it gets. The response to a read is returned unchanged.
+    pub(crate) fn conclude_with_reply(&self, reply: BindingResponse) -> Result<BindingResponse, Failure> {
+        if !self.operation.is_command() {
+            return Ok(reply);
+        }
+        self.conclude(self.convention()?.judge(&reply.body, true).unwrap_or(Meaning::Unconfirmed), reply)
+    }
+
+    /// Ends a command with the message that decides it.
+    pub(crate) fn conclude(&self, meaning: Meaning, message: BindingResponse) -> Result<BindingResponse, Failure> {
+        match meaning {
+            Meaning::Confirmed => self.handover.reach(Stage::Confirmed),
+            Meaning::Unconfirmed => self.handover.reach(Stage::Accepted),
+            Meaning::Refused => {
+                return Err(self.handover.fail(Stage::Refused, Failure::rejected("the device replied with an error")));
+            }
+        }
+        Ok(message)
+    }
+
     /// Returns the body with the idempotency key embedded, for protocols that have no header for the key.
     ///
     /// A JSON object gains a member, and an action without input becomes an object that contains only the key. Other
-    /// bodies are returned unchanged.
+    /// bodies, and those whose description has its own convention, are returned unchanged.
     pub(crate) fn body_with_key(&self) -> Option<Vec<u8>> {
-        let json = self.form.content_type.contains("json");
+        let json = self.form.content_type.contains("json") && !self.form.schema.contains_key(COMMAND_TERM);
         let members = match &self.body {
             None if json && self.operation == Operation::InvokeAction => Some(Map::new()),
             None => None,
@@ -111,7 +162,14 @@ mod tests {
 
     fn exchange(operation: Operation, content_type: &str, body: Option<&str>) -> Exchange {
         let form = Form { content_type: content_type.to_owned(), ..Form::default() };
-        Exchange { operation, form, body: body.map(|body| body.as_bytes().to_vec()), data: None, key: [7; 32] }
+        Exchange {
+            operation,
+            form,
+            body: body.map(|body| body.as_bytes().to_vec()),
+            data: None,
+            key: [7; 32],
+            handover: Handover::default(),
+        }
     }
 
     #[test]

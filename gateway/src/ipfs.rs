@@ -102,7 +102,14 @@ async fn get(context: &BindingContext, gateway: &Target, id: &ContentId, query: 
     target.query = Some(query.to_owned());
     let admitted = context.policy.admit(target).await?;
     let form = Form { security: vec![Security::NoSec], ..Form::default() };
-    let exchange = Exchange { operation: Operation::ReadProperty, form, body: None, data: None, key: [0; 32] };
+    let exchange = Exchange {
+        operation: Operation::ReadProperty,
+        form,
+        body: None,
+        data: None,
+        key: [0; 32],
+        handover: Default::default(),
+    };
     Ok(http::perform(context, &admitted, &exchange).await?.body)
 }
 

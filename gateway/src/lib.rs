@@ -17,8 +17,8 @@
 //! - Every allow rule, credential and key file serves only the tenants and operations that it lists.
 //! - Credentials come only from the operator's files, are sent only to their configured host and port, and are never
 //!   logged.
-//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`]. Its response is limited to [`limits::RESPONSE_BYTES_MAX`],
-//!   which is enforced while it is being received.
+//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`], unless it only listens for the confirmation of a command. Its
+//!   response is limited to [`limits::RESPONSE_BYTES_MAX`], which is enforced while it is being received.
 //! - A deliverable message is acknowledged to its broker only after the subscriber calls [`AckHandle::accept`].
 //! - No description, input or device data can cause a panic.
 //!
@@ -32,7 +32,9 @@
 mod address;
 mod amqp;
 mod binding;
+mod call;
 mod coap;
+mod command;
 mod compression;
 mod config;
 mod device_field;
@@ -65,6 +67,7 @@ mod tls;
 mod transport;
 mod webhook;
 
+pub use command::{COMMAND_TERM, CommandOutcome};
 pub use compression::{COMPRESSION_TERM, decompress};
 pub use config::GatewayConfig;
 pub use device_field::{DEVICE_FIELD_TERM, DEVICE_TERM};

@@ -25,6 +25,10 @@ pub const CONTENT_BYTES_MAX: usize = 32 * 1024;
 pub const IPFS_GATEWAYS_MAX: usize = 8;
 /// The timeout of one attempt, covering DNS lookup, connection and response. The operator may lower it.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time after which a broker drops a command that has no request, such as that of `pervade gateway try`.
+pub const TRIAL_COMMAND_LIFETIME: Duration = Duration::from_secs(5 * 60);
+/// The maximum number of MQTT topics that a description may name for the confirmation of a command.
+pub const REPLY_TOPICS_MAX: usize = 4;
 /// The timeout of a connection check from a user's machine, which often cannot reach the device at all.
 pub const DIRECT_PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The initial delay before a subscription reconnects.

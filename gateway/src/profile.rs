@@ -82,10 +82,10 @@ impl MessageDelivery {
 /// The guarantee that a binding gives for writes and invocations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandDelivery {
-    /// A command carries an idempotency key, so it is retried after a timeout.
+    /// A command carries an idempotency key. The binding calls `Exchange::begin_command` once it is connected.
     Keyed,
-    /// The device cannot recognize a repeated command, so a timeout is final. An operator must allow commands in an
-    /// `[[allow]]` section, because a URL on the command line allows only reads and subscriptions.
+    /// The device cannot recognize a repeated command. An operator must allow commands in an `[[allow]]` section,
+    /// because a URL on the command line allows only reads and subscriptions.
     Unkeyed,
     /// The binding sends no commands.
     None,
@@ -95,8 +95,8 @@ impl CommandDelivery {
     /// Returns a short description for users.
     pub const fn describe(self) -> &'static str {
         match self {
-            Self::Keyed => "retried with an idempotency key",
-            Self::Unkeyed => "off by default, not retried after a timeout",
+            Self::Keyed => "sent with an idempotency key",
+            Self::Unkeyed => "off by default",
             Self::None => "none",
         }
     }

@@ -29,6 +29,8 @@ const outputs = {
   'Shipping.hex': hex(compile(target, 'Shipping.sol').bytecode),
   'Delivery.hex': hex(compile(target, 'Delivery.sol').bytecode),
   'Lockers.hex': hex(compile(target, 'Lockers.sol').bytecode),
+  // `pervade thing write` and `invoke` embed this file.
+  '../../contracts/examples/Commander.hex': hex(compile(library, 'examples/Commander.sol').bytecode),
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),

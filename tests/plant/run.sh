@@ -5,6 +5,7 @@
 #     run.sh meters-MODE PORT   meters on a shared line; meters.py lists the modes
 #     run.sh asyncua PORT       an oven, over OPC UA
 #     run.sh node-opcua PORT    the same oven on another OPC UA stack
+#     run.sh actuator ARGS      an actuator that logs its commands; see actuator.py
 #     run.sh --install          only installs the servers
 #
 # The pinned packages are installed into $PERVADE_PLANT_DIR (default: ~/.cache/pervade/plant) on first use.
@@ -37,6 +38,7 @@ case ${1:-} in
   pymodbus) install_python; exec "$cache/venv/bin/python" "$here/cooler.py" "$2" ;;
   meters-*) install_python; exec "$cache/venv/bin/python" "$here/meters.py" "$2" "${1#meters-}" ;;
   asyncua) install_python; exec "$cache/venv/bin/python" "$here/oven.py" "$2" ;;
+  actuator) install_python; exec "$cache/venv/bin/python" "$here/actuator.py" "${@:2}" ;;
   node-opcua) install_javascript; NODE_PATH=$cache/node_modules exec "$cache"/node_modules/node-linux-*/bin/node "$here/oven.cjs" "$2" "$cache/pki" ;;
   *) echo "usage: $0 (pymodbus | meters-MODE | asyncua | node-opcua) PORT" >&2 && exit 2 ;;
 esac

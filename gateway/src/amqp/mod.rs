@@ -3,7 +3,7 @@
 //! | Operation | Behavior |
 //! |---|---|
 //! | read | Sends a request that expires with the attempt and waits for the reply. |
-//! | write, invoke | Publishes a persistent message and waits for the broker's confirm or, with `amqv:reply`, a reply. |
+//! | write, invoke | Publishes a persistent, expiring message. With `amqv:reply`, it waits for the reply. |
 //! | observe, subscribe | Consumes a durable queue and acknowledges each message once the subscriber accepts it. |
 //!
 //! Every request carries the idempotency key in `message-id` and `correlation-id`, and the operation in `type`. The
@@ -22,6 +22,7 @@ mod stream;
 pub(crate) use binding::AmqpBinding;
 
 use crate::{
+    command::Stage,
     error::{Failure, FailureCode},
     exchange::{BindingContext, BindingResponse, Exchange},
     limits,
@@ -75,13 +76,6 @@ async fn perform(
         .with_correlation_id(key.clone())
         .with_type(short_string(exchange.operation.name())?)
         .with_content_type(short_string(&exchange.form.content_type)?);
-    if is_read {
-        // Let the request expire with the attempt, after which the reply is useless.
-        let attempt_ms = context.policy.config().attempt_timeout.as_millis();
-        properties = properties.with_expiration(short_string(&attempt_ms.to_string())?);
-    } else {
-        properties = properties.with_delivery_mode(PERSISTENT);
-    }
     let mut replies = None;
     if wants_reply {
         let (queue, consumer) = reply_queue(&channel).await?;
@@ -91,11 +85,21 @@ async fn perform(
     let options = BasicPublishOptions { mandatory: true, ..Default::default() };
     let (name, routing_key) = destination.exchange_and_key()?;
     let body = exchange.body.as_deref().unwrap_or_default();
+    // A read expires with the attempt, after which the reply is useless.
+    let mut lifetime = context.policy.config().attempt_timeout;
+    if !is_read {
+        (lifetime, properties) = (exchange.begin_command().await?, properties.with_delivery_mode(PERSISTENT));
+    }
+    let properties = properties.with_expiration(short_string(&lifetime.as_millis().to_string())?);
     let confirm = channel.basic_publish(name, routing_key, options, body, properties).await.map_err(failure)?;
     let confirmed = async {
         match confirm.await.map_err(failure)? {
-            Confirmation::Ack(None) => Ok(()),
+            Confirmation::Ack(None) => {
+                exchange.handover.reach(Stage::Accepted);
+                Ok(())
+            }
             Confirmation::Ack(Some(_)) => {
+                exchange.handover.reach(Stage::Unsent);
                 Err(Failure::unreachable("message is unroutable: no queue is bound to the thing's routing key"))
             }
             _ => Err(Failure::unreachable("broker did not confirm the message")),
@@ -119,7 +123,7 @@ async fn perform(
     // Wait for both concurrently. Replies may arrive first, and backpressure from unread replies would block the
     // confirm.
     let ((), response) = tokio::try_join!(confirmed, replied)?;
-    Ok(response)
+    exchange.conclude_with_reply(response)
 }
 
 /// The virtual host and the queue or exchange that a form addresses.

@@ -8,6 +8,7 @@ mod socket;
 
 use crate::{
     binding::{Binding, Call},
+    command::Stage,
     error::{Failure, FailureCode},
     exchange::{BindingResponse, Exchange},
     limits,
@@ -78,12 +79,27 @@ async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResp
         template.add_option(CoapOption::ContentFormat, message::uint(format));
     }
     let body = body.unwrap_or_default();
-    let mut response = send_body(&mut socket, &template, body.clone()).await?;
+    // Some servers, such as libcoap's example, execute a retransmission again.
+    socket.retransmits = exchange.is_repeatable();
+    exchange.begin_command().await?;
+    let mut response = match send_body(&mut socket, &template, body.clone()).await {
+        // The host has rejected the only datagram.
+        Err(failure) if failure.code == FailureCode::Unreachable && socket.is_untouched() => {
+            return Err(exchange.handover.fail(Stage::Unsent, failure));
+        }
+        response => response?,
+    };
     // Constrained devices may not support content negotiation. After 4.02 (Bad Option) or 4.06 (Not Acceptable), retry
     // without Accept.
     if wanted.is_some() && matches!(u8::from(response.header.code), 0x82 | 0x86) {
         template.clear_option(CoapOption::Accept);
         response = send_body(&mut socket, &template, body).await?;
+    }
+    match u8::from(response.header.code) {
+        // 5.03 (Service Unavailable)
+        0xa3 => exchange.handover.reach(Stage::Unsent),
+        0x80..=0x9f => exchange.handover.reach(Stage::Refused),
+        _ => {}
     }
     receive_body(&mut socket, &template, response, limits::RESPONSE_BYTES_MAX).await
 }

@@ -20,6 +20,10 @@ const DATAGRAM_BYTES_MAX: usize = 65_535;
 /// A UDP socket that is connected to one device.
 pub(super) struct CoapSocket {
     socket: UdpSocket,
+    /// Whether an unacknowledged request is sent again.
+    pub(super) retransmits: bool,
+    /// The number of requests sent and of datagrams received.
+    datagrams: usize,
     message_id: u16,
     buffer: Vec<u8>,
     /// The token shared by all requests. Some servers use it to associate the blocks of a body.
@@ -38,6 +42,8 @@ impl CoapSocket {
         let (message_id, token) = rand::rng().random();
         Ok(Self {
             socket,
+            retransmits: true,
+            datagrams: 0,
             message_id,
             buffer: vec![0; DATAGRAM_BYTES_MAX],
             token,
@@ -46,13 +52,21 @@ impl CoapSocket {
         })
     }
 
+    /// Returns whether a socket error can only concern the first datagram, so that the device has received nothing.
+    pub(super) fn is_untouched(&self) -> bool {
+        self.datagrams <= 1
+    }
+
     /// Sends a confirmable request and waits for its piggybacked or separate response.
     pub(super) async fn exchange(&mut self, request: Packet) -> Result<Packet, Failure> {
         let token = self.token;
         let (id, bytes) = self.confirmable(request, token)?;
         let mut delay = initial_delay();
-        for _ in 0..=RETRANSMISSIONS_MAX {
-            self.socket.send(&bytes).await.map_err(unreachable)?;
+        for round in 0..=RETRANSMISSIONS_MAX {
+            if round == 0 || self.retransmits {
+                self.datagrams = self.datagrams.saturating_add(1);
+                self.socket.send(&bytes).await.map_err(unreachable)?;
+            }
             match timeout(delay, self.acknowledged(id, &token)).await {
                 Ok(Ok(Some(response))) => return Ok(response),
                 // The request was acknowledged. Wait for the separate response until the attempt times out.
@@ -161,6 +175,7 @@ impl CoapSocket {
     pub(super) async fn next(&mut self) -> Result<Packet, Failure> {
         loop {
             let length = self.socket.recv(&mut self.buffer).await.map_err(unreachable)?;
+            self.datagrams = self.datagrams.saturating_add(1);
             let datagram = self.buffer.get(..length).unwrap_or_default();
             if let Ok(packet) = Packet::from_bytes(datagram) {
                 return Ok(packet);

@@ -8,6 +8,7 @@ mod long_poll;
 
 use crate::{
     binding::{Binding, Call},
+    command::{Handover, Stage},
     config::{Credential, KeyPlacement, Secret, is_reserved_header},
     error::{Failure, FailureCode, innermost},
     exchange::{BindingContext, BindingResponse, Exchange},
@@ -28,7 +29,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     HeaderMap, Method, Request, StatusCode,
     client::conn::http1::{SendRequest, handshake},
-    header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue},
+    header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, RETRY_AFTER},
 };
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
@@ -73,7 +74,9 @@ pub(crate) async fn perform(
     exchange: &Exchange,
 ) -> Result<BindingResponse, Failure> {
     let request = request(&context.policy, admitted, exchange)?;
-    round_trip(transport::connect(context, admitted).await?, request).await
+    let transport = transport::connect(context, admitted).await?;
+    exchange.begin_command().await?;
+    round_trip(transport, request).await
 }
 
 /// Sends one request on a new connection.
@@ -89,7 +92,16 @@ async fn round_trip(transport: Box<dyn Transport>, request: Request<Full<Bytes>>
 }
 
 async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
+    let handover = request.extensions().get::<Handover>().cloned().unwrap_or_default();
     let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
+    handover.reach(match response.status().as_u16() {
+        202 => Stage::Accepted,
+        408 | 429 => Stage::Unsent,
+        // A proxy also responds with 503 if it loses the connection after it has forwarded the request.
+        503 if response.headers().contains_key(RETRY_AFTER) => Stage::Unsent,
+        400..=499 => Stage::Refused,
+        _ => Stage::Sent,
+    });
     check_status(response.status())?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).map(str::to_owned);
     let body = Limited::new(response.into_body(), limits::RESPONSE_BYTES_MAX).collect().await;
@@ -124,6 +136,7 @@ fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<
     let mut request = Request::builder()
         .method(method(&exchange.form, exchange.operation)?)
         .uri(path)
+        .extension(exchange.handover.clone())
         .body(body)
         .map_err(malformed)?;
     *request.headers_mut() = headers;

@@ -66,6 +66,9 @@ impl Binding for MqttBinding {
     /// Logs in and, for a subscription, has the broker grant its topics in a session that ends with the check.
     async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
         let Call { context, admitted, exchange } = call;
+        if exchange.operation.is_command() {
+            return super::command::probe(call).await;
+        }
         let broker = Broker::of(call);
         if !exchange.operation.is_subscription() {
             broker.open(None, limits::RESPONSE_BYTES_MAX).await?.close().await;

@@ -85,15 +85,14 @@ impl MqttConnection {
         self.send(&bytes).await
     }
 
-    /// Publishes a message with QoS 1 and returns the packet ID that its PUBACK will carry.
-    pub(super) async fn publish(&mut self, message: MqttMessage) -> Result<u16, Failure> {
+    /// Publishes a message with QoS 1.
+    pub(super) async fn publish(&mut self, message: MqttMessage) -> Result<(), Failure> {
         let (id, mut bytes) = (self.id(), BytesMut::new());
         packets::publish(self.version, id, message, &mut bytes)?;
         if let Some(limit) = self.terms.packet_bytes_max.filter(|limit| bytes.len() > *limit as usize) {
             return Err(Failure::rejected_by_broker(&format!("it accepts packets of at most {limit} bytes")));
         }
-        self.send(&bytes).await?;
-        Ok(id)
+        self.send(&bytes).await
     }
 
     /// Publishes a message with QoS 0.

@@ -1,13 +1,13 @@
 //! The MQTT binding, over TCP or WebSocket. It uses MQTT 5 with a fallback to 3.1.1, and QoS 1.
 //!
 //! A read returns the first message on the property's topic, which arrives immediately if it is retained. A command is
-//! published and completes when the broker acknowledges it for at least one subscriber. If the form has an
-//! `mqv:responseTopic`, the command completes when the device responds on that topic instead.
+//! published with an expiry. Only a reply or a state on a topic that the description names can confirm it.
 //!
-//! The idempotency key is sent as correlation data (MQTT 5) or as a member of a JSON object (3.1.1). The response must
-//! repeat it in the same way.
+//! The idempotency key is sent as correlation data (MQTT 5) or as a member of a JSON object (3.1.1). A reply repeats
+//! it in either way, unless the description has a convention of its own.
 mod binding;
 mod broker;
+mod command;
 mod connection;
 mod packets;
 mod route;
@@ -19,18 +19,11 @@ pub(crate) use binding::MqttBinding;
 pub use will::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 
 use crate::{
-    binding::Call,
-    error::Failure,
-    exchange::{BindingResponse, Exchange},
-    limits,
-    policy::{Admitted, Policy},
-    subscription::SubscriptionSink,
-    thing::Operation,
+    binding::Call, error::Failure, exchange::BindingResponse, limits, policy::Admitted, subscription::SubscriptionSink,
 };
 use broker::Broker;
-use bytes::Bytes;
 use connection::MqttConnection;
-use packets::{Incoming, MqttMessage, Version};
+use packets::{Incoming, MqttMessage};
 use route::Route;
 use std::convert::Infallible;
 
@@ -44,15 +37,12 @@ const CLEAN_SESSION_WARNING: &str =
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
 async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
-    let Call { context, admitted, exchange } = call;
-    let topic = topic(admitted)?;
-    let response_topic = response_topic(&context.policy, admitted, exchange)?;
+    if call.exchange.operation.is_command() {
+        return command::perform(call).await;
+    }
+    let topic = topic(call.admitted)?;
     let mut connection = Broker::of(call).open(None, limits::RESPONSE_BYTES_MAX).await?;
-    let response = if exchange.operation == Operation::ReadProperty {
-        read(&mut connection, &topic).await
-    } else {
-        command(&mut connection, exchange, topic, response_topic).await
-    };
+    let response = read(&mut connection, &topic).await;
     connection.close().await;
     response
 }
@@ -64,70 +54,6 @@ async fn read(connection: &mut MqttConnection, topic: &str) -> Result<BindingRes
             Incoming::MqttMessage(message) if topic_matches(&message.topic, topic) => return into_response(message),
             Incoming::TooLarge { .. } => return Err(Failure::too_large()),
             Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
-            _ => {}
-        }
-    }
-}
-
-async fn command(
-    connection: &mut MqttConnection,
-    exchange: &Exchange,
-    topic: String,
-    response_topic: Option<String>,
-) -> Result<BindingResponse, Failure> {
-    if let Some(topic) = &response_topic {
-        connection.subscribe(topic).await?;
-        loop {
-            match connection.next().await? {
-                Incoming::Subscribed { .. } => break,
-                Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
-                // Ignore responses to other clients.
-                _ => {}
-            }
-        }
-    }
-    let retain = exchange.form.terms.get("mqv:retain") == Some(&serde_json::Value::Bool(true));
-    connection.terms().check_command(retain)?;
-    let payload = match connection.version() {
-        Version::V5 => exchange.body.clone(),
-        Version::V311 => exchange.body_with_key(),
-    };
-    let id = connection
-        .publish(MqttMessage {
-            topic,
-            payload: payload.unwrap_or_default().into(),
-            retain,
-            dup: false,
-            id: 0,
-            content_type: Some(exchange.form.content_type.clone()),
-            response_topic: response_topic.clone(),
-            correlation: Some(Bytes::copy_from_slice(&exchange.key)),
-        })
-        .await?;
-    loop {
-        match connection.next().await? {
-            Incoming::Published { id: acked_id } if acked_id == id && response_topic.is_none() => {
-                return into_response(MqttMessage::default());
-            }
-            // There is no subscriber, but the broker retains the message for future ones.
-            Incoming::NoSubscribers if retain && response_topic.is_none() => {
-                return into_response(MqttMessage::default());
-            }
-            Incoming::NoSubscribers if retain => {}
-            Incoming::NoSubscribers => return Err(Failure::unreachable("the thing's topic has no subscribers")),
-            Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
-            Incoming::TooLarge { .. } => return Err(Failure::too_large()),
-            Incoming::MqttMessage(message)
-                if response_topic.as_ref().is_some_and(|topic| topic_matches(&message.topic, topic)) =>
-            {
-                let is_correlated = match connection.version() {
-                    Version::V5 => message.correlation.as_deref() == Some(&exchange.key[..]),
-                    Version::V311 => exchange.has_matching_key(&message.payload),
-                };
-                if is_correlated {
-                    return into_response(message);
-                }
-            }
             _ => {}
         }
     }
@@ -165,15 +91,6 @@ fn topic(admitted: &Admitted) -> Result<String, Failure> {
 /// delivers every dot as a slash.
 fn topic_matches(received: &str, subscribed: &str) -> bool {
     received == subscribed || received == subscribed.replace('.', "/")
-}
-
-/// Returns the form's response topic, if any, after checking it against the allow list.
-fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Option<String>, Failure> {
-    let Some(topic) = exchange.form.term("mqv:responseTopic") else { return Ok(None) };
-    let mut target = admitted.target().clone();
-    binding::set_topic(&mut target, topic)?;
-    policy.check_allow_list(&target)?;
-    Ok(Some(topic.to_owned()))
 }
 
 fn into_response(message: MqttMessage) -> Result<BindingResponse, Failure> {

@@ -60,6 +60,8 @@ pub(super) struct MqttMessage {
     pub(super) content_type: Option<String>,
     pub(super) response_topic: Option<String>,
     pub(super) correlation: Option<Bytes>,
+    /// The time after which the broker drops the message.
+    pub(super) expiry_seconds: Option<u32>,
 }
 
 /// A packet received from the broker.
@@ -72,9 +74,9 @@ pub(super) enum Incoming {
         topic: String,
     },
     /// The broker acknowledged a published message.
-    Published {
-        id: u16,
-    },
+    Published,
+    /// The broker responded to a ping.
+    Pong,
     /// The broker accepted a published message, but its topic has no subscribers.
     NoSubscribers,
     /// The broker accepted a subscription.
@@ -143,6 +145,7 @@ pub(super) fn publish(version: Version, id: u16, message: MqttMessage, bytes: &m
                 content_type: message.content_type,
                 response_topic: message.response_topic,
                 correlation_data: message.correlation,
+                message_expiry_interval: message.expiry_seconds,
                 ..Default::default()
             };
             let qos = if id == 0 { QoS5::AtMostOnce } else { QoS5::AtLeastOnce };
@@ -284,10 +287,11 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
                 content_type: properties.content_type,
                 response_topic: properties.response_topic,
                 correlation: properties.correlation_data,
+                expiry_seconds: properties.message_expiry_interval,
             })
         }
         Packet::PubAck(ack) => match ack.reason {
-            PubAckReason::Success => Incoming::Published { id: ack.pkid },
+            PubAckReason::Success => Incoming::Published,
             PubAckReason::NoMatchingSubscribers => Incoming::NoSubscribers,
             other => Incoming::Rejected(explained(other, ack.properties.and_then(|all| all.reason_string))),
         },
@@ -299,6 +303,7 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
                 Some(code) => Incoming::Rejected(explained(code, ack.properties.and_then(|all| all.reason_string))),
             }
         }
+        Packet::PingResp(_) => Incoming::Pong,
         Packet::Disconnect(end) => {
             let reason = explained(end.reason_code, end.properties.and_then(|all| all.reason_string));
             return Err(Failure::unreachable(format!("broker disconnected: {reason}")));
@@ -318,7 +323,8 @@ fn incoming_v4(mut packet: BytesMut) -> Result<Incoming, Failure> {
             id: publish.pkid,
             ..MqttMessage::default()
         }),
-        Packet::PubAck(ack) => Incoming::Published { id: ack.pkid },
+        Packet::PubAck(_) => Incoming::Published,
+        Packet::PingResp => Incoming::Pong,
         Packet::SubAck(ack) if ack.return_codes.iter().all(|code| matches!(code, SubscribeReasonCode::Success(_))) => {
             Incoming::Subscribed {
                 is_at_most_once: ack.return_codes.contains(&SubscribeReasonCode::Success(QoS4::AtMostOnce)),

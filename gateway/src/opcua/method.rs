@@ -78,7 +78,8 @@ pub(super) async fn invoke(
     };
     let request = CallMethodRequest { object_id, method_id: method, input_arguments };
     let results = connection.session.call(vec![request]).await.map_err(|error| after_command(failure(&error)))?;
-    let result = results.first().ok_or_else(|| Failure::malformed("the server did not respond to the call"))?;
+    let result =
+        results.first().ok_or_else(|| after_command(Failure::malformed("the server did not respond to the call")))?;
     if !result.status_code.is_good() {
         return Err(after_command(rejection("the method", result.status_code)));
     }

@@ -100,10 +100,8 @@ pub(crate) fn empty_response() -> BindingResponse {
 
 /// Makes a failure final because the device may have executed the command, and would execute it again.
 pub(crate) fn after_command(failure: Failure) -> Failure {
-    if !failure.transient {
-        return failure;
-    }
-    Failure { transient: false, reason: format!("the command may have been executed: {}", failure.reason), ..failure }
+    let reason = format!("the command may have been executed: {}", failure.reason);
+    Failure { transient: false, may_have_executed: true, reason, ..failure }
 }
 
 /// Returns the failure for a form term with an invalid value.

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayError, Input, Principal, Thing,
+    command::Handover,
 };
 use alloy_primitives::{B256, Bytes, I256, hex::encode_prefixed};
 use alloy_sol_types::SolValue;
@@ -103,11 +104,12 @@ pub(crate) async fn attempt(
     request: &ThingRequest,
     served: &ServedRequest,
     mut cached: Option<CachedMessage>,
+    handover: Handover,
 ) -> Result<AttemptOutcome, GatewayError> {
     if let Some(range) = &request.content {
         return Ok(content(bindings, served.principal, range).await.unwrap_or_else(AttemptOutcome::from));
     }
-    let response = match perform(bindings, request, served, cached.as_ref(), chain.domain).await {
+    let response = match perform(bindings, request, served, cached.as_ref(), chain.domain, handover).await {
         Ok(response) => response,
         Err(failure) => return Ok(failure.into()),
     };
@@ -136,6 +138,7 @@ async fn perform(
     served: &ServedRequest,
     cached: Option<&CachedMessage>,
     domain: SigningDomain,
+    handover: Handover,
 ) -> Result<BindingResponse, Failure> {
     let thing = Thing::parse(served.description.as_bytes())?.with_origin(DescriptionOrigin::Owner(served.principal));
     if let Some(cached) = cached {
@@ -155,7 +158,9 @@ async fn perform(
         input.set_variable(NONCE_VARIABLE, encode_prefixed(nonce).into());
     }
     // The challenge is unique across requests and chains, so it is also the idempotency key.
-    bindings.perform(&thing, request.operation.into(), &request.affordance, &input, request.challenge.0).await
+    bindings
+        .perform_with(&thing, request.operation.into(), &request.affordance, &input, request.challenge.0, handover)
+        .await
 }
 
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.

@@ -28,6 +28,11 @@ impl From<RequestOperation> for Operation {
     }
 }
 
+/// Returns whether a request is a write or an invocation.
+pub(crate) fn is_command(request: &ThingRequest) -> bool {
+    Operation::from(request.operation).is_command()
+}
+
 /// A log of the Things precompile.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -28,6 +28,28 @@ pub const WINDOW_SECONDS_LEFT_MIN: u64 = 10;
 pub const TAKEOVER: Duration = Duration::from_secs(4);
 /// The interval at which a report is resent while its request remains open.
 pub const REPORT_RETRY_INTERVAL: Duration = Duration::from_secs(12);
+/// The maximum number of open commands in memory, which the tenants share equally. Newer ones wait on chain.
+pub const COMMANDS_MAX: usize = 8_192;
+/// The maximum number of commands that listen for a confirmation beyond the attempt timeout, which the tenants share
+/// equally. Each one holds a connection.
+pub const COMMAND_LISTENERS_MAX: usize = 512;
+/// The assumed maximum time from the decision to send a command until the device or its broker has it. The order of
+/// commands depends on it whenever a copy is not acknowledged.
+pub const COMMAND_TRANSIT_MAX: Duration = Duration::from_secs(5);
+/// The time after which an unconfirmed command yields to a newer one.
+pub const COMMAND_YIELD_AFTER: Duration = crate::limits::ATTEMPT_TIMEOUT;
+/// The time after the submission of its claim in which one of several gateways may send a command.
+pub const COMMAND_LEASE: Duration = Duration::from_secs(30);
+/// The time after another gateway's claim at which its command can no longer be on its way.
+pub const COMMAND_TAKEOVER: Duration = Duration::from_secs(50);
+/// The time after which a sole gateway takes custody of an unfinished command.
+pub const COMMAND_CUSTODY_DELAY: Duration = Duration::from_secs(5);
+/// The initial delay between the attempts at a command. It doubles each time.
+pub const COMMAND_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The maximum of that delay.
+pub const COMMAND_RETRY_DELAY_MAX: Duration = Duration::from_secs(16);
+/// The time before its deadline at which the work on a command ends, so that its outcome can still be reported.
+pub const COMMAND_REPORT_SECONDS: u64 = 5;
 /// The interval at which a response is rebroadcast while its request is open, for gateways that started late.
 pub const REBROADCAST_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest wait for an event before the service checks its timers.
@@ -185,6 +207,8 @@ pub const PRIVATE_RECEIPT_EXPIRY: Duration = Duration::from_secs(10 * 60);
 pub const PRIVATE_TOPICS_MAX: u32 = if cfg!(test) { 64 } else { 1 << 18 };
 
 const _: () = {
+    let last_arrival = COMMAND_LEASE.as_secs() + COMMAND_YIELD_AFTER.as_secs() + COMMAND_TRANSIT_MAX.as_secs();
+    assert!(COMMAND_TAKEOVER.as_secs() > last_arrival);
     assert!(PRIVATE_BATCH_BYTES_MAX < pervade_rpc_types::PRIVATE_SUBMISSION_BYTES_MAX);
     assert!(IN_FLIGHT_REQUESTS_MAX < IN_FLIGHT_MAX);
     assert!(WINDOW_SECONDS > WINDOW_SECONDS_LEFT_MIN);

@@ -15,8 +15,8 @@
 //! ```
 //!
 //! # Invariants
-//! - Only device messages are stored on disk. After every start, the open requests and sent transactions are read
-//!   from the chain. Idempotency keys let devices ignore repeated commands.
+//! - Only device messages and the progress of commands are stored on disk. After every start, the open requests and
+//!   sent transactions are read from the chain. Reads become jobs, and commands wait in a queue per device.
 //! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
 //!   does not depend on it, because the chain verifies only the proof.
 //! - Every connection and transaction is made for one tenant, within its budget and share. Other owners cost no gas.
@@ -28,6 +28,7 @@ mod attempt;
 mod backlog;
 mod chain;
 mod clock;
+mod commands;
 mod diagnosis;
 mod envelope;
 mod fees;

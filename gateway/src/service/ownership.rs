@@ -2,9 +2,9 @@
 //!
 //! The owner in the state decides. It has either registered the thing or accepted its transfer, and in both cases it
 //! has supplied the description itself and started without any grants.
-use super::chain::{Chain, RegisteredThing, ThingRequest};
+use super::chain::{Chain, RegisteredThing, ThingRequest, is_command};
 use crate::{Failure, GatewayError, Operation, Principal, Tenant, Tenants};
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use pervade_contracts::IThings;
 use std::sync::Arc;
 
@@ -49,7 +49,11 @@ impl Ownership {
     ) -> Result<Result<ServedRequest, Failure>, GatewayError> {
         if request.thing.is_zero() {
             let principal = self.tenants.principal(request.requester);
-            return Ok(principal.map(|principal| ServedRequest { principal, description: String::new() }));
+            return Ok(principal.map(|principal| ServedRequest {
+                principal,
+                description: String::new(),
+                gateways: Vec::new(),
+            }));
         }
         let Some(OwnedThing { registered, principal }) = self.thing(chain, request.thing).await? else {
             return Ok(Err(Failure::malformed("thing is no longer registered")));
@@ -58,7 +62,11 @@ impl Ownership {
         if registered.generation != request.generation {
             return Ok(Err(Failure::not_allowed(SUPERSEDED)));
         }
-        Ok(principal.map(|principal| ServedRequest { principal, description: registered.description }))
+        Ok(principal.map(|principal| ServedRequest {
+            principal,
+            description: registered.description,
+            gateways: registered.gateways,
+        }))
     }
 
     /// Checks, just before an attempt, that a request that was admitted for `tenant` may still use its access.
@@ -81,6 +89,12 @@ impl Ownership {
         if served.principal.tenant != tenant {
             return Ok(Err(Failure::not_allowed(SUPERSEDED)));
         }
+        // A gateway that the request does not name may already have sent a newer command.
+        if is_command(request) && served.gateways.iter().any(|gateway| !request.gateways.contains(gateway)) {
+            return Ok(Err(Failure::not_allowed(
+                "the thing has a new gateway since the command was issued; issue it again",
+            )));
+        }
         if tenant != Tenant::Anyone && requester != owner && !has_grant(chain, request).await? {
             let reason = format!("requester {requester} no longer has a grant; owner {owner} must grant it again");
             return Ok(Err(Failure::not_allowed(reason)));
@@ -95,6 +109,8 @@ pub(crate) struct ServedRequest {
     pub(crate) principal: Principal,
     /// The description of the request's thing, which is empty if it has no thing.
     pub(crate) description: String,
+    /// The current gateways of the thing.
+    pub(crate) gateways: Vec<Address>,
 }
 
 /// Returns whether the requester's current grant would have allowed the request when it was created.
@@ -121,6 +137,7 @@ mod tests {
     };
 
     const TENANT: Address = Address::repeat_byte(1);
+    const GATEWAY: Address = Address::repeat_byte(2);
     const GENERATION: u64 = 2;
     const EXPIRY: u64 = 10;
 
@@ -133,7 +150,8 @@ mod tests {
             let response = match method {
                 "pervade_signingDomain" => json!(TypedDataDomain::default()),
                 "pervade_getThing" => {
-                    json!(RegisteredThing { owner: TENANT, generation: U64::from(GENERATION), ..Default::default() })
+                    let (generation, gateways) = (U64::from(GENERATION), vec![GATEWAY]);
+                    json!(RegisteredThing { owner: TENANT, generation, gateways, ..Default::default() })
                 }
                 _ => {
                     let grant = IThings::grantOfReturn { operations: self.0, expiry: EXPIRY };
@@ -144,6 +162,25 @@ mod tests {
         }
 
         async fn wait_for_activity(&self) {}
+    }
+
+    #[tokio::test]
+    async fn command_is_not_sent_once_the_thing_has_a_gateway_that_it_does_not_name() {
+        let mut config = GatewayConfig::default();
+        config.allow_url("mqtt://localhost", &[Tenant::Anyone]).unwrap();
+        let ownership = Ownership::new(Arc::new(Tenants::new(&config).unwrap()));
+        let chain = Chain::open(Arc::new(MockNode(0))).await.unwrap();
+        for gateway in [GATEWAY, Address::ZERO] {
+            let request = ThingRequest {
+                thing: B256::repeat_byte(7),
+                generation: U64::from(GENERATION),
+                operation: pervade_rpc_types::RequestOperation::InvokeAction,
+                gateways: vec![gateway],
+                ..ThingRequest::default()
+            };
+            let served = ownership.authorize(&chain, &request, Tenant::Anyone).await.unwrap();
+            assert_eq!(served.is_ok(), gateway == GATEWAY);
+        }
     }
 
     #[tokio::test]

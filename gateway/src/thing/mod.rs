@@ -224,6 +224,16 @@ impl Thing {
         })
     }
 
+    /// Returns the writable properties and the actions.
+    pub fn commandable(&self) -> Vec<(Operation, String)> {
+        let of = |operation: Operation| {
+            let affordances = self.document.get(operation.affordances()).and_then(Value::as_object);
+            affordances.into_iter().flatten().map(move |(name, _)| (operation, name.clone()))
+        };
+        let all = of(Operation::WriteProperty).chain(of(Operation::InvokeAction));
+        all.filter(|(operation, name)| self.forms(*operation, name).is_ok()).collect()
+    }
+
     /// Returns the properties and events that the gateway should subscribe to, each group ordered by name.
     pub fn subscribable(&self) -> Vec<(Operation, String)> {
         let mut subscribable = Vec::new();

@@ -89,16 +89,16 @@ async function request(thing, operation, affordance, data) {
 }
 
 /// Returns a request's result as text, or undefined while it is pending.
-async function resultOf(requestId) {
+async function resultOf(requestId, code) {
   const [log] = await remote.queryFilter(remote.filters.Completed(requestId));
   if (!log) return undefined;
-  assert.equal(log.args.code, 0n, 'the request failed');
+  assert.equal(log.args.code, code, 'the request has another outcome');
   return { text: toUtf8String(log.args.result) };
 }
 
-async function execute(...args) {
+async function execute(code, ...args) {
   const requestId = await request(...args);
-  return (await until('a result', () => resultOf(requestId))).text;
+  return (await until('a result', () => resultOf(requestId, code))).text;
 }
 
 /// Returns the payloads of all on-chain messages of a thing. Each is the slice of its transaction's batch that has the logged hash.
@@ -137,8 +137,10 @@ for (const { name, description } of things) {
     return reason ? console.log(`     skipped ${name}: ${what}: ${reason}`) : step(`${name}: ${what}`, body);
   };
   let thing;
-  const write = (value) => execute(thing, WRITE, 'level', toWrite(name, value));
-  const invoke = (input) => execute(thing, INVOKE, 'double', toInvoke(name, input));
+  // The MQTT forms name no reply, so their commands are handed over without confirmation.
+  const outcome = name.endsWith('MQTT') ? 4n : 0n;
+  const write = (value) => execute(outcome, thing, WRITE, 'level', toWrite(name, value));
+  const invoke = (input) => execute(outcome, thing, INVOKE, 'double', toInvoke(name, input));
   /// Repeats `emit` until the value is on chain, because the gateway may not have subscribed yet.
   const expectMessage = (value, emit) => until(`a message with ${value}`, async () => {
     await emit();
@@ -160,7 +162,7 @@ for (const { name, description } of things) {
   // Over MQTT, a read returns the last value that the gateway received.
   await check('reads a property', async () => {
     await write(8);
-    assert.equal(await execute(thing, READ, 'level'), '8');
+    assert.equal(await execute(0n, thing, READ, 'level'), '8');
   });
   await check('follows an event', async () => {
     await expectMessage(44, () => invoke(22));

@@ -1,7 +1,7 @@
 //! Runs the end-to-end gateway scenarios against real nodes, brokers and servers. See `pervade_tests::gateway`.
 use clap::{Parser, Subcommand};
 use pervade_tests::gateway::{
-    BrokerProtocol, CommandOptions, FleetOptions, ThroughputOptions, archive, asset_tracking, cellar, command_once,
+    BrokerProtocol, CommandOptions, FleetOptions, ThroughputOptions, archive, asset_tracking, cellar, command_faults,
     encounter, fleet, hostile_callbacks, intermittent_delivery, manufacturing, shipping_cost, throughput,
 };
 
@@ -32,7 +32,7 @@ enum Scenario {
     Manufacturing,
     /// Store files in an object store and fetch them by content identifier (needs nginx)
     Archive,
-    /// Check that each command is executed once while gateways are killed at random
+    /// Check the order, repetitions, deadlines and outcomes of commands under faults (needs Mosquitto and RabbitMQ)
     Commands(CommandOptions),
     /// Run malicious callbacks that revert, burn all gas, call every precompile, self-destruct or return a megabyte
     Hostile,
@@ -59,7 +59,7 @@ async fn main() -> eyre::Result<()> {
         Scenario::Tracking => println!("{}", asset_tracking(dir).await?),
         Scenario::Manufacturing => println!("{}", manufacturing(dir).await?),
         Scenario::Archive => println!("{}", archive(dir).await?),
-        Scenario::Commands(options) => println!("{}", command_once(dir, options).await?),
+        Scenario::Commands(options) => println!("{:?}", command_faults(dir, &options).await?),
         Scenario::Hostile => println!("{}", hostile_callbacks(dir).await?),
         Scenario::Fleet(options) => println!("{}", fleet(dir, options).await?),
         Scenario::Throughput(options) => println!("{}", throughput(dir, options).await?),

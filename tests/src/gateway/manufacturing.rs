@@ -146,7 +146,7 @@ impl Factory {
         let descriptions = [
             json!({
                 "properties": reading(&press, href("http", "press", press_service.address.port())),
-                "actions": { "stop": { "forms": [href("http", "control", control.address.port())] } },
+                "actions": { "stop": { "idempotent": true, "forms": [href("http", "control", control.address.port())] } },
             }),
             json!({ "properties": reading(&lathe, href("coap", "lathe", lathe_server.port)) }),
             json!({ "events": reading(&mill, BrokerProtocol::Amqp.form(testbed.link.port, QUEUE)) }),

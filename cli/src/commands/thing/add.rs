@@ -75,6 +75,9 @@ pub struct AddArgs {
     /// [default: 1]
     #[arg(long, value_name = "COUNT", requires = "mqtt", value_parser = clap::value_parser!(u8).range(1..=NAME_LEVELS_MAX as i64))]
     pub name_levels: Option<u8>,
+    /// Commands that the device accepts: tasmota, shelly, zigbee2mqtt, chirpstack, the-things-stack, or the file of another preset
+    #[arg(long, value_name = "PRESET", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook", "modbus", "opcua", "private"])]
+    pub commands: Option<String>,
     /// The MQTT last will of the device.
     #[command(flatten)]
     pub will: WillArgs,
@@ -331,6 +334,9 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
     }
     if let Some(path) = args.device_field() {
         description::set_device_field(&mut document, &source, &args.id, path)?;
+    }
+    if let Some(preset) = &args.commands {
+        super::presets::apply(&mut document, preset, url)?;
     }
     Ok(document.to_string())
 }

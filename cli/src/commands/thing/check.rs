@@ -7,8 +7,8 @@ use crate::account::Account;
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
 use pervade_gateway::{
-    Bindings, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants, Thing,
-    limits::ATTEMPT_TIMEOUT,
+    Bindings, COMMAND_TERM, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants,
+    Thing, limits::ATTEMPT_TIMEOUT,
 };
 use pervade_node::{NodeError, gateway::bindings};
 use pervade_rpc_types::GatewayStatus;
@@ -51,13 +51,24 @@ pub(super) async fn probe(
     for (operation, name) in &affordances {
         Bindings::validate(&thing, *operation, name).map_err(|failure| failed(name, failure))?;
     }
+    let commands = thing.commandable();
+    for (operation, name) in &commands {
+        // Descriptions often list operations that nobody uses, so only the gateway's own term must be valid.
+        match Bindings::validate(&thing, *operation, name) {
+            Err(failure) if failure.reason.starts_with(COMMAND_TERM) => return Err(failed(name, failure)),
+            _ => {}
+        }
+    }
+    Bindings::command_warnings(&thing).iter().for_each(|warning| print_field("warning", warning));
     let is_verified_later = !affordances.is_empty() && embedded(account, gateways).await?.is_some();
     if affordances.is_empty() && !thing.is_model() {
         affordances.extend(thing.first_requestable());
     }
     let configured = args.gateway_config.as_deref().map(|file| bindings(Some(file), &[], &[], None)).transpose()?;
     let mut printed = BTreeSet::new();
-    for (operation, name) in affordances {
+    let required = affordances.len();
+    affordances.extend(commands.into_iter().filter(|_| !thing.is_model()));
+    for (index, (operation, name)) in affordances.into_iter().enumerate() {
         let probed = match &configured {
             Some(bindings) => probe_as(bindings, account.address(), &thing, operation, &name).await,
             None => Box::pin(Bindings::probe_directly(&thing, operation, &name)).await,
@@ -69,6 +80,11 @@ pub(super) async fn probe(
                         print_field(label, &text);
                     }
                 }
+            }
+            // An operator may well allow a thing's readings and not its commands.
+            Err(failure) if index >= required => {
+                print_field("warning", &format!("commands to {name} could not be checked: {}", failure.reason));
+                break;
             }
             Err(failure) if configured.is_some() => return Err(failed(&name, failure)),
             // The other affordances would most likely fail in the same way, and each can take seconds.

@@ -2,11 +2,13 @@
 mod add;
 mod alarm;
 mod check;
+mod command;
 pub(super) mod description;
 pub mod fleet;
 mod history;
 mod merge;
 mod plant;
+mod presets;
 mod private;
 mod rejections;
 mod show;
@@ -48,6 +50,10 @@ pub enum ThingCommand {
     History(HistoryArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
+    /// Write a property through the chain and show the outcome. Fails unless the device confirms it
+    Write(command::CommandArgs),
+    /// Invoke an action through the chain and show the outcome. Fails unless the device confirms it
+    Invoke(command::CommandArgs),
     /// Grant or revoke a contract's access to a thing or a whole fleet
     Grant(GrantArgs),
     /// Offer a thing or fleet to another account, which must accept it
@@ -155,6 +161,8 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::Latest(args) => history::latest(&args).await,
             ThingCommand::History(args) => history::history(&args).await,
             ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
+            ThingCommand::Write(args) => Box::pin(command::run(&args, IThings::Operation::WriteProperty)).await,
+            ThingCommand::Invoke(args) => Box::pin(command::run(&args, IThings::Operation::InvokeAction)).await,
             ThingCommand::Grant(args) => {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;

@@ -1,8 +1,8 @@
-//! The state machine for one open request. It decides what the gateway does next and performs no I/O.
+//! The state machine for one open read. It decides what the gateway does next and performs no I/O.
 use super::{
     aggregation::{AggregationState, Report, Reporter, Responses, aggregate, proof},
     attempt::{AttemptOutcome, SelfProof},
-    chain::{RequestOperation, RequestStatus, ThingRequest},
+    chain::{RequestStatus, ThingRequest},
     limits::{REBROADCAST_INTERVAL, REPORT_RETRY_INTERVAL, TAKEOVER, WINDOW_SECONDS, WINDOW_SECONDS_LEFT_MIN},
     response::GatewayResponse,
     rotation::{self, AttemptWindow},
@@ -172,11 +172,9 @@ impl Job {
     }
 
     /// Returns whether reports based only on other gateways' responses keep failing. Those responses may be fabricated
-    /// and lack the proof that the chain requires, so this gateway then reads the property itself. Commands are never
-    /// repeated for this reason.
+    /// and lack the proof that the chain requires, so this gateway then reads the property itself.
     fn distrusts_responses(&self) -> bool {
-        let is_read = self.request.operation == RequestOperation::ReadProperty;
-        is_read && self.reports > 1 && self.proved.is_none() && !self.responses.contains_key(&self.own)
+        self.reports > 1 && self.proved.is_none() && !self.responses.contains_key(&self.own)
     }
 
     fn due_broadcast(&mut self, now: JobTime) -> Option<JobAction> {
@@ -262,10 +260,9 @@ impl Job {
     }
 
     /// Returns whether another gateway has reported that a self-signing device failed in this attempt. Such a failure
-    /// needs a quorum, so every gateway repeats a read. A command is still only sent by the selected gateway.
+    /// needs a quorum, so every gateway repeats the read.
     fn must_confirm_failure(&self, attempt: u32) -> bool {
         self.request.aggregation.is_device_signed()
-            && self.request.operation == RequestOperation::ReadProperty
             && self.responses.values().any(|response| response.attempt == attempt && response.code != 0)
     }
 

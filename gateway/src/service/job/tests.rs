@@ -212,18 +212,14 @@ fn failed_report_is_retried_with_other_responses() {
 }
 
 #[test]
-fn repeats_read_but_not_command_after_rejected_reports() {
-    for (operation, attempts) in [(RequestOperation::ReadProperty, true), (RequestOperation::InvokeAction, false)] {
-        let mut group = GatewayGroup::new(Aggregation::Gateway, 16, 2);
-        group.jobs[1].request.operation = operation;
-        let (request, result) = (U256::from(11), Bytes::from_static(b"made up"));
-        let response =
-            ResponseBody { request, request_hash: B256::ZERO, attempt: 1, code: 0, result, observed_at_ms: 7 };
-        let response = GatewayResponse::sign(&group.keys[0], Default::default(), response).unwrap();
-        group.broadcast(0, &response);
-        let mut all = (0..40_000).step_by(5).flat_map(|seconds| group.attempts(seconds));
-        assert_eq!(all.any(|(gateway, _)| gateway == 1), attempts, "{operation:?}");
-    }
+fn repeats_read_after_rejected_reports() {
+    let mut group = GatewayGroup::new(Aggregation::Gateway, 16, 2);
+    let (request, result) = (U256::from(11), Bytes::from_static(b"made up"));
+    let response = ResponseBody { request, request_hash: B256::ZERO, attempt: 1, code: 0, result, observed_at_ms: 7 };
+    let response = GatewayResponse::sign(&group.keys[0], Default::default(), response).unwrap();
+    group.broadcast(0, &response);
+    let mut all = (0..40_000).step_by(5).flat_map(|seconds| group.attempts(seconds));
+    assert!(all.any(|(gateway, _)| gateway == 1));
 }
 
 #[test]
@@ -359,19 +355,6 @@ fn single_gateway_reports_malformed_device_response_immediately() {
     group.attempts(0);
     group.finish_attempt(0, 1, &AttemptOutcome { code: 4, transient: false, ..offline() });
     assert_eq!(reports(&group.actions(1)), [(0, 4)]);
-}
-
-#[test]
-fn failed_command_to_signing_device_is_not_repeated_by_others() {
-    let mut group = GatewayGroup::new(Aggregation::Device, 1, 4);
-    for job in &mut group.jobs {
-        job.request.operation = RequestOperation::InvokeAction;
-    }
-    let (first, _) = group.attempts(0)[0];
-    group.finish_attempt(first, 1, &offline());
-    group.exchange_responses(1);
-    assert!((2..60).all(|seconds| group.attempts(seconds).is_empty()));
-    assert!((2..60).all(|seconds| reports(&group.actions(seconds)).is_empty()), "one response of four is not a quorum");
 }
 
 #[test]

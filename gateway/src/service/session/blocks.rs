@@ -1,9 +1,9 @@
 //! Processes new blocks: opened and closed requests, published and rejected messages, and changed things.
-use super::{ServiceState, Session, TransactionPurpose};
+use super::{ServiceState, Session, TransactionPurpose, unless_disk_failed};
 use crate::{
     GatewayError,
     service::{
-        chain::{RequestStatus, ThingsLog},
+        chain::{RequestStatus, ThingsLog, is_command},
         diagnosis::RejectedMessage,
         keys::KeyCache,
         limits::{JOBS_MAX, LOG_BLOCKS_MAX},
@@ -25,6 +25,9 @@ impl Session {
     /// Processes the blocks that were added since the last call.
     pub(super) async fn process_blocks(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
         let (from, to) = (self.processed_block.saturating_add(1), self.head.number.to::<u64>());
+        if let Some(commands) = &state.commands {
+            commands.see_block(to);
+        }
         let applied = match to.saturating_sub(from) < LOG_BLOCKS_MAX {
             true => self.apply_logs(state, from, to).await,
             false => Ok(false),
@@ -34,6 +37,7 @@ impl Session {
             // There are too many blocks or logs to process individually, so reload all state.
             Ok(false) | Err(GatewayError::Rpc { .. }) => {
                 self.list_requests(state).await?;
+                unless_disk_failed(self.list_commands(state).await)?;
                 self.keys = KeyCache::default();
                 state.fleets.forget();
                 self.streams.invalidate(|_| true);
@@ -53,7 +57,7 @@ impl Session {
                     state.mailbox.of(tenant).requeue(&numbers, Instant::now())
                 }
                 TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
-                TransactionPurpose::Report | TransactionPurpose::Custody | TransactionPurpose::Commit { .. } => {}
+                TransactionPurpose::Report | TransactionPurpose::Custody(_) | TransactionPurpose::Commit { .. } => {}
             }
         }
         for Replacement { replaced, replacement } in self.transactions.take_replacements() {
@@ -93,7 +97,13 @@ impl Session {
             };
             match kind {
                 IThings::Requested::SIGNATURE_HASH => {
-                    let request = self.chain.request(subject.into()).await?;
+                    let mut request = self.chain.request(subject.into()).await?;
+                    // Another gateway may be sending it. The logs that follow show that, and close it again.
+                    if let Some(shared) = request.as_mut().filter(|found| is_command(found) && found.gateways.len() > 1)
+                        && !shared.is_open()
+                    {
+                        shared.status = RequestStatus::Queued;
+                    }
                     self.admit_requests(state, request.into_iter().collect()).await?;
                 }
                 IThings::StatusChanged::SIGNATURE_HASH => status_changed(self, state, subject.into(), &log),
@@ -164,13 +174,23 @@ fn status_changed(session: &Session, state: &mut ServiceState, id: U256, log: &T
     match status.map(IThings::Status::try_from) {
         Some(Ok(IThings::Status::Pending)) => {}
         Some(Ok(IThings::Status::Queued)) => {
+            if let Some(commands) = &state.commands {
+                let submitted = match session.transactions.purpose(log.transaction_hash) {
+                    Some(TransactionPurpose::Custody(submitted)) => Some(*submitted),
+                    _ => None,
+                };
+                commands.claimed(id, submitted);
+            }
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.request.status = RequestStatus::Queued;
             }
         }
         status => {
-            if let (Some(job), Some(Ok(IThings::Status::Expired))) = (state.jobs.remove(&id), status) {
-                session.note_if_held_back(&state.usage, id, job.tenant);
+            let is_reported = matches!(status, Some(Ok(IThings::Status::Settled)));
+            let of_command = state.commands.as_mut().and_then(|commands| commands.close(id, is_reported));
+            let tenant = state.jobs.remove(&id).map(|job| job.tenant).or(of_command);
+            if let (Some(tenant), Some(Ok(IThings::Status::Expired))) = (tenant, status) {
+                session.note_if_held_back(&state.usage, id, tenant);
             }
             state.evicted.forget(id);
         }

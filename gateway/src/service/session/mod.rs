@@ -1,6 +1,7 @@
 //! The service loop. A [`Session`] lasts until a call to the node fails, and [`ServiceState`] holds the state that
 //! outlives it.
 mod blocks;
+mod commands;
 mod fleets;
 mod messages;
 mod private;
@@ -12,8 +13,9 @@ mod tenants;
 use super::{
     admission::{AttemptSlots, EvictedJobs, Jobs},
     attempt::{AttemptOutcome, attempt},
-    chain::{Chain, ChainHead, RequestOperation},
+    chain::{Chain, ChainHead, is_command},
     clock::{ChainClock, host_seconds},
+    commands::Commands,
     diagnosis::Diagnoser,
     funds::FundsMonitor,
     intake::Destinations,
@@ -57,7 +59,8 @@ const RESPONSES_PAGE: usize = 256;
 #[derive(Debug)]
 enum TransactionPurpose {
     Report,
-    Custody,
+    /// A claim of custody, with the time at which it was submitted.
+    Custody(Instant),
     /// A batch of signed messages, with their entry numbers.
     Publish(Tenant, Vec<u64>),
     /// A batch of unsigned messages.
@@ -79,6 +82,8 @@ struct FinishedAttempt {
 pub(super) struct ServiceState {
     own: Address,
     bindings: Arc<Bindings>,
+    /// The commands, once their records have been read from the journal.
+    commands: Option<Commands>,
     jobs: Jobs,
     evicted: EvictedJobs,
     running: JoinSet<FinishedAttempt>,
@@ -109,6 +114,7 @@ impl ServiceState {
             usage: Usage::new(bindings.tenants(), Instant::now()),
             signed: SignedMessages::new(bindings.tenants()),
             bindings,
+            commands: None,
             jobs: Jobs::new(),
             evicted: EvictedJobs::default(),
             running: JoinSet::new(),
@@ -181,6 +187,7 @@ impl Session {
         // A new journal must follow the chain from before its first message.
         unless_disk_failed(session.open_publisher(state).await)?;
         session.list_requests(state).await?;
+        unless_disk_failed(session.list_commands(state).await)?;
         // Blocks since the previous session are skipped, so query the current state instead.
         state.mailbox.requeue_all(now);
         state.fleets.forget();
@@ -214,6 +221,7 @@ impl Session {
             () = self.chain.wait_for_activity() => {}
             () = tokio::time::sleep(delay.min(self.streams.delay())) => {}
             Some(done) = state.running.join_next() => ended.push(done),
+            Some(()) = async { state.commands.as_mut()?.attempt_ended().await } => {}
             () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
             Some((id, lookup)) = state.looked_up.recv() => state.on_looked_up(id, lookup),
             Some(request) = state.private.commits.recv(), if self.has_commit_capacity() => commit = Some(request),
@@ -242,6 +250,7 @@ impl Session {
             }
             self.process_blocks(state).await?;
         }
+        unless_disk_failed(self.run_commands(state).await)?;
         self.drive_private(state, commit).await?;
         self.collect_responses(state).await?;
         self.run_jobs(state).await?;
@@ -257,12 +266,13 @@ impl Session {
         JobTime { chain: self.clock.seconds(own), own }
     }
 
-    /// Loads all open requests. This runs at startup and whenever there are too many changes to process from logs.
+    /// Loads all open reads. This runs at startup and whenever there are too many changes to process from logs.
     async fn list_requests(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
         let (mut open, mut cursor) = (BTreeSet::new(), None);
         self.has_more = false;
         loop {
-            let (page, next) = self.chain.open_requests(state.own, cursor).await?;
+            let (mut page, next) = self.chain.open_requests(state.own, cursor).await?;
+            page.retain(|request| !is_command(request));
             open.extend(page.iter().map(|request| request.request_id));
             self.admit_requests(state, page).await?;
             cursor = next;
@@ -283,7 +293,8 @@ impl Session {
         if now.own.saturating_duration_since(last) < LIST_INTERVAL {
             return Ok(());
         }
-        let (page, next) = self.chain.open_requests(own, cursor).await?;
+        let (mut page, next) = self.chain.open_requests(own, cursor).await?;
+        page.retain(|request| !is_command(request));
         self.listed = (now.own, next);
         let open = self.served_requests(state, page).await?;
         state.evicted.readmit(&mut state.jobs, open, own, now);
@@ -344,10 +355,8 @@ impl Session {
         let Some(job) = state.jobs.get(&id) else { return };
         let (chain, bindings, request) = (self.chain.clone(), state.bindings.clone(), job.request.clone());
         let (ownership, tenant) = (state.ownership.clone(), job.tenant);
-        let is_plain_read = request.operation == RequestOperation::ReadProperty
-            && request.input.is_empty()
-            && request.provider.is_none()
-            && !request.aggregation.is_device_signed();
+        let is_plain_read =
+            request.input.is_empty() && request.provider.is_none() && !request.aggregation.is_device_signed();
         let is_current = |cached: &&CachedMessage| {
             is_plain_read && cached.feed.is_some_and(|feed| state.subscriptions.is_current_version(feed))
         };
@@ -356,7 +365,9 @@ impl Session {
         state.running.spawn(async move {
             let _permit = permit;
             let outcome = match ownership.authorize(&chain, &request, tenant).await {
-                Ok(Ok(served)) => Box::pin(attempt(&chain, &bindings, &request, &served, cached)).await,
+                Ok(Ok(served)) => {
+                    Box::pin(attempt(&chain, &bindings, &request, &served, cached, Default::default())).await
+                }
                 Ok(Err(failure)) => Ok(failure.into()),
                 Err(error) => Err(error),
             };
@@ -420,8 +431,9 @@ impl Session {
             status.lookups = lookups;
             status.streams = self.streams.statuses.iter().cloned().chain(private).collect();
             status.head = self.processed_block;
-            status.open_requests = state.jobs.len();
-            status.attempts = state.running.len();
+            status.open_requests =
+                state.jobs.len() + state.commands.as_ref().map_or(0, |all| all.backlog.iter().count());
+            status.attempts = state.running.len() + state.commands.as_ref().map_or(0, Commands::attempts);
             status.transactions = self.transactions.waiting();
             status.subscriptions = state.subscriptions.len();
             let (version, supported) = (self.head.protocol_version(), pervade_client::PROTOCOL_VERSION);
@@ -432,7 +444,7 @@ impl Session {
     }
 }
 
-/// Ignores a storage error of the journal, which reports and repairs it by itself. Requests do not need the journal,
+/// Ignores a storage error of the journal, which reports and repairs it by itself. Reads do not need the journal,
 /// so they are served in the meantime.
 fn unless_disk_failed(result: Result<(), GatewayError>) -> Result<(), GatewayError> {
     match result {

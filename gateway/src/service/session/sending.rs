@@ -35,10 +35,13 @@ impl Session {
     }
 
     /// Returns whether a transaction for a request may be sent. Some capacity is reserved for device messages.
-    fn has_request_capacity(&self) -> bool {
-        let is_for_request =
-            |purpose: &TransactionPurpose| matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody);
-        self.transactions.has_capacity() && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
+    pub(super) fn may_send_for_request(&self, state: &ServiceState, tenant: Tenant) -> bool {
+        let is_for_request = |purpose: &TransactionPurpose| {
+            matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody(_))
+        };
+        self.transactions.has_capacity()
+            && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
+            && state.usage.has_budget(tenant)
     }
 
     pub(super) async fn report(
@@ -48,12 +51,22 @@ impl Session {
         report: Report,
     ) -> Result<(), GatewayError> {
         let Some(tenant) = state.jobs.get(&id).map(|job| job.tenant) else { return Ok(()) };
-        if !self.has_request_capacity() || !state.usage.has_budget(tenant) {
+        if !self.may_send_for_request(state, tenant) {
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.defer_report();
             }
             return Ok(());
         }
+        self.send_report(state, id, tenant, report).await
+    }
+
+    pub(super) async fn send_report(
+        &mut self,
+        state: &mut ServiceState,
+        id: U256,
+        tenant: Tenant,
+        report: Report,
+    ) -> Result<(), GatewayError> {
         let Report { code, result, proof } = report;
         let call = IThings::reportCall { requestId: id, code, result, proof };
         let label = TransactionLabel { kind: "report", id, tenant };
@@ -65,21 +78,36 @@ impl Session {
     pub(super) async fn take_custody(&mut self, state: &mut ServiceState, id: U256) -> Result<(), GatewayError> {
         let Some(job) = state.jobs.get(&id) else { return Ok(()) };
         let (tenant, request_hash) = (job.tenant, job.request.request_hash);
-        if !self.has_request_capacity() || !state.usage.has_budget(tenant) {
+        if !self.may_send_for_request(state, tenant) {
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.defer_custody();
             }
             return Ok(());
         }
+        self.send_custody(state, id, tenant, request_hash).await
+    }
+
+    pub(super) async fn send_custody(
+        &mut self,
+        state: &mut ServiceState,
+        id: U256,
+        tenant: Tenant,
+        request_hash: B256,
+    ) -> Result<(), GatewayError> {
         let Ok(signature) = self.key.sign_hash_sync(&digest(&Custody { requestHash: request_hash }, self.chain.domain))
         else {
             return Ok(());
         };
         let call = IThings::queueCall { requestId: id, signature: signature.as_bytes().to_vec().into() };
         let label = TransactionLabel { kind: "custody", id, tenant };
-        self.transact(state, Call::things(call.abi_encode().into(), None), TransactionPurpose::Custody, label)
-            .await
-            .map(drop)
+        self.transact(
+            state,
+            Call::things(call.abi_encode().into(), None),
+            TransactionPurpose::Custody(Instant::now()),
+            label,
+        )
+        .await
+        .map(drop)
     }
 
     /// Sends a transaction. Returns `false` if there is no capacity or budget, or if the node rejects it, for example

@@ -4,7 +4,7 @@ use crate::{
     FailureCode, GatewayError, Tenant,
     service::{
         admission::ServedRequest,
-        chain::ThingRequest,
+        chain::{ThingRequest, is_command},
         job::JobTime,
         status::{AttemptFailure, TenantStatus},
     },
@@ -57,7 +57,11 @@ impl Session {
         let requests = self.served_requests(state, requests).await?;
         let now = self.now();
         for request in requests {
-            self.has_more |= !state.evicted.admit(&mut state.jobs, request, state.own, now);
+            if !is_command(&request.request) {
+                self.has_more |= !state.evicted.admit(&mut state.jobs, request, state.own, now);
+            } else if let Some(commands) = &mut state.commands {
+                commands.admit(request.request, request.tenant);
+            }
         }
         Ok(())
     }

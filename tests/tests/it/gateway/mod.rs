@@ -1,4 +1,5 @@
 //! Runs small versions of the gateway scenarios. The `gateway` binary runs them at full size.
+mod commands;
 mod delivery;
 mod devices;
 mod flaws;
@@ -13,8 +14,8 @@ mod triggers;
 mod webhooks;
 
 use pervade_tests::gateway::{
-    BrokerProtocol, CommandOptions, ThroughputOptions, archive, asset_tracking, cellar, command_once, encounter,
-    hostile_callbacks, intermittent_delivery, manufacturing, shipping_cost, throughput,
+    BrokerProtocol, ThroughputOptions, archive, asset_tracking, cellar, encounter, hostile_callbacks,
+    intermittent_delivery, manufacturing, shipping_cost, throughput,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,15 +40,6 @@ async fn delivery_is_paid_once_despite_link_gateway_broker_and_node_failures() {
 async fn slow_delivery_over_amqp_is_paid_once() {
     let dir = tempfile::tempdir().unwrap();
     println!("{}", intermittent_delivery(dir.path(), BrokerProtocol::Amqp).await.unwrap());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn slow_commands_are_executed_once_while_gateways_are_killed() {
-    let dir = tempfile::tempdir().unwrap();
-    let options = CommandOptions { count: 60, every_ms: 1_000, seed: 1, seconds: 240 };
-    let report = command_once(dir.path(), options).await.unwrap();
-    println!("{report}");
-    assert!(report.kills > 0, "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,7 +24,7 @@ async fn device_can_sign_a_request_from_what_the_gateway_forwards() -> eyre::Res
     let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
     let device = SimulatedDevice::new(&owner, "valve");
     let href = format!("http://valve.test:{}/open{{?requestInput,challenge}}", valve.address.port());
-    let affordances = json!({ "actions": { "open": { "forms": [{ "href": href }] } } });
+    let affordances = json!({ "actions": { "open": { "idempotent": true, "forms": [{ "href": href }] } } });
     device.register(&mut owner, &affordances, &[gateway_key(0).address()]).await?;
     let contract = owner.deploy(&hex::encode(deploy(&commander(ACTION, &[]))), Vec::new(), U256::ZERO).await?;
     device.grant(&mut owner, contract).await?;

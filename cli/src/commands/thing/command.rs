@@ -1,0 +1,142 @@
+//! `pervade thing write` and `invoke`: send a command through the chain, as a contract would, and show its outcome.
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{names, print_field, time::parse_duration},
+};
+use alloy_primitives::{Address, B256, Log, U256, hex};
+use alloy_sol_types::{SolCall, SolEvent};
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings::{self, Operation};
+use pervade_gateway::CommandOutcome;
+use pervade_node::NodeError;
+use pervade_rpc_types::{GatewayStatus, ThingRequest};
+use serde_json::{Value, json};
+use std::{
+    num::NonZeroU64,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The creation code of `Commander.sol`. Its function `request` has the signature of the precompile's.
+const COMMANDER: &str = include_str!("../../../../contracts/examples/Commander.hex");
+const POLL: Duration = Duration::from_millis(100);
+/// The time after the deadline for which the command waits for the chain.
+const GRACE_SECONDS: u64 = 30;
+
+alloy_sol_types::sol! {
+    /// Returns the unused funds of `Commander.sol` to its owner.
+    function refund() external;
+}
+
+/// Arguments of `pervade thing write` and `pervade thing invoke`.
+#[derive(Debug, Args)]
+pub struct CommandArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Name of the property or action
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    /// Value to write, or input of the action, as JSON. A plain word is a string
+    #[arg(value_name = "DATA", value_parser = parse_data, allow_negative_numbers = true)]
+    pub data: Option<Value>,
+    /// Time after which the command must no longer reach the device
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1m")]
+    pub within: NonZeroU64,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+fn parse_data(text: &str) -> Result<Value, serde_json::Error> {
+    serde_json::from_str(text)
+        .or_else(|error| if text.starts_with(['{', '[', '"']) { Err(error) } else { Ok(text.into()) })
+}
+
+fn now() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+/// Sends the command through a new contract, which has a grant only while the command runs.
+pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), NodeError> {
+    if operation == Operation::WriteProperty && args.data.is_none() {
+        return Err(NodeError::Argument { name: "DATA", reason: "is missing; pass the value to write".into() });
+    }
+    let account = Account::open(&args.account).await?;
+    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    let code = hex::decode(COMMANDER.trim()).map_err(|error| NodeError::Call { reason: error.to_string() })?;
+    let consumer = account.deploy(code.into()).await?;
+    let expiry = now() + args.within.get() / 1_000 + GRACE_SECONDS;
+    let grant = |operations: u8| IThings::grantCall { thing, consumer, operations, expiry };
+    account.send(THINGS_ADDRESS, &grant(1 << operation as u8)).await?;
+    let outcome = Box::pin(send(&account, consumer, thing, operation, args)).await;
+    account.send(THINGS_ADDRESS, &grant(0)).await?;
+    if !account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: consumer }).await?.free.is_zero() {
+        account.send(consumer, &refundCall {}).await?;
+    }
+    match outcome? {
+        CommandOutcome::Confirmed => Ok(()),
+        _ => Err(NodeError::Call { reason: "the command was not confirmed".into() }),
+    }
+}
+
+async fn send(
+    account: &Account,
+    contract: Address,
+    thing: B256,
+    operation: Operation,
+    args: &CommandArgs,
+) -> Result<CommandOutcome, NodeError> {
+    let (node, deadline) = (&account.node, now() + args.within.get() / 1_000);
+    let request_ = IThings::Request {
+        thing,
+        operation,
+        affordance: args.name.clone(),
+        input: args
+            .data
+            .as_ref()
+            .map(|data| json!({ "data": data }).to_string().into_bytes())
+            .unwrap_or_default()
+            .into(),
+        mappingId: B256::ZERO,
+        aggregation: IThings::Aggregation::Gateway,
+        minGateways: 1,
+        deadline,
+        maxAttempts: 4,
+        maxResultBytes: 4_096,
+        onResult: Default::default(),
+        onFailure: Default::default(),
+        callbackGas: 50_000,
+        maxFeePerGas: node.call::<U256>("eth_gasPrice", json!([])).await?.saturating_to::<u128>().saturating_mul(4),
+    };
+    let price = account.view(THINGS_ADDRESS, &IThings::quoteCall { request_: request_.clone() }).await?;
+    let mut receipt = account.transact(contract, price, IThings::requestCall { request_ }.abi_encode().into()).await?;
+    let logs: Vec<Log> = serde_json::from_value(receipt["logs"].take()).unwrap_or_default();
+    let requested = logs.iter().find_map(|log| IThings::Requested::decode_log(log).ok());
+    let id = requested.ok_or_else(|| node.error("the transaction created no request".into()))?.requestId;
+    print_field("request", &id.to_string());
+    let mut shown = String::new();
+    let outcome = loop {
+        let request: ThingRequest = node.call("pervade_getRequest", json!([id])).await?;
+        // Only an embedded gateway shares its reasons, and not with every client.
+        let status: Option<GatewayStatus> = node.call("pervade_gatewayStatus", json!([])).await.unwrap_or_default();
+        let failures = status.into_iter().flat_map(|status| status.failures).filter(|failure| failure.request_id == id);
+        if let Some(failure) = failures.max_by_key(|failure| failure.attempt).filter(|failure| failure.reason != shown)
+        {
+            shown = failure.reason;
+            print_field("gateway", &shown);
+        }
+        // The callback releases the deposit.
+        let deposit = account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: contract }).await?.reserved;
+        if !request.is_open() && deposit.is_zero() || now() > deadline + GRACE_SECONDS {
+            break if request.is_open() { CommandOutcome::Unknown } else { CommandOutcome::from_code(request.code) };
+        }
+        tokio::time::sleep(POLL).await;
+    };
+    print_field("outcome", outcome.describe());
+    let reply = account.view(THINGS_ADDRESS, &IThings::resultOfCall { requestId: id }).await?;
+    if !reply.is_empty() {
+        print_field("reply", &String::from_utf8_lossy(&reply).replace(char::is_control, " "));
+    }
+    Ok(outcome)
+}

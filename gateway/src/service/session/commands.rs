@@ -1,0 +1,76 @@
+//! Connects the command queues to the node: lists the open commands, and sends their claims and reports.
+use super::{ServiceState, Session};
+use crate::{
+    error::GatewayError,
+    service::{
+        admission::ServedRequest,
+        chain::is_command,
+        commands::{AttemptContext, Commands, Submission},
+    },
+};
+use alloy_primitives::U256;
+use std::{collections::BTreeSet, time::Instant};
+
+impl Session {
+    /// Loads all open commands. The node lists the newest first, so none may start before the last page.
+    pub(super) async fn list_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        let (mut page, mut cursor) = self.chain.open_requests(state.own, None).await?;
+        if state.commands.is_none() {
+            let unlisted = cursor.unwrap_or_default().saturating_sub(U256::ONE);
+            let newest = page.first().map_or(unlisted, |request| request.request_id);
+            let tenants = state.bindings.tenants().limits().len();
+            state.commands = Some(Commands::open(&state.journal, state.own, tenants, newest).await?);
+        }
+        let backlog = state.commands.as_mut().and_then(|commands| commands.begin_listing(self.head.number.to()));
+        let (Some(mut backlog), mut open) = (backlog, BTreeSet::new()) else { return Ok(()) };
+        loop {
+            page.retain(is_command);
+            open.extend(page.iter().map(|request| request.request_id));
+            for ServedRequest { request, tenant } in self.served_requests(state, page).await? {
+                backlog.insert(request, tenant);
+            }
+            if cursor.is_none() {
+                break;
+            }
+            (page, cursor) = self.chain.open_requests(state.own, cursor).await?;
+        }
+        if let Some(commands) = &mut state.commands {
+            commands.see_block(self.chain.head_number().await?.to());
+            commands.finish_listing(backlog, &open);
+        }
+        Ok(())
+    }
+
+    /// Performs the due steps of all commands.
+    pub(super) async fn run_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        if state.commands.as_ref().is_none_or(|commands| commands.needs_listing(self.head.number.to())) {
+            self.list_commands(state).await?;
+        }
+        let Some(commands) = &mut state.commands else { return Ok(()) };
+        let context = AttemptContext {
+            chain: self.chain.clone(),
+            clock: self.clock,
+            bindings: state.bindings.clone(),
+            ownership: state.ownership.clone(),
+            status: self.status.clone(),
+        };
+        for (id, submission) in commands.advance(&context, &state.usage).await? {
+            let Some(commands) = &state.commands else { break };
+            let Some((request, tenant)) = commands.backlog.get(id) else { continue };
+            if !self.may_send_for_request(state, tenant) {
+                commands.defer(id);
+                continue;
+            }
+            let (request_hash, now_ms) = (request.request_hash, self.clock.milliseconds(Instant::now()));
+            match submission {
+                Submission::Claim => self.send_custody(state, id, tenant, request_hash).await?,
+                Submission::Report(verdict) => {
+                    if let Some(report) = verdict.into_report(request, &self.key, self.chain.domain, now_ms) {
+                        self.send_report(state, id, tenant, report).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,199 @@
+//! Commands from a contract to devices that are away, asleep, silent or unwilling, through real gateways and servers.
+use pervade_tests::gateway::{
+    ActuatorProtocol::{self, Amqp, Coap, Http, Modbus, Mqtt, Opcua},
+    BrokerProtocol, CliTestbed, CommandOptions, CommandSite,
+    ContractOutcome::{Confirmed, HandedOver, Refused, Replaced, Unknown},
+    command_faults, mqtt_responder, now_ms, wait_until,
+};
+use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// The lifetime in seconds of a command that must not expire.
+const LONG: u64 = 120;
+/// The lifetime of a command whose deadline is part of the test. On a busy machine, its report can miss the deadline.
+const SHORT: u64 = 8;
+
+async fn start(protocols: &[ActuatorProtocol], awake: usize) -> eyre::Result<(TempDir, CommandSite)> {
+    let dir = tempfile::tempdir()?;
+    let mut site = CommandSite::start(dir.path(), protocols, 1).await?;
+    for actuator in &mut site.actuators[..awake] {
+        actuator.wake().await?;
+    }
+    Ok((dir, site))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn device_that_was_away_gets_commands_in_order_and_only_the_newest_write() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt, Coap, Modbus], 0).await?;
+    for device in 0..3 {
+        site.issue(&[(device, "level"), (device, "level"), (device, "dispense")], LONG).await?;
+        let second = format!("\"{:#x}\"", 3 * device + 2);
+        let has_failed = async || Ok(site.gateways[0].status().await?["failures"].to_string().contains(&second));
+        wait_until("a failed attempt", has_failed).await?;
+        site.actuators[device].wake().await?;
+    }
+    site.issue(&[(0, "level"), (1, "level"), (2, "level")], LONG).await?;
+    assert_eq!(site.check().await?, [[Replaced, Confirmed, Confirmed].repeat(3), vec![Confirmed; 3]].concat());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_gateway_repeats_only_the_idempotent_command() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt, Mqtt], 2).await?;
+    site.actuators.iter().for_each(|actuator| actuator.set_mute(true));
+    site.issue(&[(0, "dispense"), (1, "level")], LONG).await?;
+    wait_until("the commands", async || Ok(site.actuators.iter().all(|actuator| actuator.received() == [1]))).await?;
+    site.gateways[0].kill()?;
+    site.actuators.iter().for_each(|actuator| actuator.set_mute(false));
+    site.issue(&[(0, "dispense")], LONG).await?;
+    site.gateways[0].restart().await?;
+    assert_eq!(site.check().await?, [Unknown, Confirmed, Confirmed]);
+    Ok(())
+}
+
+/// The devices reply without the key, lose their reply, and sleep behind a retained state that looks like success.
+#[tokio::test(flavor = "multi_thread")]
+async fn unconfirmed_command_is_sent_once_and_expires_in_the_broker() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt, Coap, Mqtt], 3).await?;
+    site.actuators[1].set_mute(true);
+    site.actuators[2].sleep().await;
+    let (client, mut events) = AsyncClient::new(MqttOptions::new("old", "127.0.0.1", site.mosquitto.port), 1);
+    client.publish("actuator-2/reply", QoS::AtLeastOnce, true, r#"{"done": 1}"#).await?;
+    while !matches!(events.poll().await?, Event::Incoming(Packet::PubAck(_))) {}
+    site.issue(&[(0, "keyed"), (1, "dispense"), (2, "dispense")], SHORT).await?;
+    let expired_ms = now_ms() + (SHORT + 2) * 1_000;
+    wait_until("the broker's clock to pass the deadline", async || Ok(now_ms() > expired_ms)).await?;
+    site.actuators[2].wake().await?;
+    site.issue(&[(2, "dispense")], LONG).await?;
+    let outcomes = site.check().await?;
+    assert!(matches!(outcomes[..], [HandedOver | Unknown, Unknown, HandedOver | Unknown, Confirmed]), "{outcomes:?}");
+    assert_eq!(site.actuators.iter().map(|actuator| actuator.received()).collect::<Vec<_>>(), [[1], [1], [2]]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn logger_and_error_reply_confirm_nothing() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt, Http, Mqtt], 2).await?;
+    let _logger = mqtt_responder(site.mosquitto.port, "#", |_| Vec::new()).await?;
+    site.issue(&[[(0, "dispense"), (1, "dispense")].repeat(7), vec![(2, "blind")]].concat(), LONG).await?;
+    assert_eq!(site.check().await?, [vec![Confirmed; 12], vec![Refused, Refused, HandedOver]].concat());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_only_the_heat_pumps_that_obey_are_confirmed_even_if_they_wake_late() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt; 200], 190).await?;
+    for actuator in &mut site.actuators[159..] {
+        actuator.sleep().await;
+    }
+    site.issue(&(0..200).map(|device| (device, "level")).collect::<Vec<_>>(), 25).await?;
+    let timed_out_ms = now_ms() + 12_000;
+    wait_until("the attempt timeout", async || Ok(now_ms() > timed_out_ms)).await?;
+    site.actuators[159].wake().await?;
+    assert_eq!(site.check().await?.iter().filter(|outcome| **outcome == Confirmed).count(), 160);
+    Ok(())
+}
+
+async fn run(
+    protocols: &[ActuatorProtocol],
+    gateways: u32,
+    count: usize,
+    faults: usize,
+    seconds: u64,
+) -> eyre::Result<()> {
+    let options = CommandOptions { count, faults, gateways, protocols: protocols.to_vec(), seconds, seed: 1 };
+    let counts = command_faults(tempfile::tempdir()?.path(), &options).await?;
+    println!("{counts:?}");
+    assert!(counts.contains_key(&Confirmed));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_gateways_confirm_every_command_that_is_not_replaced_or_refused() -> eyre::Result<()> {
+    run(&[Mqtt, Http, Coap], 2, 40, 0, LONG).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn guarantees_hold_under_each_kind_of_fault() -> eyre::Result<()> {
+    run(&[Mqtt, Mqtt, Http, Coap], 1, 60, 6, 20).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_guarantees_hold_for_all_bindings_and_three_gateways() -> eyre::Result<()> {
+    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 3, 300, 12, 90).await
+}
+
+/// Responds like each platform's documentation. A message about something else precedes the decisive one.
+fn platform(topic: &str, text: &str) -> Vec<(&'static str, Value)> {
+    let command: Value = serde_json::from_str(text).unwrap_or_default();
+    let (id, downlink) = (&command["id"], &command["downlinks"][0]);
+    let (topic, other, decisive) = match topic {
+        "cmnd/plug/Power" => ("stat/plug/RESULT", json!({ "POWER": "OFF" }), json!({ "POWER": text })),
+        "relay/rpc" if command["src"] == "relay/pervade" && command["method"] == "Switch.Set" => {
+            let member = if command["params"]["on"].is_boolean() { "result" } else { "error" };
+            ("relay/pervade/rpc", json!({ "id": -1, "result": {} }), json!({ "id": id, member: { "was_on": false } }))
+        }
+        "zigbee2mqtt/hall/lamp/set" => (
+            "zigbee2mqtt/hall/lamp",
+            json!({ "state": "OFF" }),
+            json!({ "state": command["state"], "linkquality": 80 }),
+        ),
+        "application/a/device/01/command/down" if command["devEui"] == "01" && command["expiresAt"].is_string() => {
+            if command["fPort"] != 85 {
+                return vec![(
+                    "application/a/device/01/event/ack",
+                    json!({ "queueItemId": id, "acknowledged": false }),
+                )];
+            }
+            (
+                "application/a/device/01/event/up",
+                json!({ "object": { "valve": 0 } }),
+                json!({ "object": { "valve": 1 } }),
+            )
+        }
+        "v3/app@ttn/devices/d/down/push" if downlink["frm_payload"] == "AQ==" => {
+            if downlink["f_port"] != 85 {
+                return vec![(
+                    "v3/app@ttn/devices/d/down/failed",
+                    json!({ "downlink_failed": { "downlink": downlink } }),
+                )];
+            }
+            ("v3/app@ttn/devices/d/up", json!({}), json!({ "uplink_message": { "decoded_payload": { "valve": 1 } } }))
+        }
+        _ => return Vec::new(),
+    };
+    vec![(topic, other), (topic, decisive)]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn presets_are_commanded_from_the_command_line() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let _devices = mqtt_responder(testbed.broker.port(), "#", |message| {
+        let replies = platform(&message.topic, &String::from_utf8_lossy(&message.payload));
+        replies.into_iter().map(|(topic, body)| (topic.to_owned(), body)).collect()
+    })
+    .await?;
+    let downlinks = [
+        (r#"downlink {"port":85,"payload":"AQ==","expect":{"valve":1}}"#, r#""valve":1"#),
+        (r#"downlink {"port":1,"payload":"AQ=="}"#, "handed over"),
+    ];
+    for (preset, topic, verb, commands) in [
+        ("tasmota", "tele/plug/SENSOR", "write", &[("power ON", r#""ON""#)][..]),
+        ("shelly", "relay/status/switch:0", "write", &[("power true", "was_on"), ("power 5", "refused")][..]),
+        ("zigbee2mqtt", "zigbee2mqtt/hall/lamp", "write", &[(r#"settings {"state":"ON"}"#, "linkquality")][..]),
+        ("chirpstack", "application/a/device/01/event/up", "invoke", &downlinks[..]),
+        ("the-things-stack", "v3/app@ttn/devices/d/up", "invoke", &downlinks[..]),
+    ] {
+        let added =
+            testbed.run(&format!("thing add urn:example:{preset} --mqtt BROKER/{topic} --commands {preset}"))?;
+        assert_eq!(added.contains("deadline"), !matches!(preset, "tasmota" | "shelly"), "{added}");
+        for (index, (arguments, expected)) in commands.iter().enumerate() {
+            let output = testbed.command(&format!("thing {verb} urn:example:{preset} {arguments}"))?.output()?;
+            assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
+            assert_eq!(output.status.success(), index == 0, "{output:?}");
+        }
+    }
+    Ok(())
+}
