@@ -334,8 +334,8 @@ pub async fn serve(
     Ok((bound, tokio::spawn(serve_router(listener, router, shutdown))))
 }
 
-/// Serves `/metrics`, `/status` and `/health` for a standalone gateway until shutdown. The gateway is healthy while its
-/// status reports no problem. Returns the bound address.
+/// Serves `/metrics`, `/status`, `/health` and `/ready` for a standalone gateway until shutdown. A restart would not
+/// bring back its node or its disk, so only readiness depends on them. Returns the bound address.
 ///
 /// # Errors
 /// Returns an error if the address cannot be bound.
@@ -343,8 +343,11 @@ pub async fn serve_gateway(addr: SocketAddr, status: StatusBoard, shutdown: Shut
     let bind_failed = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
     let listener = TcpListener::bind(addr).await.map_err(bind_failed)?;
     let bound = listener.local_addr().map_err(bind_failed)?;
-    let health = |State(status): State<StatusBoard>| async move {
-        let problem = status.get().problem;
+    let ready = |State(status): State<StatusBoard>| async move {
+        let status = status.get();
+        let starting = (status.protocol_version == 0).then(|| "waiting for the node".to_owned());
+        let problem = [status.problem, status.journal.problem].into_iter().find(|problem| !problem.is_empty());
+        let problem = problem.or(starting).unwrap_or_default();
         let code = if problem.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         (code, problem)
     };
@@ -355,7 +358,8 @@ pub async fn serve_gateway(addr: SocketAddr, status: StatusBoard, shutdown: Shut
     let router = Router::new()
         .route("/metrics", get(|| async { text() }))
         .route("/status", get(json))
-        .route("/health", get(health))
+        .route("/health", get(|| async { "ok\n" }))
+        .route("/ready", get(ready))
         .with_state(status);
     tokio::spawn(serve_router(listener, router, shutdown));
     Ok(bound)

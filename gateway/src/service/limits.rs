@@ -62,6 +62,8 @@ pub const BUSY_POLL: Duration = Duration::from_millis(20);
 pub const LOOP_INTERVAL_MIN: Duration = Duration::from_millis(1);
 /// The delay before retrying after a node error.
 pub const NODE_RETRY: Duration = Duration::from_secs(1);
+/// The time for which a starting gateway waits for its node before it subscribes to the things that it has stored.
+pub const NODE_BOOT_WAIT: Duration = Duration::from_secs(2);
 /// The timeout of a JSON-RPC call over HTTP.
 pub const NODE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of blocks whose logs are read at once. A gateway that is further behind lists the open requests

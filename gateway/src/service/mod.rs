@@ -15,7 +15,7 @@
 //! ```
 //!
 //! # Invariants
-//! - Only device messages and the progress of commands are stored on disk. After every start, the open requests and
+//! - Only device messages, assignments and the progress of commands are stored. After every start, the open requests and
 //!   sent transactions are read from the chain. Reads become jobs, and commands wait in a queue per device.
 //! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
 //!   does not depend on it, because the chain verifies only the proof.
@@ -65,7 +65,7 @@ pub use status::{
 use crate::{Bindings, Journal};
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
-use limits::NODE_RETRY;
+use limits::{NODE_BOOT_WAIT, NODE_RETRY};
 use session::{ServiceState, Session};
 use std::sync::Arc;
 
@@ -112,6 +112,14 @@ impl Gateway {
     async fn serve(self) {
         let mut state = ServiceState::new(self.bindings, self.key.address(), self.journal, self.status.clone());
         self.status.set_tenants(state.tenant_statuses());
+        // The journal reports its own failures.
+        let stored = state.subscriptions.load_assignments().await.unwrap_or_default();
+        // A node that responds has newer assignments.
+        if !matches!(tokio::time::timeout(NODE_BOOT_WAIT, chain::Chain::open(self.node.clone())).await, Ok(Ok(_))) {
+            tracing::info!(things = stored.len(), "node is unreachable; collecting from the stored assignments");
+            stored.into_iter().for_each(|(id, thing)| state.subscriptions.set(id, Some(thing)));
+            self.status.update(|status| status.subscriptions = state.subscriptions.len());
+        }
         let mut last_logged = None;
         loop {
             let opened = async {

@@ -65,7 +65,7 @@ pub struct GatewayArgs {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     pub journal_size: u64,
-    /// Serve /metrics, /status and /health on this address
+    /// Serve /metrics, /status, /health and /ready on this address
     #[arg(long, env = "PERVADE_METRICS", value_name = "ADDR:PORT")]
     pub metrics: Option<SocketAddr>,
 }

@@ -87,7 +87,7 @@ pub(super) struct ServiceState {
     jobs: Jobs,
     evicted: EvictedJobs,
     running: JoinSet<FinishedAttempt>,
-    subscriptions: SubscriptionManager,
+    pub(super) subscriptions: SubscriptionManager,
     looked_up: LookedUp,
     journal: Journal,
     signed: SignedMessages,
@@ -257,6 +257,7 @@ impl Session {
         self.publish(state, if self.transactions.waiting() > 0 { LINGER } else { Duration::ZERO }).await?;
         unless_disk_failed(state.mailbox.remove_finished(&state.journal).await.map_err(GatewayError::from))?;
         unless_disk_failed(self.drive_streams(state).await)?;
+        unless_disk_failed(state.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
         self.update_status(state);
         Ok(())
     }

@@ -1,4 +1,5 @@
 //! Maintains subscriptions to the events and properties of all things that name this gateway.
+mod assignments;
 mod shares;
 mod task;
 
@@ -114,6 +115,7 @@ pub(crate) struct SubscriptionManager {
     own: Address,
     bindings: Arc<Bindings>,
     things: BTreeMap<B256, SubscribedThing>,
+    assignments: assignments::Assignments,
     destinations: Destinations,
     looked_up: mpsc::Sender<(B256, Lookup)>,
     status: StatusBoard,
@@ -144,6 +146,7 @@ impl SubscriptionManager {
             own,
             bindings,
             things: BTreeMap::new(),
+            assignments: Default::default(),
             status: destinations.status.clone(),
             destinations,
             looked_up,
@@ -209,7 +212,7 @@ impl SubscriptionManager {
     pub(crate) fn scan_all(&mut self, chain: Chain, known: Vec<B256>) {
         self.chain.send_replace(Some(chain.clone()));
         let (own, found, ownership) = (self.own, self.looked_up.clone(), self.ownership.clone());
-        let mut first: BTreeSet<_> = self.things.keys().copied().chain(known).collect();
+        let mut first: BTreeSet<_> = self.things.keys().chain(&self.assignments.stored).copied().chain(known).collect();
         let (mut cursor, mut has_more) = (None, true);
         let scan = tokio::spawn(async move {
             first.extend(private_streams(&chain, own).await);
@@ -262,6 +265,7 @@ impl SubscriptionManager {
     }
 
     fn update(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
+        self.assignments.changed.insert(id);
         let is_subscribed = |thing: &RegisteredThing| {
             let has_subscriptions =
                 || Thing::parse(thing.description.as_bytes()).is_ok_and(|thing| !thing.subscribable().is_empty());
@@ -321,6 +325,7 @@ impl SubscriptionManager {
         let Some(subscribed) = self.things.get(&id).filter(|subscribed| !subscribed.is_complete) else { return };
         let (tasks, is_complete) = self.spawn_missing(id, subscribed);
         if let Some(subscribed) = self.things.get_mut(&id) {
+            self.assignments.changed.insert(id);
             subscribed.tasks.extend(tasks);
             subscribed.is_complete = is_complete;
         }

@@ -3,6 +3,7 @@ mod commands;
 mod delivery;
 mod devices;
 mod flaws;
+mod offline;
 mod permissions;
 mod private;
 mod setup;
