@@ -52,6 +52,18 @@ pub(super) async fn probe(call: Call<'_>) -> Result<Vec<String>, Failure> {
     Ok(warnings)
 }
 
+/// Returns the form's response topic, if any, after checking it against the allow list.
+pub(super) fn response_topic(call: Call<'_>) -> Result<Option<String>, Failure> {
+    let Some(topic) = call.exchange.form.term(RESPONSE_TOPIC_TERM) else { return Ok(None) };
+    check_allowed(call, topic).map(|()| Some(topic.to_owned()))
+}
+
+fn check_allowed(call: Call<'_>, topic: &str) -> Result<(), Failure> {
+    let mut target = call.admitted.target().clone();
+    set_topic(&mut target, topic)?;
+    call.context.policy.check_allow_list(&target)
+}
+
 struct MqttCommand<'a> {
     exchange: &'a Exchange,
     convention: Convention,
@@ -62,15 +74,12 @@ struct MqttCommand<'a> {
 
 impl<'a> MqttCommand<'a> {
     /// Reads the form, and checks its reply topics against the allow list.
-    fn of(Call { context, admitted, exchange }: Call<'a>) -> Result<Self, Failure> {
+    fn of(call: Call<'a>) -> Result<Self, Failure> {
+        let Call { admitted, exchange, .. } = call;
         let (convention, topic) = (exchange.convention()?, topic(admitted)?);
         let mut reply_topics = convention.topics.clone();
-        reply_topics.extend(exchange.form.term(RESPONSE_TOPIC_TERM).map(str::to_owned));
-        for reply_topic in &reply_topics {
-            let mut target = admitted.target().clone();
-            set_topic(&mut target, reply_topic)?;
-            context.policy.check_allow_list(&target)?;
-        }
+        reply_topics.iter().try_for_each(|topic| check_allowed(call, topic))?;
+        reply_topics.extend(response_topic(call)?);
         if reply_topics.contains(&topic) {
             return Err(Failure::malformed(format!(
                 "a command on {topic} would confirm itself; name another reply topic"

@@ -41,6 +41,7 @@ async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
         return command::perform(call).await;
     }
     let topic = topic(call.admitted)?;
+    command::response_topic(call)?;
     let mut connection = Broker::of(call).open(None, limits::RESPONSE_BYTES_MAX).await?;
     let response = read(&mut connection, &topic).await;
     connection.close().await;

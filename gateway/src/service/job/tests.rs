@@ -2,6 +2,7 @@ use super::*;
 use crate::service::{chain::Aggregation, response::ResponseBody};
 use alloy_primitives::{B256, U64, U256};
 use alloy_signer_local::PrivateKeySigner;
+use pervade_rpc_types::RequestOperation;
 use std::time::Duration;
 
 const CREATED: u64 = 1_000;
