@@ -30,7 +30,7 @@ fn source(affordance: &Value) -> Option<(&str, &Value)> {
     form["href"]
         .as_str()
         .filter(|href| href.contains("://") && !href.starts_with('?'))
-        .map(|href| (href, &form["mqv:filter"]))
+        .map(|href| (href, form.get("mqv:topic").unwrap_or(&form["mqv:filter"])))
 }
 
 /// Returns the names that `new` gives to another source than `earlier` does.
