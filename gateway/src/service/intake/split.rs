@@ -16,7 +16,7 @@ pub(super) const CHECKED_BYTES_MIN: usize = 256;
 /// The maximum number of parts of one message.
 const PARTS_MAX: usize = 64;
 /// The maximum decoding work for one message, in gas.
-const WORK_MAX: u64 = 500_000_000;
+const WORK_MAX: u64 = 150_000_000;
 /// The arbitrary time at which all parts are decoded.
 const REFERENCE_MS: u64 = 1 << 41;
 /// The members of a SenML record that also apply to the later ones (RFC 8428, section 4.1).

@@ -184,16 +184,13 @@ impl Proposal {
 
     /// Adds the rules of a draft, and reports on every field.
     fn complete(&mut self, model: &Value, draft: Draft, fields: &[Field]) {
-        let mut times = draft.rules.iter().chain([&self.document]).map(|rule| &rule["time"]);
+        let mut times = draft.rules.iter().chain(Some(&self.document)).map(|rule| &rule["time"]);
         let advice = [
             (
                 draft.report.iter().any(|line| line.contains(" (unit ")),
                 "check the units, and set them with --unit FIELD=UNIT",
             ),
-            (
-                times.any(|time| time["zone"] == "UTC"),
-                "times without a zone are ASSUMED to be UTC; correct \"zone\" if they are local",
-            ),
+            (lacks_zone, "times without a zone are ASSUMED to be UTC; correct \"zone\" if they are local"),
             (
                 fields.iter().any(|field| field.is_positional),
                 "arrays are mapped by position, up to their length in the examples",
