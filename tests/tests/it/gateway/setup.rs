@@ -18,7 +18,7 @@ fn curl(arguments: &[&str]) -> eyre::Result<String> {
 /// Waits until a thing has at least `count` readings, and returns their values in the order of the chain.
 async fn values(testbed: &CliTestbed, added: &str, count: usize) -> eyre::Result<Vec<Value>> {
     let filter =
-        json!([{"source": printed_id(added, "thing")?, "fromBlock": "0x0", "order": "oldestFirst", "limit": 1_000}]);
+        json!([{"source": printed_id(added, "thing")?, "fromBlock": "0x0", "order": "oldestFirst", "limit": "0x3e8"}]);
     let mut values = Vec::new();
     wait_until("all readings", async || {
         let page = testbed.node.rpc.call("pervade_getObservations", filter.clone()).await?;

@@ -198,6 +198,8 @@ impl Meaning {
             (None, None, None) => assumed.map(|unit| (unit.to_owned(), Basis::Assumed)),
         };
         let property = firmware.map(|(property, _)| property).or(named.map(|(quantity, _)| quantity.property));
+        // A pressure outside of the range of the weather is that of a tank or a pipe.
+        let property = property.filter(|_| name != "pressure" || customary.is_some());
         Self { kind, property, unit }
     }
 }

@@ -184,7 +184,7 @@ impl Proposal {
 
     /// Adds the rules of a draft, and reports on every field.
     fn complete(&mut self, model: &Value, draft: Draft, fields: &[Field]) {
-        let mut times = draft.rules.iter().chain(Some(&self.document)).map(|rule| &rule["time"]);
+        let lacks_zone = draft.rules.iter().chain([&self.document]).any(|rule| rule["time"]["zone"] == "UTC");
         let advice = [
             (
                 draft.report.iter().any(|line| line.contains(" (unit ")),

@@ -70,6 +70,7 @@ fn infers_units_and_kinds() {
         (r#"{"ENERGY":{"Total":3.1}}"#, "ActiveEnergy=3100 W.h"),
         (r#"{"energy":3.18,"linkquality":9}"#, "ActiveEnergy=3180 W.h, linkquality=9"),
         (r#"{"temperature_F":70.7}"#, "Temperature=21.5 Cel"),
+        (r#"{"pressure":{"value":0.5,"unit":"bar"}}"#, "pressure.value=0.5 bar"),
         (r#"{"A":{"Temperature":70.7},"TempUnit":"F"}"#, "Temperature=21.5 Cel"),
         (
             r#"{"import_kwh":7,"voltage_c":230,"fw":"1.10","level":"1.10"}"#,
