@@ -17,18 +17,19 @@ fn curl(arguments: &[&str]) -> eyre::Result<String> {
 
 /// Waits until a thing has at least `count` readings, and returns their values in the order of the chain.
 async fn values(testbed: &CliTestbed, added: &str, count: usize) -> eyre::Result<Vec<Value>> {
-    let filter =
-        json!([{"source": printed_id(added, "thing")?, "fromBlock": "0x0", "order": "oldestFirst", "limit": "0x3e8"}]);
-    let mut values = Vec::new();
+    let (thing, mut values) = (printed_id(added, "thing")?, Vec::new());
     wait_until("all readings", async || {
-        let page = testbed.node.rpc.call("pervade_getObservations", filter.clone()).await?;
-        values = page["observations"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|it| it["observation"]["value"].clone())
-            .collect();
-        Ok(values.len() >= count)
+        let mut filter = json!({"source": thing, "fromBlock": "0x0", "order": "oldestFirst"});
+        values.clear();
+        loop {
+            let page = testbed.node.rpc.call("pervade_getObservations", json!([filter])).await?;
+            let found = page["observations"].as_array().into_iter().flatten();
+            values.extend(found.map(|it| it["observation"]["value"].clone()));
+            filter["cursor"] = page[""].clone();
+            if filter["cursor"].is_null() {
+                return Ok(values.len() >= count);
+            }
+        }
     })
     .await?;
     Ok(values)
