@@ -25,7 +25,7 @@ async fn values(testbed: &CliTestbed, added: &str, count: usize) -> eyre::Result
             let page = testbed.node.rpc.call("pervade_getObservations", json!([filter])).await?;
             let found = page["observations"].as_array().into_iter().flatten();
             values.extend(found.map(|it| it["observation"]["value"].clone()));
-            filter["cursor"] = page[""].clone();
+            filter["cursor"] = page["next"].clone();
             if filter["cursor"].is_null() {
                 return Ok(values.len() >= count);
             }
