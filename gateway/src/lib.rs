@@ -17,8 +17,8 @@
 //! - Every allow rule, credential and key file serves only the tenants and operations that it lists.
 //! - Credentials come only from the operator's files, are sent only to their configured host and port, and are never
 //!   logged.
-//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`]. Its response is limited to [`limits::RESPONSE_BYTES_MAX`],
-//!   which is enforced while it is being received.
+//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`], unless it only listens for the confirmation of a command. Its
+//!   response is limited to [`limits::RESPONSE_BYTES_MAX`], which is enforced while it is being received.
 //! - A deliverable message is acknowledged to its broker only after the subscriber calls [`AckHandle::accept`].
 //! - No description, input or device data can cause a panic.
 //!
@@ -32,7 +32,9 @@
 mod address;
 mod amqp;
 mod binding;
+mod call;
 mod coap;
+mod command;
 mod compression;
 mod config;
 mod device_field;
@@ -65,7 +67,7 @@ mod tls;
 mod transport;
 mod webhook;
 
-pub use self::opcua::INTERVAL_TERM;
+pub use command::{COMMAND_TERM, CommandOutcome};
 pub use compression::{COMPRESSION_TERM, decompress};
 pub use config::GatewayConfig;
 pub use device_field::{DEVICE_FIELD_TERM, DEVICE_TERM};
@@ -76,11 +78,14 @@ pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM};
 pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition, Variables};
 pub use ipfs::IpfsContent;
 pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal};
-pub use modbus::{ABSENT_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+pub use modbus::{
+    ABSENT_TERM, BITS_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, SCALE_FACTOR_TERM, SCALE_TERM,
+    TIMEOUT_TERM,
+};
 pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};
 pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
-pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM};
+pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, READ_BACK_TERM};
 pub use scheme::Scheme;
 pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};
 pub use telegram::CIPHER_TERM;

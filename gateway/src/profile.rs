@@ -82,10 +82,10 @@ impl MessageDelivery {
 /// The guarantee that a binding gives for writes and invocations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandDelivery {
-    /// A command carries an idempotency key, so it is retried after a timeout.
+    /// A command carries an idempotency key. The binding calls `Exchange::begin_command` once it is connected.
     Keyed,
-    /// The device cannot recognize a repeated command, so a timeout is final. An operator must allow commands in an
-    /// `[[allow]]` section, because a URL on the command line allows only reads and subscriptions.
+    /// The device cannot recognize a repeated command. An operator must allow commands in an `[[allow]]` section,
+    /// because a URL on the command line allows only reads and subscriptions.
     Unkeyed,
     /// The binding sends no commands.
     None,
@@ -95,8 +95,8 @@ impl CommandDelivery {
     /// Returns a short description for users.
     pub const fn describe(self) -> &'static str {
         match self {
-            Self::Keyed => "retried with an idempotency key",
-            Self::Unkeyed => "off by default, not retried after a timeout",
+            Self::Keyed => "sent with an idempotency key",
+            Self::Unkeyed => "off by default",
             Self::None => "none",
         }
     }
@@ -205,15 +205,20 @@ static AMQP: Profile = Profile {
 
 static MODBUS: Profile = Profile {
     protocol: Protocol::Modbus,
-    name: "Modbus TCP",
+    name: "Modbus",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Unkeyed,
     corroboration: Corroboration::OwnSamples,
-    schemes: &[SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false }],
+    schemes: &[
+        SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false },
+        SchemeSpec { name: "modbus+rtu+tcp", default_port: 502, has_tls: false },
+        // The port of a serial line only serves to match allow rules.
+        SchemeSpec { name: "modbus+rtu", default_port: 502, has_tls: false },
+    ],
     prefix: "modv",
     vocabularies: &["https://www.w3.org/2019/wot/modbus#", "https://www.w3.org/2019/wot/modbus"],
     method_terms: &[],
-    section: None,
+    section: Some("serial"),
 };
 
 static OPCUA: Profile = Profile {

@@ -4,7 +4,7 @@ use super::{
     acks::{Acks, Blocked, Counter, Disposition},
     body, content_type, declare, failure,
     meter::MemoryMeter,
-    next, reply_code, short_string,
+    next, rebind, reply_code, short_string,
 };
 use crate::{
     error::{Failure, FailureCode},
@@ -67,7 +67,12 @@ pub(super) async fn run_subscription(
             let (exchange, key) = destination.exchange_and_key()?;
             let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
             channel.queue_bind(name.clone(), exchange, key, options, arguments).await.map_err(failure)?;
-            match Counter::open(&client, &await_vacancy(&channel, &name).await?).await {
+            let queue = await_vacancy(&channel, &name).await?;
+            let prepared = async {
+                rebind::forget_previous(&client, &name, &destination).await?;
+                Counter::open(&client, &queue).await
+            };
+            match Box::pin(prepared).await {
                 Ok(opened) => counter = opened,
                 Err(Blocked) => client = connect().await?,
             }
@@ -148,7 +153,8 @@ pub(super) async fn run_subscription(
                     MessageId::Offset(offset) => Some(StreamPosition::After { endpoint, offset }),
                     _ => None,
                 };
-                acks.settle(tag, Disposition::Acknowledged);
+                let is_dead = settlement.is_refused && !matches!(id, MessageId::Offset(_));
+                acks.settle(tag, if is_dead { Disposition::DeadLettered } else { Disposition::Acknowledged });
             }
             sent = acks.send(), if acks.is_due() => sent?,
         }

@@ -72,7 +72,7 @@ impl Registration {
         if !args.private.private {
             return check_not_private(account, &args.id).await.map(|()| None);
         }
-        if args.min_trust == TrustLevel::Quorum {
+        if args.min_trust == Some(TrustLevel::Quorum) {
             return Err(invalid(
                 "min-trust",
                 "a private stream has no quorum of gateways; use `gateway`, or --device-key",
