@@ -33,8 +33,8 @@ impl Mappings {
     }
 
     fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
-        if !self.0.contains_key(&mapping) {
-            self.0.insert(mapping, state.decoder(mapping)?);
+        if let std::collections::hash_map::Entry::Vacant(entry) = self.0.entry(mapping) {
+            entry.insert(state.decoder(mapping)?);
         }
         Ok(())
     }

@@ -3,7 +3,8 @@
 //! One party is honest. The other orders all transactions, proposes runs of blocks without the honest ones, and chooses
 //! when the chain halts. A trip has one reading per slot, and pays one unit for each slot that is known to be cold.
 //! Sets of slots are bit masks. `docs/decisions/0070-measurements.md` discusses the results.
-use std::collections::{BTreeSet, HashMap};
+use alloy_primitives::map::HashMap;
+use std::collections::BTreeSet;
 
 const SLOTS: u8 = 2;
 const ALL: u8 = (1 << SLOTS) - 1;
@@ -196,7 +197,7 @@ impl Game<'_> {
 
 /// Returns the parties that can gain on any trip.
 fn winners(rules: &[Safeguard], attacks: &[Attack]) -> BTreeSet<Party> {
-    let wins = |hostile, warm| Game { rules, attacks, hostile, warm }.can_lose(State::default(), &mut HashMap::new());
+    let wins = |hostile, warm| Game { rules, attacks, hostile, warm }.can_lose(State::default(), &mut HashMap::default());
     [Party::Supplier, Party::Customer]
         .into_iter()
         .filter(|hostile| (0..=ALL).any(|warm| wins(*hostile, warm)))
