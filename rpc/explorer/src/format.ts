@@ -204,15 +204,15 @@ export function position(value: unknown): { latitude: number; longitude: number 
 
 /** The failure codes of requests. See docs/reference/gateway.md. */
 export const REQUEST_FAILURES: Record<number, string> = {
-  1: "timeout",
+  1: "timeout, outcome unknown",
   2: "device unreachable",
   3: "rejected by the device",
-  4: "malformed description, input or response",
+  4: "malformed, or a command without confirmation",
   5: "response too large",
   6: "no gateway quorum",
   7: "denied by gateway policy",
   8: "mapping failed",
-  9: "unsupported protocol",
+  9: "unsupported protocol, or a replaced command",
 };
 
 /** The reasons for rejecting a message. See docs/reference/things.md. */
