@@ -280,3 +280,32 @@ pub(super) fn rejection(subject: &str, status: StatusCode) -> Failure {
         _ => Failure::rejected(reason),
     }
 }
+
+/// Returns the failure of a write with a status that is not good. A server in front of a controller can fail after it
+/// has forwarded the value, so only the statuses that concern the request itself rule out an effect.
+pub(super) fn write_failure(status: StatusCode) -> Failure {
+    let failure = rejection("the write", status);
+    match status {
+        StatusCode::BadNodeIdUnknown
+        | StatusCode::BadNotWritable
+        | StatusCode::BadOutOfRange
+        | StatusCode::BadTypeMismatch
+        | StatusCode::BadUserAccessDenied
+        | StatusCode::BadWriteNotSupported => failure,
+        _ => crate::sampling::after_command(failure),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refused_write_is_known_to_have_no_effect() {
+        assert!(!write_failure(StatusCode::BadNotWritable).may_have_executed);
+        for status in [StatusCode::BadTimeout, StatusCode::BadCommunicationError, StatusCode::Uncertain] {
+            let failure = write_failure(status);
+            assert!(failure.may_have_executed && !failure.transient, "{status}");
+        }
+    }
+}

@@ -26,7 +26,7 @@ use crate::{
     thing::{Form, Operation, Security},
 };
 use async_trait::async_trait;
-use connection::{Connection, failure, rejection};
+use connection::{Connection, failure, write_failure};
 use group::Group;
 use node::Place;
 use opcua::types::{AttributeId, DataValue, DateTime, NodeId, Variant, VariantScalarTypeId, WriteValue};
@@ -177,7 +177,7 @@ async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, F
     let status =
         results.first().ok_or_else(|| after_command(Failure::malformed("the server did not respond to the write")))?;
     if !status.is_good() {
-        return Err(rejection("the write", *status));
+        return Err(write_failure(*status));
     }
     let Some(read_back) = ReadBack::start(&call.exchange.form)? else { return Ok(empty_response()) };
     let written = value::to_json(&value).ok();
