@@ -165,7 +165,8 @@ impl Convention {
 
 /// Returns whether a message has an `error` member other than the usual ways to report that there is none.
 fn has_error(message: &Value) -> bool {
-    let none = [Value::Null, false.into(), 0.into(), "".into()];
+    let none =
+        [Value::Null, false.into(), 0.into(), 0.0.into(), "".into(), Value::Array(Vec::new()), Map::new().into()];
     message.get("error").is_some_and(|error| !none.contains(error))
 }
 
@@ -182,7 +183,7 @@ mod tests {
     #[test]
     fn reply_confirms_unless_it_has_an_error() {
         let plain = Convention::default();
-        for body in ["", "done", r#"{"error": null}"#, r#"{"error": 0}"#] {
+        for body in ["", "done", r#"{"error": null}"#, r#"{"error": 0}"#, r#"{"error": []}"#, r#"{"error": {}}"#] {
             assert_eq!(plain.judge(body.as_bytes(), true), Some(Meaning::Confirmed), "{body}");
             assert_eq!(plain.judge(body.as_bytes(), false), None, "{body}");
         }
