@@ -27,6 +27,8 @@ pub(crate) struct Convention {
     payload: Option<Value>,
     /// The MQTT topics that carry replies or states.
     pub(crate) topics: Vec<String>,
+    /// The notices with which an intermediary reports that it has passed the command on.
+    forwarded: Vec<Value>,
     confirmed: Vec<Value>,
     refused: Option<Vec<Value>>,
     unconfirmed: Vec<Value>,
@@ -115,8 +117,7 @@ impl Convention {
     /// Returns the meaning of a message that is newer than the command, if it has any. `is_reply` is whether the
     /// protocol or the idempotency key ties it to the command.
     pub(crate) fn judge(&self, body: &[u8], is_reply: bool) -> Option<Meaning> {
-        let message: Value =
-            serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).trim().into());
+        let message = parse(body);
         let is_any = |patterns: &[Value]| patterns.iter().any(|pattern| self.matches(pattern, &message));
         let is_confirmed = if self.confirmed.is_empty() { is_reply } else { is_any(&self.confirmed) };
         match self.refused.as_deref() {
@@ -126,6 +127,13 @@ impl Convention {
             None if has_error(&message) => None,
             _ => is_confirmed.then_some(Meaning::Confirmed),
         }
+    }
+
+    /// Returns whether a message, and every later one, is known to be newer than the command's departure from the queue
+    /// of an intermediary. Until then, an older command in that queue can still change the device's state.
+    pub(crate) fn is_forwarded(&self, body: &[u8]) -> bool {
+        let message = parse(body);
+        self.forwarded.is_empty() || self.forwarded.iter().any(|pattern| self.matches(pattern, &message))
     }
 
     fn matches(&self, pattern: &Value, found: &Value) -> bool {
@@ -161,6 +169,11 @@ impl Convention {
             _ => data == state,
         }
     }
+}
+
+/// Parses a message as JSON, or else as plain text.
+fn parse(body: &[u8]) -> Value {
+    serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).trim().into())
 }
 
 /// Returns whether a message has an `error` member other than the usual ways to report that there is none.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     binding::Call,
-    command::{COMMAND_TERM, Convention, Stage},
+    command::{COMMAND_TERM, Convention, Meaning, Stage},
     error::Failure,
     exchange::{BindingResponse, Exchange},
     limits,
@@ -144,6 +144,7 @@ impl<'a> MqttCommand<'a> {
     async fn listen(&self, connection: &mut MqttConnection) -> Result<BindingResponse, Failure> {
         let (handover, period) = (&self.exchange.handover, connection.terms().ping_interval());
         let (mut pings, mut is_fresh) = (interval_at(Instant::now() + period, period), self.reply_topics.is_empty());
+        let mut is_forwarded = false;
         while handover.stage() == Stage::Sent || !self.reply_topics.is_empty() {
             let incoming = tokio::select! {
                 incoming = connection.next() => incoming?,
@@ -174,7 +175,11 @@ impl<'a> MqttCommand<'a> {
                     // A device that uses MQTT 3.1.1 sees no correlation data, whatever the broker supports.
                     let is_reply = message.correlation.as_deref() == Some(&self.exchange.key[..])
                         || self.exchange.has_matching_key(&message.payload);
-                    if is_relevant && let Some(meaning) = self.convention.judge(&message.payload, is_reply) {
+                    is_forwarded |= is_relevant && self.convention.is_forwarded(&message.payload);
+                    if is_relevant
+                        && let Some(meaning) = self.convention.judge(&message.payload, is_reply)
+                        && (is_forwarded || meaning != Meaning::Confirmed)
+                    {
                         return self.exchange.conclude(meaning, into_response(message)?);
                     }
                     connection.acknowledge(&[message.id]).await?;

@@ -146,11 +146,11 @@ fn platform(topic: &str, text: &str) -> Vec<(&'static str, Value)> {
                     json!({ "queueItemId": id, "acknowledged": false }),
                 )];
             }
-            (
-                "application/a/device/01/event/up",
-                json!({ "object": { "valve": 0 } }),
-                json!({ "object": { "valve": 1 } }),
-            )
+            let uplink = |valve: u8, when: &str| {
+                ("application/a/device/01/event/up", json!({ "object": { "valve": valve }, "when": when }))
+            };
+            let sent = ("application/a/device/01/event/txack", json!({ "queueItemId": id }));
+            return vec![uplink(1, "while queued"), sent, uplink(0, "in between"), uplink(1, "once executed")];
         }
         "v3/app@ttn/devices/d/down/push" if downlink["frm_payload"] == "AQ==" => {
             if downlink["f_port"] != 85 {
@@ -159,7 +159,12 @@ fn platform(topic: &str, text: &str) -> Vec<(&'static str, Value)> {
                     json!({ "downlink_failed": { "downlink": downlink } }),
                 )];
             }
-            ("v3/app@ttn/devices/d/up", json!({}), json!({ "uplink_message": { "decoded_payload": { "valve": 1 } } }))
+            let uplink = |valve: u8, when: &str| {
+                let message = json!({ "uplink_message": { "decoded_payload": { "valve": valve } }, "when": when });
+                ("v3/app@ttn/devices/d/up", message)
+            };
+            let sent = ("v3/app@ttn/devices/d/down/sent", json!({ "downlink_sent": downlink }));
+            return vec![uplink(1, "while queued"), sent, uplink(0, "in between"), uplink(1, "once executed")];
         }
         _ => return Vec::new(),
     };
@@ -176,7 +181,7 @@ async fn presets_are_commanded_from_the_command_line() -> eyre::Result<()> {
     })
     .await?;
     let downlinks = [
-        (r#"downlink {"port":85,"payload":"AQ==","expect":{"valve":1}}"#, r#""valve":1"#),
+        (r#"downlink {"port":85,"payload":"AQ==","expect":{"valve":1}}"#, "once executed"),
         (r#"downlink {"port":1,"payload":"AQ=="}"#, "handed over"),
     ];
     for (preset, topic, verb, commands) in [
