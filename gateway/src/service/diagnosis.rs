@@ -3,6 +3,7 @@
 use super::{chain::Chain, rejections::Origin, status::StatusBoard};
 use crate::Thing;
 use alloy_primitives::{B256, Bytes};
+use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_semantics::{Error, EventTime, Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter};
@@ -90,11 +91,25 @@ pub(super) fn topic_of(description: &str, mapping: B256) -> Option<String> {
     Some(named.unwrap_or(&form.href).to_owned())
 }
 
-pub(super) async fn fetch_mapping(chain: &Chain, id: B256) -> Option<Mapping> {
+async fn fetch_mapping(chain: &Chain, id: B256) -> Option<Mapping> {
+    compile_definition(&fetch_definition(chain, id).await?)
+}
+
+/// Returns the results of `mappingOf` and `modelOf` for a mapping, as an ABI-encoded pair.
+pub(super) async fn fetch_definition(chain: &Chain, id: B256) -> Option<Vec<u8>> {
     let call = ISemantics::mappingOfCall { mappingId: id };
     let mapping = chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?;
     let call = ISemantics::modelOfCall { model: mapping.model };
-    compile_mapping(&mapping, chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?)
+    let model = chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?;
+    let mapping = Bytes::from(ISemantics::mappingOfCall::abi_encode_returns(&mapping));
+    Some((mapping, Bytes::from(ISemantics::modelOfCall::abi_encode_returns(&model))).abi_encode_params())
+}
+
+/// Compiles the result of [`fetch_definition`].
+pub(super) fn compile_definition(definition: &[u8]) -> Option<Mapping> {
+    let (mapping, model) = <(Bytes, Bytes)>::abi_decode_params(definition).ok()?;
+    let mapping = ISemantics::mappingOfCall::abi_decode_returns(&mapping).ok()?;
+    compile_mapping(&mapping, ISemantics::modelOfCall::abi_decode_returns(&model).ok()?)
 }
 
 /// Compiles a mapping that is defined on chain. Returns `None` if this version cannot read it.

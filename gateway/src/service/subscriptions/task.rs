@@ -1,11 +1,10 @@
 //! The task that runs one subscription and hands its messages to the journal.
-use super::Feed;
+use super::{Feed, assignments::load_mapping};
 use crate::{
     Bindings, Failure, FailureCode, Operation, Subscription, Thing,
     limits::{ATTEMPT_TIMEOUT, RECONNECT_DELAY_MAX, RECONNECT_DELAY_MIN},
     service::{
         chain::Chain,
-        diagnosis::fetch_mapping,
         intake::{Destinations, Intake},
         limits::{INTAKE_TICK, REPEAT_LOG_INTERVAL},
         rejections::Origin,
@@ -33,23 +32,17 @@ pub(super) struct SubscriptionTask {
     pub(super) delay: Duration,
 }
 
-/// Reads the mapping of a feed, if it has one. Returns whether that has succeeded.
-async fn load_mapping(feed: &Feed, chain: &watch::Receiver<Option<Chain>>) -> bool {
-    let Some(chain) = chain.borrow().clone().filter(|_| !feed.mapping.is_zero()) else { return feed.mapping.is_zero() };
-    let mapping = tokio::time::timeout(ATTEMPT_TIMEOUT, fetch_mapping(&chain, feed.mapping)).await;
-    mapping.ok().flatten().is_some_and(|mapping| feed.decoder.set(mapping).is_ok())
-}
-
 impl SubscriptionTask {
     /// Reads the mapping by which long messages are split, and then calls [`Self::run`]. Receiving must not depend on
     /// the node, so further attempts are made while the subscription runs.
     pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>) {
-        let (feed, mut delay) = (self.feed.clone(), RECONNECT_DELAY_MIN);
-        let mut is_loaded = load_mapping(&feed, &chain).await;
+        let (feed, journal, mut delay) = (self.feed.clone(), self.to.journal.clone(), RECONNECT_DELAY_MIN);
+        let mut is_loaded = load_mapping(&feed, &journal, &chain).await;
         let retries = async {
             while !is_loaded {
                 tokio::time::sleep(delay).await;
-                (is_loaded, delay) = (load_mapping(&feed, &chain).await, (delay * 2).min(RECONNECT_DELAY_MAX));
+                (is_loaded, delay) =
+                    (load_mapping(&feed, &journal, &chain).await, (delay * 2).min(RECONNECT_DELAY_MAX));
             }
             std::future::pending().await
         };

@@ -32,22 +32,37 @@ async fn gateway_collects_from_boot_and_is_alive_but_not_ready() -> eyre::Result
     let mut gateway = GatewayProcess::start(&dir.path().join("gateway"), 0, &url, &config).await?;
     let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
     let [kept, moved] = ["kept", "moved"].map(|name| SimulatedDevice::new(&owner, name));
+    let temperature = "http://qudt.org/vocab/quantitykind/Temperature";
+    let rule = json!({ "each": "$.log", "property": temperature, "value": "@.t", "unit": "Cel" });
+    let model = include_str!("../../../../contracts/models/climate/model.json");
+    let (_, mapping) = owner.define(model, &json!({ "observations": [rule] }).to_string()).await?;
     for (device, topic) in [(&kept, "kept"), (&moved, "moved")] {
         let forms = json!([{ "href": format!("mqtt://site.test:{}/{topic}", broker.port) }]);
         device
             .register(&mut owner, &json!({ "events": { "e": { "forms": forms } } }), &[gateway_key(0).address()])
             .await?;
     }
-    subscribed(&gateway, 2).await?;
+    let logger = SimulatedDevice::new(&owner, "logger");
+    let forms = json!([{ "href": format!("mqtt://site.test:{}/logger", broker.port) }]);
+    let events = json!({ "events": { "e": { "forms": forms, "pervade:mapping": mapping } } });
+    logger.register(&mut owner, &events, &[gateway_key(0).address()]).await?;
+    logger.trust_gateways(&mut owner).await?;
+    subscribed(&gateway, 3).await?;
     owner.things(&IThings::assignGatewaysCall { thing: moved.id(), gateways: vec![Address::repeat_byte(1)] }).await?;
-    subscribed(&gateway, 1).await?;
+    subscribed(&gateway, 2).await?;
 
     gateway.kill()?;
     link.cut();
     gateway.restart().await?;
     broker.publish("kept", vec![kept.message(1, b"offline").to_string().into_bytes()]).await?;
     wait_until("the journal", async || Ok(gateway.status().await?["journal"]["entries"] == 1)).await?;
-    assert_eq!((probes(&gateway).await?, &gateway.status().await?["subscriptions"]), ([200, 503], &json!(1)));
+    assert_eq!((probes(&gateway).await?, &gateway.status().await?["subscriptions"]), ([200, 503], &json!(2)));
+    let backlog = json!({ "log": vec![json!({ "t": 4 }); 300] });
+    broker.publish("logger", vec![backlog.to_string().into_bytes()]).await?;
+    wait_until("the parts of the backlog", async || {
+        Ok(gateway.status().await?["journal"]["entries"].as_u64() > Some(2))
+    })
+    .await?;
 
     link.restore();
     let query = IThings::isPublishedCall { thing: kept.id(), sequence: 1 };
