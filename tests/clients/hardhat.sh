@@ -28,7 +28,7 @@ step 'runs tests against the node' tests
 mocks() {
   local library=../../../contracts
   rm -rf mocks/contracts && mkdir -p mocks/contracts/examples &&
-    cp -r "$library"/*.sol "$library/test" mocks/contracts &&
+    cp -r "$library"/*.sol "$library/openzeppelin" "$library/test" mocks/contracts &&
     cp "$library/examples/Alarm.sol" mocks/contracts/examples &&
     hardhat --config mocks.config.js test
 }
