@@ -8,7 +8,7 @@ pub(crate) const WIDTH_MAX: usize = 120;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["devnet", "status"]),
     ("Connect devices", &["thing", "fleet", "mapping", "gateway", "device"]),
-    ("Write contracts", &["new-contract", "tables", "register-abi"]),
+    ("Write and use contracts", &["new-contract", "agreement", "tables", "register-abi"]),
     ("Share and verify readings", &["readings", "sink", "private", "verify"]),
     ("Set up and govern a network", &["keys", "genesis", "testnet", "member", "governance", "fund"]),
     ("Operate a node", &["node", "admin", "signer", "datadir", "snapshot", "checkpoint", "import", "export"]),
