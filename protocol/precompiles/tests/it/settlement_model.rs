@@ -197,7 +197,8 @@ impl Game<'_> {
 
 /// Returns the parties that can gain on any trip.
 fn winners(rules: &[Safeguard], attacks: &[Attack]) -> BTreeSet<Party> {
-    let wins = |hostile, warm| Game { rules, attacks, hostile, warm }.can_lose(State::default(), &mut HashMap::default());
+    let wins =
+        |hostile, warm| Game { rules, attacks, hostile, warm }.can_lose(State::default(), &mut HashMap::default());
     [Party::Supplier, Party::Customer]
         .into_iter()
         .filter(|hostile| (0..=ALL).any(|warm| wins(*hostile, warm)))
