@@ -100,7 +100,6 @@ pub(crate) async fn sleep_until_unix(unix_s: Option<u64>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Instant;
 
     #[test]
     fn zero_period_disables_empty_blocks() {
@@ -115,9 +114,9 @@ mod tests {
     #[tokio::test]
     async fn waits_only_for_future_times() {
         sleep_until_unix(Some(0)).await;
-        let (started, target) = (Instant::now(), unix_seconds() + 1);
-        sleep_until_unix(Some(target)).await;
-        assert!(unix_seconds() >= target && started.elapsed() < Duration::from_secs(5));
+        let target = unix_seconds() + 1;
+        tokio::time::timeout(SLEEP_MAX / 2, sleep_until_unix(Some(target))).await.unwrap();
+        assert!(unix_seconds() >= target);
         let never = tokio::time::timeout(Duration::from_millis(20), sleep_until_unix(None)).await;
         assert!(never.is_err());
     }

@@ -3,7 +3,7 @@ use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, unreachable, within};
 use crate::raw_peer::{ProtocolsEvent, RawOutcome, RawPeer, frame, status};
 use libp2p::{futures::StreamExt, request_response::Event, swarm::SwarmEvent};
 use pervade_p2p::{Admission, MemberPeers, PeerId, Topic, limits};
-use std::{net::Ipv4Addr, time::Instant};
+use std::{io::ErrorKind, net::Ipv4Addr};
 use tokio::net::{TcpSocket, TcpStream};
 
 fn closed<const N: usize>(allowed: [PeerId; N]) -> Admission {
@@ -81,10 +81,10 @@ async fn silent_connections_do_not_lock_out_trusted_peer() {
         let validator = TestNode::start().await;
         // The victim cannot dial the validator, so the validator needs an inbound handshake slot.
         let mut victim = TestNode::with(|config| config.trusted_peers = vec![unreachable(host, validator.id())]).await;
-        let (started, _silent) = (Instant::now(), take_shared_slots(&victim).await);
+        let silent = take_shared_slots(&victim).await;
         validator.handle.add_peer(victim.tcp()).await.unwrap();
         victim.wait_connected(validator.id()).await;
-        assert!(started.elapsed() < limits::CONNECTION_UPGRADE_TIMEOUT, "{host}: it waited for a silent one to expire");
+        assert!(still_hold_shared_slots(silent), "{host}: it waited for a silent one to expire");
     }
 }
 
@@ -103,10 +103,10 @@ async fn silent_connections_do_not_lock_out_member_after_restart() {
 
     // The member returns on another port, so the victim cannot dial it.
     let mut victim = TestNode::start_in(victim, settings).await;
-    let (started, _silent) = (Instant::now(), take_shared_slots(&victim).await);
+    let silent = take_shared_slots(&victim).await;
     let member = TestNode::start_in(member, |config| config.trusted_peers = vec![victim.tcp()]).await;
     victim.wait_connected(member.id()).await;
-    assert!(started.elapsed() < limits::CONNECTION_UPGRADE_TIMEOUT, "it waited for a silent one to expire");
+    assert!(still_hold_shared_slots(silent), "it waited for a silent one to expire");
     victim.handle.update_members(MemberPeers::default());
     victim.wait_disconnected(member.id()).await;
 }
@@ -122,4 +122,11 @@ async fn take_shared_slots(victim: &TestNode) -> Vec<TcpStream> {
     let is_full = || async { victim.handle.counts().await.unwrap().pending >= limits::CONNECTIONS_PENDING_IN_MAX };
     eventually("the shared handshake slots are taken", is_full).await;
     silent
+}
+
+/// Returns whether the node has closed only those silent connections for which it had no slot.
+fn still_hold_shared_slots(silent: Vec<TcpStream>) -> bool {
+    let reads = silent.into_iter().map(|connection| connection.into_std().unwrap().peek(&mut [0]));
+    let open = reads.filter(|read| read.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock));
+    open.count() == limits::CONNECTIONS_PENDING_IN_MAX
 }

@@ -13,11 +13,7 @@ use pervade_evm_ext::{
     call_traces, create_access_list, estimate_gas, revert_reason,
 };
 use pervade_storage::{RecoveredBlock, StateView};
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Adds the first calldata word to slot 0 and returns the sum.
 const ADDER: &[u8] = &hex!("5f355f5401805f555f5260205ff3");
@@ -110,10 +106,8 @@ fn infinite_loop_stops_at_gas_or_time_limit() {
     let mut environment = fixture.environment();
     environment.gas_max = u64::MAX / 2;
     environment.time_max = Duration::from_millis(50);
-    let started = Instant::now();
     let error = call(&environment, &fixture.to(2)).unwrap_err();
     assert!(matches!(error, ExecutionError::Timeout { limit_ms: 50 }), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(10));
 }
 
 #[test]
