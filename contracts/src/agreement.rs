@@ -5,6 +5,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 use alloy_primitives::{Address, B256, Bytes, I256};
+use core::ops::Range;
 
 alloy_sol_types::sol! {
     /// The functions of every agreement.
@@ -82,5 +83,10 @@ impl MeasurementTerms {
     /// Returns the time from which readings matter. One in the slot before the period shows that none is missing at its start.
     pub fn lead_time(&self) -> u64 {
         self.startTime.saturating_sub(self.interval.into())
+    }
+
+    /// Returns the Unix seconds whose readings matter: the period, and one slot on each side.
+    pub fn evidence(&self) -> Range<u64> {
+        self.lead_time()..self.endTime.saturating_add(self.interval.into())
     }
 }

@@ -86,7 +86,8 @@ fn a_silent_customer_affects_only_its_own_measurement() {
     let [mut supplier, _, mut arbiter] = trip(&network, 2);
     assert_eq!(supplier.act(&network, &[]).len(), 2);
     network.send(READER, &abi::submitStatementCall { measurement: 2, statement: TRUTH });
-    run(&network, RESPONSE);
+    // Both the response time and the slot after the period end.
+    run(&network, SLOT);
     network.commit(&supplier.node, &[("a", 7)]);
     assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
     assert_eq!([1, 2].map(|id| ruling(&arbiter, id)), [Some(TRUTH), None]);

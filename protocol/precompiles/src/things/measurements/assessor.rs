@@ -67,10 +67,9 @@ impl Assessor {
     /// Returns an error if the measurement does not exist, its grace period has not ended, or the state cannot be read.
     pub fn load(frame: &mut Frame<'_>, id: u64) -> Result<Self> {
         let measurement = Measurement::load(frame, id)?;
-        let end = measurement.evidence_end();
-        measurement.require_stage(end.is_some())?;
+        measurement.require_stage(measurement.closed_at != 0)?;
         Ok(Self {
-            times: measurement.terms.lead_time()..end.unwrap_or_default(),
+            times: measurement.terms.evidence(),
             last_batch: measurement.last_batch,
             key: terms::key(frame, &measurement.terms)?,
             decoder: Decoder::load(frame, measurement.terms.mappingId)?,

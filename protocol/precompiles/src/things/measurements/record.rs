@@ -186,11 +186,6 @@ impl Measurement {
         frame.store(THINGS_ADDRESS, self.statement_slot(role), pack(STATEMENT_BITS, fields))
     }
 
-    /// Returns the first second whose private batches do not count, once the grace period has ended.
-    pub(super) fn evidence_end(&self) -> Option<u64> {
-        (self.closed_at != 0).then_some(self.closed_at.saturating_add(1))
-    }
-
     /// Moves to a later stage. This also runs while a block is planned, so it emits no logs.
     pub(super) fn enter(&mut self, frame: &mut Frame<'_>, stage: Stage) -> Result<()> {
         let before = std::mem::replace(&mut self.stage, stage);
@@ -257,8 +252,8 @@ impl Measurement {
             holder,
             device: self.terms.source(),
             counterparty: self.member(Role::Customer),
-            start_time: self.terms.lead_time(),
-            expiry: self.evidence_end().unwrap_or(frame.rules().limits.trigger_seconds_max),
+            start_time: self.terms.evidence().start,
+            expiry: self.terms.evidence().end,
         };
         stream.put_hold(frame, &hold)
     }

@@ -170,3 +170,16 @@ fn the_key_cannot_be_swapped_before_the_approval_or_until_the_outcome_is_final()
     trip.run_to(Stage::Final);
     trip.things(SUPPLIER, &rotate(6)).unwrap();
 }
+
+#[test]
+fn no_one_reads_beyond_the_slots_next_to_the_period() {
+    let mut trip = Trip::new(Private);
+    trip.terms.graceSeconds = 300;
+    let (stream, mut trip) = (trip.terms.thing, trip.funded());
+    for (stage, arbiter_until) in [(Stage::Grace, START), (Stage::Collecting, END + SLOT)] {
+        trip.run_to(stage);
+        let readers = trip.harness.as_protocol(THINGS_ADDRESS, |frame| things::private::readers(frame, stream));
+        let spans: Vec<_> = readers.unwrap().iter().map(|it| (it.member, it.from_time, it.to_time)).collect();
+        assert_eq!(spans, [(2, START, END + SLOT), (3, START, arbiter_until)]);
+    }
+}

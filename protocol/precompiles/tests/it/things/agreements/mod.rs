@@ -204,8 +204,9 @@ impl Trip {
             return self.things(RELAYER, &IThings::publishBatchCall { messages: messages.to_vec() });
         }
         let (stream, sequence, time) = (self.terms.thing, self.batches.len() as u64 + 1, self.now() * 1_000);
+        let first = messages.iter().map(|message| message.observedAtMs).fold(time, u64::min).max(START * 1_000);
         let commit =
-            IPrivateStreams::commitCall { stream, sequence, root: stream, count: 1, firstMs: time, lastMs: time };
+            IPrivateStreams::commitCall { stream, sequence, root: stream, count: 1, firstMs: first, lastMs: time };
         let batch = send(&mut self.harness, RELAYER, &commit)?;
         let private = |message: &Message| {
             let Message { thing, sequence, observedAtMs, mappingId, payload, signature } = message.clone();
