@@ -19,7 +19,7 @@
 //!   +10 the time of the newest message, once the thing has been offline (presence.rs)
 //!   +14 the locks of binding grants (grants.rs)
 //!   +20 the offer of a transfer (transfers.rs)
-//!   +21 the table of running measurements (measurements/record.rs)
+//!   +21 the table of running measurements, +23 that of a fleet's instances (measurements/record.rs)
 //! A fleet also has:
 //!   +11 its fleet number, which changes each time it is registered
 //!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll

@@ -5,7 +5,7 @@
 //!   bits 0-63 expiry, 64-71 operations, 72-135 generation, 136-199 expiry and 200-207 operations of the binding terms
 //! Locks at thing + 14:
 //!   bits 0-63 generation, 64-159 lock for its own binding grants, 160-255 lock for those on a fleet's instances
-//! Lock: bits 0-31 number of unreleased binding grants and running measurements, 32-95 their latest expiry
+//! Lock: bits 0-31 number of unreleased binding grants, 32-95 their latest expiry
 //! ```
 use super::{
     IThings, Result, custom,
@@ -133,8 +133,9 @@ impl Thing {
         Ok(if is_current { word } else { LOCKS_GENERATION.set_u64(U256::ZERO, self.generation()) })
     }
 
-    /// Reverts if a binding grant forbids changing the settings of this thing or fleet.
+    /// Reverts if a binding grant or a measurement forbids changing the settings of this thing or fleet.
     pub(super) fn check_unlocked(&self, frame: &mut Frame<'_>) -> Result<()> {
+        self.check_unmeasured(frame)?;
         let own = self.locks(frame)?;
         let fleet = if self.fleet().is_some() { self.settings().locks(frame)? } else { U256::ZERO };
         let locks = [OWN_LOCK.get(own), INSTANCES_LOCK.get(own), OWN_LOCK.get(fleet)];
@@ -145,7 +146,7 @@ impl Thing {
     }
 
     /// Adds `count` binding grants to the lock of the thing and to that of its fleet, and extends both to `expiry`.
-    pub(super) fn change_locks(&self, frame: &mut Frame<'_>, count: i64, expiry: u64) -> Result<()> {
+    fn change_locks(&self, frame: &mut Frame<'_>, count: i64, expiry: u64) -> Result<()> {
         let fleet = self.fleet().map(|_| (self.settings(), INSTANCES_LOCK));
         for (entry, field) in [(*self, OWN_LOCK)].into_iter().chain(fleet) {
             let word = entry.locks(frame)?;

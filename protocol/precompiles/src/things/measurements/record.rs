@@ -12,7 +12,7 @@ use crate::{
     slots::{offset, word},
     things::{
         MEASUREMENT_COUNT, MEASUREMENTS, Result, custom,
-        entry::{MEASURED_BY, Thing},
+        entry::{EntryKind, MEASURED_BY, Thing},
         private::{self, Hold, Holder, Key, Row, StreamRecord, Table, rule},
         queue::QueueEntry,
         uptime::Clock,
@@ -23,11 +23,13 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IMeasurements::{MeasurementTerms, Outcome, Stage, UnknownMeasurement, WrongStage},
+    IMeasurements::{MeasurementTerms, Outcome, Stage, UnderMeasurement, UnknownMeasurement, WrongStage},
     IPrecompile::Limit,
     private::layout::{narrow, pack, unpack},
 };
 
+/// The offset in a fleet's entry of the table of its instances' measurements.
+const INSTANCES_MEASURED_BY: u64 = 23;
 const HEAD: u64 = 1;
 const MEMBERS: u64 = 2;
 const STATEMENTS: u64 = 3;
@@ -79,6 +81,23 @@ impl Row for Listed {
 
 fn table_of(thing: &Thing) -> Table<Listed> {
     Table::at(offset(thing.slot, MEASURED_BY))
+}
+
+fn instances_table_of(fleet: &Thing) -> Table<Listed> {
+    Table::at(offset(fleet.slot, INSTANCES_MEASURED_BY))
+}
+
+impl Thing {
+    /// Reverts if a running measurement depends on the settings of this public thing or fleet.
+    pub(in crate::things) fn check_unmeasured(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let has_instances = self.kind() == EntryKind::Fleet && frame.rules().limits.thing_measurements_max.is_some();
+        let table = match [*self, self.settings()].into_iter().find(Self::is_measured) {
+            Some(measured) => table_of(&measured),
+            None if has_instances => instances_table_of(self),
+            None => return Ok(()),
+        };
+        table.first(frame)?.map_or(Ok(()), |Listed(measurement)| Err(custom(&UnderMeasurement { measurement })))
+    }
 }
 
 /// The cells of a tally in the state.
@@ -225,12 +244,13 @@ impl Measurement {
     fn update_thing(&self, frame: &mut Frame<'_>) -> Result<()> {
         let mut thing = Thing::at(frame, self.terms.thing)?;
         let (table, row) = (table_of(&thing), Listed(self.id));
-        if self.is_over() {
-            table.remove(frame, row.key())?;
-            thing.change_locks(frame, -1, 0)?;
-        } else {
-            table.put(frame, &row)?;
-            thing.change_locks(frame, 1, u64::MAX)?;
+        let of_fleet = thing.fleet().map(|_| instances_table_of(&thing.settings()));
+        for table in std::iter::once(&table).chain(&of_fleet) {
+            if self.is_over() {
+                table.remove(frame, row.key())?;
+            } else {
+                table.put(frame, &row)?;
+            }
         }
         let count = table.count(frame)?;
         check_limit(Limit::Measurements, count, rule(frame.rules().limits.thing_measurements_max)?)?;

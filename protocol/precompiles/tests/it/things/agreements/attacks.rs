@@ -166,7 +166,7 @@ fn the_key_cannot_be_swapped_before_the_approval_or_until_the_outcome_is_final()
     assert!(failure.is(&abi::InvalidMeasurement { fault: abi::MeasurementFault::Key }));
     trip.things(SUPPLIER, &rotate(5)).unwrap();
     trip.accept();
-    assert!(trip.things(SUPPLIER, &rotate(6)).unwrap_err().is(&IThings::Bound { until: u64::MAX }));
+    assert!(trip.things(SUPPLIER, &rotate(6)).unwrap_err().is(&abi::UnderMeasurement { measurement: 1 }));
     trip.run_to(Stage::Final);
     trip.things(SUPPLIER, &rotate(6)).unwrap();
 }
@@ -182,4 +182,23 @@ fn no_one_reads_beyond_the_slots_next_to_the_period() {
         let spans: Vec<_> = readers.unwrap().iter().map(|it| (it.member, it.from_time, it.to_time)).collect();
         assert_eq!(spans, [(2, START, END + SLOT), (3, START, arbiter_until)]);
     }
+}
+
+#[test]
+fn a_measurement_and_a_binding_grant_lock_an_instance_and_its_fleet_independently() {
+    let mut trip = Trip::new(Public);
+    let template = Device { id: "urn:example:{{N}}".into(), ..Device::new(1) };
+    let model = template.description().replacen('{', r#"{"@type": "tm:ThingModel", "#, 1).into_bytes().into();
+    let fleet = send(&mut trip.harness, SUPPLIER, &IThings::registerFleetCall { id: template.id, model }).unwrap();
+    let enroll = IThings::enrollCall { fleet, instances: vec![vec!["1".into()]] };
+    let thing = send(&mut trip.harness, SUPPLIER, &enroll).unwrap()[0];
+    (trip.terms.thing, trip.terms.key) = (thing, [].into());
+    let (mut trip, expiry) = (trip.funded(), END + 100);
+    trip.things(SUPPLIER, &IThings::grantBindingCall { thing, consumer: CUSTOMER, operations: 8, expiry }).unwrap();
+    let retire = |trip: &mut Trip| [thing, fleet].map(|thing| trip.things(SUPPLIER, &IThings::retireCall { thing }));
+    assert!(retire(&mut trip).into_iter().all(|it| it.unwrap_err().is(&abi::UnderMeasurement { measurement: 1 })));
+    trip.run_to(Stage::Final);
+    assert!(retire(&mut trip).into_iter().all(|it| it.unwrap_err().is(&IThings::Bound { until: expiry })));
+    trip.block(100);
+    assert_eq!(retire(&mut trip), [Ok(()), Ok(())]);
 }
