@@ -221,6 +221,8 @@ parameters! {
         halt_seconds_min: Option<u64>,
         /// The maximum time for which deadlines stay paused after a halt, in seconds.
         recovery_seconds_max: Option<u64>,
+        /// The maximum number of halts in one minute of uptime that are followed by a recovery.
+        recoveries_per_minute_max: Option<u64>,
     }
 }
 

@@ -1,7 +1,8 @@
 //! The clock of deadlines, which counts only the time in which a transaction could be included.
 //!
 //! A block that comes much later than it was due ends a *halt*. Neither the halt nor the *recovery* after it, in which
-//! backlogs drain, counts as uptime. No block is due on an idle chain, so it is not halted.
+//! backlogs drain, counts as uptime. No block is due on an idle chain, so it is not halted. A chain whose blocks keep
+//! coming late is slow: once it has used up its recoveries, each late block counts like one that was on time.
 //!
 //! A deadline passes once validators with more than a third of the power have proposed a block at or after it. One of
 //! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
@@ -21,7 +22,7 @@ use pervade_contracts::private::layout::{pack, unpack};
 
 const ROUND: u64 = 1;
 const PROPOSERS: u64 = 2;
-const CLOCK_BITS: [usize; 6] = [40; 6];
+const CLOCK_BITS: [usize; 7] = [40, 40, 40, 40, 40, 40, 16];
 const ROUND_BITS: [usize; 2] = [64, 64];
 
 /// The state of the clock. It is all zeros before protocol version 2.
@@ -31,7 +32,7 @@ pub(super) struct Clock {
     block_time: u64,
     /// The end of the recovery from the last halt in Unix seconds.
     pub(super) recovered_at: u64,
-    /// The seconds that have counted so far. The remaining fields are values of this one.
+    /// The seconds that have counted so far. The next three fields are values of this one.
     uptime: u64,
     /// The start of the current round, which ends once enough validators have proposed.
     round_start: u64,
@@ -39,18 +40,28 @@ pub(super) struct Clock {
     confirmed: u64,
     /// The latest deadline that has been set.
     horizon: u64,
+    /// The number of recoveries in the current minute of uptime.
+    recoveries: u64,
 }
 
 impl Clock {
     pub(super) fn load(frame: &mut Frame<'_>) -> Result<Self> {
         let exists = frame.rules().limits.halt_seconds_min.is_some();
         let word = if exists { frame.load(THINGS_ADDRESS, UPTIME)? } else { U256::ZERO };
-        let [block_time, recovered_at, uptime, round_start, confirmed, horizon] = unpack(CLOCK_BITS, word);
-        Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, horizon })
+        let [block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries] = unpack(CLOCK_BITS, word);
+        Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries })
     }
 
     fn save(self, frame: &mut Frame<'_>) -> Result<()> {
-        let fields = [self.block_time, self.recovered_at, self.uptime, self.round_start, self.confirmed, self.horizon];
+        let fields = [
+            self.block_time,
+            self.recovered_at,
+            self.uptime,
+            self.round_start,
+            self.confirmed,
+            self.horizon,
+            self.recoveries,
+        ];
         frame.store(THINGS_ADDRESS, UPTIME, pack(CLOCK_BITS, fields))
     }
 
@@ -125,12 +136,19 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
         clock.block_time = now;
     }
     let delay = clock.delay(frame)?;
-    if delay >= halt_seconds {
+    let mut counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
+    if delay >= halt_seconds && clock.recoveries < rule(limits.recoveries_per_minute_max)? {
         let recovery = delay.min(rule(limits.recovery_seconds_max)?);
         clock.recovered_at = clock.recovered_at.max(now.saturating_add(recovery));
+        (clock.recoveries, counted) = (clock.recoveries.saturating_add(1), 0);
+    } else if delay >= halt_seconds {
+        counted = counted.min(rule(limits.heartbeat_seconds)?);
     }
-    let counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
-    (clock.block_time, clock.uptime) = (now, clock.uptime.saturating_add(counted));
+    let uptime = clock.uptime.saturating_add(counted);
+    if uptime / 60 != clock.uptime / 60 {
+        clock.recoveries = 0;
+    }
+    (clock.block_time, clock.uptime) = (now, uptime);
     // A proposer may lack the backlog during a recovery. The block that completes a round also starts the next one.
     if now >= clock.recovered_at && !clock.has_passed(clock.horizon) && clock.count_proposer(frame)? {
         clock.count_proposer(frame)?;

@@ -120,6 +120,7 @@ pub(crate) const RULES: Rules = Rules {
         heartbeat_seconds: None,
         halt_seconds_min: None,
         recovery_seconds_max: None,
+        recoveries_per_minute_max: None,
     },
     gas: GasPrices {
         warm_access: 100,

@@ -27,6 +27,7 @@ pub(crate) const RULES: Rules = Rules {
         heartbeat_seconds: Some(5),
         halt_seconds_min: Some(10),
         recovery_seconds_max: Some(600),
+        recoveries_per_minute_max: Some(8),
         ..v1::RULES.limits
     },
     gas: GasPrices { trie_node: Some(3_000), measurement_timers: Some(400_000), ..v1::RULES.gas },

@@ -62,3 +62,17 @@ fn with_a_fixed_beneficiary_a_deadline_waits_for_one_block_per_validator() {
     };
     assert_eq!(grace_with_delay(fixed, 0), 23);
 }
+
+#[test]
+fn deadlines_pass_on_a_chain_whose_blocks_are_all_late() {
+    for seconds in [15, 70, 3_600] {
+        let mut trip = Trip::new(Public).funded();
+        trip.run_to(Stage::Grace);
+        let is_open = |trip: &mut Trip| trip.progress().stage == Stage::Grace;
+        // The recoveries, and three of the four blocks that make up the grace period.
+        (0..Rules::V2.limits.recoveries_per_minute_max.unwrap() + 3).for_each(|_| trip.block(seconds));
+        assert!(is_open(&mut trip), "{seconds}");
+        (0..4).for_each(|_| trip.block(seconds));
+        assert!(!is_open(&mut trip), "{seconds}");
+    }
+}
