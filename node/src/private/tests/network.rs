@@ -100,6 +100,8 @@ impl Network {
             members: members.iter().map(member).collect(),
             funded: members.iter().map(|id| (key(*id).address(), U256::ONE << 100)).collect(),
             precompiles: PrecompileActivations::all_from_genesis(),
+            // The chain is idle, and not halted, while a test skips time.
+            empty_block_period_ms: 0,
             ..NetworkParams::new(1337, vec![validator])
         };
         let spec = Arc::new(ChainSpec::from_genesis(ChainSpec::new_network(params), None).unwrap());

@@ -8,7 +8,8 @@
 //! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
 //!
 //! ```text
-//! +0 Clock, +1 number and weight of the current round, +2 mapping(validator => 1 + the last round in which it proposed)
+//! +0 Clock, +1 number and weight of the current round
+//! +2 mapping(validator => 1 + the last round in which it proposed), and the array of pauses: halts with their recoveries
 //! ```
 use super::{Result, UPTIME, private::rule, wheel};
 use crate::{
@@ -22,6 +23,8 @@ use pervade_contracts::private::layout::{pack, unpack};
 
 const ROUND: u64 = 1;
 const PROPOSERS: u64 = 2;
+const PAUSES: u64 = 2;
+const PAUSE_BITS: [usize; 2] = [40, 40];
 const CLOCK_BITS: [usize; 7] = [40, 40, 40, 40, 40, 40, 16];
 const ROUND_BITS: [usize; 2] = [64, 64];
 
@@ -81,6 +84,25 @@ impl Clock {
         self.block_time.max(self.recovered_at).saturating_add(deadline.saturating_sub(self.uptime).max(1))
     }
 
+    /// Returns the seconds by which the uptime is behind Unix time. It grows only while deadlines are paused.
+    pub(super) const fn lag(self) -> u64 {
+        self.block_time.saturating_sub(self.uptime)
+    }
+
+    /// Pauses deadlines from the latest block until `end`, which extends a pause that has not ended.
+    fn pause(&mut self, frame: &mut Frame<'_>, end: u64) -> Result<()> {
+        let (mut count, first) = pauses(frame)?;
+        let start = if self.block_time <= self.recovered_at {
+            count = count.saturating_sub(1);
+            unpack(PAUSE_BITS, frame.load(THINGS_ADDRESS, offset(first, count))?)[0]
+        } else {
+            self.block_time
+        };
+        self.recovered_at = self.recovered_at.max(end);
+        frame.store(THINGS_ADDRESS, offset(first, count), pack(PAUSE_BITS, [start, self.recovered_at]))?;
+        frame.store(THINGS_ADDRESS, offset(UPTIME, PAUSES), U256::from(count.saturating_add(1)))
+    }
+
     /// Returns the time at which a timer or a running deadline needs the next block.
     pub(super) fn next_due(self, frame: &mut Frame<'_>) -> Result<Option<u64>> {
         let beat = frame.rules().limits.heartbeat_seconds.filter(|_| !self.has_passed(self.horizon));
@@ -124,6 +146,26 @@ impl Clock {
     }
 }
 
+/// Returns the number of pauses, and the slot of the first.
+fn pauses(frame: &mut Frame<'_>) -> Result<(u64, U256)> {
+    let slot = offset(UPTIME, PAUSES);
+    Ok((frame.load(THINGS_ADDRESS, slot)?.saturating_to(), frame.elements(slot)?))
+}
+
+/// Returns `time`, or the end of the pause in which it lies. A result before the latest block's time is final.
+pub(super) fn after_pause(frame: &mut Frame<'_>, time: u64) -> Result<u64> {
+    let (mut low, (mut high, first)) = (0u64, pauses(frame)?);
+    while low < high {
+        let middle = low.midpoint(high);
+        match unpack(PAUSE_BITS, frame.load(THINGS_ADDRESS, offset(first, middle))?) {
+            [start, _] if time < start => high = middle,
+            [_, end] if time < end => return Ok(end),
+            _ => low = middle.saturating_add(1),
+        }
+    }
+    Ok(time)
+}
+
 /// Advances the clock at the start of a block, before due timers leave the wheel.
 ///
 /// # Errors
@@ -139,7 +181,7 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     let mut counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
     if delay >= halt_seconds && clock.recoveries < rule(limits.recoveries_per_minute_max)? {
         let recovery = delay.min(rule(limits.recovery_seconds_max)?);
-        clock.recovered_at = clock.recovered_at.max(now.saturating_add(recovery));
+        clock.pause(frame, now.saturating_add(recovery))?;
         (clock.recoveries, counted) = (clock.recoveries.saturating_add(1), 0);
     } else if delay >= halt_seconds {
         counted = counted.min(rule(limits.heartbeat_seconds)?);

@@ -169,6 +169,8 @@ impl Fixture {
             members: vec![MemberConfig::new("owner", owner), MemberConfig::new("reader", reader)],
             precompiles: PrecompileActivations::all_from_genesis(),
             protocol_version: ProtocolVersion::LATEST,
+            // The chain is idle, and not halted, while a test skips time.
+            empty_block_period_ms: 0,
             ..NetworkParams::new(CHAIN_ID, vec![ValidatorConfig { account: owner, public_key, power: 1 }])
         };
         let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();

@@ -5,7 +5,7 @@ use super::{Key, Row, StreamRecord, Table, abi, calling_member, check_passed, ru
 use crate::{
     Frame,
     error::check_limit,
-    things::{Result, custom},
+    things::{Result, custom, uptime::Clock},
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -27,7 +27,7 @@ pub struct Challenge {
     pub member: u32,
     /// The number of the batch.
     pub batch: u64,
-    /// The block time after which `declareDispute` succeeds.
+    /// The block time after which `declareDispute` succeeds. It is stored as an uptime, so a halt postpones it.
     pub deadline: u64,
 }
 
@@ -88,7 +88,8 @@ pub(super) fn challenge(frame: &mut Frame<'_>, call: abi::challengeCall) -> Resu
     check_limit(Limit::Challenges, stream.count_challenges(frame, member, 1)?, rule(limits.private_challenges_max)?)?;
     let seconds = rule(limits.challenge_seconds)?;
     let (batch, deadline) = (call.batch, now.saturating_add(seconds.into()));
-    table.put(frame, &Challenge { member, batch, deadline })?;
+    let uptime = deadline.saturating_sub(Clock::load(frame)?.lag());
+    table.put(frame, &Challenge { member, batch, deadline: uptime })?;
     stream.revise(frame)?;
     frame.emit(THINGS_ADDRESS, &abi::Challenged { stream: stream.name, member, batch, deadline })?;
     Ok(abi::challengeReturn {})
@@ -128,7 +129,8 @@ pub(super) fn declare_dispute(
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn challenges(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Challenge>> {
-    StreamRecord::load(frame, stream)?.challenge_table().rows(frame)
+    let (rows, lag) = (StreamRecord::load(frame, stream)?.challenge_table().rows(frame)?, Clock::load(frame)?.lag());
+    Ok(rows.into_iter().map(|row| Challenge { deadline: row.deadline.saturating_add(lag), ..row }).collect())
 }
 
 /// Returns whether a member's challenge of a batch has ever become a dispute.

@@ -34,7 +34,7 @@ pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};
 
-use super::{Result, custom, triggers, triggers::private as facts};
+use super::{Result, custom, triggers, triggers::private as facts, uptime::Clock};
 use crate::{Access, Frame, PrecompileError, governance};
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolCall;
@@ -89,7 +89,8 @@ pub(super) fn calling_member(frame: &mut Frame<'_>) -> Result<u32> {
     governance::acting_member(frame, account)?.ok_or_else(|| custom(&abi::MemberRequired { account }))
 }
 
-/// Reverts unless the block time is later than `deadline`.
-pub(super) fn check_passed(frame: &Frame<'_>, deadline: u64) -> Result<()> {
+/// Reverts unless the uptime is later than `deadline`.
+pub(super) fn check_passed(frame: &mut Frame<'_>, deadline: u64) -> Result<()> {
+    let deadline = deadline.saturating_add(Clock::load(frame)?.lag());
     if frame.call().block_timestamp > deadline { Ok(()) } else { Err(custom(&abi::ResponsePending { deadline })) }
 }

@@ -156,15 +156,16 @@ fn disclosures(chain: &mut Recorder, stream: &mut Stream, threshold: &Trigger) {
 }
 
 fn claims(chain: &mut Recorder, stream: &mut Stream) {
-    chain.wait(10);
+    // The recovery from earlier halts ends.
+    run(chain, 600);
     let (id, start) = (open(chain, silence(stream.name), DEVICE), chain.now);
     let claim = |after| claimSilenceCall { triggerId: id, time: start + after };
     let conclusion = concludeSilenceCall { triggerId: id, member: RETAILER };
-    chain.wait(50);
+    run(chain, 50);
     let present = stream.commit(chain, &[(DEVICE, "{}"), (word(1), "{}")]);
     let absent = stream.commit(chain, &[(word(1), "{}")]);
     let refutation = |batch| refuteSilenceCall { triggerId: id, batch, proof: stream.proof(batch, DEVICE) };
-    chain.wait(150);
+    run(chain, 150);
     chain.send(ADMIN, claim(100)).gives("NotReader");
     chain.send(OTHER, claim(86_400)).gives("FactFault.OutsidePeriod");
     for after in [99, 200] {
@@ -178,7 +179,7 @@ fn claims(chain: &mut Recorder, stream: &mut Stream) {
     // The message is just outside the duration of this claim.
     chain.send(OTHER, claim(150));
     chain.send(OWNER, refutation(present));
-    chain.wait(60);
+    run(chain, 60);
     chain.send(OUTSIDER, conclusion.clone()).gives("ResponsePending");
     chain.wait(1);
     chain.send(OUTSIDER, conclusion).gives("SilenceConcluded");
@@ -187,7 +188,9 @@ fn claims(chain: &mut Recorder, stream: &mut Stream) {
     chain.send(OWNER, discloseCall { triggerId: id, disclosures: Vec::new() }).gives("FactFault.WrongKind");
     assert_eq!(chain.get(OTHER, privateTriggerOfCall { triggerId: id }).changes, 2);
     chain.wait(start + 86_400 - 62 - chain.now);
-    chain.send(OTHER, claim(1_000));
+    // That was a halt, in which no silence can be claimed.
+    chain.send(OTHER, claim(1_000)).gives("FactFault.SilenceNotOver");
+    chain.send(OTHER, claim(200));
     chain.wait(1);
-    chain.send(OWNER, claim(1_000)).gives("FactFault.ClaimTooLate");
+    chain.send(OWNER, claim(200)).gives("FactFault.ClaimTooLate");
 }

@@ -10,6 +10,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     let thing = chain.get(OWNER, keyed_registration(chain, "urn:measured", KEY));
     // The last segment has ended with a halt.
     run(chain, 600);
+    chain.block();
     let public = MeasurementTerms {
         supplier: OWNER.address(),
         customer: OTHER.address(),
@@ -33,12 +34,6 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OWNER, IThings::retireCall { thing: stream }).gives("UnderMeasurement");
     trip(chain, &public);
     statements(chain, stated);
-}
-
-/// Lets time pass without a halt.
-fn run(chain: &mut Recorder, seconds: u64) {
-    (0..seconds / 10).for_each(|_| chain.wait(10));
-    chain.block();
 }
 
 #[track_caller]
@@ -87,7 +82,7 @@ fn trip(chain: &mut Recorder, terms: &MeasurementTerms) {
     chain.send(OWNER, approveMeasurementCall { measurement: extra }).gives("Limit.Measurements");
     chain.send(OWNER, cancelMeasurementCall { measurement }).gives("NotAuthorized");
     chain.send(OTHER, cancelMeasurementCall { measurement: extra - 1 });
-    chain.send(OWNER, IThings::retireCall { thing: terms.thing }).gives("Bound");
+    chain.send(OWNER, IThings::retireCall { thing: terms.thing }).gives("UnderMeasurement");
     let publish = |chain: &mut Recorder, index: u64, value: u8, latitude: u8| {
         let payload = format!(r#"{{"ts":{},"n":{value},"lat":{latitude},"lon":10}}"#, terms.lead_time() + 60 * index);
         let unsigned =
@@ -101,6 +96,7 @@ fn trip(chain: &mut Recorder, terms: &MeasurementTerms) {
         publish(chain, index, value, 59);
     }
     run(chain, 60);
+    chain.block();
     assert_eq!(chain.get(OTHER, progressOfCall { measurement }).stage, Stage::Final);
     let expected = Outcome { exposedSeconds: 60, gapSeconds: 180, arrivalTime: terms.startTime + 420 };
     assert_eq!(chain.get(OTHER, outcomeOfCall { measurement }), expected);
@@ -121,6 +117,7 @@ fn statements(chain: &mut Recorder, [agreed, contested, ignored]: [u64; 3]) {
         chain.send(actor, state(contested, gap));
     }
     run(chain, 20);
+    chain.block();
     assert_eq!(chain.get(OTHER, progressOfCall { measurement: ignored }).stage, Stage::Ruling);
     chain.send(ADMIN, state(ignored, 180));
     let gaps =

@@ -34,6 +34,11 @@ pub(super) fn genesis() -> String {
     })
 }
 
+/// Lets a multiple of 10 seconds pass without a halt.
+fn run(chain: &mut Recorder, seconds: u64) {
+    (0..seconds / 10).for_each(|_| chain.wait(10));
+}
+
 /// Shows that the new functions appear in exactly the first block of version 2, and that older state stays valid.
 pub(super) fn record_upgrade(chain: &mut Recorder) {
     chain.send(OWNER, fund(consumer(0))).value(ETHER);

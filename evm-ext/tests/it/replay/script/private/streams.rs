@@ -139,7 +139,9 @@ fn challenges(chain: &mut Recorder) {
     chain.send(ADMIN, challenge(1));
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 });
     chain.send(OTHER, withdrawChallengeCall { stream, batch: 2 }).gives("NotOpen");
-    chain.wait(600);
+    // Neither this halt nor the longest recovery counts.
+    chain.wait(700);
+    run(chain, 600 + 600);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("ResponsePending");
     chain.wait(1);
     chain.send(OUTSIDER, dispute(AUDITOR)).gives("DisputeDeclared");

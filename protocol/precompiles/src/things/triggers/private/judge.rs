@@ -14,6 +14,7 @@ use crate::{
         Result,
         private::{Decoder, rule},
         triggers::to_ms,
+        uptime::after_pause,
     },
 };
 use pervade_contracts::private::{BatchHeader, Mark, MessageRef};
@@ -109,7 +110,7 @@ impl Judge {
     }
 
     /// Returns the runs from the first one beyond the limit. Silences and commitments count before `complete_before`.
-    fn runs(&self, complete_before: u64) -> Vec<Run> {
+    fn runs(&self, frame: &mut Frame<'_>, complete_before: u64) -> Result<Vec<Run>> {
         let mut runs = Vec::<Run>::new();
         let mut add = |mark: MarkKey, source: Option<Source>| match runs.last_mut() {
             Some(run) if run.last.is_beyond() == mark.is_beyond() => run.last = mark,
@@ -118,13 +119,14 @@ impl Judge {
         };
         if self.trigger.config.kind != TriggerKind::Silence {
             self.marks.iter().for_each(|(mark, source)| add(*mark, Some(*source)));
-            return runs;
+            return Ok(runs);
         }
         let period = self.trigger.period();
         let (mut previous, end) = (period.start, period.end.min(complete_before));
         let commitments = self.marks.iter().map(|(mark, source)| (mark.time_ms() / 1_000, Some(*source)));
         for (time, source) in commitments.take_while(|(time, _)| *time < end).chain([(end, None)]) {
-            let silent_from = previous.saturating_add(self.trigger.config.duration);
+            let due = previous.saturating_add(self.trigger.config.duration);
+            let silent_from = if due < time { after_pause(frame, due)? } else { due };
             if silent_from < time {
                 add(MarkKey::new(to_ms(silent_from), true), None);
                 add(MarkKey::new(to_ms(time.saturating_sub(1)), true), None);
@@ -134,7 +136,7 @@ impl Judge {
             }
             previous = time;
         }
-        runs
+        Ok(runs)
     }
 }
 
@@ -150,7 +152,7 @@ pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_be
         return Ok(next);
     }
     let maximum = rule(frame.rules().limits.private_items_max)?;
-    for run in judge.runs(complete_before) {
+    for run in judge.runs(frame, complete_before)? {
         if next.len() < maximum
             && !agreement.has_endorsed(frame, member, run.first)?
             && !run.is_established(frame, &agreement)?
@@ -169,7 +171,7 @@ pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_be
 /// Returns an error if the trigger does not exist or the state cannot be read.
 pub fn unproven(frame: &mut Frame<'_>, judge: &Judge, complete_before: u64) -> Result<Vec<Unproven>> {
     let agreement = Agreement::load(frame, judge.trigger.id)?;
-    let (mut runs, mut facts) = (judge.runs(complete_before), Vec::new());
+    let (mut runs, mut facts) = (judge.runs(frame, complete_before)?, Vec::new());
     // The return from the last excursion causes no firing of a threshold, so it is not worth a disclosure.
     runs.pop_if(|run| judge.trigger.config.kind == TriggerKind::Threshold && !run.first.is_beyond());
     // The owner chooses the number of runs, and a query can only read so much state.

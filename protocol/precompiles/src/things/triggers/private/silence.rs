@@ -9,6 +9,7 @@ use crate::{
         Result, custom,
         private::{Key, Row, Table, calling_member, check_passed},
         triggers::to_ms,
+        uptime::{Clock, after_pause},
     },
 };
 use alloy_primitives::{B256, U256};
@@ -29,7 +30,7 @@ pub struct Claim {
     pub member: u32,
     /// The end of the silence in Unix seconds.
     pub time: u64,
-    /// The block time after which `concludeSilence` succeeds.
+    /// The block time after which `concludeSilence` succeeds. It is stored as an uptime, so a halt postpones it.
     pub deadline: u64,
 }
 
@@ -78,8 +79,11 @@ pub(in crate::things) fn claim(frame: &mut Frame<'_>, call: abi::claimSilenceCal
     if !trigger.period().contains(&time) {
         return Err(invalid(FactFault::OutsidePeriod));
     }
-    // Another block can have the time `now`, and could still commit a message.
-    if time >= now || time < trigger.config.startTime.saturating_add(trigger.config.duration) {
+    // Another block can have the time `now`, and could still commit a message. After a halt, so could a backlog.
+    if time >= now
+        || time < trigger.config.startTime.saturating_add(trigger.config.duration)
+        || after_pause(frame, time)? != time
+    {
         return Err(invalid(FactFault::SilenceNotOver));
     }
     let deadline = now.saturating_add(trigger.terms.responseSeconds.into());
@@ -90,7 +94,8 @@ pub(in crate::things) fn claim(frame: &mut Frame<'_>, call: abi::claimSilenceCal
     if table.get(frame, key_of(member))?.is_some() {
         return Err(custom(&abi::AlreadyRaised { member }));
     }
-    table.put(frame, &Claim { member, time, deadline })?;
+    let uptime = deadline.saturating_sub(Clock::load(frame)?.lag());
+    table.put(frame, &Claim { member, time, deadline: uptime })?;
     frame.emit(THINGS_ADDRESS, &abi::SilenceClaimed { triggerId: trigger.id, member, time, deadline })?;
     Ok(abi::claimSilenceReturn {})
 }
@@ -137,5 +142,6 @@ pub(in crate::things) fn conclude(
 /// # Errors
 /// Returns an error if the trigger does not exist or the state cannot be read.
 pub fn claims(frame: &mut Frame<'_>, trigger: U256) -> Result<Vec<Claim>> {
-    Agreement::load(frame, trigger)?.claim_table().rows(frame)
+    let (rows, lag) = (Agreement::load(frame, trigger)?.claim_table().rows(frame)?, Clock::load(frame)?.lag());
+    Ok(rows.into_iter().map(|row| Claim { deadline: row.deadline.saturating_add(lag), ..row }).collect())
 }

@@ -97,3 +97,47 @@ fn the_parties_endorse_each_silence_and_its_end() {
     assert_eq!(endorse_after(1), ([true; 2], vec![(Triggered, 331)]));
     assert_eq!(endorse_after(500), ([false; 2], vec![]));
 }
+
+/// Adds blocks that advance the clock of deadlines. Each is due after 10 seconds.
+fn blocks(fleet: &mut Fleet, count: u64, seconds: u64) {
+    for _ in 0..count {
+        fleet.wait(seconds);
+        fleet.query(|frame, _| pervade_precompiles::things::advance_uptime(frame));
+    }
+}
+
+#[test]
+fn a_silence_does_not_start_during_a_halt_or_its_recovery() {
+    for is_alive in [true, false] {
+        let mut fleet = Fleet::new();
+        let id = fleet.open(Fleet::silence);
+        // The pauses last from second 10 to 40, and from 50 to 190.
+        [(1, 10), (1, 20), (2, 10), (1, 75), (6, 10)]
+            .into_iter()
+            .for_each(|(count, each)| blocks(&mut fleet, count, each));
+        let backlog = Vec::from_iter(is_alive.then(|| fleet.commit_readings(&[(1, 1)])));
+        blocks(&mut fleet, 1, 10);
+        blocks(&mut fleet, 1, 20);
+        for second in [100, 189] {
+            fleet.assert_reverts(OTHER, &claim(id, second), &invalid(FactFault::SilenceNotOver));
+        }
+        let judge = fleet.judge(id, &backlog);
+        assert_eq!([CARRIER, RETAILER].map(|member| fleet.run_agent(&judge, member)), [!is_alive; 2]);
+        assert_eq!(times(&fleet.deliver()), Vec::from_iter((!is_alive).then_some((FiringKind::Triggered, 190))));
+    }
+}
+
+#[test]
+fn a_halt_and_its_recovery_extend_the_time_to_refute_a_claim() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open(Fleet::silence);
+    blocks(&mut fleet, 11, 10);
+    fleet.send(OTHER, &claim(id, 100));
+    blocks(&mut fleet, 1, 70);
+    blocks(&mut fleet, 60 + RESPONSE, 1);
+    let (conclude, deadline) = (abi::concludeSilenceCall { triggerId: id, member: RETAILER }, fleet.now());
+    fleet.assert_reverts(OTHER, &conclude, &abi::ResponsePending { deadline });
+    assert_eq!(fleet.query(|frame, _| queries::claims(frame, id))[0].deadline, deadline);
+    blocks(&mut fleet, 1, 1);
+    fleet.send(OTHER, &conclude);
+}
