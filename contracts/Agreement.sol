@@ -17,7 +17,7 @@ abstract contract Agreement {
 
     /// @param token An ERC-20 token that neither party controls and whose balances change only by transfers, or zero for ether.
     /// @param price The most that the supplier can earn.
-    /// @param arbitrationFee The deposit of each party. The arbiter gets both if it decides, and otherwise they are returned.
+    /// @param arbitrationFee The deposit of each party. It goes to the arbiter if its ruling shows that the party was wrong.
     struct Payment { IERC20 token; uint128 price; uint128 arbitrationFee; }
 
     /// @notice A party's proposal to settle by paying `amount` to the supplier.
@@ -63,7 +63,8 @@ abstract contract Agreement {
     }
 
     /// @dev Returns what the supplier has earned, of which it gets at most the price. The result must depend only on the arguments and
-    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival, and the function must not revert.
+    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival. If it reverts with a reason or
+    /// an arithmetic error, the supplier has earned nothing.
     /// @param breachSeconds The time beyond the limit or without readings. A gap that cost less would pay for withholding a reading.
     /// @param arrivalTime The time of the arrival, or zero.
     function _amountOwed(uint64 breachSeconds, uint64 arrivalTime) internal view virtual returns (uint256);
@@ -134,21 +135,41 @@ abstract contract Agreement {
         uint256 fee = progress.stage >= IMeasurements.Stage.Final ? payment.arbitrationFee : 0;
         if (_step != Phase.Funded) return _step == Phase.Accepted && account == supplier ? fee : 0;
         (uint256 least, uint256 most) = _bounds(progress);
-        uint256 refund = progress.arbiter.hasStated ? 0 : fee;
-        if (account == supplier) return least + refund;
-        if (account == customer) return payment.price - most + refund;
-        return account == arbiter ? 2 * (fee - refund) : 0;
+        (uint256 ofSupplier, uint256 ofCustomer) = _forfeits(progress);
+        if (account == supplier) return least + fee - ofSupplier;
+        if (account == customer) return payment.price - most + fee - ofCustomer;
+        return account == arbiter ? ofSupplier + ofCustomer : 0;
+    }
+
+    /// @dev Returns the deposits of the parties that have claimed more than the ruling gives them. A supplier can always state the
+    /// outcome, so its silence counts too. That of a customer does not, because the supplier may have withheld the readings.
+    function _forfeits(IMeasurements.Progress memory progress) private view returns (uint256 ofSupplier, uint256 ofCustomer) {
+        if (!progress.arbiter.hasStated) return (0, 0);
+        uint256 ruled = _earned(progress.arbiter.statement);
+        if (!progress.supplier.hasStated || _earned(progress.supplier.statement) > ruled) ofSupplier = payment.arbitrationFee;
+        if (progress.customer.hasStated && _earned(progress.customer.statement) < ruled) ofCustomer = payment.arbitrationFee;
+    }
+
+    /// @dev Like `amountFor`, but a party cannot lock the funds with an outcome on which `_amountOwed` reverts.
+    function _earned(IMeasurements.Outcome memory outcome) private view returns (uint256) {
+        try this.amountFor(outcome) returns (uint256 amount) {
+            return amount;
+        } catch (bytes memory reason) {
+            // The caller chooses the gas, so running out of it must not count.
+            require(reason.length != 0);
+            return 0;
+        }
     }
 
     /// @dev Returns the range in which the supplier's amount will end up. It only narrows, because statements cannot be changed.
     function _bounds(IMeasurements.Progress memory progress) private view returns (uint256 least, uint256 most) {
         most = payment.price;
         if (progress.supplier.hasStated && progress.customer.hasStated) {
-            (least, most) = (amountFor(progress.customer.statement), amountFor(progress.supplier.statement));
+            (least, most) = (_earned(progress.customer.statement), _earned(progress.supplier.statement));
             if (least > most) (least, most) = (most, least);
         }
         if (progress.stage == IMeasurements.Stage.Final) {
-            least = most = _clamp(amountFor(MEASUREMENTS.outcomeOf(measurement)), least, most);
+            least = most = _clamp(_earned(MEASUREMENTS.outcomeOf(measurement)), least, most);
         } else if (progress.stage == IMeasurements.Stage.Canceled) {
             least = most = proposalOf[supplier].amount;
         }

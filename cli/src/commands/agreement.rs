@@ -296,7 +296,9 @@ impl<'a> Escrow<'a> {
                 (self.amount(U256::from(self.payment.arbitrationFee)), format_duration(terms.responseSeconds.into()));
             print_field(
                 "trust",
-                &format!("the arbiter, for {fee} from each party, if their nodes do not agree within {time}"),
+                &format!(
+                    "the arbiter, if the parties' nodes do not agree within {time}; a party that is wrong pays it {fee}"
+                ),
             );
             print_field(
                 "shares",

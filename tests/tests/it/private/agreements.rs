@@ -99,7 +99,7 @@ impl<'a> Shipment<'a> {
         let penalty = breached_slots * SLOT * PENALTY_PER_SECOND;
         let refund = if self.carrier.id() == south.id() { 0 } else { FEE };
         for (party, share) in
-            [(self.carrier, PRICE - penalty + refund), (retailer, penalty + refund), (auditor, 2 * (FEE - refund))]
+            [(self.carrier, PRICE - penalty + refund), (retailer, penalty + FEE), (auditor, FEE - refund)]
         {
             let credit = retailer.view(contract, &Agreement::creditCall { account: party.address() }).await?;
             ensure!(credit == U256::from(share), "{} gets {credit} instead of {share}", party.name);

@@ -200,8 +200,7 @@ fn play(seed: u64) {
     (0..4).for_each(|_| game.attack());
     let (mut trip, owed) = (game.trip, owed(&warm, arrival));
     trip.withdraw(hostile);
-    let refund = if trip.progress().arbiter.hasStated { 0 } else { FEE };
-    let (received, least) = (trip.withdraw(honest), refund + if honest == SUPPLIER { owed } else { PRICE - owed });
+    let (received, least) = (trip.withdraw(honest), FEE + if honest == SUPPLIER { owed } else { PRICE - owed });
     assert!(received >= least, "{honest} received {received} instead of {least}");
     trip.withdraw(ARBITER);
     assert_eq!(trip.harness.balance(trip.escrow), U256::ZERO, "funds stay locked");

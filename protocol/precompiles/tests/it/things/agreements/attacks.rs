@@ -77,11 +77,11 @@ fn a_denied_breach_goes_to_the_arbiter_and_only_the_undisputed_part_is_paid_befo
     trip.run_to(Stage::Ruling);
     assert_eq!(trip.withdraw_all(), [OWED, 0, 0]);
     trip.state_from(ARBITER, |_| true);
-    assert_eq!(trip.withdraw_all(), [0, SLOT, 2 * FEE]);
+    assert_eq!(trip.withdraw_all(), [0, SLOT + FEE, FEE]);
 }
 
 #[test]
-fn a_silent_customer_and_its_false_challenge_cost_the_supplier_only_the_fee() {
+fn a_silent_customer_and_its_false_challenge_cost_the_supplier_nothing() {
     let (mut trip, messages) = start(Private);
     let stream = trip.terms.thing;
     trip.deliver(&messages);
@@ -91,7 +91,7 @@ fn a_silent_customer_and_its_false_challenge_cost_the_supplier_only_the_fee() {
     trip.things(CUSTOMER, &IPrivateStreams::declareDisputeCall { stream, member: 2, batch: 1 }).unwrap();
     assert_eq!(trip.withdraw_all(), [0; 3], "an absent arbiter rewards no one");
     trip.state_from(ARBITER, |_| true);
-    assert_eq!(trip.withdraw_all(), [OWED, SLOT, 2 * FEE]);
+    assert_eq!(trip.withdraw_all(), [OWED + FEE, SLOT + FEE, 0]);
 }
 
 #[test]

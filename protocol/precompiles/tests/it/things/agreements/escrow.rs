@@ -84,3 +84,25 @@ fn the_parties_can_divide_the_disputed_part_without_the_arbiter() {
     );
     assert_eq!(trip.withdraw_all(), [10 + FEE, 30 + FEE, 0]);
 }
+
+#[test]
+fn only_a_party_that_the_ruling_proves_wrong_pays_the_arbiter() {
+    // The seconds of breach that the supplier and the customer state, and the shares after a ruling of 40.
+    let cases = [
+        ([Some(40), Some(41)], [160 + FEE, 40, FEE]),
+        ([Some(39), Some(40)], [160, 40 + FEE, FEE]),
+        ([Some(39), Some(41)], [160, 40, 2 * FEE]),
+        ([None, Some(40)], [160, 40 + FEE, FEE]),
+        ([Some(40), None], [160 + FEE, 40 + FEE, 0]),
+        // The customer has readings that have not reached the arbiter.
+        ([Some(40), Some(20)], [160 + FEE, 40 + FEE, 0]),
+    ];
+    for (stated, shares) in cases {
+        let mut trip = Trip::new(Private).funded();
+        trip.run_to(Stage::Collecting);
+        for (account, seconds) in [(SUPPLIER, stated[0]), (CUSTOMER, stated[1]), (ARBITER, Some(40))] {
+            seconds.into_iter().for_each(|seconds| trip.things(account, &statement(seconds)).unwrap());
+        }
+        assert_eq!(trip.withdraw_all(), shares, "{stated:?}");
+    }
+}
