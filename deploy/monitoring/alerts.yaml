@@ -180,14 +180,14 @@ groups:
           summary: "{{ $labels.instance }} cannot store private batches or send their transactions"
           description: "Statements, erasures, endorsements and refutations may be delayed. The node's log has the reason."
           runbook: docs/reference/private-node.md
-      - alert: PervadeArbitrationPending
-        expr: pervade_private_arbitrations > 0
-        for: 5m
+      - alert: PervadeAgreementAtRisk
+        expr: pervade_agreements_at_risk > 0
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "An agreement of {{ $labels.instance }} waits for its arbiter"
-          description: "The node's log names the agreement. Readings that the arbiter cannot fetch cost the supplier."
-          runbook: docs/reference/private-node.md
+          summary: "An agreement of {{ $labels.instance }} is at risk: {{ $labels.reason }}"
+          description: "The node's log names the agreement and the remedy."
+          runbook: docs/concepts/agreements.md
       - alert: PervadeSinkBehind
         expr: pervade_sink_lag_seconds > 900
         for: 5m

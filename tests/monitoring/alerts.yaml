@@ -206,10 +206,10 @@ tests:
   - name: an agreement that waits for its arbiter
     interval: 1m
     input_series:
-      - { series: 'pervade_private_arbitrations{job="pervade", instance="a"}', values: '0x3 1x17' }
+      - { series: 'pervade_agreements_at_risk{job="pervade", instance="a", reason="arbiter"}', values: '0x5 1x15' }
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
-      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeArbitrationPending", job="pervade", instance="a"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeAgreementAtRisk", job="pervade", instance="a"}', value: 1 }] }
 
   - name: a failing sink
     interval: 1m

@@ -16,7 +16,7 @@ use pervade_precompiles::{
 use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries take and return.
-pub use pervade_precompiles::things::measurements::Assessor;
+pub use pervade_precompiles::things::measurements::{Assessor, Risk};
 pub use pervade_precompiles::things::private::{
     Challenge, Claim, Decoder, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source, Unproven, scope,
 };
@@ -130,6 +130,16 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns a new assessor for a measurement whose grace period has ended.
     pub fn assessor(&mut self, measurement: u64) -> Result<Option<Assessor>, StorageError> {
         self.find(|frame| Assessor::load(frame, measurement))
+    }
+
+    /// Returns the number of measurements, whether of public or of private devices.
+    pub fn measurement_count(&mut self) -> Result<u64, StorageError> {
+        self.read(measurements::count)
+    }
+
+    /// Returns what a member risks in a measurement.
+    pub fn risk(&mut self, measurement: u64, member: u32) -> Result<Option<Risk>, StorageError> {
+        self.find(|frame| measurements::risk(frame, measurement, member))
     }
 
     /// Returns the open claims of silence of a trigger.

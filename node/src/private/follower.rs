@@ -3,6 +3,7 @@ use super::{
     PrivateError, Result,
     chain::{Head, Members},
     fetch::{Fetched, Job},
+    risks::Risks,
     service::{PrivateService, Report},
     stream::{Context, FollowedStream},
 };
@@ -34,6 +35,7 @@ pub(super) struct Follower {
     service: Arc<PrivateService>,
     member: Option<u32>,
     members: Members,
+    pub(super) risks: Risks,
     /// The last block whose streams have been listed.
     block: Option<u64>,
     streams: BTreeMap<B256, FollowedStream>,
@@ -62,6 +64,7 @@ impl Follower {
             service,
             member: None,
             members: Members::default(),
+            risks: Risks::default(),
             block: None,
             streams: BTreeMap::new(),
             others: Vec::new(),
@@ -137,6 +140,7 @@ impl Follower {
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
+            self.member.map(|member| self.risks.step(context.head, member)).transpose()?;
         }
         if !self.streams.values().any(FollowedStream::is_waiting) {
             self.fetch_problem = None;

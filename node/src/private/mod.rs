@@ -22,6 +22,7 @@ mod chain;
 mod fetch;
 mod follower;
 mod ranges;
+mod risks;
 mod server;
 mod service;
 mod start;
@@ -63,7 +64,7 @@ pub(crate) fn describe_metrics() {
     describe_gauge!("pervade_private_missing_seconds", "Age of the oldest missing batch that is not disputed");
     describe_gauge!("pervade_private_store_bytes", "Size of the private store");
     describe_gauge!("pervade_private_failing", "Whether the node cannot update the private store or send transactions");
-    describe_gauge!("pervade_private_arbitrations", "Measurements of the member that wait for their arbiter");
+    describe_gauge!("pervade_agreements_at_risk", "Measurements in which the member's funds are at risk, by reason");
     describe_counter!("pervade_private_fetches_total", "Batches requested from a peer, by outcome");
     describe_counter!("pervade_private_served_bytes_total", "Bytes of private data sent to peers");
     describe_counter!("pervade_private_transactions_total", "Transactions for private streams, by function");

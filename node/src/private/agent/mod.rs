@@ -24,7 +24,6 @@ use alloy_sol_types::SolCall;
 use budget::Priority;
 use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
-use metrics::gauge;
 use pervade_chainspec::Rules;
 use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
 use pervade_evm_ext::private::PrivateTrigger;
@@ -120,8 +119,6 @@ impl Agent {
                 Err(error) => problem = Some(error),
             }
         }
-        let arbitrations: usize = self.streams.values().map(|duties| duties.statements.arbitrations()).sum();
-        gauge!("pervade_private_arbitrations").set(arbitrations as f64);
         round.actions.sort_by_key(|action| action.priority);
         (round.actions, problem)
     }

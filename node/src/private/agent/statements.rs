@@ -19,7 +19,6 @@ pub(super) struct Statements {
 }
 
 struct Duty {
-    progress: Progress,
     assessor: Assessor,
     scan: DeviceScan,
     /// The time at which this node learned of the duty.
@@ -47,25 +46,15 @@ impl Statements {
             let Some(progress) = progress.filter(|progress| part_of(progress, round.member).is_some()) else {
                 continue;
             };
-            if is_in_arbitration(&progress)
-                && self.duties.get(&id).is_none_or(|duty| !is_in_arbitration(&duty.progress))
+            if !self.duties.contains_key(&id)
+                && let Some(assessor) = round.head.state.assessor(id)?
             {
-                tracing::warn!(measurement = id, agreement = %progress.creator, "the parties have not agreed on an outcome; the payment waits for the arbiter");
-            }
-            if let Some(duty) = self.duties.get_mut(&id) {
-                duty.progress = progress;
-            } else if let Some(assessor) = round.head.state.assessor(id)? {
                 let (device, times) = (assessor.terms().source(), assessor.times());
                 let scan = DeviceScan::new(&mut round.head, stream, device, times, progress.lastBatch)?.within_period();
-                self.duties.insert(id, Duty { progress, assessor, scan, since: round.instant });
+                self.duties.insert(id, Duty { assessor, scan, since: round.instant });
             }
         }
         Ok(())
-    }
-
-    /// Returns the number of measurements that wait for their arbiter.
-    pub(super) fn arbitrations(&self) -> usize {
-        self.duties.values().filter(|duty| is_in_arbitration(&duty.progress)).count()
     }
 
     /// Adds the statements that are due. Returns whether there are batches left to examine.
@@ -82,7 +71,7 @@ impl Statements {
             return Ok(false);
         }
         let mut is_behind = false;
-        for (id, Duty { assessor, scan, since, .. }) in &mut self.duties {
+        for (id, Duty { assessor, scan, since }) in &mut self.duties {
             let (store, Some(progress)) = (&round.service.store, round.head.state.progress(*id)?) else { continue };
             // A node that has yet to apply an erasure would count readings that the others no longer have.
             if part_of(&progress, round.member).is_none_or(|part| part.hasStated)

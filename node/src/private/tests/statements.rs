@@ -6,6 +6,7 @@ use super::{
 use crate::config::PrivateSettings;
 use alloy_primitives::{I256, keccak256};
 use pervade_contracts::IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage};
+use pervade_evm_ext::private::Risk;
 
 const SLOT: u64 = 60;
 const RESPONSE: u64 = 40;
@@ -121,4 +122,26 @@ fn an_arbiter_at_its_quota_does_not_rule_against_the_supplier() {
         network.wait(4);
     }
     assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
+}
+
+#[test]
+fn a_node_reports_the_risks_that_last() {
+    let network = Network::new();
+    let mut parties = trip(&network, 1);
+    let risks_after = |parties: &[Party; 3], seconds| {
+        run(&network, seconds);
+        parties.each_ref().map(|party| {
+            network.sync(&party.node, &[]);
+            party.node.follower.lock().risks.lasting.get(&1).copied()
+        })
+    };
+    assert_eq!(risks_after(&parties, 0), [None; 3]);
+    parties[0].act(&network, &[]);
+    assert_eq!(risks_after(&parties, 10), [None, Some(Risk::Statement), None]);
+    risks_after(&parties, RESPONSE);
+    assert_eq!(risks_after(&parties, 10), [Risk::Arbiter, Risk::Statement, Risk::Statement].map(Some));
+    let [supplier, _, arbiter] = &mut parties;
+    run(&network, 10);
+    assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
+    assert_eq!(risks_after(&parties, 10), [None; 3]);
 }

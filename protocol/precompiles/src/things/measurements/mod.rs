@@ -11,6 +11,7 @@
 mod assessor;
 mod functions;
 mod record;
+mod risk;
 mod tally;
 mod terms;
 
@@ -18,4 +19,5 @@ pub use assessor::Assessor;
 pub(super) use functions::call;
 pub use functions::{open_measurements, progress};
 pub(super) use record::{Measurement, check_deadline};
+pub use risk::{Risk, count, risk};
 pub(super) use tally::Report;

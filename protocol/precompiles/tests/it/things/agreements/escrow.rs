@@ -106,3 +106,19 @@ fn only_a_party_that_the_ruling_proves_wrong_pays_the_arbiter() {
         assert_eq!(trip.withdraw_all(), shares, "{stated:?}");
     }
 }
+
+#[test]
+fn overdue_readings_are_a_risk_of_the_supplier_until_they_arrive() {
+    use things::measurements::{Risk, risk};
+    let of =
+        |trip: &mut Trip, member| trip.harness.as_protocol(THINGS_ADDRESS, |frame| risk(frame, 1, member)).unwrap();
+    for (visibility, of_customer) in [(Public, Risk::Unconcerned), (Private, Risk::Calm)] {
+        let mut trip = Trip::new(visibility).funded();
+        (0..15).for_each(|_| trip.block(5));
+        assert_eq!(of(&mut trip, 1), Risk::Calm);
+        trip.block(10);
+        assert_eq!([1, 2].map(|member| of(&mut trip, member)), [Risk::Readings, of_customer]);
+        trip.submit(&trip.messages(&[], READINGS)[..8]).unwrap();
+        assert_eq!(of(&mut trip, 1), Risk::Calm);
+    }
+}
