@@ -126,6 +126,8 @@ section! {
         owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
         /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
+        /// Megabytes beyond that quota for the streams whose readings the node needs as an arbiter [default: 102400]
+        evidence_quota: u64 ["private.evidence-quota", "PERVADE_PRIVATE_EVIDENCE_QUOTA", "MB"] = 102_400;
         /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
         /// owner's endorsement before it claims a silence [default: 5m]
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);

@@ -43,8 +43,9 @@ pub(super) struct Follower {
     others: Vec<B256>,
     /// The owners whose streams the operator has been told are ignored.
     declined: BTreeSet<u32>,
-    /// The owners from which the node stores nothing more.
+    /// The owners that have reached their quota, and the streams of which the node therefore stores nothing more.
     full: BTreeSet<u32>,
+    blocked: BTreeSet<B256>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     /// The stream of the last job. Streams take turns.
@@ -70,6 +71,7 @@ impl Follower {
             others: Vec::new(),
             declined: BTreeSet::new(),
             full: BTreeSet::new(),
+            blocked: BTreeSet::new(),
             jobs: Vec::new(),
             last_turn: B256::ZERO,
             has_caught_up: false,
@@ -127,16 +129,7 @@ impl Follower {
             }
             problem = stream.scan(&mut context).err().or(problem);
         }
-        let full = self.full_owners();
-        for owner in full.difference(&self.full) {
-            tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
-        }
-        // The quota is this node's own outage, so it must lead to neither a challenge nor a ruling.
-        self.streams
-            .values_mut()
-            .filter(|stream| full.contains(&stream.owner()))
-            .for_each(|stream| stream.on_resumed(now));
-        self.full = full;
+        self.apply_quotas(context.head, now)?;
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
@@ -204,14 +197,29 @@ impl Follower {
         Ok(false)
     }
 
-    /// Returns the other members whose streams have reached the quota.
-    fn full_owners(&self) -> BTreeSet<u32> {
+    /// Blocks the streams of the other members that have reached their quota. Evidence has a reserve, because a supplier
+    /// could otherwise delay a ruling by filling its quota.
+    fn apply_quotas(&mut self, head: &mut Head<'_>, now: Instant) -> Result<()> {
         let mut used = BTreeMap::<u32, u64>::new();
         for (id, stream) in self.streams.iter().filter(|(_, stream)| Some(stream.owner()) != self.member) {
             *used.entry(stream.owner()).or_default() += self.service.store.statistics(*id).bytes;
         }
-        let quota = self.service.settings.owner_quota.saturating_mul(1 << 20);
-        used.into_iter().filter(|(_, bytes)| *bytes >= quota).map(|(owner, _)| owner).collect()
+        let settings = &self.service.settings;
+        used.retain(|_, bytes| *bytes >> 20 >= settings.owner_quota);
+        for owner in used.keys().filter(|owner| !self.full.contains(owner)) {
+            tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
+        }
+        (self.full, self.blocked) = (used.keys().copied().collect(), BTreeSet::new());
+        for (id, stream) in &mut self.streams {
+            let Some(bytes) = used.get(&stream.owner()) else { continue };
+            let has_reserve = bytes >> 20 < settings.owner_quota.saturating_add(settings.evidence_quota);
+            if !(has_reserve && stream.is_waiting() && head.awaits_ruling(*id, self.member)?) {
+                // The quota is this node's own outage, so it must lead to neither a challenge nor a ruling.
+                stream.on_resumed(now);
+                self.blocked.insert(*id);
+            }
+        }
+        Ok(())
     }
 
     /// Adds jobs while there is capacity. Returns the error of a stream, if there is one.
@@ -225,7 +233,7 @@ impl Follower {
                 continue;
             };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.blocked.contains(id) {
                 continue;
             }
             match stream.next_job(context) {

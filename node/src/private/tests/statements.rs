@@ -111,10 +111,13 @@ fn withheld_batches_are_gaps_only_after_the_arbiter_itself_has_tried_for_the_res
 }
 
 #[test]
-fn an_arbiter_at_its_quota_does_not_rule_against_the_supplier() {
+fn an_arbiter_at_its_quota_uses_its_reserve_and_never_rules_against_the_supplier_for_lack_of_one() {
     let network = Network::new();
     let [mut supplier, ..] = trip(&network, 1);
-    let mut arbiter = Party::new(network.node_with(AUDITOR, 1, PrivateSettings { owner_quota: 0, ..settings() }));
+    let with_reserve = |evidence_quota| {
+        Party::new(network.node_with(AUDITOR, 1, PrivateSettings { owner_quota: 0, evidence_quota, ..settings() }))
+    };
+    let mut arbiter = with_reserve(0);
     supplier.act(&network, &[]);
     run(&network, 2 * RESPONSE);
     for _ in 0..RESPONSE / 2 {
@@ -122,6 +125,9 @@ fn an_arbiter_at_its_quota_does_not_rule_against_the_supplier() {
         network.wait(4);
     }
     assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
+    drop(arbiter);
+    assert_eq!(with_reserve(1).act(&network, &[&supplier.node]), STATES);
+    assert_eq!(ruling(&supplier, 1), Some(TRUTH));
 }
 
 #[test]
