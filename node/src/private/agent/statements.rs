@@ -12,6 +12,10 @@ use pervade_contracts::{
 use pervade_evm_ext::private::Assessor;
 use std::{collections::BTreeMap, time::Instant};
 
+/// The number of response times after which the arbiter rules even if it has not yet requested every batch. A supplier
+/// could otherwise delay the ruling at will, with many commitments, slow responses or erasures.
+const RESPONSE_TIMES_MAX: u64 = 10;
+
 /// The measurements of one stream that await an outcome.
 #[derive(Default)]
 pub(super) struct Statements {
@@ -23,6 +27,8 @@ struct Duty {
     scan: DeviceScan,
     /// The time at which this node learned of the duty.
     since: Instant,
+    /// The number of the stream's tombstones at that time. Later ones cannot cover the evidence.
+    tombstones: u64,
 }
 
 fn is_in_arbitration(progress: &Progress) -> bool {
@@ -51,7 +57,8 @@ impl Statements {
             {
                 let (device, times) = (assessor.terms().source(), assessor.times());
                 let scan = DeviceScan::new(&mut round.head, stream, device, times, progress.lastBatch)?.within_period();
-                self.duties.insert(id, Duty { assessor, scan, since: round.instant });
+                let tombstones = round.head.state.stream(stream)?.map_or(0, |stream| stream.tombstones);
+                self.duties.insert(id, Duty { assessor, scan, since: round.instant, tombstones });
             }
         }
         Ok(())
@@ -71,11 +78,11 @@ impl Statements {
             return Ok(false);
         }
         let mut is_behind = false;
-        for (id, Duty { assessor, scan, since }) in &mut self.duties {
+        for (id, Duty { assessor, scan, since, tombstones }) in &mut self.duties {
             let (store, Some(progress)) = (&round.service.store, round.head.state.progress(*id)?) else { continue };
             // A node that has yet to apply an erasure would count readings that the others no longer have.
             if part_of(&progress, round.member).is_none_or(|part| part.hasStated)
-                || store.tombstone_count(assessor.terms().thing) < stream.tombstones
+                || store.tombstone_count(assessor.terms().thing) < *tombstones
             {
                 continue;
             }
@@ -90,10 +97,11 @@ impl Statements {
             }
             // The arbiter's own outage must not count against the supplier.
             let tried = round.instant.saturating_duration_since(report.since.max(*since));
+            let has_tried_all = scan.gaps.iter().all(|batch| report.failed.contains(batch));
+            let times = if has_tried_all { 1 } else { RESPONSE_TIMES_MAX };
             let gives_up = (progress.stage, progress.arbiter.member) == (Stage::Ruling, round.member)
                 && is_healthy
-                && tried.as_secs() >= u64::from(assessor.terms().responseSeconds)
-                && scan.gaps.iter().all(|batch| report.failed.contains(batch));
+                && tried.as_secs() >= times * u64::from(assessor.terms().responseSeconds);
             if scan.gaps.is_empty() || gives_up {
                 round.party = if stream.member == round.member { progress.customer.member } else { stream.member };
                 let call = submitStatementCall { measurement: *id, statement: assessor.statement() };

@@ -151,3 +151,18 @@ fn a_node_reports_the_risks_that_last() {
     assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
     assert_eq!(risks_after(&parties, 10), [None; 3]);
 }
+
+#[test]
+fn a_supplier_that_keeps_the_fetches_busy_delays_the_ruling_by_at_most_ten_response_times() {
+    let network = Network::new();
+    let [supplier, _, mut arbiter] = trip(&network, 1);
+    run(&network, 2 * RESPONSE);
+    let never_finished = arbiter.node.follower.lock().step(true, network.instant());
+    assert!(!never_finished.is_empty());
+    for seconds in [0, 10 * RESPONSE - 1] {
+        network.wait(seconds);
+        assert!(arbiter.act(&network, &[&supplier.node]).is_empty());
+    }
+    network.wait(1);
+    assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
+}
