@@ -31,7 +31,7 @@ demo: ## Run the paper's use cases and a cold-chain pilot on four validators, wi
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-upgrade test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 test: test-deps build ## Run the fast tests, or some of them: make test ONLY=admission
@@ -56,6 +56,9 @@ SCENARIO ?=
 test-delivery: test-deps ## Check that messages reach the chain once and in order despite faults: SCENARIO=mqtt-quorum SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
+
+test-agreements: deps ## Play random games against each party of an agreement: GAMES=100000 SEED=N
+	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements::
 
 COMMANDS ?= 50000
 test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and with three gateways: COMMANDS=N SEED=N

@@ -166,3 +166,34 @@ fn a_supplier_that_keeps_the_fetches_busy_delays_the_ruling_by_at_most_ten_respo
     network.wait(1);
     assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
 }
+
+/// The games of the precompiles' tests model the nodes. These run the real ones, for each way to lie and to withhold.
+#[test]
+fn honest_nodes_reach_an_outcome_that_never_favors_the_hostile_party() {
+    let of_supplier = [[true, true], [true, false], [false, true], [false, false]].map(|serves| (OWNER, serves));
+    for (hostile, [serves_party, serves_arbiter]) in of_supplier.into_iter().chain([(READER, [false; 2])]) {
+        for lies_at in [Some(0), Some(RESPONSE - 10), None] {
+            let network = Network::new();
+            let [supplier, customer, mut arbiter] = trip(&network, 1);
+            let (other, mut honest, lie) =
+                if hostile == OWNER { (supplier, customer, 0) } else { (customer, supplier, 3 * SLOT) };
+            for second in (0..4 * RESPONSE).step_by(10) {
+                if lies_at == Some(second) {
+                    network.send(
+                        hostile,
+                        &abi::submitStatementCall {
+                            measurement: 1,
+                            statement: Outcome { exposedSeconds: lie, ..TRUTH },
+                        },
+                    );
+                }
+                honest.act(&network, &[&arbiter.node, &other.node][..=usize::from(serves_party)]);
+                arbiter.act(&network, &[&honest.node, &other.node][..=usize::from(serves_arbiter)]);
+                network.wait(10);
+            }
+            let is_withheld = hostile == OWNER && !serves_party && !serves_arbiter;
+            let expected = if is_withheld { Outcome { gapSeconds: 3 * SLOT, ..Outcome::default() } } else { TRUTH };
+            assert_eq!(ruling(&arbiter, 1), Some(expected), "{hostile} {serves_party} {serves_arbiter} {lies_at:?}");
+        }
+    }
+}

@@ -1,163 +1,203 @@
 //! Random games against a party that is also a member's admin, the deployer and a validator, and that can halt the chain.
 //!
-//! It calls every function that changes the state, with arguments that are derived from the signature. `GAMES` sets the
-//! number of games.
+//! `GAMES` sets the number of games, and `SEED` the first one.
 use super::*;
-use pervade_contracts::IGovernance;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
-/// The signatures with their precompile, or with `None` for the agreement. Measurements use nothing of the Contract
-/// Database, and only mappings and models of Semantics, which never change.
-static FUNCTIONS: LazyLock<Vec<(Option<Address>, String)>> = LazyLock::new(|| {
-    let things = [IThings::abi::contract(), IPrivateStreams::abi::contract(), abi::abi::contract()];
-    let mut all = Vec::new();
-    for (to, abi) in
-        things.map(|abi| (THINGS_ADDRESS, abi)).into_iter().chain([(GOVERNANCE_ADDRESS, IGovernance::abi::contract())])
-    {
-        let writing = abi.functions().filter(|function| function.state_mutability.as_json_str().ends_with("payable"));
-        all.extend(writing.map(|function| (Some(to), function.signature())));
-    }
-    let sources = concat!(
-        include_str!("../../../../../../contracts/Agreement.sol"),
-        include_str!("../../../../../../contracts/examples/ColdChain.sol")
-    );
-    for declaration in sources.lines().filter_map(|line| line.strip_prefix("    function ")) {
-        if !declaration.starts_with('_') && !declaration.contains(" view ") {
-            let name = declaration.split_inclusive('(').next().unwrap();
-            let known = Agreement::AgreementCalls::SIGNATURES.iter().find(|signature| signature.starts_with(name));
-            all.push((None, known.unwrap_or_else(|| panic!("the bindings lack {declaration}")).to_string()));
-        }
-    }
-    all
-});
+/// The number of blocks within which every outcome must be final.
+const BLOCKS_MAX: u32 = 1_000;
 
-struct Game {
+/// A safeguard that a game can defeat from the outside, to show that the adversary then wins.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Safeguard {
+    /// Without it, the clock of deadlines keeps running while no one can act.
+    Uptime,
+    /// Without it, a censor's blocks count like those of all validators.
+    HonestProposer,
+    /// Without it, the outcome has only what both parties have stated.
+    Arbiter,
+    /// Without it, the terms have no key.
+    PinnedKey,
+    /// Without it, the tally of a public device has every sequence number from the start.
+    Sequences,
+    /// Without it, the thing lists no measurement while its key is being replaced.
+    Lock,
+}
+
+/// A funded trip that each game starts from, with everything that the tracker can sign on it.
+struct World {
+    start: Trip,
     trip: Trip,
+    /// The messages, by whether they are warm and whether they are from the destination.
+    signed: [[Vec<Message>; 2]; 2],
+    /// A perfect trip, signed with the key of `forger`.
+    forged: Vec<Message>,
+    forger: IThings::rotateKeyCall,
+}
+
+/// Stores a word at an offset from the entry of a mapping of the Things precompile, and returns the previous one.
+fn overwrite(trip: &mut Trip, (key, mapping): (B256, u64), offset: u64, word: U256) -> U256 {
+    let slot = U256::from_be_bytes(keccak256((key, mapping).abi_encode()).0) + U256::from(offset);
+    let before = trip.harness.as_protocol(THINGS_ADDRESS, |frame| frame.load(THINGS_ADDRESS, slot)).unwrap();
+    trip.harness.as_protocol(THINGS_ADDRESS, |frame| frame.store(THINGS_ADDRESS, slot, word)).unwrap();
+    before
+}
+
+impl World {
+    fn new(is_public: bool, has_destination: bool, deployer: Address, without: Option<Safeguard>) -> Self {
+        let [mut start, trip] = [(); 2].map(|()| {
+            let mut trip = Trip::new(if is_public { Public } else { Private });
+            let destination = I256::from_raw(U256::from(600_000_000) << 128 | U256::from(100_000_000));
+            trip.terms.destination.extend(has_destination.then_some(destination));
+            if without == Some(Safeguard::PinnedKey) {
+                trip.terms.key.clear();
+            }
+            trip.offer(deployer).unwrap();
+            trip.accept();
+            trip.pay(CUSTOMER, PRICE + FEE, &Agreement::fundCall {}).unwrap();
+            trip
+        });
+        for word in (0..2).filter(|_| without == Some(Safeguard::Sequences)) {
+            overwrite(&mut start, (B256::with_last_byte(1), 39), 6 + (1 << 32) + word, U256::MAX);
+        }
+        let all: Vec<_> = (0..READINGS).collect();
+        let signed = [&[][..], &all].map(|warm| [READINGS, 0].map(|arrival| trip.messages(warm, arrival)));
+        start.tracker = Device::new(6);
+        let forger =
+            IThings::rotateKeyCall { thing: trip.terms.thing, keyType: trip.terms.keyType, key: start.tracker.key() };
+        Self { forged: start.messages(&[], 0), start, trip, signed, forger }
+    }
+
+    fn reset(&mut self) {
+        let (start, current) = (&self.start.harness.evm.ctx, &mut self.trip.harness.evm.ctx);
+        current.journaled_state.database.clone_from(&start.journaled_state.database);
+        current.block.clone_from(&start.block);
+        self.trip.batches.clear();
+    }
+}
+
+struct Game<'a> {
+    world: &'a mut World,
+    without: Option<Safeguard>,
     random: StdRng,
     hostile: Address,
     messages: Vec<Message>,
-    /// The number of messages that an honest supplier has submitted.
-    submitted: usize,
+    /// The number of messages that the supplier's gateway has submitted, or `None` if it is switched off.
+    submitted: Option<usize>,
     /// The batches that a hostile supplier keeps from the customer, and those that it also keeps from the arbiter.
     withheld: [BTreeSet<u64>; 2],
 }
 
-impl Game {
-    /// Encodes random values for a tuple type, and returns whether it is dynamic. Arrays and strings are empty.
-    fn encode(&mut self, tuple: &str) -> (Vec<B256>, bool) {
-        let mut depth = 0;
-        let kinds = tuple[1..tuple.len() - 1].split_terminator(|character| {
-            depth += i32::from(character == '(') - i32::from(character == ')');
-            depth == 0 && character == ','
-        });
-        let fields: Vec<_> = kinds.map(|kind| self.value(kind)).collect();
-        let size: usize = fields.iter().map(|(words, is_dynamic)| if *is_dynamic { 1 } else { words.len() }).sum();
-        let (mut head, mut tail) = (Vec::new(), Vec::new());
-        for (words, is_dynamic) in fields {
-            if is_dynamic {
-                head.push(U256::from(32 * (size + tail.len())).into());
-                tail.extend(words);
-            } else {
-                head.extend(words);
-            }
-        }
-        ([&head[..], &tail].concat(), !tail.is_empty())
-    }
-
-    fn value(&mut self, kind: &str) -> (Vec<B256>, bool) {
-        let (trip, random) = (&self.trip, &mut self.random);
-        let word = match kind {
-            _ if kind.ends_with(']') || ["bytes", "string"].contains(&kind) => return (vec![B256::ZERO], true),
-            _ if kind.starts_with('(') => return self.encode(kind),
-            "address" => [trip.escrow, SUPPLIER, CUSTOMER, ARBITER, RELAYER].choose(random).unwrap().into_word(),
-            "bytes32" => *[trip.terms.thing, trip.terms.thing, B256::ZERO].choose(random).unwrap(),
-            "bool" | "uint8" => B256::with_last_byte(*[0, 1, 3, 8].choose(random).unwrap()),
-            _ => U256::from(*[0, 0, 1, 1, 1, 2, PRICE, u32::MAX.into()].choose(random).unwrap()).into(),
-        };
-        (vec![word], false)
-    }
-
+impl Game<'_> {
     /// Makes one hostile move, which may well revert.
     fn attack(&mut self) {
-        let mut messages = self.messages[..self.taken()].to_vec();
-        let _ = match self.random.random_range(0..10) {
+        let (taken, hostile) = (self.taken(), self.hostile);
+        let (World { trip, forged, forger, .. }, random) = (&mut *self.world, &mut self.random);
+        let _ = match random.random_range(0..12) {
             0 => {
-                let mut lie = statement(self.random.random_range(0..=SLOTS) * SLOT);
-                lie.statement.arrivalTime = *[0, BEGIN, u64::MAX].choose(&mut self.random).unwrap();
-                let copy =
-                    abi::submitStatementCall { measurement: 1, statement: self.trip.progress().customer.statement };
-                self.trip.things(self.hostile, if self.random.random_ratio(1, 4) { &copy } else { &lie })
+                let mut lie = statement(random.random_range(0..=SLOTS) * SLOT);
+                lie.statement.arrivalTime = *[0, BEGIN, u64::MAX].choose(random).unwrap();
+                if random.random_ratio(1, 4) {
+                    let progress = trip.progress();
+                    lie.statement = if hostile == SUPPLIER { progress.customer } else { progress.supplier }.statement;
+                }
+                trip.things(hostile, &lie)
             }
             // Anyone who has seen a public message can submit it.
-            1 | 2 if self.hostile == SUPPLIER || self.trip.visibility == Public => {
-                messages.retain(|_| self.random.random());
-                self.trip.submit(&messages).map(|()| {
-                    for withheld in &mut self.withheld[..self.random.random_range(0..8usize).saturating_sub(5)] {
-                        withheld.insert(self.trip.batches.len() as u64);
+            1 | 2 if hostile == SUPPLIER || trip.visibility == Public => {
+                let messages: Vec<_> =
+                    self.messages[..taken].iter().filter(|_| random.random_ratio(1, 3)).cloned().collect();
+                trip.submit(&messages).map(|()| {
+                    for withheld in &mut self.withheld[..random.random_range(0..8usize).saturating_sub(5)] {
+                        withheld.insert(trip.batches.len() as u64);
                     }
                 })
             }
-            _ => {
-                let (to, signature) = FUNCTIONS.choose(&mut self.random).unwrap();
-                let arguments = self.encode(&signature[signature.find('(').unwrap()..]).0;
-                let input = [&keccak256(signature)[..4], &arguments.concat()].concat();
-                self.trip
-                    .harness
-                    .transact(self.hostile, to.unwrap_or(self.trip.escrow), U256::ZERO, input.into())
-                    .map(drop)
+            3 if hostile == SUPPLIER => {
+                let entry = (trip.terms.thing, 0);
+                let listed = (self.without == Some(Safeguard::Lock)).then(|| overwrite(trip, entry, 21, U256::ZERO));
+                if trip.things(hostile, forger).is_ok() {
+                    self.messages.clone_from(forged);
+                }
+                if let Some(count) = listed {
+                    overwrite(trip, entry, 21, count);
+                }
+                Ok(())
             }
+            _ => moves::call_any(trip, random, hostile),
         };
     }
 
     /// Returns the number of readings that the tracker has taken.
     fn taken(&self) -> usize {
-        (0..READINGS).filter(|index| time_of(*index) <= self.trip.now()).count()
+        ((self.world.trip.now() + SLOT / 2 - time_of(0)) / (SLOT / 2)).min(READINGS) as usize
     }
 
-    /// Does what the nodes of the honest party and of the arbiter do.
-    fn follow_protocol(&mut self) {
-        let (taken, progress) = (self.taken(), self.trip.progress());
-        if self.hostile == CUSTOMER && self.submitted < taken {
-            self.trip.submit(&self.messages[self.submitted..taken]).unwrap();
-            self.submitted = taken;
+    /// Does what the gateway, the node of the honest party and that of the arbiter do. Returns whether it is all over.
+    fn follow_protocol(&mut self) -> bool {
+        let (taken, trip) = (self.taken(), &mut self.world.trip);
+        if let Some(submitted) = self.submitted.filter(|submitted| *submitted < taken) {
+            let result = trip.submit(&self.messages[submitted..taken]);
+            assert!(result.is_ok() || self.hostile == SUPPLIER, "the customer has stopped the gateway: {result:?}");
+            self.submitted = Some(taken);
         }
+        if trip.now() < END {
+            return false;
+        }
+        let progress = trip.progress();
         let (honest, part) =
             if self.hostile == CUSTOMER { (SUPPLIER, &progress.supplier) } else { (CUSTOMER, &progress.customer) };
         let [party_has_all, arbiter_has_all] =
             self.withheld.each_ref().map(|it| it.range(..=progress.lastBatch).next().is_none());
-        if matches!(progress.stage, Stage::Stating | Stage::Collecting | Stage::Ruling)
-            && party_has_all
-            && !part.hasStated
-        {
-            self.trip.state_from(honest, |_| true);
-        } else if progress.stage == Stage::Ruling || (progress.stage == Stage::Collecting && arbiter_has_all) {
-            self.trip.state_from(ARBITER, |batch| !self.withheld[1].contains(&batch));
+        match progress.stage {
+            Stage::Stating | Stage::Collecting | Stage::Ruling if party_has_all && !part.hasStated => {
+                trip.state_from(honest, |_| true);
+            }
+            Stage::Collecting if self.without == Some(Safeguard::Arbiter) => {
+                let (supplier, customer) = (&progress.supplier, &progress.customer);
+                let exposed = supplier.statement.exposedSeconds.min(customer.statement.exposedSeconds);
+                let mut both = statement(if supplier.hasStated && customer.hasStated { exposed } else { SLOTS * SLOT });
+                both.statement.arrivalTime = part.statement.arrivalTime;
+                trip.things(ARBITER, &both).unwrap();
+            }
+            Stage::Collecting if !arbiter_has_all => {}
+            Stage::Collecting | Stage::Ruling => trip.state_from(ARBITER, |batch| !self.withheld[1].contains(&batch)),
+            _ => {}
         }
+        matches!(progress.stage, Stage::Final | Stage::Canceled)
     }
 
     fn run(&mut self) {
-        let (mut halts, mut censored, mut reconnecting) = (2, 0u8, 0u8);
-        let activity = self.random.random_range(0.0..1.0);
-        while self.trip.progress().stage != Stage::Final {
-            assert!(self.trip.now() < END + 2_000, "the outcome is not final: {:?}", self.trip.progress());
-            let mut seconds = self.random.random_range(0..=9);
+        // On a slow chain, every block is late.
+        let (mut halts, pace) = if self.random.random_ratio(1, 16) { (0, 20..30) } else { (2, 0..10) };
+        let (mut censored, mut reconnecting, activity) = (0u8, 0u8, self.random.random_range(0.0..1.0));
+        for _ in 0..BLOCKS_MAX {
+            let (trip, mut seconds) = (&mut self.world.trip, self.random.random_range(pace.clone()));
             if halts > 0 && self.random.random_ratio(1, 20) {
-                (halts, seconds, reconnecting) = (halts - 1, self.random.random_range(40..200), 3);
+                (halts, seconds, reconnecting) = (halts - 1, self.random.random_range(40..100), 3);
+                while self.without == Some(Safeguard::Uptime) && seconds > 5 {
+                    trip.block(5);
+                    seconds -= 5;
+                }
             }
-            let proposer = if censored > 0 { 0 } else { self.random.random_range(1..4) };
-            self.trip.block_of(validator(proposer), seconds);
+            let is_censor = censored > 0 && self.without != Some(Safeguard::HonestProposer);
+            trip.block_of(validator(if is_censor { 0 } else { self.random.random_range(1..4) }), seconds);
             for is_before in [true, false] {
                 if self.random.random_bool(activity) {
                     self.attack();
                 }
-                if is_before && censored == 0 && reconnecting == 0 {
-                    self.follow_protocol();
+                if is_before && censored == 0 && reconnecting == 0 && self.follow_protocol() {
+                    return;
                 }
             }
             reconnecting = reconnecting.saturating_sub(1);
             censored = censored.checked_sub(1).unwrap_or_else(|| if self.random.random_ratio(1, 6) { 10 } else { 0 });
         }
+        panic!("the outcome is not final: {:?}", self.world.trip.progress());
     }
 }
 
@@ -174,41 +214,70 @@ fn owed(warm: &[u64], arrival: Option<u64>) -> u64 {
                 as u64
 }
 
-fn play(seed: u64) {
+/// The worlds by whether they are public, whether they have a destination, and their hostile party.
+type Worlds = BTreeMap<(bool, bool, Address), World>;
+
+/// Plays a game, and returns the honest party if it has received less than it is owed, including its deposit.
+fn play(worlds: &mut Worlds, without: Option<Safeguard>, seed: u64) -> Option<Address> {
     let mut random = StdRng::seed_from_u64(seed);
     let (hostile, honest) = if random.random() { (SUPPLIER, CUSTOMER) } else { (CUSTOMER, SUPPLIER) };
-    let mut trip = Trip::new(if random.random() { Public } else { Private });
     let warm: Vec<_> = (0..READINGS).filter(|_| random.random_ratio(1, 6)).collect();
     let arrival = random.random::<bool>().then(|| random.random_range(2..=READINGS));
-    trip.terms
-        .destination
-        .extend(arrival.map(|_| I256::from_raw(U256::from(600_000_000) << 128 | U256::from(100_000_000))));
-    trip.offer(hostile).unwrap();
-    trip.accept();
-    trip.pay(CUSTOMER, PRICE + FEE, &Agreement::fundCall {}).unwrap();
-    let mut messages = trip.messages(&warm, arrival.unwrap_or(READINGS));
-    for index in warm.iter().map(|index| *index as usize).filter(|_| hostile == SUPPLIER) {
-        match random.random_range(0..4) {
-            0 => messages[index].payload = r#"{"t":4,"lat":60,"lon":10}"#.into(),
-            1 => messages[index].mappingId = B256::ZERO,
-            2 => messages[index] = messages[0].clone(),
+    let key = (random.random(), arrival.is_some(), hostile);
+    let world = worlds.entry(key).or_insert_with(|| World::new(key.0, key.1, hostile, without));
+    world.reset();
+    let reading = |index: u64| {
+        let (is_warm, has_arrived) = (warm.contains(&index), index >= arrival.unwrap_or(READINGS));
+        let mut message = world.signed[usize::from(is_warm)][usize::from(has_arrived)][index as usize].clone();
+        match (is_warm && hostile == SUPPLIER).then(|| random.random_range(0..5)) {
+            Some(0) => message.payload = r#"{"t":4,"lat":60,"lon":10}"#.into(),
+            Some(1) => message.mappingId = B256::ZERO,
+            Some(2) => message = world.signed[usize::from(warm.contains(&0))][0][0].clone(),
+            Some(3) => message = world.forged[index as usize].clone(),
             _ => {}
         }
-    }
-    let mut game = Game { trip, random, hostile, messages, submitted: 0, withheld: Default::default() };
+        message
+    };
+    let messages = (0..READINGS).map(reading).collect();
+    let submitted = (hostile == CUSTOMER || random.random()).then_some(0);
+    let mut game = Game { world, without, random, hostile, messages, submitted, withheld: Default::default() };
     game.run();
     (0..4).for_each(|_| game.attack());
-    let (mut trip, owed) = (game.trip, owed(&warm, arrival));
-    trip.withdraw(hostile);
-    let (received, least) = (trip.withdraw(honest), FEE + if honest == SUPPLIER { owed } else { PRICE - owed });
-    assert!(received >= least, "{honest} received {received} instead of {least}");
-    trip.withdraw(ARBITER);
+    let (trip, owed) = (&mut game.world.trip, owed(&warm, arrival));
+    let [_, received, _] = [hostile, honest, ARBITER].map(|account| trip.withdraw(account));
     assert_eq!(trip.harness.balance(trip.escrow), U256::ZERO, "funds stay locked");
+    (received < FEE + if honest == SUPPLIER { owed } else { PRICE - owed }).then_some(honest)
+}
+
+fn seeds() -> Range<u64> {
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    number("SEED", 0)..number("SEED", 0) + number("GAMES", 1_000)
 }
 
 #[test]
 fn the_honest_party_never_gets_less_than_it_is_owed() {
-    for seed in 0..std::env::var("GAMES").map_or(400, |games| games.parse().unwrap()) {
-        assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
+    let threads = std::thread::available_parallelism().unwrap().get();
+    let share = |first| {
+        let mut worlds = Worlds::new();
+        for seed in seeds().skip(first).step_by(threads) {
+            let loser = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| play(&mut worlds, None, seed)));
+            assert_eq!(loser.ok(), Some(None), "SEED={seed}");
+        }
+    };
+    std::thread::scope(|scope| (0..threads).for_each(|first| drop(scope.spawn(move || share(first)))));
+}
+
+#[test]
+fn the_adversary_wins_without_any_one_safeguard() {
+    use Safeguard::*;
+    let of_supplier = [Uptime, HonestProposer, Arbiter].map(|safeguard| (safeguard, SUPPLIER));
+    let of_customer = [Arbiter, PinnedKey, Sequences, Lock].map(|safeguard| (safeguard, CUSTOMER));
+    for (safeguard, victim) in of_supplier.into_iter().chain(of_customer) {
+        let mut worlds = Worlds::new();
+        let seed = (0..1_000).find(|seed| play(&mut worlds, Some(safeguard), *seed) == Some(victim));
+        println!(
+            "{safeguard:?}: {victim} loses game {}",
+            seed.unwrap_or_else(|| panic!("no game needs {safeguard:?}"))
+        );
     }
 }

@@ -3,6 +3,7 @@ mod adversary;
 mod attacks;
 mod escrow;
 mod limits;
+mod moves;
 
 use super::{CONTRACT, Device, OTHER as CUSTOMER, OWNER as SUPPLIER, RELAYER, send};
 use alloy_primitives::{Address, B256, I256, U256, keccak256};
