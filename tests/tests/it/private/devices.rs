@@ -103,7 +103,7 @@ pub struct Registered {
 pub struct Device {
     name: &'static str,
     pub id: String,
-    topic: String,
+    pub topic: String,
     sent: Mutex<Vec<Sent>>,
 }
 

@@ -3,6 +3,7 @@
 //! Everything goes through the `pervade` binary and a real broker. Starting the network takes long, so all checks share
 //! one run. A step that fails is reported at the end, and the other steps still run.
 mod agreements;
+mod attacks;
 mod devices;
 mod leaks;
 mod network;
@@ -90,6 +91,18 @@ struct Steps {
 }
 
 impl Steps {
+    /// Runs a scenario in a new directory, which is kept if a step fails.
+    async fn in_directory(run: impl AsyncFnOnce(&Path, &Self) -> eyre::Result<()>) -> eyre::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let steps = Self { started: Instant::now(), failures: Mutex::default() };
+        if let Err(error) = Box::pin(run(dir.path(), &steps)).await {
+            steps.record::<()>("setup", Err(error));
+        }
+        let failures = steps.failures.into_inner();
+        ensure!(failures.is_empty(), "{}\n\nThe files and logs are in {}", failures.join("\n\n"), dir.keep().display());
+        Ok(())
+    }
+
     fn record<T>(&self, name: &str, result: eyre::Result<T>) -> Option<T> {
         println!(
             "{:>4} s  {:<6}  {name}",
@@ -117,14 +130,7 @@ impl Steps {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn competitors_share_a_network_and_contracts_enforce_private_terms() -> eyre::Result<()> {
-    let dir = tempfile::tempdir()?;
-    let steps = Steps { started: Instant::now(), failures: Mutex::default() };
-    if let Err(error) = Box::pin(run(dir.path(), &steps)).await {
-        steps.record::<()>("setup", Err(error));
-    }
-    let failures = steps.failures.into_inner();
-    ensure!(failures.is_empty(), "{}\n\nThe files and logs are in {}", failures.join("\n\n"), dir.keep().display());
-    Ok(())
+    Steps::in_directory(run).await
 }
 
 async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
