@@ -3,7 +3,7 @@ use super::{
     governance::format_duration,
     names, print_field,
     private::{
-        Members, confirm, format_time, now,
+        Members, check_pinned_key, confirm, format_time, now,
         terms::{comparison, decimal, position, printable},
     },
 };
@@ -108,6 +108,9 @@ async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), 
     if (escrow.phase, account.address()) != (from, expected) {
         let reason = format!("this step needs the phase {from:?}, and the key of {expected} as --key");
         return Err(NodeError::Call { reason });
+    }
+    if from == Phase::Offered && escrow.is_private() && !escrow.terms.key.is_empty() {
+        check_pinned_key(&account.node, &escrow.terms).await?;
     }
     confirm(&format!("Agree, and deposit {}?", escrow.amount(amount)), *yes)?;
     if escrow.progress.stage == Stage::Proposed {

@@ -1,12 +1,14 @@
 //! `pervade private`: manages the readers, triggers, erasures and backups of private streams.
 mod access;
 mod erasure;
+mod pinned_key;
 mod readers;
 mod status;
 pub(super) mod terms;
 mod triggers;
 
 pub(super) use access::{Members, check_chain, node_status, stream_on_chain};
+pub(super) use pinned_key::check_pinned_key;
 pub(super) use readers::set_reader;
 
 use super::{
