@@ -10,11 +10,12 @@ import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import solc from "solc";
+import { keccak256 } from "viem/utils";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const published = resolve(here, "bundle");
 /** The maximum total size of all files after gzip compression. */
-const BYTES_MAX = 400_000;
+const BYTES_MAX = 450_000;
 
 /** An esbuild plugin that resolves `import abi from ".../IThings.sol"` to the interface's ABI. */
 const solidity = {
@@ -52,6 +53,17 @@ const models = {
   },
 };
 
+/** An esbuild plugin that resolves `import code from ".../ColdChain.hex"` to the length and the hash of that code. */
+const code = {
+  name: "code",
+  setup({ onLoad }) {
+    onLoad({ filter: /\.hex$/ }, async ({ path }) => {
+      const hex = `0x${(await readFile(path, "utf8")).trim()}`;
+      return { contents: JSON.stringify({ length: hex.length, hash: keccak256(hex) }), loader: "json" };
+    });
+  },
+};
+
 async function buildInto(directory) {
   await mkdir(directory, { recursive: true });
   const { metafile } = await build({
@@ -67,7 +79,7 @@ async function buildInto(directory) {
     // The license texts are collected in packages.json.
     legalComments: "none",
     metafile: true,
-    plugins: [solidity, models],
+    plugins: [solidity, models, code],
     logLevel: "warning",
   });
   await writeFile(join(directory, "index.html"), await readFile(join(here, "src/index.html")));

@@ -13,7 +13,7 @@ export interface Property {
 export const properties = (model: Hex): Promise<readonly Property[]> =>
   cached(`model ${model}`, () => readPrecompile<[string, readonly Property[]]>(SEMANTICS, "modelOf", [model]).then(([, found]) => found));
 
-const modelOfMapping = (mapping: Hex): Promise<Hex> => cached(`mapping ${mapping}`, () => readPrecompile<[Hex]>(SEMANTICS, "mappingOf", [mapping]).then(([model]) => model));
+export const modelOfMapping = (mapping: Hex): Promise<Hex> => cached(`mapping ${mapping}`, () => readPrecompile<[Hex]>(SEMANTICS, "mappingOf", [mapping]).then(([model]) => model));
 
 /** Returns a property of a model, or `undefined` until it is loaded. */
 export function useProperty(model: Hex, property: Hex): Property | undefined {

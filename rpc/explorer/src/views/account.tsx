@@ -8,6 +8,7 @@ import { count, ether, plural } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { call } from "../rpc";
+import { AgreementPanel } from "../components/agreement";
 import { Empty, DetailList, Panel, QueryView, Time } from "../components/layout";
 import { Account, TransactionHash } from "../components/names";
 import { Requests } from "../components/requests";
@@ -49,6 +50,7 @@ export function AccountView({ address }: { address: Hex }) {
       <h1>{precompile ?? (isSystem(address) ? "System account" : bytes > 0 ? (contract ? `${contract.name} contract` : "Contract") : member ? `Account of ${member.name}` : "Account")}</h1>
       {precompile && <p class="lead">{ROLES[precompile]}</p>}
       {isSystem(address) && <p class="lead">This account sends the system transactions that run callbacks, trigger actions and approved proposals. Its key is public, and a block that contains any other transaction from it is invalid.</p>}
+      {bytes > 0 && !precompile && <AgreementPanel address={address} />}
       <QueryView query={query}>
         {({ balance, nonce, free, reserved }) => (
           <>

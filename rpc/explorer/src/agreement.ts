@@ -1,0 +1,82 @@
+/** Reads an escrow that is built on Agreement.sol. */
+import type { Abi } from "viem";
+import { decodeFunctionResult, encodeFunctionData, keccak256, parseAbi, toHex } from "viem/utils";
+import coldChain from "../../../tests/contracts/ColdChain.hex";
+import { THINGS, readPrecompile, topic } from "./chain";
+import { modelOfMapping, properties } from "./components/properties";
+import { unlessReverted } from "./directory";
+import { cached } from "./live";
+import { newestLogs } from "./queries";
+import { call } from "./rpc";
+import type { Hex } from "./types";
+
+const abi: Abi = parseAbi([
+  "function measurement() view returns (uint64)",
+  "function phase() view returns (uint8)",
+  "function payment() view returns (address, uint128, uint128)",
+  "function credit(address) view returns (uint256)",
+  "function amountFor((uint64 exposedSeconds, uint64 gapSeconds, uint64 arrivalTime)) view returns (uint256)",
+  "function allowedSeconds() view returns (uint32)",
+  "function penaltyPerSecond() view returns (uint128)",
+]);
+
+/** The creation code of this release's templates. */
+const TEMPLATES = { "cold-chain": coldChain };
+const PHASES = ["Offered", "Accepted", "Funded", "Settled"] as const;
+const STAGES = ["Proposed", "Measuring", "Grace", "Stating", "Collecting", "Ruling", "Final", "Canceled"] as const;
+const ROLES = ["supplier", "customer", "arbiter"] as const;
+type Role = (typeof ROLES)[number];
+
+type Outcome = Record<"exposedSeconds" | "gapSeconds" | "arrivalTime", bigint>;
+type Progress = { creator: Hex; stage: number; deadline: bigint } & Record<Role, { member: number; hasStated: boolean; statement: Outcome }>;
+type Terms = Record<Role | "thing" | "device" | "key" | "mappingId" | "subject" | "property", Hex> &
+  Record<"comparison" | "exponent" | "radiusMeters" | "interval" | "graceSeconds" | "responseSeconds", number> &
+  Record<"threshold" | "startTime" | "endTime", bigint> & { destination: readonly bigint[] };
+
+/** An outcome, with what the contract pays for it. */
+export type Priced = Outcome & { amount: bigint | undefined };
+export type Agreement = NonNullable<Awaited<ReturnType<typeof readAgreement>>>;
+
+/**
+ * Returns the template whose creation code a transaction has deployed at this address. The runtime code would prove
+ * nothing, because another constructor could give it any storage.
+ */
+async function templateOf(address: Hex, measurement: bigint): Promise<string | undefined> {
+  const { logs: [log] } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "MeasurementCreated"), toHex(measurement, { size: 32 })] }, 1);
+  if (!log) return undefined;
+  const { contractAddress } = await call<{ contractAddress: Hex | null }>("eth_getTransactionReceipt", [log.transactionHash]);
+  if (contractAddress?.toLowerCase() !== address.toLowerCase()) return undefined;
+  const { input } = await call<{ input: Hex }>("eth_getTransactionByHash", [log.transactionHash]);
+  return Object.entries(TEMPLATES).find(([, { length, hash }]) => keccak256(input.slice(0, length) as Hex) === hash)?.[0];
+}
+
+/** Returns the agreement at an address, or `null` unless the contract has created the measurement that it names. */
+export async function readAgreement(address: Hex) {
+  const view = async <T>(functionName: string, ...args: unknown[]) =>
+    decodeFunctionResult({ abi, functionName, data: await call<Hex>("eth_call", [{ to: address, data: encodeFunctionData({ abi, functionName, args }) }, "latest"]) }) as T;
+  // Any other contract may revert or return anything.
+  const measurement = await view<bigint>("measurement").catch(() => undefined);
+  const read = <T>(name: string) => readPrecompile<T>(THINGS, name, [measurement]);
+  const progress = measurement ? await unlessReverted(read<Progress>("progressOf")) : undefined;
+  if (!measurement || progress?.creator.toLowerCase() !== address.toLowerCase()) return null;
+
+  const priced = async (outcome: Outcome | undefined): Promise<Priced | undefined> => outcome && { ...outcome, amount: await unlessReverted(view<bigint>("amountFor", outcome)) };
+  const [terms, phase, [token, price, fee], template, outcome] = await Promise.all([
+    read<Terms>("termsOf"),
+    view<number>("phase"),
+    view<[Hex, bigint, bigint]>("payment"),
+    cached(`template ${address}`, () => templateOf(address, measurement)),
+    unlessReverted(read<Outcome>("outcomeOf")).then(priced),
+  ]);
+  const property = (await modelOfMapping(terms.mappingId).then(properties)).find(({ property }) => property === terms.property);
+  const isPrivate = progress.arbiter.member !== 0;
+  const party = async (role: Role) => ({
+    role,
+    account: terms[role],
+    credit: await view<bigint>("credit", terms[role]),
+    statement: await priced(property && progress[role].hasStated ? progress[role].statement : undefined),
+  });
+  const parties = await Promise.all(ROLES.slice(0, isPrivate ? 3 : 2).map(party));
+  const penalty = template === "cold-chain" ? { free: await view<number>("allowedSeconds"), perSecond: await view<bigint>("penaltyPerSecond") } : undefined;
+  return { terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
+}
