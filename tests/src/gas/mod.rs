@@ -15,6 +15,7 @@ mod fleets;
 mod freight;
 mod governance;
 mod ingest;
+mod measurements;
 mod private;
 mod search;
 mod semantics;

@@ -76,3 +76,18 @@ fn deadlines_pass_on_a_chain_whose_blocks_are_all_late() {
         assert!(!is_open(&mut trip), "{seconds}");
     }
 }
+
+#[test]
+fn a_withdrawal_with_too_little_gas_fails_instead_of_paying_another_amount() {
+    let mut trip = Trip::new(Private).funded();
+    trip.run_to(Stage::Stating);
+    for (account, seconds) in [(SUPPLIER, 20), (CUSTOMER, 60), (ARBITER, 20)] {
+        trip.things(account, &statement(seconds)).unwrap();
+    }
+    let before = trip.harness.balance(CUSTOMER);
+    let enough = (25_000..250_000).step_by(250).find(|gas| {
+        trip.harness.gas_limit = *gas;
+        trip.pay(CUSTOMER, 0, &Agreement::withdrawCall { to: CUSTOMER }).is_ok()
+    });
+    assert_eq!((enough.is_some(), trip.harness.balance(CUSTOMER) - before), (true, U256::from(20)));
+}
