@@ -67,7 +67,7 @@ pub use error::Error;
 pub use extract::{Extracted, extract};
 pub use identifier::{canonical, subject};
 pub use mapping::{
-    DecodedPayload, EventTime, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, TimeSource,
+    DecodedPayload, EventTime, Explanation, Format, Guess, Mapping, Observation, RuleApplication, RuleOutcome, TimeSource,
     ValueRejected,
 };
 pub use meter::{Meter, WorkCounter};

@@ -65,6 +65,8 @@ pub const FUTURE_TOLERANCE_SECONDS: u64 = 30;
 /// The largest future tolerance that a mapping can declare, in seconds. A value from the future remains the latest
 /// value until its time has passed.
 pub const FUTURE_TOLERANCE_SECONDS_MAX: usize = 86_400;
+/// The largest distance between a repeated local time and its message at which the reading counts as live, in seconds.
+pub const LIVE_SECONDS_MAX: u64 = 300;
 
 const _: () = assert!(DEPTH_MAX < DOCUMENT_DEPTH_MAX);
 // Two numbers of maximum size can still be multiplied.

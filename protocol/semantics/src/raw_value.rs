@@ -270,14 +270,29 @@ fn decimal(text: &str) -> Option<Decimal> {
 /// are removed as thousands separators.
 pub(crate) fn with_point(text: &str, point: char) -> String {
     let text = text.trim();
-    let is_part = |c: char| c.is_ascii_digit() || "+-.,'’\u{a0}\u{202f} ".contains(c);
-    let end = text.find(|c| !is_part(c)).unwrap_or(text.len());
-    let (number, _) = text.split_at_checked(end).unwrap_or((text, ""));
-    let number = number.trim_end();
+    let number = leading_number(text);
     let rest = text.get(number.len()..).unwrap_or_default();
     let digits = number.chars().filter(|c| *c == point || c.is_ascii_digit() || "+-".contains(*c));
     let digits: String = digits.map(|c| if c == point { '.' } else { c }).collect();
     format!("{digits}{rest}")
+}
+
+fn leading_number(text: &str) -> &str {
+    let is_part = |c: char| c.is_ascii_digit() || "+-.,'’\u{a0}\u{202f} ".contains(c);
+    text.split(|c| !is_part(c)).next().unwrap_or_default().trim_end()
+}
+
+/// Returns whether the separators that [`with_point`] removes can be thousands separators, unlike the dot in `21.5`.
+pub(crate) fn groups_thousands(text: &str, point: char) -> bool {
+    let number = leading_number(text.trim()).trim_start_matches(['+', '-', ' ']);
+    let (whole, fraction) = number.split_once(point).unwrap_or((number, ""));
+    let groups: Vec<_> = whole.split(|c: char| !c.is_ascii_digit()).collect();
+    let is_grouped = match groups.as_slice() {
+        [first, .., last] => (1..=3).contains(&first.len()) && *first != "0" && last.len() == 3,
+        _ => true,
+    };
+    // A text without digits may be a sentinel, such as `--.-`.
+    (is_grouped && !fraction.contains(['.', ','])) || !number.contains(|c: char| c.is_ascii_digit())
 }
 
 /// Returns the error for a selector that selects an array or object.

@@ -9,7 +9,7 @@
 //!
 //! The IANA time zone database is not used, because it changes several times a year and every node must compute the
 //! same time.
-use super::{days_from_civil, zone_minutes};
+use super::{days_from_civil, year_of, zone_minutes};
 
 /// A time zone: a standard UTC offset and an optional daylight saving rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +69,19 @@ impl Zone {
         let daylight =
             DaylightSaving { offset, start: Transition::parse(parts.next()?)?, end: Transition::parse(parts.next()?)? };
         parts.next().is_none().then_some(Self { standard, daylight: Some(daylight) })
+    }
+
+    /// Returns standard time and daylight saving time as zones with fixed offsets, if the zone has both.
+    pub(crate) fn seasons(&self) -> Option<[Self; 2]> {
+        Some([self.standard, self.daylight?.offset].map(|standard| Self { standard, daylight: None }))
+    }
+
+    /// Returns whether daylight saving time applies at a time in Unix seconds.
+    pub(crate) fn is_daylight_at(&self, time: i64) -> Option<bool> {
+        let (daylight, year) = (self.daylight?, year_of(time)?);
+        let start = daylight.start.in_year(year)?.checked_sub(self.standard)?;
+        let end = daylight.end.in_year(year)?.checked_sub(daylight.offset)?;
+        Some(if start < end { (start..end).contains(&time) } else { !(end..start).contains(&time) })
     }
 
     /// Returns the UTC offset in seconds at `local`, a local time in seconds since 1970 that falls in `year`. An

@@ -1,6 +1,8 @@
 //! Validates a mapping document and compiles it.
 use super::{
     Format, Mapping,
+    checksum::Checksum,
+    guess::{self, Guess},
     content::Content,
     document::Members,
     rule::Rule,
@@ -17,7 +19,8 @@ use crate::{
     protobuf::Schema,
     text::{LinePatterns, Pattern},
 };
-use pervade_rules::{MappingLimits, Rules};
+use pervade_rules::{MappingLimits, ProtocolVersion, Rules};
+use std::collections::BTreeSet;
 
 /// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
@@ -81,7 +84,15 @@ pub(super) fn document(
         Format::Text => &["lines"],
         _ => &[],
     };
-    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members].concat())?;
+    let may_guess = protocol.version == ProtocolVersion::V1;
+    let added_members: &[&str] = if may_guess { &[] } else { &["checksum"] };
+    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members, added_members].concat())?;
+    let checksum = if may_guess { Checksum::None } else { Checksum::compile(members, format)? };
+    let guesses = may_guess.then(|| {
+        let mut found = BTreeSet::from_iter((format == Format::MBus).then_some(Guess::Checksum));
+        guess::collect("", document, &mut found);
+        Vec::from_iter(found)
+    });
     if members.text("format")?.is_some_and(|name| name != format.name()) {
         return Err(members.invalid("format", format!("must match the requested format, {}", format.name())));
     }
@@ -123,7 +134,7 @@ pub(super) fn document(
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
     let CompileContext { inline, lines, .. } = context;
-    Ok(Mapping { limits, format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
+    Ok(Mapping { limits, guesses, checksum, format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
 }
 
 /// Compiles the line patterns of a text mapping.

@@ -3,7 +3,7 @@ use super::{Format, document::Members};
 use crate::{
     error::Error,
     limits::{
-        FUTURE_TOLERANCE_SECONDS, FUTURE_TOLERANCE_SECONDS_MAX, PAST_TOLERANCE_SECONDS, PAST_TOLERANCE_SECONDS_MAX,
+        FUTURE_TOLERANCE_SECONDS, FUTURE_TOLERANCE_SECONDS_MAX, LIVE_SECONDS_MAX, PAST_TOLERANCE_SECONDS, PAST_TOLERANCE_SECONDS_MAX,
     },
 };
 
@@ -14,7 +14,7 @@ pub enum TimeSource {
     Payload,
     /// The message's own time, because the payload is not expected to have a timestamp.
     Message,
-    /// A substitute for a timestamp that was missing or implausible.
+    /// A substitute for a timestamp that was missing, implausible or ambiguous.
     Fallback,
 }
 
@@ -74,6 +74,18 @@ pub(crate) struct Clock {
     pub(crate) now: EventTime,
     /// Whether tolerances apply. They do not if the payload is only converted, because there is no message.
     pub(crate) enforces_tolerance: bool,
+}
+
+impl Clock {
+    /// Returns the occurrence of a repeated local time that the message's time points to. A message that is later than
+    /// both may be part of a backlog, and points to neither.
+    pub(crate) fn choose(self, first_ms: u64, second_ms: u64) -> Option<u64> {
+        if !self.enforces_tolerance || self.now.source == TimeSource::Fallback {
+            return None;
+        }
+        let is_live = self.now.ms.abs_diff(second_ms) <= LIVE_SECONDS_MAX.saturating_mul(1_000);
+        if is_live { Some(second_ms) } else { (self.now.ms < second_ms).then_some(first_ms) }
+    }
 }
 
 /// The time of an observation.
@@ -140,6 +152,18 @@ impl TimePolicy {
         }
         let is_inherited = is_relative && (ms == now.ms || now.source == TimeSource::Fallback);
         Ok(EventTime { ms, source: if is_inherited { now.source } else { TimeSource::Payload } }.into())
+    }
+
+    /// Marks the earlier of the two times that a local time may stand for as a substitute, or rejects the value. The
+    /// message's time would make an old reading the latest one.
+    pub(crate) fn mark(self, ms: u64, clock: Clock) -> Result<ResolvedTime, Error> {
+        let found = "a local time that a change of daylight saving time repeats or skips".to_owned();
+        let fault = Error::InvalidValue { needed: "an unambiguous time", found };
+        if self.fallback == Some(false) {
+            return Err(fault);
+        }
+        let ms = self.check(Timestamp { ms, is_relative: false }, clock)?.time.ms;
+        Ok(ResolvedTime { time: EventTime { ms, source: TimeSource::Fallback }, fault: Some(fault) })
     }
 
     /// Falls back to the message's time, or returns `fault` if the policy rejects the value.

@@ -9,6 +9,7 @@
 //!
 //! The mapping language is described in `docs/reference/mappings.md`.
 mod aggregate;
+mod checksum;
 mod compile;
 mod condition;
 mod content;
@@ -16,6 +17,7 @@ mod decoded;
 mod document;
 mod event_time;
 mod explain;
+mod guess;
 mod observation;
 mod operand;
 mod parse;
@@ -35,6 +37,7 @@ pub(crate) use document::Members;
 pub(crate) use event_time::Timestamp;
 pub use event_time::{EventTime, TimeSource};
 pub use explain::{Explanation, RuleApplication, RuleOutcome};
+pub use guess::Guess;
 pub use observation::Observation;
 
 use crate::{
@@ -47,6 +50,7 @@ use crate::{
     text::LinePatterns,
 };
 use alloy_primitives::B256;
+use checksum::Checksum;
 use content::Content;
 use event_time::{Clock, TimePolicy};
 use pervade_rules::{MappingLimits, Rules, WorkPrices};
@@ -156,6 +160,9 @@ impl Format {
 pub struct Mapping {
     /// The limits of the protocol version that defined the mapping.
     limits: &'static MappingLimits,
+    /// The guesses that the document leads to, or `None` if its protocol version makes none.
+    guesses: Option<Vec<Guess>>,
+    checksum: Checksum,
     format: Format,
     model: SemanticModel,
     rules: Vec<Rule>,
@@ -199,6 +206,12 @@ impl Mapping {
     /// Returns the limits of the protocol version that defined the mapping.
     pub fn limits(&self) -> &'static MappingLimits {
         self.limits
+    }
+
+    /// Returns the ways in which the mapping can record a wrong value without notice. Only mappings that were defined
+    /// under protocol version 1 have any.
+    pub fn guesses(&self) -> &[Guess] {
+        self.guesses.as_deref().unwrap_or_default()
     }
 
     /// Returns the format of the payloads that the mapping decodes.

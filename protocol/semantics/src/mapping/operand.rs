@@ -12,7 +12,7 @@ use crate::{
     json::DocumentValue,
     meter::Work,
     number::{Decimal, Rational},
-    raw_value::{RawValue, with_point},
+    raw_value::{RawValue, groups_thousands, with_point},
     text::{Pattern, charge_match},
 };
 
@@ -207,10 +207,29 @@ impl Operand {
             OperandSource::Constant(raw_value) => Some(raw_value.clone()),
             OperandSource::Now => Some(RawValue::Number(Decimal::new(work.now_ms, -3)?.to_rational())),
             OperandSource::Compute { expression, inputs } => {
-                expression.evaluate(&numbers(inputs, scope, work)?, work)?.map(RawValue::Number)
+                let values = match work.may_guess {
+                    true => numbers(inputs, scope, work)?,
+                    false => inputs.iter().map(|input| input.number(scope, work)).collect::<Result<_, _>>()?,
+                };
+                expression.evaluate(&values, work)?.map(RawValue::Number)
             }
         };
         self.transform(raw, work)
+    }
+
+    /// Evaluates the operand to a number. An empty string is no value, and any other that is not a number is an error.
+    pub(super) fn number(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
+        let Some(raw) = self.evaluate(scope, work)? else { return Ok(None) };
+        match raw.metered_number(work)? {
+            None if raw.size() > 0 => Err(Error::InvalidValue { needed: raw.expected_number(), found: raw.describe() }),
+            number => Ok(number),
+        }
+    }
+
+    /// Returns whether the operand's selector finds nothing in the payload.
+    pub(super) fn selects_nothing(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
+        let OperandSource::Select(selector) = &self.source else { return Ok(false) };
+        Ok(scope.select(selector, work)?.is_none())
     }
 
     /// Applies the operand's transformations to a value from its source.
@@ -230,6 +249,10 @@ impl Operand {
         let raw = match (self.point, raw) {
             (Some(point), Some(RawValue::Text(text))) => {
                 work.spend(work.prices.scan_byte, text.len())?;
+                if !work.may_guess && !groups_thousands(&text, point) {
+                    let needed = "a number with the decimal separator that \"point\" specifies";
+                    return Err(Error::InvalidValue { needed, found: RawValue::Text(text).describe() });
+                }
                 Some(RawValue::Text(with_point(&text, point)))
             }
             (_, raw) => raw,

@@ -132,7 +132,8 @@ impl Time {
             Self::Now => return Ok(clock.now.into()),
             Self::Native(policy) => (policy, native),
             Self::FromPayload { parts, format, optional, policy } => match read(parts, format, scope, clock, work) {
-                Ok(Some(timestamp)) => (policy, Some(timestamp)),
+                Ok(Some(PayloadTime::Certain(timestamp))) => (policy, Some(timestamp)),
+                Ok(Some(PayloadTime::Ambiguous(ms))) => return policy.mark(ms, clock),
                 Ok(None) if *optional => (policy, native),
                 Ok(None) => return policy.replace(Error::TimeNotFound, clock),
                 Err(fault) => return policy.replace(fault, clock),
@@ -142,6 +143,12 @@ impl Time {
     }
 }
 
+enum PayloadTime {
+    Certain(Timestamp),
+    /// The earlier of two possible times, in Unix milliseconds.
+    Ambiguous(u64),
+}
+
 /// Reads a timestamp, or returns `None` if the payload has none.
 fn read(
     parts: &[Operand],
@@ -149,18 +156,42 @@ fn read(
     scope: Scope<'_>,
     clock: Clock,
     work: &mut Work<'_>,
-) -> Result<Option<Timestamp>, Error> {
+) -> Result<Option<PayloadTime>, Error> {
     let Some(raw_value) = joined(parts, scope, work)? else { return Ok(None) };
-    let seconds = format.unix_seconds(&raw_value, clock.now.ms, work)?;
-    // A clock that was reset to 1970 in a zone east of Greenwich shows a time before the epoch.
-    let is_reset = clock.enforces_tolerance && seconds.is_negative();
-    let ms = if is_reset { 0 } else { to_milliseconds(&seconds)? };
+    let may_guess = work.may_guess;
+    let mut ms_in = |zone: Option<&Zone>| {
+        let seconds = format.unix_seconds(&raw_value, zone, clock.now.ms, work)?;
+        // A clock that was reset to 1970 in a zone east of Greenwich shows a time before the epoch.
+        if clock.enforces_tolerance && seconds.is_negative() { Ok(0) } else { to_milliseconds(&seconds) }
+    };
+    let ms = match format.zone().filter(|_| !may_guess).and_then(|zone| Some((zone, zone.seasons()?))) {
+        None => ms_in(format.zone())?,
+        Some((zone, [standard, daylight])) => {
+            let (standard, daylight) = (ms_in(Some(&standard))?, ms_in(Some(&daylight))?);
+            let is_daylight = |ms: u64| zone.is_daylight_at((ms / 1_000).cast_signed()) == Some(true);
+            let chosen = match (is_daylight(standard), is_daylight(daylight)) {
+                (false, false) => Some(standard),
+                (true, true) => Some(daylight),
+                (false, true) => clock.choose(standard.min(daylight), standard.max(daylight)),
+                (true, false) => None,
+            };
+            let Some(ms) = chosen else { return Ok(Some(PayloadTime::Ambiguous(standard.min(daylight)))) };
+            ms
+        }
+    };
     let is_now = ms == clock.now.ms && parts.iter().any(Operand::reads_now);
-    Ok(Some(Timestamp { ms, is_relative: is_now || matches!(format, TimeFormat::Ago(_)) }))
+    Ok(Some(PayloadTime::Certain(Timestamp { ms, is_relative: is_now || matches!(format, TimeFormat::Ago(_)) })))
 }
 
 impl TimeFormat {
-    fn unix_seconds(&self, raw_value: &RawValue, now_ms: u64, work: &mut Work<'_>) -> Result<Rational, Error> {
+    fn zone(&self) -> Option<&Zone> {
+        match self {
+            Self::Unix(_, zone) | Self::Text(zone) | Self::Written(_, zone) => zone.as_ref(),
+            Self::Ago(_) => None,
+        }
+    }
+
+    fn unix_seconds(&self, raw_value: &RawValue, zone: Option<&Zone>, now_ms: u64, work: &mut Work<'_>) -> Result<Rational, Error> {
         let invalid = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
         let number = raw_value.metered_number(work)?;
         let seconds = |exponent: i32| {
@@ -168,22 +199,22 @@ impl TimeFormat {
             number.multiply(&Decimal::new(1, exponent)?.to_rational())
         };
         match self {
-            Self::Unix(exponent, None) => seconds(*exponent),
-            Self::Unix(exponent, Some(zone)) => {
+            Self::Unix(exponent, _) => {
                 let local = seconds(*exponent)?;
+                let Some(zone) = zone else { return Ok(local) };
                 let whole = i64::try_from(local.floor()).ok();
                 let offset = whole.and_then(|whole| zone.offset_at(year_of(whole)?, whole));
                 let offset = offset.ok_or_else(|| invalid("a timestamp within the calendar's range"))?;
                 local.subtract(&Rational::from(offset))
             }
             Self::Ago(exponent) => Decimal::new(now_ms, -3)?.to_rational().subtract(&seconds(*exponent)?),
-            Self::Text(zone) => {
+            Self::Text(_) => {
                 let RawValue::Text(text) = raw_value else { return Err(invalid("an ISO 8601 timestamp")) };
-                to_unix_seconds(iso8601::parse(text, zone.as_ref()), "an ISO 8601 timestamp", raw_value)
+                to_unix_seconds(iso8601::parse(text, zone), "an ISO 8601 timestamp", raw_value)
             }
             // Some devices send all digits of a timestamp as one number.
-            Self::Written(pattern, zone) => to_unix_seconds(
-                pattern.read(&raw_value.text()?, zone.as_ref()),
+            Self::Written(pattern, _) => to_unix_seconds(
+                pattern.read(&raw_value.text()?, zone),
                 "a timestamp in the mapping's format",
                 raw_value,
             ),

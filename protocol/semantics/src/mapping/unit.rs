@@ -135,6 +135,12 @@ impl RuleUnit {
                 return conversion.apply(&number);
             }
             Self::Record(codes) => record_unit(*codes),
+            // The operand's default must not replace a unit that the record states.
+            Self::FromPayload { operand, record_codes: Some(codes), .. }
+                if !work.may_guess && record_unit(*codes).is_some() && operand.selects_nothing(scope, work)? =>
+            {
+                record_unit(*codes)
+            }
             Self::FromPayload { operand, codes, record_codes } => match operand.evaluate(scope, work)? {
                 Some(RawValue::Number(number)) if *codes == UnitVocabulary::Cefact => {
                     Some((cefact_code(&number)?, *codes))
@@ -143,6 +149,11 @@ impl RuleUnit {
                 None => record_codes.and_then(record_unit),
             },
         };
+        if unit.is_none() && matches!(self, Self::FromPayload { .. }) && !work.may_guess {
+            let reason =
+                "not found in the payload; if the device omits it, give the rule's unit a \"default\"".to_owned();
+            return Err(Error::InvalidUnit { unit: String::new(), reason });
+        }
         let Some((text, codes)) = unit else { return Ok(number) };
         let unknown = |vocabulary: &str| Error::InvalidUnit {
             unit: text.clone(),

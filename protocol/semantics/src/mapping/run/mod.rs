@@ -60,6 +60,7 @@ pub(super) fn run(
     steps: Option<&mut Vec<RuleApplication>>,
 ) -> Result<DecodedPayload, Error> {
     let mut work = Work::within(mapping.limits, meter);
+    work.may_guess = mapping.guesses.is_some();
     if payload.len() > work.limits.payload_bytes_max {
         return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
     }
@@ -103,6 +104,7 @@ impl MappingRun<'_> {
     fn payload(&mut self, payload: &[u8], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         // A binary layout may start with any bytes, so they say nothing about the cause of an error.
         let is_binary = self.mapping.format == Format::Binary;
+        let payload = &*self.mapping.checksum.verify(self.mapping.format, payload, work)?;
         let outcome = self.decode(payload, defaults, work);
         outcome.map_err(|error| if is_binary { error } else { name_compression(payload, error) })
     }

@@ -1,5 +1,5 @@
 //! Encodes observations as a payload by inverting a mapping's rules.
-use super::{
+use super::{checksum::Checksum, 
     Format, Mapping, Observation,
     condition::Condition,
     observation::unpack,
@@ -45,6 +45,9 @@ pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut
     };
     if mapping.content.is_some() {
         return Err(Error::mapping("/content", "cannot encode a nested payload"));
+    }
+    if !matches!(mapping.checksum, Checksum::None | Checksum::Recognized) {
+        return Err(Error::mapping("/checksum", "cannot encode a frame"));
     }
     let mut remaining: Vec<&Observation> = observations.iter().collect();
     for (position, rule) in mapping.rules.iter().enumerate() {
