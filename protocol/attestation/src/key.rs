@@ -1,5 +1,6 @@
 //! Public key parsing and signature verification for secp256k1, P-256 and Ed25519.
 use crate::{Algorithm, AttestationError, Meter, Sign1, Work, cbor, error::limit, limits::KEY_BYTES_MAX, work::sha256};
+use alloy_primitives::B256;
 use aws_lc_rs::{
     digest::{Digest, SHA256},
     signature::{ECDSA_P256_SHA256_FIXED, UnparsedPublicKey},
@@ -31,7 +32,10 @@ impl KeyType {
 
 /// A validated public key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PublicKey(Point);
+pub struct PublicKey {
+    point: Point,
+    meter_mapping: Option<B256>,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Point {
@@ -50,6 +54,60 @@ const SIGNATURE_BYTES: usize = 64;
 static SECP256K1: LazyLock<Secp256k1<VerifyOnly>> = LazyLock::new(Secp256k1::verification_only);
 
 impl PublicKey {
+    /// The length of a meter key, in bytes.
+    pub const METER_KEY_BYTES: usize = 97;
+
+    /// Parses a key like [`Self::from_raw`], or a *meter key*: an uncompressed ECDSA point followed by a mapping ID.
+    ///
+    /// A meter signs its records in a format of its own, which does not name a mapping. Without this binding, whoever
+    /// submits a record could choose what it means.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::from_raw`].
+    pub fn from_registered(key_type: KeyType, bytes: &[u8]) -> Result<Self, AttestationError> {
+        match bytes.split_last_chunk().filter(|_| bytes.len() == Self::METER_KEY_BYTES) {
+            Some((point, mapping)) => {
+                Ok(Self { meter_mapping: Some(B256::new(*mapping)), ..Self::from_raw(key_type, point)? })
+            }
+            None => Self::from_raw(key_type, bytes),
+        }
+    }
+
+    /// Returns the ID of the mapping that decodes the signed records, if this is a meter key.
+    pub fn meter_mapping(&self) -> Option<B256> {
+        self.meter_mapping
+    }
+
+    /// Returns the point without compression.
+    pub fn point(&self) -> Vec<u8> {
+        match &self.point {
+            Point::Secp256k1(key) => key.serialize_uncompressed().to_vec(),
+            Point::P256(key) => key.to_encoded_point(false).as_bytes().to_vec(),
+            Point::Ed25519(key) => key.as_bytes().to_vec(),
+        }
+    }
+
+    /// Verifies a meter's ECDSA signature over the SHA-256 of a record that `mapping` has decoded. The signature is in
+    /// DER or is `r ‖ s`, and may have a high `s`.
+    ///
+    /// # Errors
+    /// Returns an error if the signature is invalid, this is not a meter key for that mapping, or `meter` is exhausted.
+    pub fn verify_record(
+        &self,
+        mapping: B256,
+        record: &[u8],
+        signature: &[u8],
+        meter: &mut dyn Meter,
+    ) -> Result<(), AttestationError> {
+        if self.meter_mapping != Some(mapping) {
+            return Err(AttestationError::Signature);
+        }
+        // The encoding is the same on both curves, and P-256 has the smaller order. Some meters pad their integers.
+        let unpacked = Signature::from_der_lax(signature).ok().filter(|_| signature.len() != SIGNATURE_BYTES);
+        let unpacked = unpacked.map(|unpacked| unpacked.serialize_compact());
+        self.verify_message(record, unpacked.as_ref().map_or(signature, |unpacked| unpacked), meter)
+    }
+
     /// Parses a key in the format used for thing registration. This costs at most half as much as verifying a
     /// signature.
     ///
@@ -72,7 +130,9 @@ impl PublicKey {
             KeyType::Secp256k1 => secp256k1::PublicKey::from_slice(&sec1).map(Point::Secp256k1).ok(),
             _ => p256::ecdsa::VerifyingKey::from_sec1_bytes(&sec1).map(Point::P256).ok(),
         };
-        point.map(Self).ok_or(AttestationError::Key { reason: "point is not on the curve" })
+        point
+            .map(|point| Self { point, meter_mapping: None })
+            .ok_or(AttestationError::Key { reason: "point is not on the curve" })
     }
 
     fn ed25519(bytes: &[u8]) -> Result<Self, AttestationError> {
@@ -83,7 +143,7 @@ impl PublicKey {
         }
         match ed25519_dalek::VerifyingKey::from_bytes(&bytes) {
             Ok(key) if key.is_weak() => Err(AttestationError::Key { reason: "point has small order" }),
-            Ok(key) => Ok(Self(Point::Ed25519(key))),
+            Ok(key) => Ok(Self { point: Point::Ed25519(key), meter_mapping: None }),
             Err(_) => Err(AttestationError::Key { reason: "point is not on the curve" }),
         }
     }
@@ -120,7 +180,7 @@ impl PublicKey {
 
     /// Returns the key type.
     pub fn key_type(&self) -> KeyType {
-        match self.0 {
+        match self.point {
             Point::Secp256k1(_) => KeyType::Secp256k1,
             Point::P256(_) => KeyType::P256,
             Point::Ed25519(_) => KeyType::Ed25519,
@@ -140,7 +200,7 @@ impl PublicKey {
     ) -> Result<(), AttestationError> {
         meter.spend(Work::Signature(self.key_type()))?;
         meter.spend(Work::Hash { bytes: message.len() })?;
-        let accepted = match &self.0 {
+        let accepted = match &self.point {
             Point::Secp256k1(key) => secp256k1_accepts(key, sha256(message), signature, SRange::LowOrHigh),
             Point::P256(key) => p256_accepts(key, &sha256(message), signature),
             Point::Ed25519(key) => ed25519_accepts(key, message, signature),
@@ -163,7 +223,7 @@ impl PublicKey {
         meter: &mut dyn Meter,
     ) -> Result<(), AttestationError> {
         meter.spend(Work::Signature(self.key_type()))?;
-        let accepted = match &self.0 {
+        let accepted = match &self.point {
             Point::Secp256k1(key) => match signature.split_at_checked(SIGNATURE_BYTES) {
                 Some((compact, [])) => secp256k1_accepts(key, *digest, compact, SRange::Low),
                 Some((compact, [id])) => secp256k1_recovers(key, *digest, compact, *id),
@@ -186,6 +246,9 @@ impl PublicKey {
         signature: &[u8],
         meter: &mut dyn Meter,
     ) -> Result<(), AttestationError> {
+        if self.meter_mapping.is_some() {
+            return Err(AttestationError::Signature);
+        }
         if matches!(signature.len(), 64 | 65) {
             return self.verify_digest(digest, signature, meter);
         }

@@ -51,6 +51,8 @@ pub const PROTOBUF_FIELDS_MAX: usize = 256;
 pub const PROTOBUF_NAME_BYTES_MAX: usize = 128;
 /// The maximum number of sentinel values in an `absent` list.
 pub const ABSENT_VALUES_MAX: usize = 64;
+/// The maximum length of a text that delimits the signed part of a payload, in bytes.
+pub const MARKER_BYTES_MAX: usize = 32;
 /// The maximum number of points in a lookup table.
 pub const TABLE_POINTS_MAX: usize = 256;
 /// The maximum width of a numeric binary field, in bits.

@@ -15,6 +15,7 @@ use super::{
     IThings, Result, STREAMS, custom,
     entry::Thing,
     fleets::{self, GatewayEnrollment},
+    meter_records,
     recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
     refunds::{Refunds, calldata_gas},
     signatures::{digest_in, signer},
@@ -170,7 +171,10 @@ impl Entries<'_> {
             (found, _) => found?,
         };
         self.check_stream(frame, name, &thing)?;
-        self.recorder.attest(frame, thing, content, entry.possible_duplicate)
+        match meter_records::key_for(frame, &thing, content)? {
+            Some(key) => meter_records::accept(&mut self.recorder, frame, thing, &key, content),
+            None => self.recorder.attest(frame, thing, content, entry.possible_duplicate),
+        }
     }
 
     fn check_stream(&mut self, frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Checked<()> {

@@ -6,6 +6,7 @@
 use super::{
     IThings, Result, TrustLevel,
     entry::{SEQUENCES, Thing},
+    meter_records,
     recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
     refunds::{Refunds, calldata_gas},
     signatures::{digest_in, signed_by},
@@ -114,7 +115,10 @@ impl<'a> Messages<'a> {
         }
         let thing = self.recorder.find(frame, name)?;
         match message.signature.is_empty() {
-            true => self.accept_attested(frame, thing, content)?,
+            true => match meter_records::key_for(frame, &thing, content)? {
+                Some(key) => meter_records::accept(&mut self.recorder, frame, thing, &key, content)?,
+                None => self.accept_attested(frame, thing, content)?,
+            },
             false => self.accept_signed(frame, thing, message, content)?,
         }
         Ok(thing.owner())
@@ -157,12 +161,22 @@ impl<'a> Messages<'a> {
     }
 }
 
-fn invalid_proof() -> NotAccepted {
+pub(super) fn invalid_proof() -> NotAccepted {
     RejectionCode::Signature.because(&IThings::InvalidProof {})
 }
 
 fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {
-    let words = frame.mapping_of(offset(thing.slot, SEQUENCES), U256::from(thing.generation()))?;
+    sequence_bit_in(frame, thing, U256::from(thing.generation()), sequence)
+}
+
+/// Returns the slot and the bit of a number in one of the thing's series of sequence numbers.
+pub(super) fn sequence_bit_in(
+    frame: &mut Frame<'_>,
+    thing: &Thing,
+    series: U256,
+    sequence: u64,
+) -> Result<(U256, U256)> {
+    let words = frame.mapping_of(offset(thing.slot, SEQUENCES), series)?;
     let slot = frame.mapping_of(words, U256::from(sequence >> 8))?;
     let position = usize::try_from(sequence & 0xff).unwrap_or_default();
     Ok((slot, U256::ONE.wrapping_shl(position)))

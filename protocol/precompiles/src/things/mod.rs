@@ -47,6 +47,7 @@ mod grants;
 mod ingest;
 pub mod measurements;
 mod messages;
+mod meter_records;
 mod names;
 mod observations;
 mod presence;

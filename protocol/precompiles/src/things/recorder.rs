@@ -103,6 +103,10 @@ pub(super) struct Content<'a> {
 }
 
 impl Content<'_> {
+    pub(super) fn has_mapping(&self) -> bool {
+        !self.mapping.is_zero() && self.mapping != OFFLINE_MAPPING
+    }
+
     /// Checks the limits on the payload's size and on the time.
     pub(super) fn check(&self, frame: &Frame<'_>) -> Checked<()> {
         if self.payload.len() > frame.rules().limits.payload_bytes_max {
@@ -153,7 +157,7 @@ impl<'a> Recorder<'a> {
 
     /// Decodes the payload of a message. Returns `None` if the message has no mapping.
     pub(super) fn read(&mut self, frame: &mut Frame<'_>, content: Content<'_>) -> Checked<Option<ThingObservations>> {
-        if content.mapping.is_zero() || content.mapping == OFFLINE_MAPPING {
+        if !content.has_mapping() {
             return Ok(None);
         }
         let decoder =
@@ -177,6 +181,10 @@ impl<'a> Recorder<'a> {
         possible_duplicate: bool,
     ) -> Checked<()> {
         let (decoded, trust_level) = (self.read(frame, content)?, thing.trust_level());
+        // The mapping demands a signature, and the thing has no key with which to check it.
+        if decoded.as_ref().is_some_and(|decoded| decoded.payload.signed.is_some()) {
+            return Err(RejectionCode::Signature.because(&IThings::InvalidProof {}));
+        }
         if decoded.as_ref().is_none_or(|decoded| decoded.payload.observations.is_empty()) {
             let event = IThings::MessageAttested {
                 thing: content.name,

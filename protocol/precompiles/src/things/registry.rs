@@ -7,7 +7,7 @@ use super::{
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
     private::StreamRecord,
-    signatures::{digest_in, key_type, parse_key, signed_by},
+    signatures::{digest_in, has_meter_keys, key_type, parse_key, signed_by},
     triggers::changes,
 };
 use crate::{
@@ -102,7 +102,8 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerCall) -> Re
 
 /// Checks that the thing's key, if it has one, authorizes the caller to register it.
 fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThings::registerCall) -> Result<()> {
-    let is_valid = match key {
+    // A meter signs nothing but its records.
+    let is_valid = match key.filter(|key| key.meter_mapping().is_none()) {
         None => call.possession.is_empty(),
         Some(key) => {
             frame.charge_words(call.id.len(), frame.rules().gas.keccak_word)?;
@@ -116,7 +117,9 @@ fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThin
 
 /// Validates and parses a public key. Returns `None` for a thing without a key.
 fn checked_key(frame: &mut Frame<'_>, kind: IThings::KeyType, key: &[u8]) -> Result<Option<PublicKey>> {
-    check_limit(Limit::KeyBytes, key.len(), frame.rules().limits.thing_key_bytes_max)?;
+    if !has_meter_keys(frame) || key.len() != PublicKey::METER_KEY_BYTES {
+        check_limit(Limit::KeyBytes, key.len(), frame.rules().limits.thing_key_bytes_max)?;
+    }
     if kind == IThings::KeyType::None && key.is_empty() {
         return Ok(None);
     }

@@ -2,12 +2,15 @@
 use super::{
     Format, Mapping,
     checksum::Checksum,
-    guess::{self, Guess},
     content::Content,
     document::Members,
+    guess::{self, Guess},
+    inherit::Inheritance,
+    operand::Operand,
     rule::Rule,
     selector::CompileContext,
     setting::{SETTING, SettingsCache},
+    signed::{self, SignatureRule},
 };
 use crate::{
     abi::Signature,
@@ -43,7 +46,8 @@ pub(crate) fn compile(
     if let Some(at) = find_oversized_number(&parsed) {
         return Err(Error::mapping(at, "number has too many digits or too large an exponent"));
     }
-    document(model, format, &parsed, "", 0, protocol)
+    let mapping = document(model, format, &parsed, "", 0, protocol)?;
+    signed::check(&mapping).map(|()| mapping)
 }
 
 /// Returns the JSON pointer of the first oversized number. A short literal such as `1e-4000` expands to thousands of
@@ -85,7 +89,7 @@ pub(super) fn document(
         _ => &[],
     };
     let may_guess = protocol.version == ProtocolVersion::V1;
-    let added_members: &[&str] = if may_guess { &[] } else { &["checksum"] };
+    let added_members: &[&str] = if may_guess { &[] } else { &["checksum", "signature", "sequence", "inherit"] };
     let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members, added_members].concat())?;
     let checksum = if may_guess { Checksum::None } else { Checksum::compile(members, format)? };
     let guesses = may_guess.then(|| {
@@ -121,6 +125,10 @@ pub(super) fn document(
         in_each: false,
         shared: SettingsCache::default(),
     };
+    let (signature_rule, inheritance) = (SignatureRule::compile(members)?, Inheritance::compile(members, &context)?);
+    let sequence =
+        members.get("sequence").map(|value| Operand::standalone(value, &members.at("sequence"), &mut context));
+    let sequence = sequence.transpose()?;
     let list = members.array("observations")?.unwrap_or_default();
     if list.is_empty() && !members.has("content") {
         return Err(members.invalid("observations", "must contain at least one rule"));
@@ -134,7 +142,23 @@ pub(super) fn document(
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
     let CompileContext { inline, lines, .. } = context;
-    Ok(Mapping { limits, guesses, checksum, format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
+    Ok(Mapping {
+        limits,
+        guesses,
+        checksum,
+        signature_rule,
+        sequence,
+        inheritance,
+        format,
+        model: model.clone(),
+        rules,
+        layout,
+        inline,
+        signature,
+        schema,
+        lines,
+        content,
+    })
 }
 
 /// Compiles the line patterns of a text mapping.

@@ -1,5 +1,5 @@
 //! The result of decoding a payload.
-use super::Observation;
+use super::{Observation, SignedPart};
 use crate::error::Error;
 use alloy_primitives::B256;
 
@@ -10,6 +10,8 @@ pub struct DecodedPayload {
     pub observations: Vec<Observation>,
     /// The values that could not be decoded or that the model does not allow.
     pub rejected: Vec<ValueRejected>,
+    /// The signed record, if the mapping has a `signature`.
+    pub signed: Option<SignedPart>,
 }
 
 /// A value that was rejected while the rest of its payload was accepted.

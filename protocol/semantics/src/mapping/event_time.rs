@@ -3,7 +3,8 @@ use super::{Format, document::Members};
 use crate::{
     error::Error,
     limits::{
-        FUTURE_TOLERANCE_SECONDS, FUTURE_TOLERANCE_SECONDS_MAX, LIVE_SECONDS_MAX, PAST_TOLERANCE_SECONDS, PAST_TOLERANCE_SECONDS_MAX,
+        FUTURE_TOLERANCE_SECONDS, FUTURE_TOLERANCE_SECONDS_MAX, LIVE_SECONDS_MAX, PAST_TOLERANCE_SECONDS,
+        PAST_TOLERANCE_SECONDS_MAX,
     },
 };
 
@@ -139,6 +140,11 @@ impl TimePolicy {
         Ok(policy)
     }
 
+    /// Returns whether a faulty timestamp is never replaced.
+    pub(crate) fn rejects_faults(self) -> bool {
+        self.fallback == Some(false)
+    }
+
     /// Accepts a timestamp if it is within the tolerance, and otherwise applies [`Self::replace`].
     pub(crate) fn check(self, timestamp: Timestamp, clock: Clock) -> Result<ResolvedTime, Error> {
         let (Timestamp { ms, is_relative }, now) = (timestamp, clock.now);
@@ -159,7 +165,7 @@ impl TimePolicy {
     pub(crate) fn mark(self, ms: u64, clock: Clock) -> Result<ResolvedTime, Error> {
         let found = "a local time that a change of daylight saving time repeats or skips".to_owned();
         let fault = Error::InvalidValue { needed: "an unambiguous time", found };
-        if self.fallback == Some(false) {
+        if self.rejects_faults() {
             return Err(fault);
         }
         let ms = self.check(Timestamp { ms, is_relative: false }, clock)?.time.ms;

@@ -18,6 +18,7 @@ mod document;
 mod event_time;
 mod explain;
 mod guess;
+mod inherit;
 mod observation;
 mod operand;
 mod parse;
@@ -25,6 +26,7 @@ mod rule;
 mod run;
 mod selector;
 mod setting;
+mod signed;
 mod subject;
 mod table;
 mod time;
@@ -39,6 +41,7 @@ pub use event_time::{EventTime, TimeSource};
 pub use explain::{Explanation, RuleApplication, RuleOutcome};
 pub use guess::Guess;
 pub use observation::Observation;
+pub use signed::SignedPart;
 
 use crate::{
     abi::Signature,
@@ -53,8 +56,11 @@ use alloy_primitives::B256;
 use checksum::Checksum;
 use content::Content;
 use event_time::{Clock, TimePolicy};
+use inherit::Inheritance;
+use operand::Operand;
 use pervade_rules::{MappingLimits, Rules, WorkPrices};
 use rule::Rule;
+use signed::SignatureRule;
 
 /// The format of a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -163,6 +169,11 @@ pub struct Mapping {
     /// The guesses that the document leads to, or `None` if its protocol version makes none.
     guesses: Option<Vec<Guess>>,
     checksum: Checksum,
+    /// The location of a meter's own signature.
+    signature_rule: Option<SignatureRule>,
+    /// The number that identifies a signed record.
+    sequence: Option<Operand>,
+    inheritance: Option<Inheritance>,
     format: Format,
     model: SemanticModel,
     rules: Vec<Rule>,
@@ -212,6 +223,16 @@ impl Mapping {
     /// under protocol version 1 have any.
     pub fn guesses(&self) -> &[Guess] {
         self.guesses.as_deref().unwrap_or_default()
+    }
+
+    /// Returns whether the mapping decodes records that a meter signs.
+    pub fn is_signed(&self) -> bool {
+        self.layers().any(|mapping| mapping.signature_rule.is_some())
+    }
+
+    /// Returns the mapping and those that are nested in it, from the outside in.
+    fn layers(&self) -> impl Iterator<Item = &Self> {
+        std::iter::successors(Some(self), |mapping| mapping.content.as_ref().map(|content| &content.mapping))
     }
 
     /// Returns the format of the payloads that the mapping decodes.

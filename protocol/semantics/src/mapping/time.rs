@@ -109,6 +109,13 @@ impl Time {
         }
     }
 
+    /// Returns whether the resulting time never depends on the time of the message.
+    pub(crate) fn is_absolute(&self) -> bool {
+        let Self::FromPayload { parts, format, optional: false, policy } = self else { return false };
+        let is_relative = matches!(format, TimeFormat::Ago(_)) || parts.iter().any(Operand::reads_now);
+        !is_relative && policy.rejects_faults() && format.zone().and_then(Zone::seasons).is_none()
+    }
+
     /// Returns the selectors of the timestamp.
     pub(crate) fn selectors(&self) -> Vec<&Selector> {
         match self {
@@ -191,7 +198,13 @@ impl TimeFormat {
         }
     }
 
-    fn unix_seconds(&self, raw_value: &RawValue, zone: Option<&Zone>, now_ms: u64, work: &mut Work<'_>) -> Result<Rational, Error> {
+    fn unix_seconds(
+        &self,
+        raw_value: &RawValue,
+        zone: Option<&Zone>,
+        now_ms: u64,
+        work: &mut Work<'_>,
+    ) -> Result<Rational, Error> {
         let invalid = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
         let number = raw_value.metered_number(work)?;
         let seconds = |exponent: i32| {

@@ -1,5 +1,6 @@
 //! Applies a compiled mapping to a payload.
 mod nested;
+mod signed;
 
 use super::{
     DecodedPayload, Format, Mapping,
@@ -28,6 +29,7 @@ use crate::{
     text::Line,
 };
 use alloy_primitives::B256;
+use signed::SignedRecord;
 
 /// The subject and time that a rule uses unless it specifies its own.
 #[derive(Clone)]
@@ -66,8 +68,9 @@ pub(super) fn run(
     }
 
     let defaults = RuleDefaults { given: subject, subjects: vec![subject], native_time: None, clock };
-    let mut decoded = DecodedPayload::default();
-    let outcome = MappingRun { mapping, at: "", decoded: &mut decoded, steps }.payload(payload, &defaults, &mut work);
+    let (mut decoded, mut signed) = (DecodedPayload::default(), SignedRecord::default());
+    let outcome = MappingRun { mapping, at: "", decoded: &mut decoded, signed: &mut signed, steps }
+        .payload(payload, &defaults, &mut work);
     match outcome {
         // A device cannot send its message again in parts, so the values up to the limit count. A required rule that
         // was not reached might have invalidated them.
@@ -81,14 +84,16 @@ pub(super) fn run(
     match decoded.rejected.first() {
         // If values were rejected and none was accepted, fail with the first reason.
         Some(first) if decoded.observations.is_empty() => Err(first.reason.clone()),
+        _ if mapping.is_signed() => Ok(DecodedPayload { signed: Some(signed.finish(&decoded)?), ..decoded }),
         _ => Ok(decoded),
     }
 }
 
-/// Returns whether a mapping has a required rule or nested payload, at any depth.
+/// Returns whether a mapping has a required rule, a required nested payload or a signature, at any depth.
 fn has_requirements(mapping: &Mapping) -> bool {
     let nested = mapping.content.as_ref();
     mapping.rules.iter().any(|rule| rule.required)
+        || mapping.signature_rule.is_some()
         || nested.is_some_and(|content| content.required || has_requirements(&content.mapping))
 }
 
@@ -97,6 +102,7 @@ struct MappingRun<'a> {
     /// The JSON pointer of the mapping within the top-level document.
     at: &'a str,
     decoded: &'a mut DecodedPayload,
+    signed: &'a mut SignedRecord,
     steps: Option<&'a mut Vec<RuleApplication>>,
 }
 
@@ -105,6 +111,7 @@ impl MappingRun<'_> {
         // A binary layout may start with any bytes, so they say nothing about the cause of an error.
         let is_binary = self.mapping.format == Format::Binary;
         let payload = &*self.mapping.checksum.verify(self.mapping.format, payload, work)?;
+        let payload = self.signed_part(payload, work)?;
         let outcome = self.decode(payload, defaults, work);
         outcome.map_err(|error| if is_binary { error } else { name_compression(payload, error) })
     }
@@ -161,6 +168,7 @@ impl MappingRun<'_> {
             }
             Format::Text => {
                 let lines = mapping.lines.read(payload, work)?;
+                self.read_sequence(Scope::Text { lines: &lines, current: 0 }, work)?;
                 self.lines(&lines, payload, defaults, work)
             }
             Format::Sparkplug => self.records(&sparkplug::parse(payload, now_ms, work)?, defaults, work),
@@ -178,7 +186,10 @@ impl MappingRun<'_> {
 
     fn tree(&mut self, root: &DocumentValue, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         let mapping = self.mapping;
+        let completed = mapping.inheritance.as_ref().map(|inheritance| inheritance.apply(root, work)).transpose()?;
+        let root = completed.as_ref().unwrap_or(root);
         let whole = Scope::Tree { root, current: root, key: None };
+        self.read_sequence(whole, work)?;
         for (position, rule) in mapping.rules.iter().enumerate() {
             work.step()?;
             let Some(each) = &rule.each else {
@@ -205,6 +216,7 @@ impl MappingRun<'_> {
 
     fn binary(&mut self, scopes: &binary::Scopes, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         let mapping = self.mapping;
+        self.read_sequence(Scope::Binary(scopes), work)?;
         let is_triggered = |fields: &[String]| match fields.is_empty() {
             true => scopes.is_outermost(),
             false => fields.iter().any(|field| scopes.read_here(field)),
@@ -232,6 +244,9 @@ impl MappingRun<'_> {
     }
 
     fn records(&mut self, pack: &[Record], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        if let Some(current) = pack.first() {
+            self.read_sequence(Scope::Senml { pack, current }, work)?;
+        }
         let mapping = self.mapping;
         for (position, rule) in mapping.rules.iter().enumerate() {
             work.step()?;

@@ -83,8 +83,11 @@ impl MappingRun<'_> {
         let at = format!("{}/content/mapping", self.at);
         let mapping = &content.mapping;
         let steps = self.steps.as_deref_mut();
-        let mut run = MappingRun { mapping, at: &at, decoded: self.decoded, steps };
+        let mut run = MappingRun { mapping, at: &at, decoded: self.decoded, signed: self.signed, steps };
         match (decode_content, content.encoding, mapping.format) {
+            (NestedPayload::Tree(_), Encoding::None, _) if mapping.signature_rule.is_some() => {
+                return Err(Error::payload(0, "a signed record must be a string or bytes"));
+            }
             (
                 NestedPayload::Tree(tree),
                 Encoding::None,

@@ -1,6 +1,7 @@
 //! Encodes observations as a payload by inverting a mapping's rules.
-use super::{checksum::Checksum, 
+use super::{
     Format, Mapping, Observation,
+    checksum::Checksum,
     condition::Condition,
     observation::unpack,
     operand::{Operand, OperandSource},
@@ -48,6 +49,9 @@ pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut
     }
     if !matches!(mapping.checksum, Checksum::None | Checksum::Recognized) {
         return Err(Error::mapping("/checksum", "cannot encode a frame"));
+    }
+    if mapping.is_signed() {
+        return Err(Error::mapping("/signature", "cannot encode a signed record"));
     }
     let mut remaining: Vec<&Observation> = observations.iter().collect();
     for (position, rule) in mapping.rules.iter().enumerate() {

@@ -1,0 +1,52 @@
+//! Accepts the records that a meter signs in its own format, once per key and sequence number.
+//!
+//! The bitmap is that of `messages.rs`, with the hash of the key's point in place of the generation. A meter signs no
+//! generation, so its records stay used after a new registration, while an exchanged meter starts over.
+use super::{
+    IThings, Result, TrustLevel,
+    entry::Thing,
+    messages::{invalid_proof, sequence_bit_in},
+    recorder::{Checked, Content, Recorder, RejectionCode},
+    signatures::has_meter_keys,
+};
+use crate::{
+    Frame,
+    meter::{GasMeter, verified},
+    semantics::Provenance,
+    slots::word,
+};
+use pervade_attestation::PublicKey;
+use pervade_chainspec::params::THINGS_ADDRESS;
+
+/// Returns the key that must have signed a message's payload, if the thing has a meter key and the message has values.
+pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<PublicKey>> {
+    if !has_meter_keys(frame) || !content.has_mapping() {
+        return Ok(None);
+    }
+    Ok(thing.key(frame)?.filter(|key| key.meter_mapping().is_some()))
+}
+
+/// Verifies and publishes a record. A rejected one writes nothing.
+pub(super) fn accept(
+    recorder: &mut Recorder<'_>,
+    frame: &mut Frame<'_>,
+    thing: Thing,
+    key: &PublicKey,
+    content: Content<'_>,
+) -> Checked<()> {
+    let decoded = recorder.read(frame, content)?;
+    let signed = decoded.as_ref().and_then(|decoded| decoded.payload.signed.as_ref()).ok_or_else(invalid_proof)?;
+    verified(key.verify_record(content.mapping, &signed.bytes, &signed.signature, &mut GasMeter(frame)))?
+        .ok_or_else(invalid_proof)?;
+    let (sequence, series) = (signed.sequence, word(frame.keccak(&key.point())?));
+    let (slot, bit) = sequence_bit_in(frame, &thing, series, sequence)?;
+    let seen = frame.load(THINGS_ADDRESS, slot)?;
+    if !(seen & bit).is_zero() {
+        return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
+    }
+    frame.store(THINGS_ADDRESS, slot, seen | bit)?;
+    let event = IThings::Published { thing: content.name, sequence, payloadHash: frame.keccak(content.payload)? };
+    frame.emit(THINGS_ADDRESS, &event)?;
+    let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
+    Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(sequence))?)
+}
