@@ -29,8 +29,9 @@ fn names(suffix: &str) -> Vec<String> {
     files.filter_map(|path| Some(path.strip_prefix(root()).ok()?.to_str()?.strip_suffix(suffix)?.to_owned())).collect()
 }
 
-fn payload(example: &str) -> Vec<u8> {
+pub(crate) fn payload(example: &str) -> Vec<u8> {
     fs::read(root().join(format!("{example}.payload.json")))
+        .or_else(|_| fs::read(root().join(format!("{example}.payload.txt"))))
         .unwrap_or_else(|_| hex::decode(file(&format!("{example}.payload.hex")).trim()).unwrap())
 }
 
@@ -41,7 +42,7 @@ fn compile(model: &str, document: &str) -> Mapping {
     Mapping::compile(&model, format, document.as_bytes()).unwrap_or_else(|error| panic!("{document}: {error}"))
 }
 
-fn bundled(name: &str) -> Mapping {
+pub(crate) fn bundled(name: &str) -> Mapping {
     compile(&file(&format!("{}/model.json", name.split('/').next().unwrap())), &file(&format!("{name}.mapping.json")))
 }
 

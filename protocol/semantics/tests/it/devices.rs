@@ -180,7 +180,7 @@ fn decodes_text_lines() {
                 {"property":"urn:v","value":"knots","unit":"[kn_i]"},{"property":"urn:p","position":{
                 "latitude":{"compute":"side * degrees(y)","with":{"side":{"value":"north","enum":{"N":1,"S":-1}}}},
                 "longitude":{"compute":"side * degrees(x)","with":{"side":{"value":"east","enum":{"E":1,"W":-1}}}}}}]}"#,
-            "$GPGSV,1,1,00*79\r\n$GPRMC,150000.00,A,4807.038,N,01131.000,W,022.4,084.4,181226,003.1,W*6A\r\n",
+            "$GPGSV,1,1,00*79\r\n$GPRMC,150000.00,A,4807.038,N,01131.000,W,022.4,084.4,181226,003.1,W*5E\r\n",
             r#"v=11.52 p={"latitude":48.1173,"longitude":-11.5166667}"#,
         ),
         (

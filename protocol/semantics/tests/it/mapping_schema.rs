@@ -115,6 +115,11 @@ fn bundled_mappings_satisfy_the_schema() {
         for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
             if path.to_str().unwrap().ends_with(".mapping.json") {
                 assert_eq!(schema.check(&read(&path)), Ok(()), "{}", path.display());
+                let mut embedded = read(&path);
+                embedded["model"] = read(&path.with_file_name("model.json"));
+                assert_eq!(schema.check(&embedded), Ok(()), "{} with its model", path.display());
+                embedded["model"]["properties"][0]["units"] = "W".into();
+                assert!(schema.check(&embedded).is_err());
                 count += 1;
             }
         }

@@ -22,11 +22,11 @@ use std::{
 /// A time after all timestamps in the examples, in Unix seconds.
 const NOW: u64 = 1_900_000_000;
 
-fn bundled(path: &str) -> PathBuf {
+pub(super) fn bundled(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../contracts").join(path)
 }
 
-fn define(harness: &mut Harness, model: &Path, program: String) -> (B256, B256) {
+pub(super) fn define(harness: &mut Harness, model: &Path, program: String) -> (B256, B256) {
     let parsed = SemanticModel::parse(&fs::read(model).unwrap()).unwrap();
     let properties = parsed.properties().iter().map(|property| ISemantics::Property {
         property: property.id,
@@ -120,6 +120,8 @@ fn every_example_fires_the_triggers_that_fit_its_values() {
         let name = file.file_name().unwrap().to_str().unwrap();
         let payload = match name.rsplit_once(".payload.") {
             Some((_, "hex")) => hex::decode(fs::read_to_string(&file).unwrap().trim()).unwrap(),
+            // A signed record is accepted only once. `meter_records.rs` fires a trigger with it.
+            Some((example, _)) if file.with_file_name(format!("{example}.key.hex")).exists() => continue,
             Some(_) => fs::read(&file).unwrap(),
             None => continue,
         };

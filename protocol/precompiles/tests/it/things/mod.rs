@@ -10,6 +10,7 @@ mod ingest;
 mod latest_values;
 mod mapped_responses;
 mod members;
+mod meter_records;
 mod names;
 mod permissions;
 mod prices;

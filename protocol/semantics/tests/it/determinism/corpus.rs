@@ -1,4 +1,5 @@
-//! Pins the behavior of the mappings of protocol version 1 with digests over a corpus.
+//! Pins the behavior of the mappings of protocol version 1 with digests over a corpus. Its random part also
+//! pins each later version.
 //!
 //! The corpus has random mappings and payloads, a frozen copy of the mappings of real devices with corrupted variants,
 //! and every one-byte edit of a sample of each grammar. The edits find a parser that accepts more than it did.
@@ -39,23 +40,20 @@ fn assert_pinned(file: &str, actual: &str) {
     );
 }
 
-/// A version that fails this test needs a corpus of its own.
 #[test]
-fn later_versions_decode_like_version_1() {
+fn random_mappings_and_payloads_keep_their_results() {
     for rules in Rules::RELEASED {
-        let decoding = |rules: &Rules| (rules.formats, rules.work, rules.mapping);
-        assert_eq!(decoding(rules), decoding(RULES), "version {}", rules.version);
+        assert_random_results(rules);
     }
 }
 
-#[test]
-fn random_mappings_and_payloads_keep_their_results() {
+fn assert_random_results(rules: &'static Rules) {
     let (model, mut random) = (model(), Random(1));
-    let formats: Vec<_> = RULES.formats.iter().map(|name| Format::from_name(name).unwrap()).collect();
+    let formats: Vec<_> = rules.formats.iter().map(|name| Format::from_name(name).unwrap()).collect();
     let mut groups = BTreeMap::new();
     for _ in 0..7_000 {
         let Case { format, document, payload, kinds } = random.case(&formats);
-        let outcomes = groups.entry(kinds[0]).or_insert_with(|| Outcomes::new(RULES));
+        let outcomes = groups.entry(kinds[0]).or_insert_with(|| Outcomes::new(rules));
         if let Some(mapping) = outcomes.compile(&model, format, document.as_bytes()) {
             let observations = outcomes.decode(&mapping, &payload);
             outcomes.encode(&mapping, &observations);
@@ -64,7 +62,7 @@ fn random_mappings_and_payloads_keep_their_results() {
     }
     assert!(groups.len() == formats.len() && groups.values().all(|outcomes| outcomes.decoded >= 20));
     assert_pinned(
-        "random.digests",
+        &format!("../v{}/random.digests", rules.version),
         &groups.into_iter().map(|(name, outcomes)| outcomes.line(name)).collect::<String>(),
     );
 }

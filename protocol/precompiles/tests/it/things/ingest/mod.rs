@@ -108,7 +108,7 @@ fn eui(device: usize) -> String {
     keccak256(device.to_string()).to_string()[2..18].to_owned()
 }
 
-fn confirmed(batch: &Batch, confirmations: &[u8]) -> IThings::ingestCall {
+pub(super) fn confirmed(batch: &Batch, confirmations: &[u8]) -> IThings::ingestCall {
     let encoded = batch.encode();
     let digest = digest(&BatchConfirmation { batchHash: batch::hash(&encoded) }, DOMAIN);
     let confirmations = confirmations.iter().flat_map(|gateway| key(*gateway).sign(digest).to_vec()).collect();

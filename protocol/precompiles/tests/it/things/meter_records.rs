@@ -1,0 +1,158 @@
+//! Tests of the records that meters sign themselves. OpenSSL has signed the vectors.
+use super::{
+    CONTRACT, Device, OTHER, OWNER, RELAYER,
+    bundled_mappings::{bundled, define},
+    gateway_attestation::{attest, message, sensor},
+    harness, send, trigger,
+};
+use alloy_primitives::{B256, Bytes, U256};
+use alloy_sol_types::SolEvent;
+use p256::ecdsa::{Signature, SigningKey, signature::Signer};
+use pervade_contracts::{
+    ISemantics,
+    IThings::{self, KeyType, TriggerKind, TrustLevel},
+    batch::{self, Batch, Entry, Stream},
+};
+use pervade_evm_ext::test_utils::Harness;
+use pervade_semantics::json;
+use std::fs;
+
+/// 2026-12-01T13:00:00Z, the end of the sessions.
+const END: u64 = 1_796_130_000;
+const REPLAYED: u16 = 2;
+const SIGNATURE: u16 = 4;
+const PAYLOAD: u16 = 5;
+
+fn file(name: &str) -> String {
+    fs::read_to_string(bundled("models/smart-meter").join(name)).unwrap()
+}
+
+struct Station {
+    harness: Harness,
+    thing: B256,
+    mapping: B256,
+}
+
+impl Station {
+    fn new() -> Self {
+        let mut harness = harness();
+        harness.evm.ctx.block.timestamp = U256::from(END);
+        let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+        let mut station = Self { harness, thing, mapping: B256::ZERO };
+        station.mapping = station.define(file("ocmf.mapping.json"));
+        station
+    }
+
+    fn define(&mut self, program: String) -> B256 {
+        define(&mut self.harness, &bundled("models/smart-meter/model.json"), program).1
+    }
+
+    fn set_key(&mut self, key_type: KeyType, point: &[u8]) -> bool {
+        let key = [point, self.mapping.as_slice()].concat().into();
+        send(&mut self.harness, OWNER, &IThings::rotateKeyCall { thing: self.thing, keyType: key_type, key }).is_ok()
+    }
+
+    fn install(&mut self, meter: u8) {
+        assert!(self.set_key(KeyType::P256, key(meter).verifying_key().to_encoded_point(false).as_bytes()));
+    }
+
+    /// Submits a record as the gateway. Returns the code of its rejection, or zero if it yields signed readings.
+    fn ingest(&mut self, mapping: B256, record: &str) -> u16 {
+        let stream = Stream { owner: OWNER, gateways: vec![RELAYER], is_quorum: false };
+        let parent = send(&mut self.harness, OTHER, &IThings::streamHeadCall { stream: stream.id() }).unwrap().head;
+        let (device, payload) = (batch::Device::Thing(self.thing), Bytes::copy_from_slice(record.as_bytes()));
+        let entry =
+            Entry { device, mapping, time_ms: END * 1_000, delay_seconds: 0, possible_duplicate: true, payload };
+        send(
+            &mut self.harness,
+            RELAYER,
+            &super::ingest::confirmed(&Batch { stream, parent, entries: vec![entry] }, &[]),
+        )
+        .unwrap();
+        let observed =
+            Vec::from_iter(self.harness.logs.iter().filter_map(|log| ISemantics::Observed::decode_log(log).ok()));
+        assert!(observed.iter().all(|log| log.trustLevel == ISemantics::TrustLevel::Device && !log.possibleDuplicate));
+        let rejected = self.harness.logs.iter().find_map(|log| IThings::MessageRejected::decode_log(log).ok());
+        assert_eq!(observed.is_empty(), rejected.is_some());
+        rejected.map_or(0, |log| log.code)
+    }
+}
+
+fn key(meter: u8) -> SigningKey {
+    SigningKey::from_slice(&[meter; 32]).unwrap()
+}
+
+/// Returns a record with a DER signature, and the same one with the other valid `s` as `r ‖ s`.
+fn records(meter: u8, page: &str) -> [String; 2] {
+    let signed = file("ocmf.payload.txt").split('|').nth(1).unwrap().replace("T7", page).replace(",\"RD", ",\r\n\"RD");
+    let signature: Signature = key(meter).sign(signed.as_bytes());
+    let mirrored = Signature::from_scalars(signature.r(), -signature.s()).unwrap();
+    [hex::encode(signature.to_der()), hex::encode(mirrored.to_bytes())]
+        .map(|digits| format!(r#"OCMF|{signed}|{{"SD":"{digits}"}}"#))
+}
+
+#[test]
+fn ocmf_vectors_are_accepted_once_if_their_signature_is_valid() {
+    let cases = json::parse(include_bytes!("../../../../semantics/tests/meters/ocmf.json"), 8).unwrap();
+    for case in cases.as_array().unwrap() {
+        let (mut station, text) = (Station::new(), |name| case.get(name).unwrap().as_text().unwrap());
+        let key_type = if text("curve") == "secp256k1" { KeyType::Secp256k1 } else { KeyType::P256 };
+        let has_key = station.set_key(key_type, hex::decode(text("publicKey")).unwrap().last_chunk::<65>().unwrap());
+        assert_eq!(has_key, text("curve") != "brainpoolP256r1");
+        let is_valid = has_key && case.get("signatureValid").unwrap().as_bool().unwrap();
+        let codes = [(); 2].map(|()| station.ingest(station.mapping, text("record")));
+        assert_eq!(codes, if is_valid { [0, REPLAYED] } else { [SIGNATURE; 2] }, "{}", text("name"));
+    }
+}
+
+#[test]
+fn replays_are_detected_by_key_and_sequence_number() {
+    let mut station = Station::new();
+    for (meter, page, first) in [(1, "T9", 0), (1, "T8", 0), (1, "F9", 0), (2, "T9", 0), (1, "T9", REPLAYED)] {
+        station.install(meter);
+        assert_eq!(records(meter, page).map(|record| station.ingest(station.mapping, &record)), [first, REPLAYED]);
+    }
+}
+
+#[test]
+fn submitter_cannot_change_what_a_record_means() {
+    let (mut station, [record, _]) = (Station::new(), records(1, "T1"));
+    station.install(1);
+    let Station { thing, mapping, .. } = station;
+    let scaled = station.define(file("ocmf.mapping.json").replace(r#""@.RV""#, r#""@.RV", "scale": 10"#));
+    let unsigned =
+        r#"{"format": "Json", "observations": [{"property": "urn:pervade:meter/SessionEnergy", "value": "$"}]}"#;
+    let unsigned = station.define(unsigned.into());
+    assert_eq!(station.ingest(scaled, &record), SIGNATURE);
+    assert_eq!(station.ingest(unsigned, "5"), SIGNATURE);
+    assert_eq!(station.ingest(mapping, &records(2, "T1")[0]), SIGNATURE);
+    // An arrival during the session would use up the number and lose the last reading.
+    let at = |time: u64| IThings::Message { observedAtMs: time * 1_000, ..message(thing, mapping, &record) };
+    assert_eq!(attest(&mut station.harness, OTHER, &at(END - 60)).0, PAYLOAD);
+
+    let harness = &mut station.harness;
+    send(harness, OWNER, &IThings::grantCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX }).unwrap();
+    let trigger = IThings::Trigger { thing, minTrustLevel: TrustLevel::Device, ..trigger(TriggerKind::Published) };
+    send(harness, CONTRACT, &IThings::createTriggerCall { trigger }).unwrap();
+    assert_eq!(attest(harness, OTHER, &at(END)).0, 0, "a customer can submit a record that the gateway withholds");
+    assert!(harness.run_scheduled_calls().iter().any(|log| IThings::Triggered::decode_log(log).is_ok()));
+}
+
+#[test]
+fn meter_keys_and_device_keys_do_not_stand_in_for_each_other() {
+    let (mut station, device) = (Station::new(), Device::new(9));
+    let key = key(1).verifying_key().to_encoded_point(false).as_bytes().to_vec().into();
+    send(&mut station.harness, OWNER, &IThings::rotateKeyCall { thing: station.thing, keyType: KeyType::P256, key })
+        .unwrap();
+    assert_eq!(station.ingest(station.mapping, &records(1, "T1")[0]), SIGNATURE);
+
+    let point = device.signer.credential().verifying_key().to_encoded_point(false);
+    let key = [point.as_bytes(), station.mapping.as_slice()].concat().into();
+    send(
+        &mut station.harness,
+        OWNER,
+        &IThings::registerCall { key, possession: Bytes::new(), ..device.registration(OWNER) },
+    )
+    .unwrap();
+    assert_eq!(attest(&mut station.harness, OTHER, &device.message(1, 1, END * 1_000, b"")).0, SIGNATURE);
+}

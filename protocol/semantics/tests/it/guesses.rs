@@ -1,0 +1,175 @@
+//! A mapping records the true value or reports a fault. Version 1 does not, which shows that each check can fail.
+use crate::bundled_models::{bundled, payload};
+use alloy_primitives::B256;
+use pervade_rules::Rules;
+use pervade_semantics::{
+    EventTime, Format, Guess, Mapping, SemanticModel, TimeSource, WorkCounter, limits::LIVE_SECONDS_MAX, parse_rfc3339,
+};
+use serde_json::{Value, json};
+
+fn compile(format: Format, document: &Value, rules: &'static Rules) -> Mapping {
+    let model = SemanticModel::parse(br#"{"iri":"urn:m","properties":[{"iri":"urn:e","unit":"W.h"}]}"#).unwrap();
+    Mapping::compile_with(&model, format, document.to_string().as_bytes(), rules).unwrap()
+}
+
+/// Compiles one rule in both versions. Only version 1 may be flagged, and for this reason.
+fn versions(format: Format, mut rule: Value, guess: Guess) -> [Mapping; 2] {
+    rule["property"] = "urn:e".into();
+    let [old, new] = [Rules::V1, Rules::V2].map(|rules| compile(format, &json!({"observations": [rule]}), rules));
+    assert_eq!((old.guesses(), new.guesses()), (&[guess][..], &[][..]), "{rule}");
+    [old, new]
+}
+
+/// Returns the values, or `None` if the payload is rejected.
+fn values(mapping: &Mapping, payload: &[u8]) -> Option<Vec<String>> {
+    let found = mapping.normalize(B256::ZERO, payload, 0, &mut WorkCounter::default()).ok()?;
+    Some(found.iter().map(|observation| observation.number.to_string()).collect())
+}
+
+/// Counts the flipped bits and dropped bytes that lead to a value that the meter has not sent.
+fn wrong_values(mapping: &Mapping, frame: &[u8]) -> usize {
+    let sent = values(mapping, frame).unwrap();
+    assert!(!sent.is_empty());
+    let replaced = |at: usize, bytes: &[u8]| [&frame[..at], bytes, &frame[at + 1..]].concat();
+    let flipped = (0..frame.len() * 8).map(|bit| replaced(bit / 8, &[frame[bit / 8] ^ (1 << (bit % 8))]));
+    let corrupt = flipped.chain((0..frame.len()).map(|at| replaced(at, &[])));
+    corrupt
+        .filter_map(|frame| values(mapping, &frame))
+        .filter(|found| found.iter().any(|value| !sent.contains(value)))
+        .count()
+}
+
+#[test]
+fn no_corrupt_frame_yields_a_wrong_value() {
+    let bytes = |digits| hex::decode(digits).unwrap();
+    let (wired, format_a) = (
+        "681f1f68080172785634122d2c3504010000000c06341200000a5a15020413393000007516",
+        "1e442d2c785634123504442c7a010000000c06341200000a5a15020445861339300000e54b",
+    );
+    for (format, selector, frame) in [
+        (Format::Text, "1-0:1.8.1({}*kWh)", payload("smart-meter/dsmr")),
+        (Format::Text, "$GPGSV,{},{*}", b"$GPGSV,1,1,00*79\r\n".to_vec()),
+        (Format::MBus, "energy", bytes(wired)),
+    ] {
+        let [old, new] = versions(format, json!({"value": selector}), Guess::Checksum);
+        assert!(wrong_values(&old, &frame) > 0, "{selector}");
+        assert_eq!(wrong_values(&new, &frame), 0, "{selector}");
+    }
+    let energy = json!([{"property": "urn:e", "value": "energy"}]);
+    let register = json!([{"property": "urn:e", "value": {"offset": 4, "bits": 16}}]);
+    for (format, document, frame, expected) in [
+        (Format::MBus, json!({"observations": energy}), format_a, "1234000"),
+        (
+            Format::MBus,
+            json!({"checksum": "mbus", "observations": energy}),
+            "20442d2c7856341235047a010000000c06341200000a5a15020413393000000f54",
+            "1234000",
+        ),
+        (Format::Binary, json!({"checksum": "modbus", "observations": register}), "01030000000ac5cd", "10"),
+    ] {
+        let mapping = compile(format, &document, Rules::V2);
+        assert_eq!(values(&mapping, &bytes(frame)).unwrap(), [expected]);
+        assert_eq!(wrong_values(&mapping, &bytes(frame)), 0, "{document}");
+    }
+    for example in ["smart-meter/dsmr", "energy-meter/dlms-kamstrup", "energy-meter/dlms-push.aidon"] {
+        assert_eq!(wrong_values(&bundled(example.split('.').next().unwrap()), &payload(example)), 0, "{example}");
+    }
+}
+
+#[test]
+fn truncated_telegram_is_rejected_unless_the_mapping_opts_out() {
+    let (rules, telegram) = (json!([{"property": "urn:e", "value": "1-0:1.8.1({}*kWh)"}]), payload("smart-meter/dsmr"));
+    let read = |document: Value, bytes: &[u8]| {
+        values(&compile(Format::Text, &document, Rules::V2), bytes).map(|found| found.len())
+    };
+    assert_eq!(read(json!({"observations": rules}), &telegram.repeat(2)), Some(2));
+    for part in [&telegram[..200], &telegram[20..]] {
+        assert_eq!(read(json!({"observations": rules}), part), None);
+        assert_eq!(read(json!({"observations": rules, "checksum": "none"}), part), Some(1));
+    }
+}
+
+#[test]
+fn units_separators_and_variables_are_not_guessed() {
+    let (unit, comma) = (json!({"value": "$.v", "unit": {"path": "$.u"}}), json!({"value": "$.v", "point": ","}));
+    let stated = json!({"value": "e", "unit": {"path": "unit", "default": "W.h"}});
+    let sum = json!({"compute": "a + default(b, 0)"});
+    for (format, rule, guess, payload, before, now) in [
+        (Format::Json, &unit, Guess::Unit, r#"{"v":309}"#, "309", None),
+        (Format::Json, &unit, Guess::Unit, r#"{"v":309,"u":"kWh"}"#, "309000", Some("309000")),
+        (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309}]"#, "309", Some("309")),
+        (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309,"u":"kWh"}]"#, "309", Some("309000")),
+        (Format::Json, &comma, Guess::Separator, r#"{"v":"21.5"}"#, "215", None),
+        (Format::Json, &comma, Guess::Separator, r#"{"v":"1234.567"}"#, "1234567", None),
+        (Format::Json, &comma, Guess::Separator, r#"{"v":"1,234.5"}"#, "1", None),
+        (Format::Json, &comma, Guess::Separator, r#"{"v":"-1.234.567,0"}"#, "-1234567", Some("-1234567")),
+        (Format::Json, &sum, Guess::Variable, r#"{"a":5,"b":"ERR"}"#, "5", None),
+        (Format::Json, &sum, Guess::Variable, r#"{"a":5}"#, "5", Some("5")),
+    ] {
+        let [old, new] = versions(format, rule.clone(), guess)
+            .map(|mapping| values(&mapping, payload.as_bytes()).map(|found| found.concat()));
+        assert_eq!((old.as_deref(), new.as_deref()), (Some(before), now), "{payload}");
+    }
+    let plain = json!({"observations": [{"property": "urn:e", "value": "$.v", "unit": "kW.h"}]});
+    assert_eq!(compile(Format::Json, &plain, Rules::V1).guesses(), []);
+}
+
+fn local_time(zone: &str, format: &str) -> [Mapping; 2] {
+    versions(
+        Format::Json,
+        json!({"constant": 1, "time": {"path": "$", "format": format, "zone": zone}}),
+        Guess::LocalTime,
+    )
+}
+
+fn dated(mapping: &Mapping, local: &Value, arrival: i64) -> (i64, TimeSource) {
+    let arrival = EventTime::message(arrival as u64 * 1_000);
+    let decoded = mapping.read_message(B256::ZERO, local.to_string().as_bytes(), arrival, &mut WorkCounter::default());
+    let found = &decoded.unwrap().observations[0];
+    (found.time_ms as i64 / 1_000, found.time_source)
+}
+
+const BERLIN: &str = "CET-1CEST,M3.5.0,M10.5.0/3";
+
+#[test]
+fn local_times_are_right_if_live_and_right_or_marked_if_late() {
+    // Each change of the clock is given with the offsets before and after it, in minutes.
+    for (zone, change, before, after) in [
+        (BERLIN, "2026-10-25T01:00:00Z", 120, 60),
+        (BERLIN, "2026-03-29T01:00:00Z", 60, 120),
+        ("EST5EDT,M3.2.0,M11.1.0", "2026-11-01T06:00:00Z", -240, -300),
+        ("<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "2026-04-04T15:00:00Z", 660, 630),
+        ("IST-1GMT0,M10.5.0,M3.5.0/1", "2026-10-25T01:00:00Z", 60, 0),
+    ] {
+        let ([old, new], change) = (local_time(zone, "unix-s"), parse_rfc3339(change).unwrap() / 1_000);
+        let (repeated, mut misdated) = (change - 60 * (before - after)..change + 60 * (before - after), 0);
+        for time in (change - 7_200..change + 7_200).step_by(300) {
+            let local = json!(time + 60 * if time < change { before } else { after });
+            misdated += usize::from(dated(&old, &local, time + 86_400).0 != time);
+            for delay in [-30, 0, LIVE_SECONDS_MAX as i64] {
+                assert_eq!(dated(&new, &local, time + delay), (time, TimeSource::Payload), "{zone} {local}");
+            }
+            let late = dated(
+                &new,
+                &local,
+                time.max(change - 1) + if time < change { 86_400 } else { LIVE_SECONDS_MAX as i64 + 1 },
+            );
+            match repeated.contains(&time) {
+                true => assert!(
+                    late.1 == TimeSource::Fallback && (repeated.start..change).contains(&late.0),
+                    "{zone} {local}"
+                ),
+                false => assert_eq!(late, (time, TimeSource::Payload), "{zone} {local}"),
+            }
+        }
+        assert_eq!(misdated > 0, before > after, "{zone}");
+    }
+}
+
+#[test]
+fn skipped_time_is_marked_and_an_offset_is_never_ambiguous() {
+    let [_, mapping] = local_time(BERLIN, "iso8601");
+    let source = |local: &str| dated(&mapping, &json!(local), 1_800_000_000).1;
+    assert_eq!(["2026-03-29T02:30:00", "2026-10-25T02:30:00"].map(source), [TimeSource::Fallback; 2]);
+    assert_eq!(["2026-10-25T02:30:00+01:00", "2026-10-25T02:30:00+02:00"].map(source), [TimeSource::Payload; 2]);
+}

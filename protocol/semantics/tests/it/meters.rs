@@ -1,0 +1,142 @@
+//! Compares the DSMR and OCMF mappings with dsmr-parser 1.11.2 and pyocmf 0.6.0, and tests the rule for signatures.
+use crate::bundled_models::{bundled, payload};
+use alloy_primitives::{B256, keccak256};
+use pervade_rules::Rules;
+use pervade_semantics::{
+    DecodedPayload, Error, EventTime, Format, Mapping, WorkCounter, limits::MARKER_BYTES_MAX, write_rfc3339,
+};
+use serde_json::{Value, json};
+
+const IMPORT: &str = "http://qudt.org/vocab/quantitykind/ActiveEnergy";
+
+fn read(mapping: &Mapping, payload: &[u8]) -> Result<DecodedPayload, Error> {
+    mapping.read_message(B256::ZERO, payload, EventTime::message(1_800_000_000_000), &mut WorkCounter::default())
+}
+
+/// Returns the times and numbers of a property.
+fn series(decoded: &DecodedPayload, name: &str) -> Vec<Value> {
+    let id = keccak256(if name == IMPORT { name.to_owned() } else { format!("urn:pervade:meter/{name}") });
+    let own = decoded.observations.iter().filter(|found| found.property == id);
+    own.map(|found| json!([write_rfc3339(found.time_ms), found.number.to_string()])).collect()
+}
+
+#[test]
+fn dsmr_vectors() {
+    for case in serde_json::from_str::<Vec<Value>>(include_str!("../meters/dsmr.json")).unwrap() {
+        let decoded = read(&bundled("smart-meter/dsmr"), case["telegram"].as_str().unwrap().as_bytes());
+        assert_eq!(case["crcValid"], decoded.is_ok(), "{}: {decoded:?}", case["name"]);
+        let (Ok(decoded), expected) = (decoded, &case["expected"]) else { continue };
+        for (name, member) in [("ImportTariff", "importWh"), ("ExportTariff", "exportWh")] {
+            for tariff in 0..2 {
+                let reading = json!([expected["time"], expected[member][tariff].to_string()]);
+                assert_eq!(series(&decoded, &format!("{name}{}", tariff + 1)), [reading]);
+            }
+        }
+        for (name, medium) in [("GasVolume", "gas"), ("WaterVolume", "water")] {
+            let channels = expected["channels"].as_array().unwrap().iter().filter(|it| it["medium"] == medium);
+            let liters = channels.map(|it| json!([it["time"], it["m3"].as_str().unwrap().replace('.', "")]));
+            assert_eq!(series(&decoded, name), Vec::from_iter(liters));
+        }
+    }
+}
+
+/// The tests of the Things precompile verify the signatures of the same records.
+#[test]
+fn ocmf_vectors() {
+    let cases = serde_json::from_str::<Vec<Value>>(include_str!("../meters/ocmf.json")).unwrap();
+    for case in cases.iter().filter(|case| case["signatureValid"] == true) {
+        let decoded = read(&bundled("smart-meter/ocmf"), case["record"].as_str().unwrap().as_bytes()).unwrap();
+        let (good, bad): (Vec<_>, Vec<_>) =
+            case["readings"].as_array().unwrap().iter().partition(|it| it["status"] == "G");
+        for (name, register) in [(IMPORT, "1.8.0"), ("ExportedEnergy", "2.8.0")] {
+            let own = good.iter().filter(|it| it["register"].as_str().unwrap().ends_with(register));
+            assert_eq!(series(&decoded, name), Vec::from_iter(own.map(|it| json!([it["time"], it["wh"]]))));
+        }
+        assert_eq!(decoded.rejected.len(), bad.len(), "{}: {:?}", case["name"], decoded.rejected);
+        assert_eq!(json!(series(&decoded, "SessionEnergy"))[0][1], case["billableImportWh"], "{}", case["name"]);
+    }
+}
+
+#[test]
+fn only_a_whole_session_without_faults_has_an_energy() {
+    let (mapping, record) = (bundled("smart-meter/ocmf"), String::from_utf8(payload("smart-meter/ocmf")).unwrap());
+    let edited = |from, to| read(&mapping, record.replacen(from, to, 1).as_bytes());
+    for (from, to) in [
+        (r#""TX":"B""#, r#""TX":"C""#),
+        (r#""TX":"E""#, r#""TX":"X""#),
+        (r#""TX":"E""#, r#""TX":"E","EF":"E""#),
+        (r#""ST":"G""#, r#""ST":"S""#),
+        (r#""RU":"kWh","#, ""),
+        ("1.8.0", "2.8.0"),
+        ("1211.750", "11.750"),
+    ] {
+        assert!(series(&edited(from, to).unwrap(), "SessionEnergy").is_empty(), "{to}");
+    }
+    let sequence = |page| edited("T7", page).ok().map(|decoded| decoded.signed.unwrap().sequence);
+    assert_eq!(["T8", "F8", "8", "T-1", "T1.5"].map(sequence), [Some(8), Some((1 << 48) + 8), None, None, None]);
+}
+
+fn compile(document: &Value) -> Result<Mapping, Error> {
+    let format = Format::from_name(document["format"].as_str().unwrap()).unwrap();
+    Mapping::compile(bundled("smart-meter/dsmr").model(), format, document.to_string().as_bytes())
+}
+
+/// A record of a sequence number, a time and a value, followed by two bytes that stand for the signature.
+fn binary() -> Value {
+    json!({"format": "Binary", "signature": {"signed": {"to": -2}}, "sequence": "n",
+        "layout": [{"name": "n", "bits": 8}, {"name": "t", "bits": 32}, {"name": "v", "bytes": "rest"}],
+        "time": {"path": "t", "format": "unix-s", "fallback": false}, "observations": [{"property": IMPORT, "value": "v"}]})
+}
+
+fn envelope() -> Value {
+    json!({"format": "Json", "content": {"each": "$", "value": "@", "encoding": "hex", "mapping": binary()}})
+}
+
+#[test]
+fn rules_see_only_the_signed_bytes_of_one_record() {
+    let decoded = read(&compile(&envelope()).unwrap(), br#"["076b00000009fffe", "086b00000063fffe"]"#).unwrap();
+    assert_eq!(
+        (decoded.observations.len(), decoded.observations[0].number.as_i64(), decoded.rejected.len()),
+        (1, 9, 1)
+    );
+    let signed = decoded.signed.unwrap();
+    assert_eq!((signed.bytes, signed.signature, signed.sequence), (vec![7, 0x6b, 0, 0, 0, 9], vec![0xff, 0xfe], 7));
+    assert!(read(&compile(&envelope()).unwrap(), b"[]").is_err());
+}
+
+#[test]
+fn nothing_unsigned_may_shape_a_signed_reading() {
+    let marked = |bytes| json!({"signed": {"to": "x".repeat(bytes)}});
+    let with = |mut document: Value, name: &str, value| {
+        document[name] = value;
+        compile(&document)
+    };
+    assert!(with(binary(), "signature", marked(MARKER_BYTES_MAX)).is_ok());
+    for (document, name, value) in [
+        (binary(), "signature", marked(MARKER_BYTES_MAX + 1)),
+        (binary(), "signature", marked(0)),
+        (binary(), "time", json!("now")),
+        (binary(), "time", json!({"path": "t", "format": "unix-s"})),
+        (binary(), "time", json!({"path": "t", "format": "s-ago", "fallback": false})),
+        (envelope(), "subject", json!("$.id")),
+        (envelope(), "sequence", json!("$.n")),
+        (envelope(), "observations", json!([{"property": IMPORT, "value": "$.v"}])),
+    ] {
+        let error = with(document, name, value).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("invalid mapping: /{name}")), "{error}");
+    }
+    let (model, program) = (bundled("smart-meter/dsmr").model().clone(), binary().to_string());
+    assert!(Mapping::compile_with(&model, Format::Binary, program.as_bytes(), Rules::V1).is_err());
+}
+
+#[test]
+fn inheritance_is_bounded_and_stops_at_a_flaw() {
+    let rule = json!({"property": IMPORT, "each": "$", "value": "@.v", "unit": {"path": "@.u"}});
+    let mapping = compile(&json!({"format": "Json", "inherit": "$", "observations": [rule]})).unwrap();
+    let decoded = read(&mapping, br#"[{"v":1,"u":"kWh"},{"v":2},{"v":3,"#).unwrap();
+    assert_eq!(Vec::from_iter(decoded.observations.iter().map(|found| found.number.as_i64())), [1_000, 2_000]);
+    // The payload has 13 more bytes than the text, and the copy has 3 more.
+    let doubled = |bytes| read(&mapping, json!([{"x": "x".repeat(bytes)}, {}]).to_string().as_bytes()).is_ok();
+    let longest = (Rules::V2.mapping.payload_bytes_max - 16) / 2;
+    assert!(doubled(longest) && !doubled(longest + 1));
+}
