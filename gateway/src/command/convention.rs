@@ -10,6 +10,8 @@ pub const COMMAND_TERM: &str = "pervade:command";
 
 const DATA: &str = "$data";
 const ANY: &str = "$any";
+/// The texts that report the absence of an error, in lower case and without separators.
+const NO_ERROR: [&str; 10] = ["", "0", "false", "nil", "no", "noerror", "none", "null", "ok", "success"];
 
 /// The meaning of a message for a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,9 +180,20 @@ fn parse(body: &[u8]) -> Value {
 
 /// Returns whether a message has an `error` member other than the usual ways to report that there is none.
 fn has_error(message: &Value) -> bool {
-    let none =
-        [Value::Null, false.into(), 0.into(), 0.0.into(), "".into(), Value::Array(Vec::new()), Map::new().into()];
-    message.get("error").is_some_and(|error| !none.contains(error))
+    message.get("error").is_some_and(is_error)
+}
+
+fn is_error(error: &Value) -> bool {
+    match error {
+        Value::Null => false,
+        Value::Bool(is_set) => *is_set,
+        Value::Number(code) => code.as_f64() != Some(0.0),
+        Value::String(text) => !NO_ERROR.contains(&text.replace([' ', '_', '-', '.'], "").to_lowercase().as_str()),
+        Value::Array(errors) => errors.iter().any(is_error),
+        Value::Object(members) => {
+            members.get("code").filter(|code| !code.is_null()).map_or_else(|| members.values().any(is_error), is_error)
+        }
+    }
 }
 
 #[cfg(test)]
@@ -202,6 +215,19 @@ mod tests {
         }
         assert_eq!(plain.judge(br#"{"error": "jammed"}"#, true), Some(Meaning::Refused));
         assert_eq!(plain.judge(br#"{"error": "jammed"}"#, false), None, "it may concern another command");
+    }
+
+    #[test]
+    fn error_member_can_state_that_there_is_none() {
+        for (errors, meaning) in [
+            (json!(["none", "No error", "NO_ERROR", "OK", "0", 0.0, {"code": 0, "text": "fine"}]), Meaning::Confirmed),
+            (json!(["not ok", "-1", true, -1, {"code": 5}, {"code": null, "text": "jam"}, ["jam"]]), Meaning::Refused),
+        ] {
+            for error in errors.as_array().unwrap() {
+                let reply = json!({ "error": error }).to_string();
+                assert_eq!(Convention::default().judge(reply.as_bytes(), true), Some(meaning), "{reply}");
+            }
+        }
     }
 
     #[test]
