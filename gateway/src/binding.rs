@@ -76,7 +76,7 @@ pub(crate) trait Binding: Sync {
 
     /// Executes one read, write or invocation. The caller limits its duration.
     ///
-    /// A binding with keyed commands calls [`Exchange::begin_command`] before it sends one, and records in
+    /// A binding calls [`Exchange::begin_command`] directly before it sends a command. If that is keyed, it records in
     /// [`Exchange::handover`] what it learns afterward. Otherwise a failure counts as an unknown outcome, and a
     /// response as the device's reply.
     ///

@@ -29,16 +29,12 @@ pub(crate) async fn run(call: Call<'_>, deadline: Instant) -> Result<BindingResp
     Err(Failure { transient: !is_unkeyed || call.exchange.handover.stage() == Stage::Unsent, ..Failure::timeout() })
 }
 
-/// Commands a controller. Its connection is shared, so the gate is passed beforehand and delays no other operation.
+/// Commands a controller, whose failures tell by themselves how far the command has got.
 async fn command_controller(call: Call<'_>) -> Result<BindingResponse, Failure> {
     let (binding, handover) = (binding(call.admitted.target().scheme.profile()), &call.exchange.handover);
-    // An absent device should cost neither a journal entry nor a claim.
-    if handover.has_gate() {
-        binding.probe(call).await?;
-    }
-    call.exchange.begin_command().await?;
     let response = binding.perform(call).await;
     handover.reach(match &response {
+        _ if handover.stage() == Stage::Unsent => Stage::Unsent,
         Ok(_) => Stage::Confirmed,
         Err(failure) if failure.may_have_executed || failure.code == FailureCode::TooLarge => Stage::Sent,
         Err(failure) if failure.code == FailureCode::RejectedByThing => Stage::Refused,

@@ -44,6 +44,7 @@ mod exchange;
 mod filter;
 mod http;
 mod identity;
+mod idle;
 mod ipfs;
 mod journal;
 pub mod limits;

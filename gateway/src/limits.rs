@@ -29,6 +29,12 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const TRIAL_COMMAND_LIFETIME: Duration = Duration::from_secs(5 * 60);
 /// The maximum number of MQTT topics that a description may name for the confirmation of a command.
 pub const REPLY_TOPICS_MAX: usize = 4;
+/// The time for which the connection of a command stays open for the next one.
+pub const IDLE_CONNECTION_TIME: Duration = Duration::from_secs(10);
+/// The maximum number of such connections of one binding. The oldest one is closed first.
+pub const IDLE_CONNECTIONS_MAX: usize = 256;
+/// The time within which such a connection must show that it works.
+pub const IDLE_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a connection check from a user's machine, which often cannot reach the device at all.
 pub const DIRECT_PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The initial delay before a subscription reconnects.

@@ -204,6 +204,10 @@ impl Policy {
         self.credential(target, |candidate| matches!(candidate, Credential::Certificate { .. })).is_some()
     }
 
+    pub(crate) fn scope(&self) -> Scope {
+        self.scope
+    }
+
     pub(crate) fn tenant(&self) -> crate::Tenant {
         self.scope.tenant()
     }

@@ -82,7 +82,7 @@ impl MessageDelivery {
 /// The guarantee that a binding gives for writes and invocations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandDelivery {
-    /// A command carries an idempotency key. The binding calls `Exchange::begin_command` once it is connected.
+    /// A command carries an idempotency key.
     Keyed,
     /// The device cannot recognize a repeated command. An operator must allow commands in an `[[allow]]` section,
     /// because a URL on the command line allows only reads and subscriptions.

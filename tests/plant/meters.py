@@ -1,4 +1,4 @@
-"""Two meters on pymodbus, behind an adapter with the faults of real installations.
+"""Three meters on pymodbus, behind an adapter with the faults of real installations.
 
     meters.py PORT tcp|deaf|rtu|serial
 
@@ -9,7 +9,7 @@ holding 0-199   1000 times the unit ID, plus the address
 holding 200     the number of reads of the addresses above
 holding 201     a setpoint that takes effect a second after it was written
 holding 202     responds after 0.7 seconds
-unit 3          is switched off
+unit 3          is switched off until holding 99 is written
 """
 import asyncio
 import os
@@ -23,14 +23,17 @@ from pymodbus.simulator import DataType, SimData, SimDevice
 
 PORT, MODE = int(sys.argv[1]), sys.argv[2]
 IS_RTU = MODE in ("rtu", "serial")
-COUNTER, SETPOINT, SLOW, OFF = 200, 201, 202, 3
+POWER, COUNTER, SETPOINT, SLOW = 99, 200, 201, 202
+switched_off = {3}
 
 
 def meter(unit):
     state = {"reads": 0, "setpoint": 0}
 
     async def on_access(function, _start, address, _count, registers, written):
-        if written and address == SETPOINT:
+        if written and address == POWER:
+            switched_off.clear()
+        elif written and address == SETPOINT:
             asyncio.get_running_loop().call_later(1, state.update, {"setpoint": written[0]})
         elif function == 3:
             state["reads"] += address < COUNTER
@@ -44,14 +47,14 @@ def meter(unit):
 
 async def main():
     framer = FramerType.RTU if IS_RTU else FramerType.SOCKET
-    server = ModbusTcpServer([meter(1), meter(2)], framer=framer, address=("127.0.0.1", 0))
+    server = ModbusTcpServer([meter(1), meter(2), meter(3)], framer=framer, address=("127.0.0.1", 0))
     await server.serve_forever(background=True)
     responses, requests = await asyncio.open_connection(*server.transport.sockets[0].getsockname())
     # Like a real adapter, this one passes a response to whichever client is connected when it arrives.
     clients = []
 
     def forward(request):
-        if request[0 if IS_RTU else 6] != OFF:
+        if request[0 if IS_RTU else 6] not in switched_off:
             requests.write(request)
 
     async def serve(reader, writer):

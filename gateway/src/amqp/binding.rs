@@ -70,7 +70,7 @@ impl Binding for AmqpBinding {
     }
 
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
-        perform(call.context, call.admitted, call.exchange).await
+        perform(call).await
     }
 
     async fn subscribe(

@@ -22,6 +22,7 @@ mod stream;
 pub(crate) use binding::AmqpBinding;
 
 use crate::{
+    binding::Call,
     command::Stage,
     error::{Failure, FailureCode},
     exchange::{BindingContext, BindingResponse, Exchange},
@@ -55,19 +56,59 @@ const PERSISTENT: u8 = 2;
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-async fn perform(
-    context: &BindingContext,
-    admitted: &Admitted,
-    exchange: &Exchange,
-) -> Result<BindingResponse, Failure> {
-    let destination = AmqpDestination::from_target(admitted)?;
-    let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
-    let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
-    let mut channel = client.channel().await?;
-    if let AmqpDestination { queue: Some(queue), .. } = &destination {
-        (channel, _) = declare(&client, channel, queue).await?;
+async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
+    let destination = AmqpDestination::from_target(call.admitted)?;
+    // A device learns the name of the reply queue, so that queue serves no other destination.
+    let resource = &call.admitted.target().path;
+    let mut requester = match call.take_idle::<Requester>(resource) {
+        Some(idle) if is_usable(&idle.channel, &destination).await => idle,
+        _ => Requester::open(call, &destination).await?,
+    };
+    let response = request(call, &destination, &mut requester).await;
+    if response.is_ok() || call.exchange.handover.stage() == Stage::Refused {
+        call.keep_idle(resource, requester);
     }
-    channel.confirm_select(ConfirmSelectOptions::default()).await.map_err(failure)?;
+    response
+}
+
+/// A connection that is prepared for the requests to one destination.
+struct Requester {
+    /// The name and the consumer of the reply queue, once a request has needed one.
+    replies: Option<(ShortString, Consumer)>,
+    channel: Channel,
+    meter: MemoryMeter,
+    _client: AmqpConnection,
+}
+
+impl Requester {
+    async fn open(call: Call<'_>, destination: &AmqpDestination) -> Result<Self, Failure> {
+        let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
+        let client =
+            AmqpConnection::open(call.context, call.admitted, call.exchange, destination, meter.clone()).await?;
+        let mut channel = client.channel().await?;
+        if let Some(queue) = &destination.queue {
+            (channel, _) = declare(&client, channel, queue).await?;
+        }
+        channel.confirm_select(ConfirmSelectOptions::default()).await.map_err(failure)?;
+        Ok(Self { replies: None, channel, meter, _client: client })
+    }
+}
+
+/// Returns whether the broker still responds on a channel, and still has the destination's queue.
+async fn is_usable(channel: &Channel, destination: &AmqpDestination) -> bool {
+    let round_trip = async {
+        let Some(queue) = &destination.queue else { return channel.basic_qos(0, Default::default()).await.ok() };
+        let passive = QueueDeclareOptions::durable().passive();
+        channel.queue_declare(short_string(queue).ok()?, passive, FieldTable::default()).await.ok().map(drop)
+    };
+    tokio::time::timeout(limits::IDLE_CHECK_TIMEOUT, round_trip).await == Ok(Some(()))
+}
+
+async fn request(
+    Call { context, exchange, .. }: Call<'_>,
+    destination: &AmqpDestination,
+    Requester { replies, channel, meter, .. }: &mut Requester,
+) -> Result<BindingResponse, Failure> {
     let is_read = exchange.operation == Operation::ReadProperty;
     let wants_reply = is_read || exchange.form.terms.get("amqv:reply") == Some(&serde_json::Value::Bool(true));
     let key = short_string(&exchange.key_text())?;
@@ -76,11 +117,12 @@ async fn perform(
         .with_correlation_id(key.clone())
         .with_type(short_string(exchange.operation.name())?)
         .with_content_type(short_string(&exchange.form.content_type)?);
-    let mut replies = None;
-    if wants_reply {
-        let (queue, consumer) = reply_queue(&channel).await?;
-        properties = properties.with_reply_to(queue);
-        replies = Some(consumer);
+    if wants_reply && replies.is_none() {
+        *replies = Some(reply_queue(channel).await?);
+    }
+    let replies = replies.as_mut().filter(|_| wants_reply);
+    if let Some((queue, _)) = &replies {
+        properties = properties.with_reply_to(queue.clone());
     }
     let options = BasicPublishOptions { mandatory: true, ..Default::default() };
     let (name, routing_key) = destination.exchange_and_key()?;
@@ -105,13 +147,13 @@ async fn perform(
             _ => Err(Failure::unreachable("broker did not confirm the message")),
         }
     };
-    let Some(mut replies) = replies else {
+    let Some((_, replies)) = replies else {
         confirmed.await?;
         return Ok(BindingResponse { content_type: None, body: Bytes::new(), is_retained: false });
     };
     let replied = async {
         loop {
-            let mut delivery = next(&mut replies).await?;
+            let mut delivery = next(replies).await?;
             meter.release(delivery.data.len());
             if delivery.properties.correlation_id().as_ref() == Some(&key) {
                 body::unwrap(&mut delivery)?;

@@ -5,8 +5,9 @@ use super::{
     point::{Point, Span, Table},
     station::Station,
 };
-use crate::{error::Failure, limits::MODBUS_GATHERING_TIME, sampling::after_command};
+use crate::{error::Failure, exchange::Exchange, limits::MODBUS_GATHERING_TIME, sampling::after_command};
 use std::{
+    pin::pin,
     sync::{Arc, Weak},
     time::Instant,
 };
@@ -20,8 +21,22 @@ pub(super) struct Bus {
     line: Arc<Mutex<Line>>,
 }
 
+/// A write, which passes the gate of its command only once nothing else can delay it.
+struct GatedWrite {
+    request: Request<'static>,
+    /// The channel on which the line asks the caller for permission.
+    gate: mpsc::Sender<oneshot::Sender<()>>,
+}
+
+impl GatedWrite {
+    async fn is_permitted(&self) -> bool {
+        let (permit, permitted) = oneshot::channel();
+        self.gate.try_send(permit).is_ok() && permitted.await.is_ok()
+    }
+}
+
 struct Work {
-    write: Option<Request<'static>>,
+    write: Option<GatedWrite>,
     reply: oneshot::Sender<Result<Answer, Problem>>,
     /// A handle that keeps a second task from using the line while this job is in progress.
     _bus: Arc<Bus>,
@@ -51,7 +66,7 @@ impl Bus {
         self: &Arc<Self>,
         station: Station,
         span: Span,
-        write: Option<Request<'static>>,
+        write: Option<GatedWrite>,
     ) -> Result<Answer, Problem> {
         let (reply, answer) = oneshot::channel();
         let _ = self.jobs.send(Job {
@@ -72,7 +87,13 @@ impl Bus {
     }
 
     /// Writes a point once. A failure is transient only if the device has certainly not executed the write.
-    pub(super) async fn write(self: &Arc<Self>, station: Station, point: &Point, words: &[u16]) -> Result<(), Failure> {
+    pub(super) async fn write(
+        self: &Arc<Self>,
+        station: Station,
+        point: &Point,
+        words: &[u16],
+        exchange: &Exchange,
+    ) -> Result<(), Failure> {
         let (address, count) = (point.address, words.len() as u16);
         let bits: Vec<bool> = words.iter().map(|word| *word != 0).collect();
         let (request, echo) = match (point.table, words) {
@@ -90,7 +111,17 @@ impl Bus {
                 Response::WriteMultipleRegisters(address, count),
             ),
         };
-        match self.submit(station, point.span(), Some(request)).await.map(|answer| answer.response) {
+        let (gate, mut asked) = mpsc::channel(1);
+        let mut submitted = pin!(self.submit(station, point.span(), Some(GatedWrite { request, gate })));
+        let answer = tokio::select! {
+            answer = &mut submitted => answer,
+            Some(permit) = asked.recv() => {
+                exchange.begin_command().await?;
+                let _ = permit.send(());
+                submitted.await
+            }
+        };
+        match answer.map(|answer| answer.response) {
             Ok(response) if response == echo => Ok(()),
             Ok(response) => Err(after_command(Failure::rejected(format!(
                 "{point}: the device confirmed another write: {response:?}"
@@ -138,13 +169,7 @@ async fn run(line: Weak<Mutex<Line>>, mut jobs: mpsc::UnboundedReceiver<Job<Work
 }
 
 async fn send(line: &mut Line, turn: &Turn<Work>) -> Result<Response, Problem> {
-    if turn.is_withheld {
-        return Err(Problem::Withheld);
-    }
     let is_wanted = || turn.jobs.iter().any(|job| !job.work.reply.is_closed());
-    if let Some(request) = turn.jobs.first().and_then(|job| job.work.write.as_ref()) {
-        return line.write(turn.station, request, &is_wanted).await;
-    }
     let (first, count) = (turn.span.first, turn.span.count());
     let (request, expected) = match turn.span.table {
         Table::Coil => (Request::ReadCoils(first, count as u16), count.next_multiple_of(8)),
@@ -152,6 +177,20 @@ async fn send(line: &mut Line, turn: &Turn<Work>) -> Result<Response, Problem> {
         Table::Holding => (Request::ReadHoldingRegisters(first, count as u16), count),
         Table::Input => (Request::ReadInputRegisters(first, count as u16), count),
     };
+    if let Some(write) = turn.jobs.first().and_then(|job| job.work.write.as_ref()) {
+        // A read shows whether a silent unit is back. If it is not, a write would have an unknown outcome.
+        if turn.is_withheld {
+            match line.read(turn.station, &request, &is_wanted).await {
+                Ok(_) | Err(Problem::Exception(ExceptionCode::IllegalFunction | ExceptionCode::IllegalDataAddress)) => {
+                }
+                Err(_) => return Err(Problem::Withheld),
+            }
+        }
+        return line.write(turn.station, &write.request, write.is_permitted(), &is_wanted).await;
+    }
+    if turn.is_withheld {
+        return Err(Problem::Withheld);
+    }
     let response = line.read(turn.station, &request, &is_wanted).await?;
     match words(&response).len() {
         found if found == expected => Ok(response),

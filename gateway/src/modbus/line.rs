@@ -28,6 +28,8 @@ const FRAME_BYTES_MAX: u32 = 256;
 const GAP_CHARACTERS: u32 = 4;
 /// The maximum amount of unrequested input that is discarded before a request.
 const DISCARDED_BYTES_MAX: u64 = 64 * 1024;
+/// The time after a response for which a TCP connection is trusted with a write.
+const FRESH_FOR: Duration = Duration::from_millis(500);
 
 /// The place and the framing of a line.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -64,6 +66,14 @@ struct Connection {
     /// A second, non-blocking handle, through which input is discarded.
     input: File,
     opened_at: Instant,
+}
+
+impl Connection {
+    /// Discards unrequested input. Returns whether the server has left a TCP connection open.
+    fn discard_input(&self) -> bool {
+        let end = (&self.input).take(DISCARDED_BYTES_MAX).read_to_end(&mut Vec::new());
+        end.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    }
 }
 
 /// A line with at most one request in flight, because servers drop or reorder pipelined ones.
@@ -112,21 +122,38 @@ impl Line {
         self.keep(connection, result)
     }
 
-    /// Sends a write at most once.
+    /// Sends a write at most once. `is_permitted` is awaited when the line is ready for it.
     pub(super) async fn write(
         &mut self,
         station: Station,
         request: &Request<'_>,
+        is_permitted: impl Future<Output = bool> + Send,
         is_wanted: &(dyn Fn() -> bool + Sync),
     ) -> Result<Response, Problem> {
-        // The server may have closed an idle connection. A write on it would fail without saying whether it happened.
-        let serial = self.connection.take().filter(|_| matches!(self.endpoint, Endpoint::Serial(_)));
-        let mut connection = match serial {
+        // The server may have dropped an idle connection. A write on it would fail without saying whether it happened.
+        let (is_serial, is_fresh) =
+            (matches!(self.endpoint, Endpoint::Serial(_)), self.idle_since.elapsed() < FRESH_FOR);
+        let usable = self.connection.take().filter(|connection| is_serial || is_fresh && connection.discard_input());
+        let mut connection = match usable {
             Some(connection) => connection,
             None => self.open(station).await?,
         };
+        let ready_at = self.ready_at(&connection, station);
+        sleep_until(ready_at).await;
+        if !is_permitted.await {
+            return self.keep(connection, Err(Problem::Withheld));
+        }
         let result = self.exchange(&mut connection, station, request, is_wanted).await;
         self.keep(connection, result)
+    }
+
+    /// Returns the earliest time for the next request.
+    fn ready_at(&self, connection: &Connection, station: Station) -> Instant {
+        let mut wait = station.message_wait.unwrap_or(if self.is_rtu() { MODBUS_SERIAL_WAIT } else { Duration::ZERO });
+        if let Endpoint::Serial(line) = &self.endpoint {
+            wait = wait.max(line.time_of(GAP_CHARACTERS));
+        }
+        (self.idle_since + wait).max(connection.opened_at + station.delay.max(self.deaf_for))
     }
 
     /// Opens the line unless it is open.
@@ -173,17 +200,16 @@ impl Line {
         request: &Request<'_>,
         is_wanted: &(dyn Fn() -> bool + Sync),
     ) -> Result<Response, Problem> {
-        let mut wait = station.message_wait.unwrap_or(if self.is_rtu() { MODBUS_SERIAL_WAIT } else { Duration::ZERO });
         let mut limit = station.timeout;
         if let Endpoint::Serial(line) = &self.endpoint {
-            (wait, limit) = (wait.max(line.time_of(GAP_CHARACTERS)), limit + line.time_of(FRAME_BYTES_MAX));
+            limit += line.time_of(FRAME_BYTES_MAX);
         }
-        sleep_until((self.idle_since + wait).max(connection.opened_at + station.delay.max(self.deaf_for))).await;
+        let ready_at = self.ready_at(connection, station);
+        sleep_until(ready_at).await;
         if !is_wanted() {
             return Err(Problem::Withheld);
         }
-        // This ends with an error as soon as there is no more input.
-        let _ = (&connection.input).take(DISCARDED_BYTES_MAX).read_to_end(&mut Vec::new());
+        connection.discard_input();
         connection.client.set_slave(Slave(station.unit));
         let result = match timeout(limit, connection.client.call(request.clone())).await {
             Err(_) => Err(Problem::Silent),
@@ -201,5 +227,25 @@ impl Line {
         }
         self.idle_since = Instant::now();
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::thing::Form;
+    use tokio::{io::AsyncReadExt, net::TcpListener};
+
+    #[tokio::test]
+    async fn write_asks_for_permission_after_its_delay_and_sends_nothing_without_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut line = Line::new(Endpoint::Tcp(listener.local_addr().unwrap()));
+        let station = Station { delay: Duration::from_millis(50), ..Station::of(1, &Form::default()).unwrap() };
+        let lease_start = Instant::now();
+        let is_permitted = async { lease_start.elapsed() < station.delay };
+        let result = line.write(station, &Request::WriteSingleCoil(0, true), is_permitted, &|| true).await;
+        assert_eq!(result, Err(Problem::Withheld));
+        drop(line);
+        assert_eq!(listener.accept().await.unwrap().0.read(&mut [0]).await.unwrap(), 0);
     }
 }

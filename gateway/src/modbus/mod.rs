@@ -76,7 +76,8 @@ impl Binding for ModbusBinding {
         };
         let data = call.exchange.data.as_ref();
         let words = point.encode(data.ok_or_else(|| Failure::malformed("a Modbus write needs data"))?)?;
-        bus.write(*station, point, &words).await?;
+        call.prolong(bus);
+        bus.write(*station, point, &words, call.exchange).await?;
         let Some(read_back) = ReadBack::start(&call.exchange.form)? else { return Ok(empty_response()) };
         loop {
             match bus.read(*station, point).await {

@@ -24,7 +24,7 @@ pub(super) struct Job<T> {
 pub(super) struct Turn<T> {
     pub(super) station: Station,
     pub(super) span: Span,
-    /// Whether the jobs fail without a request, because the time for a retry has not come.
+    /// Whether the time for a retry has not come. Reads then fail without a request.
     pub(super) is_withheld: bool,
     pub(super) jobs: Vec<Job<T>>,
 }

@@ -15,22 +15,38 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, timeout};
 
 const RESPONSE_TOPIC_TERM: &str = "mqv:responseTopic";
 
 /// Executes a write or an invocation.
 pub(super) async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
     let command = MqttCommand::of(call)?;
-    let mut connection = Broker::of(call).open(None, limits::RESPONSE_BYTES_MAX).await?;
+    let mut connection = connect(call).await?;
     let response = async {
         command.prepare(&mut connection).await?;
         command.publish(&mut connection).await?;
         command.listen(&mut connection).await
     };
     let response = response.await;
-    connection.close().await;
+    let handover = &call.exchange.handover;
+    let is_clean = response.is_ok() || matches!(handover.stage(), Stage::Unsent | Stage::Refused);
+    if handover.has_gate() && is_clean && command.unsubscribe(&mut connection).await.is_ok() {
+        call.keep_idle("", connection);
+    } else {
+        connection.close().await;
+    }
     response
+}
+
+/// Returns the connection of an earlier command if it still works, or else a new one.
+async fn connect(call: Call<'_>) -> Result<MqttConnection, Failure> {
+    if let Some(mut idle) = call.take_idle::<MqttConnection>("")
+        && matches!(timeout(limits::IDLE_CHECK_TIMEOUT, idle.synchronize()).await, Ok(Ok(())))
+    {
+        return Ok(idle);
+    }
+    Broker::of(call).open(None, limits::RESPONSE_BYTES_MAX).await
 }
 
 /// Does everything but publish. Returns the guarantees that the broker or the description cannot give.
@@ -108,6 +124,13 @@ impl<'a> MqttCommand<'a> {
         Ok(())
     }
 
+    async fn unsubscribe(&self, connection: &mut MqttConnection) -> Result<(), Failure> {
+        for topic in &self.reply_topics {
+            connection.unsubscribe(topic).await?;
+        }
+        Ok(())
+    }
+
     async fn publish(&self, connection: &mut MqttConnection) -> Result<(), Failure> {
         let exchange = self.exchange;
         let payload = match connection.version() {
@@ -169,6 +192,7 @@ impl<'a> MqttCommand<'a> {
                 }
                 Incoming::TooLarge { .. } => return Err(Failure::too_large()),
                 Incoming::MqttMessage(message) => {
+                    let acknowledged = connection.acknowledge(&[message.id]).await;
                     let is_relevant = is_fresh
                         && !message.retain
                         && self.reply_topics.iter().any(|topic| topic_matches(&message.topic, topic));
@@ -182,7 +206,7 @@ impl<'a> MqttCommand<'a> {
                     {
                         return self.exchange.conclude(meaning, into_response(message)?);
                     }
-                    connection.acknowledge(&[message.id]).await?;
+                    acknowledged?;
                 }
                 _ => {}
             }

@@ -23,6 +23,8 @@ pub(super) struct MqttConnection {
     discard_bytes: usize,
     packet_bytes_max: usize,
     next_id: u16,
+    /// The number of sent packets to which the broker has yet to respond.
+    unanswered: usize,
 }
 
 impl MqttConnection {
@@ -41,6 +43,7 @@ impl MqttConnection {
             discard_bytes: 0,
             packet_bytes_max,
             next_id: 0,
+            unanswered: 0,
         };
         let mut bytes = BytesMut::new();
         packets::connect(version, options, &mut bytes)?;
@@ -112,8 +115,20 @@ impl MqttConnection {
     }
 
     pub(super) async fn ping(&mut self) -> Result<(), Failure> {
+        self.unanswered = self.unanswered.saturating_add(1);
         // PINGREQ is the same in both protocol versions.
         self.send(&[0xc0, 0]).await
+    }
+
+    /// Checks that the connection works, and discards everything up to the last response that the broker owes.
+    pub(super) async fn synchronize(&mut self) -> Result<(), Failure> {
+        self.ping().await?;
+        while self.unanswered > 0 {
+            if let Incoming::MqttMessage(MqttMessage { id, .. }) | Incoming::TooLarge { id, .. } = self.next().await? {
+                self.acknowledge(&[id]).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends DISCONNECT, ignoring any error.
@@ -126,7 +141,12 @@ impl MqttConnection {
         match self.packet().await? {
             None => Err(Failure::unreachable("broker closed the connection")),
             Some(RawPacket::TooLarge { id, topic }) => Ok(Incoming::TooLarge { id, topic }),
-            Some(RawPacket::Complete(bytes)) => packets::read(self.version, bytes),
+            Some(RawPacket::Complete(bytes)) => {
+                // These are PUBACK, SUBACK, UNSUBACK and PINGRESP.
+                let is_response = matches!(bytes.first().map(|byte| byte >> 4), Some(4 | 9 | 11 | 13));
+                self.unanswered = self.unanswered.saturating_sub(is_response.into());
+                packets::read(self.version, bytes)
+            }
         }
     }
 
@@ -187,7 +207,9 @@ impl MqttConnection {
         sent.await.map_err(|error| Failure::unreachable(error.to_string()))
     }
 
+    /// Returns the ID for a packet to which the broker will respond.
     fn id(&mut self) -> u16 {
+        self.unanswered = self.unanswered.saturating_add(1);
         self.next_id = self.next_id.checked_add(1).unwrap_or(1);
         self.next_id
     }
@@ -227,6 +249,7 @@ mod tests {
             discard_bytes: 0,
             packet_bytes_max,
             next_id: 0,
+            unanswered: 0,
         };
         (connection, far)
     }

@@ -281,14 +281,28 @@ pub(super) fn rejection(subject: &str, status: StatusCode) -> Failure {
     }
 }
 
-/// Returns the failure of a write with a status that is not good. A server in front of a controller can fail after it
-/// has forwarded the value, so only the statuses that concern the request itself rule out an effect.
-pub(super) fn write_failure(status: StatusCode) -> Failure {
-    let failure = rejection("the write", status);
+/// Returns the failure of a write or method call with a status that is not good. A server can fail after it has begun
+/// or forwarded the command, so only the statuses that concern the request or a precondition rule out an effect.
+pub(super) fn command_failure(subject: &str, status: StatusCode) -> Failure {
+    let failure = rejection(subject, status);
     match status {
-        StatusCode::BadNodeIdUnknown
+        StatusCode::BadArgumentsMissing
+        | StatusCode::BadInvalidArgument
+        | StatusCode::BadInvalidState
+        | StatusCode::BadLocked
+        | StatusCode::BadMethodInvalid
+        | StatusCode::BadNodeIdInvalid
+        | StatusCode::BadNodeIdUnknown
+        | StatusCode::BadNotExecutable
+        | StatusCode::BadNotImplemented
+        | StatusCode::BadNotSupported
         | StatusCode::BadNotWritable
         | StatusCode::BadOutOfRange
+        | StatusCode::BadRequestNotAllowed
+        | StatusCode::BadRequiresLock
+        | StatusCode::BadSecurityModeInsufficient
+        | StatusCode::BadStateNotActive
+        | StatusCode::BadTooManyArguments
         | StatusCode::BadTypeMismatch
         | StatusCode::BadUserAccessDenied
         | StatusCode::BadWriteNotSupported => failure,
@@ -301,10 +315,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_refused_write_is_known_to_have_no_effect() {
-        assert!(!write_failure(StatusCode::BadNotWritable).may_have_executed);
+    fn only_a_refused_command_is_known_to_have_no_effect() {
+        for status in [StatusCode::BadNotWritable, StatusCode::BadInvalidArgument, StatusCode::BadInvalidState] {
+            assert!(!command_failure("", status).may_have_executed, "{status}");
+        }
         for status in [StatusCode::BadTimeout, StatusCode::BadCommunicationError, StatusCode::Uncertain] {
-            let failure = write_failure(status);
+            let failure = command_failure("", status);
             assert!(failure.may_have_executed && !failure.transient, "{status}");
         }
     }

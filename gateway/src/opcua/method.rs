@@ -1,12 +1,12 @@
 //! Calls methods. The gateway checks the arguments itself, because some servers pass on whatever they receive.
 use super::{
     browse,
-    connection::{Connection, failure, rejection},
+    connection::{Connection, command_failure, failure},
     value::{ValueType, to_json},
 };
 use crate::{
     error::Failure,
-    exchange::BindingResponse,
+    exchange::{BindingResponse, Exchange},
     limits::OPCUA_ARGUMENTS_MAX,
     sampling::{after_command, json_response},
 };
@@ -68,20 +68,21 @@ pub(super) async fn invoke(
     connection: &Connection,
     method: NodeId,
     object: Option<NodeId>,
-    data: Option<&Value>,
+    exchange: &Exchange,
 ) -> Result<BindingResponse, Failure> {
     let signature = Signature::read(connection, &method).await?;
-    let input_arguments = Some(signature.encode(data).map_err(Failure::malformed)?);
+    let input_arguments = Some(signature.encode(exchange.data.as_ref()).map_err(Failure::malformed)?);
     let object_id = match object {
         Some(object) => object,
         None => owner(connection, &method).await?,
     };
     let request = CallMethodRequest { object_id, method_id: method, input_arguments };
+    exchange.begin_command().await?;
     let results = connection.session.call(vec![request]).await.map_err(|error| after_command(failure(&error)))?;
     let result =
         results.first().ok_or_else(|| after_command(Failure::malformed("the server did not respond to the call")))?;
     if !result.status_code.is_good() {
-        return Err(after_command(rejection("the method", result.status_code)));
+        return Err(command_failure("the method", result.status_code));
     }
     // The method has run, so an output that cannot be represented does not make the request fail.
     let outputs = result.output_arguments.iter().flatten().enumerate().map(|(index, value)| {

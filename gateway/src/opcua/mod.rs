@@ -26,7 +26,7 @@ use crate::{
     thing::{Form, Operation, Security},
 };
 use async_trait::async_trait;
-use connection::{Connection, failure, write_failure};
+use connection::{Connection, command_failure, failure};
 use group::Group;
 use node::Place;
 use opcua::types::{AttributeId, DataValue, DateTime, NodeId, Variant, VariantScalarTypeId, WriteValue};
@@ -76,10 +76,11 @@ impl Binding for OpcUaBinding {
         }
         let object = node::named_object(call)?;
         let (connection, node) = open(call).await?;
+        call.prolong(&connection);
         match call.exchange.operation {
             Operation::InvokeAction => {
                 let object = object.map(|object| object.resolve(&connection.namespaces)).transpose()?;
-                method::invoke(&connection, node, object, call.exchange.data.as_ref()).await
+                method::invoke(&connection, node, object, call.exchange).await
             }
             Operation::WriteProperty => write(call, &Variable::open(call, connection, node).await?).await,
             _ => read_response(Variable::open(call, connection, node).await?.current().await?),
@@ -173,11 +174,12 @@ async fn write(call: Call<'_>, variable: &Variable) -> Result<BindingResponse, F
         value: DataValue::value_only(value.clone()),
         ..WriteValue::default()
     };
+    call.exchange.begin_command().await?;
     let results = connection.session.write(&[write]).await.map_err(|error| after_command(failure(&error)))?;
     let status =
         results.first().ok_or_else(|| after_command(Failure::malformed("the server did not respond to the write")))?;
     if !status.is_good() {
-        return Err(write_failure(*status));
+        return Err(command_failure("the write", *status));
     }
     let Some(read_back) = ReadBack::start(&call.exchange.form)? else { return Ok(empty_response()) };
     let written = value::to_json(&value).ok();

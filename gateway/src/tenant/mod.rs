@@ -168,7 +168,7 @@ impl Audience {
 }
 
 /// The party and operation for which the gateway is acting. Every rule and credential is matched against it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Scope {
     origin: Option<DescriptionOrigin>,
     operation: Permission,

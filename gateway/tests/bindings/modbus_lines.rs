@@ -114,6 +114,9 @@ async fn a_dead_unit_is_reported_and_leaves_the_line_to_its_neighbor() {
     // Only a write that was not sent may be retried.
     assert!(write(&meters.gateway, &off, "1").await.unwrap_err().transient);
     assert_eq!(meters.value("1/3").await, 1003);
+    // Once the unit is switched on, a write does not wait for the next retry of its reads.
+    write(&meters.gateway, &meters.point("1/99", &json!({})), "3").await.unwrap();
+    assert_eq!(body(write(&meters.gateway, &off, "1").await)["value"], 1);
 }
 
 #[tokio::test]
@@ -124,7 +127,7 @@ async fn copes_with_a_deaf_adapter_and_a_setpoint_that_applies_later() {
     let (gateway, plain) = (bindings(&meters.config, MockResolver::none()), meters.point("1/4", &json!({})));
     let mut readings = observe(&gateway, &plain).await;
     assert_eq!(next(&mut readings).await.unwrap()["value"], 1004);
-    // A write has a new connection and is never repeated, so it needs the delay that the reads have revealed.
+    // A write may have a new connection and is never repeated, so it needs the delay that the reads have revealed.
     assert_eq!(body(write(&gateway, &plain, "7").await)["value"], 7);
 }
 
