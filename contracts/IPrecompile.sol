@@ -108,7 +108,9 @@ interface IPrecompile {
         /// The number of running measurements of the public thing.
         Measurements,
         /// The number of slots in the period of the measurement.
-        MeasuredSlots
+        MeasuredSlots,
+        /// The number of devices or updates of the fleet command.
+        CommandDevices
     }
 
     /// @notice The calldata has no function selector.

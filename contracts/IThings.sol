@@ -414,7 +414,8 @@ interface IThings is IPrecompile {
     /// from that balance. Unused funds can be withdrawn.
     function request(Request calldata request_) external payable returns (uint256 requestId);
     function cancel(uint256 requestId) external;
-    /// @notice Records that a gateway holds the request until the device is online again.
+    /// @notice Records that a gateway holds the request until the device is online again. Since protocol version 2, only that gateway
+    /// can call this for a write or an invocation.
     /// @param signature The gateway's signature over Custody(bytes32 requestHash).
     function queue(uint256 requestId, bytes calldata signature) external;
     /// @notice Settles a request with a result or a failure code. Any account can submit the proof.

@@ -4,8 +4,16 @@
 //! invocation. `sdk/interfaces.mjs` extracts the same error messages for the other SDKs and the explorer.
 use std::{collections::BTreeMap, env, fs, io, mem, path::Path};
 
-const INTERFACES: [&str; 7] =
-    ["IPrecompile", "IThings", "IPrivateStreams", "IMeasurements", "IContractDatabase", "ISemantics", "IGovernance"];
+const INTERFACES: [&str; 8] = [
+    "IPrecompile",
+    "IThings",
+    "IPrivateStreams",
+    "IMeasurements",
+    "IFleetCommands",
+    "IContractDatabase",
+    "ISemantics",
+    "IGovernance",
+];
 
 fn main() -> io::Result<()> {
     let attributes = if env::var_os("CARGO_FEATURE_JSON").is_some() { "all_derives, abi" } else { "all_derives" };

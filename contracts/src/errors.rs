@@ -75,7 +75,10 @@ pub fn explain_revert(data: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings};
+    use crate::{
+        IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics,
+        IThings,
+    };
     use alloc::{collections::BTreeSet, vec};
     use alloy_sol_types::Revert;
 
@@ -86,6 +89,7 @@ mod tests {
             IThings::IThingsErrors::SIGNATURES,
             IPrivateStreams::IPrivateStreamsErrors::SIGNATURES,
             IMeasurements::IMeasurementsErrors::SIGNATURES,
+            IFleetCommands::IFleetCommandsErrors::SIGNATURES,
             IContractDatabase::IContractDatabaseErrors::SIGNATURES,
             ISemantics::ISemanticsErrors::SIGNATURES,
             IGovernance::IGovernanceErrors::SIGNATURES,

@@ -36,7 +36,9 @@ mod requests;
 mod signed;
 mod triggers;
 
-pub use abi::{IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings};
+pub use abi::{
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
+};
 pub use agreement::{Agreement, ColdChain};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;

@@ -27,7 +27,7 @@ use tokio::net::UdpSocket;
 
 /// The maximum number of hashes in a request. That many blobs always fit into one response.
 pub const REQUEST_HASHES_MAX: usize = 96;
-/// An upper bound on the size of a blob in bytes. The largest blobs are 24 KiB.
+/// An upper bound on the size of a blob in bytes. The devices of a fleet command reach it.
 const BLOB_BYTES_MAX: usize = 32 << 10;
 /// The size of a hash in bytes.
 const HASH_BYTES: usize = 32;

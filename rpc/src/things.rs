@@ -10,13 +10,15 @@ use alloy_primitives::{Address, B256, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::things::{self, RequestRecord, ThingRecord};
 use pervade_rpc_types::{
-    Aggregation, ContentRange, KeyType, RegisteredThing, RequestOperation, RequestPage, RequestStatus, ThingRequest,
-    TrustLevel, TypedDataDomain,
+    Aggregation, CommandedDevice, ContentRange, DeviceStatus, KeyType, RegisteredThing, RequestOperation, RequestPage,
+    RequestStatus, ThingRequest, TrustLevel, TypedDataDomain,
 };
 use serde::Deserialize;
 
 /// The maximum number of requests per page.
 const REQUESTS_MAX: u64 = 256;
+/// The number of devices of fleet commands at which a page ends.
+const PAGE_DEVICES_MAX: usize = 4_096;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "pervade_signingDomain", 0, |api, _| json(&signing_domain(api)))?;
@@ -88,6 +90,8 @@ fn thing_response(thing: B256, record: ThingRecord) -> Result<RegisteredThing, R
 }
 
 fn request_response(id: U256, record: RequestRecord) -> Result<ThingRequest, RpcError> {
+    let device =
+        |(device, status)| decode_enum(status, DeviceStatus::from_abi).map(|status| CommandedDevice { device, status });
     Ok(ThingRequest {
         request_id: id,
         requester: record.requester,
@@ -108,6 +112,8 @@ fn request_response(id: U256, record: RequestRecord) -> Result<ThingRequest, Rpc
         code: record.code,
         result_hash: record.result_hash,
         gateways: record.gateways,
+        devices: record.devices.into_iter().map(device).collect::<Result<_, _>>()?,
+        private: record.is_private,
         provider: record.provider,
         content: record.content.map(|content| ContentRange {
             cid: content.cid,
@@ -134,16 +140,22 @@ fn requests(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let limit = limit.map_or(REQUESTS_MAX, |Number64(limit)| limit.min(REQUESTS_MAX));
     let cursor = cursor.map_or(U256::ZERO, |Number(cursor)| cursor);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let (ids, next) = match (thing, gateway) {
+    let (ids, mut next) = match (thing, gateway) {
         (Some(thing), None) => things::requests(api.spec(), &view, number, thing, cursor, limit)?,
         (None, Some(gateway)) => {
             things::requests_of_gateway(api.spec(), &view, number, header.timestamp, gateway, cursor, limit)?
         }
         _ => return Err(RpcError::InvalidParams { reason: "specify exactly one of thing and gateway" }),
     };
-    let mut requests = Vec::with_capacity(ids.len());
+    let (mut requests, mut devices) = (Vec::with_capacity(ids.len()), 0);
     for id in ids {
+        if devices >= PAGE_DEVICES_MAX {
+            // A gateway's cursor is an exclusive upper bound.
+            next = if gateway.is_some() { id.saturating_add(U256::ONE) } else { id };
+            break;
+        }
         if let Some(record) = things::request(api.spec(), &view, number, id)? {
+            devices += record.devices.len();
             requests.push(request_response(id, record)?);
         }
     }

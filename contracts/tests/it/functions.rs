@@ -1,6 +1,6 @@
 //! Checks that the Solidity interfaces and the protocol's rules list the same functions.
 use pervade_contracts::{
-    IContractDatabase, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, Rules,
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, Rules,
     addresses::PRECOMPILE_ADDRESSES,
 };
 use std::collections::BTreeSet;
@@ -11,6 +11,7 @@ fn the_interfaces_declare_the_functions_of_the_released_versions() {
         IThings::IThingsCalls::SIGNATURES,
         IPrivateStreams::IPrivateStreamsCalls::SIGNATURES,
         IMeasurements::IMeasurementsCalls::SIGNATURES,
+        IFleetCommands::IFleetCommandsCalls::SIGNATURES,
     ]
     .concat();
     let interfaces = [

@@ -50,6 +50,29 @@ abi_enum! {
 }
 
 abi_enum! {
+    /// The progress of a fleet command for one device (`IFleetCommands.DeviceStatus`).
+    DeviceStatus {
+        /// The command is waiting for a gateway.
+        #[default]
+        Pending = "pending",
+        /// A gateway has taken custody.
+        Claimed = "claimed",
+        /// The device may or may not have executed the command.
+        Unknown = "unknown",
+        /// The device has executed the command.
+        Confirmed = "confirmed",
+        /// The device has refused the command.
+        Refused = "refused",
+        /// A newer write arrived before the command was sent.
+        Replaced = "replaced",
+        /// The command was not sent.
+        NotSent = "notSent",
+        /// A broker or the device has taken the command without a confirmation.
+        HandedOver = "handedOver",
+    }
+}
+
+abi_enum! {
     /// The origin of an observation's time (`ISemantics.TimeSource`).
     TimeSource {
         /// A timestamp in the payload.

@@ -59,7 +59,7 @@ pub use {
         ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
-    enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
+    enums::{Aggregation, DeviceStatus, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
     event_id::{BatchPosition, EventId},
     events::{
         BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
@@ -84,5 +84,8 @@ pub use {
         ChainTimeAhead, ClusterStatus, JoinStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,
         ValidatorStatus, ValidatorsResponse,
     },
-    things::{ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary, TypedDataDomain},
+    things::{
+        CommandedDevice, ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary,
+        TypedDataDomain,
+    },
 };

@@ -1,5 +1,5 @@
 //! The responses of the methods that read things and their requests.
-use crate::{Aggregation, KeyType, ObservationEntry, RequestOperation, RequestStatus, TrustLevel};
+use crate::{Aggregation, DeviceStatus, KeyType, ObservationEntry, RequestOperation, RequestStatus, TrustLevel};
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use serde::{Deserialize, Serialize};
@@ -167,6 +167,23 @@ pub struct ThingRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "ContentRange"))]
     pub content: Option<ContentRange>,
+    /// The devices of a fleet command, whose `thing` is their fleet or private stream.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub devices: Vec<CommandedDevice>,
+    /// Whether `devices` has the tags of a private stream. The chain has not checked that they belong to it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub private: bool,
+}
+
+/// A device of a fleet command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct CommandedDevice {
+    /// The instance, or the tag of a private device.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub device: B256,
+    /// The progress or the outcome.
+    pub status: DeviceStatus,
 }
 
 impl ThingRequest {

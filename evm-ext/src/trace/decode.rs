@@ -4,7 +4,7 @@ use alloy_json_abi::{Error, Event, Function, JsonAbi, Param};
 use alloy_primitives::{Address, Log, hex};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
-    IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
 };
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
@@ -17,7 +17,12 @@ pub(super) struct PrecompileAbi {
 }
 
 static INTERFACES: LazyLock<[PrecompileAbi; 4]> = LazyLock::new(|| {
-    let things = [IThings::abi::contract(), IPrivateStreams::abi::contract(), IMeasurements::abi::contract()];
+    let things = [
+        IThings::abi::contract(),
+        IPrivateStreams::abi::contract(),
+        IMeasurements::abi::contract(),
+        IFleetCommands::abi::contract(),
+    ];
     let things = things.into_iter().flat_map(|abi| abi.into_items()).collect();
     [
         PrecompileAbi { name: "Things", address: THINGS_ADDRESS, abi: things },

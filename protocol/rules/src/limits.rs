@@ -75,6 +75,8 @@ parameters! {
         request_seconds_max: u64,
         /// The maximum number of gateways of a request. A report can contain a signature from each of them.
         request_gateways_max: usize,
+        /// The maximum number of devices of a fleet command, and of updates in one call.
+        command_devices_max: Option<usize>,
         /// The maximum size of a Contract Database value in bytes. It equals the maximum contract code size (EIP-170),
         /// because blobs and code are stored in the same table.
         database_value_bytes_max: usize,

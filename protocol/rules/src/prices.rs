@@ -103,6 +103,8 @@ parameters! {
         refund_clearing: u64,
         /// The gas for hashing a `RequestContent`, apart from the words of its affordance and input.
         request_hash: u64,
+        /// Each device of a fleet command that is listed, updated or read.
+        command_device: Option<u64>,
         /// The intrinsic gas of a system transaction with 32 bytes of calldata (Yellow Paper, EIP-2028, EIP-7623).
         scheduled_intrinsic: u64,
         /// The flat gas that is charged for the accounting after a callback.

@@ -253,6 +253,30 @@ export const measurementsAbi = [
   {"inputs":[{"name":"measurement","type":"uint64"}],"name":"termsOf","outputs":[{"components":[{"name":"supplier","type":"address"},{"name":"customer","type":"address"},{"name":"arbiter","type":"address"},{"name":"thing","type":"bytes32"},{"name":"device","type":"bytes32"},{"name":"keyType","type":"uint8"},{"name":"key","type":"bytes"},{"name":"mappingId","type":"bytes32"},{"name":"subject","type":"bytes32"},{"name":"property","type":"bytes32"},{"name":"comparison","type":"uint8"},{"name":"threshold","type":"int256"},{"name":"exponent","type":"int8"},{"name":"destination","type":"int256[]"},{"name":"radiusMeters","type":"uint32"},{"name":"startTime","type":"uint64"},{"name":"endTime","type":"uint64"},{"name":"interval","type":"uint32"},{"name":"graceSeconds","type":"uint32"},{"name":"responseSeconds","type":"uint32"}],"name":"","type":"tuple"}],"stateMutability":"view","type":"function"}
 ] as const;
 
+/** contracts/IFleetCommands.sol */
+export const fleetCommandsAbi = [
+  {"inputs":[{"name":"device","type":"bytes32"}],"name":"ForeignDevice","type":"error"},
+  {"inputs":[],"name":"InternalError","type":"error"},
+  {"inputs":[{"name":"fault","type":"uint8"}],"name":"InvalidFleetCommand","type":"error"},
+  {"inputs":[{"name":"first","type":"uint256"},{"name":"second","type":"uint256"}],"name":"LengthMismatch","type":"error"},
+  {"inputs":[{"name":"limit","type":"uint8"},{"name":"maximum","type":"uint256"}],"name":"LimitExceeded","type":"error"},
+  {"inputs":[{"name":"selector","type":"bytes4"}],"name":"MalformedArguments","type":"error"},
+  {"inputs":[],"name":"MissingSelector","type":"error"},
+  {"inputs":[],"name":"NoValue","type":"error"},
+  {"inputs":[{"name":"caller","type":"address"}],"name":"NotAuthorized","type":"error"},
+  {"inputs":[],"name":"NotPayable","type":"error"},
+  {"inputs":[{"name":"limit","type":"uint8"},{"name":"own","type":"uint256"},{"name":"taken","type":"uint256"},{"name":"maximum","type":"uint256"}],"name":"ShareExceeded","type":"error"},
+  {"inputs":[],"name":"TransferFailed","type":"error"},
+  {"inputs":[{"name":"selector","type":"bytes4"}],"name":"UnknownFunction","type":"error"},
+  {"inputs":[],"name":"WriteInDelegateCall","type":"error"},
+  {"inputs":[],"name":"WriteInStaticCall","type":"error"},
+  {"anonymous":false,"inputs":[{"indexed":true,"name":"requestId","type":"uint256"},{"indexed":true,"name":"gateway","type":"address"},{"components":[{"name":"index","type":"uint16"},{"name":"status","type":"uint8"}],"indexed":false,"name":"updates","type":"tuple[]"}],"name":"DevicesUpdated","type":"event"},
+  {"inputs":[{"components":[{"name":"thing","type":"bytes32"},{"name":"operation","type":"uint8"},{"name":"affordance","type":"string"},{"name":"input","type":"bytes"},{"name":"mappingId","type":"bytes32"},{"name":"aggregation","type":"uint8"},{"name":"minGateways","type":"uint8"},{"name":"deadline","type":"uint64"},{"name":"maxAttempts","type":"uint8"},{"name":"maxResultBytes","type":"uint32"},{"name":"onResult","type":"bytes4"},{"name":"onFailure","type":"bytes4"},{"name":"callbackGas","type":"uint32"},{"name":"maxFeePerGas","type":"uint128"}],"name":"command","type":"tuple"},{"name":"devices","type":"bytes32[]"}],"name":"commandFleet","outputs":[{"name":"requestId","type":"uint256"}],"stateMutability":"payable","type":"function"},
+  {"inputs":[{"name":"requestId","type":"uint256"}],"name":"devicesOf","outputs":[{"name":"devices","type":"bytes32[]"},{"name":"statuses","type":"uint8[]"}],"stateMutability":"view","type":"function"},
+  {"inputs":[{"name":"requestId","type":"uint256"}],"name":"summaryOf","outputs":[{"components":[{"name":"open","type":"uint16"},{"name":"unknown","type":"uint16"},{"name":"confirmed","type":"uint16"},{"name":"refused","type":"uint16"},{"name":"replaced","type":"uint16"},{"name":"notSent","type":"uint16"},{"name":"handedOver","type":"uint16"}],"name":"","type":"tuple"}],"stateMutability":"view","type":"function"},
+  {"inputs":[{"name":"requestId","type":"uint256"},{"components":[{"name":"index","type":"uint16"},{"name":"status","type":"uint8"}],"name":"updates","type":"tuple[]"}],"name":"updateDevices","outputs":[],"stateMutability":"nonpayable","type":"function"}
+] as const;
+
 /** contracts/IContractDatabase.sol */
 export const contractDatabaseAbi = [
   {"inputs":[{"name":"database","type":"bytes32"}],"name":"AlreadyOpen","type":"error"},

@@ -92,6 +92,11 @@ class Pervade(Module):
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IMeasurements"])
 
     @cached_property
+    def fleet_commands(self) -> Contract:
+        """The functions of the Things precompile for fleet commands. They exist from protocol version 2."""
+        return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IFleetCommands"])
+
+    @cached_property
     def database(self) -> Contract:
         return self.w3.eth.contract(DATABASE_ADDRESS, abi=INTERFACES["IContractDatabase"])
 

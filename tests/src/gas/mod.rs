@@ -10,6 +10,7 @@
 //! ```
 mod attestation;
 mod bench_chain;
+mod commands;
 mod database;
 mod fleets;
 mod freight;
@@ -186,7 +187,15 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     println!("{}\n", print_loops(&reference));
     let (mut rows, mut failures) = (Vec::new(), 0);
     let mut search = ArgumentSearch::new(options.seed, Duration::from_secs(options.search_seconds))?;
-    for cases in [database::cases, semantics::cases, things::cases, ingest::cases, private::cases, governance::cases] {
+    for cases in [
+        database::cases,
+        semantics::cases,
+        things::cases,
+        commands::cases,
+        ingest::cases,
+        private::cases,
+        governance::cases,
+    ] {
         for case in cases(&mut bench)? {
             if case.function.contains(&options.only) {
                 match run(&mut bench, &reference, &mut search, case) {

@@ -11,7 +11,9 @@ use eyre::OptionExt;
 use pervade_chainspec::params::{
     CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS, TRANSACTION_GAS_MAX,
 };
-use pervade_contracts::{IContractDatabase, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings};
+use pervade_contracts::{
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings,
+};
 use pervade_evm_ext::{AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, call};
 use rand::{
     Rng, SeedableRng,
@@ -68,6 +70,7 @@ impl ArgumentSearch {
             (THINGS_ADDRESS, IThings::IThingsCalls::SIGNATURES),
             (THINGS_ADDRESS, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES),
             (THINGS_ADDRESS, IMeasurements::IMeasurementsCalls::SIGNATURES),
+            (THINGS_ADDRESS, IFleetCommands::IFleetCommandsCalls::SIGNATURES),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::IContractDatabaseCalls::SIGNATURES),
             (SEMANTICS_ADDRESS, ISemantics::ISemanticsCalls::SIGNATURES),
             (GOVERNANCE_ADDRESS, IGovernance::IGovernanceCalls::SIGNATURES),

@@ -23,7 +23,7 @@ const THINGS: u64 = 64;
 /// The number of requests per thing. One account may have twice this many open.
 const REQUESTS: u64 = 60;
 /// A Unix time in seconds that is far later than all blocks of the benchmark.
-const LATER: u64 = 1_000_000;
+pub(super) const LATER: u64 = 1_000_000;
 /// The fee cap of triggers in wei per gas.
 pub(super) const FEE_MAX: u128 = 100_000_000_000;
 /// The failure code for an unreachable thing.

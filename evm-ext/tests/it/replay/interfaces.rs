@@ -1,17 +1,18 @@
 //! The names of the precompiles' functions, events, errors and enum members.
 use alloy_primitives::{Address, B256, Selector};
 use pervade_contracts::{
-    IContractDatabase, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
     addresses::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use std::{collections::BTreeMap, sync::LazyLock};
 
 /// The ABI does not name enums, so they are read from the sources.
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     include_str!("../../../../contracts/IPrecompile.sol"),
     include_str!("../../../../contracts/IThings.sol"),
     include_str!("../../../../contracts/IPrivateStreams.sol"),
     include_str!("../../../../contracts/IMeasurements.sol"),
+    include_str!("../../../../contracts/IFleetCommands.sol"),
     include_str!("../../../../contracts/IContractDatabase.sol"),
     include_str!("../../../../contracts/ISemantics.sol"),
     include_str!("../../../../contracts/IGovernance.sol"),
@@ -52,6 +53,7 @@ impl Interfaces {
             (THINGS_ADDRESS, IThings::abi::contract()),
             (THINGS_ADDRESS, IPrivateStreams::abi::contract()),
             (THINGS_ADDRESS, IMeasurements::abi::contract()),
+            (THINGS_ADDRESS, IFleetCommands::abi::contract()),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::abi::contract()),
             (SEMANTICS_ADDRESS, ISemantics::abi::contract()),
             (GOVERNANCE_ADDRESS, IGovernance::abi::contract()),

@@ -87,6 +87,7 @@ use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::{SolCall, SolError};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
+    IFleetCommands,
     IThings::{self, TrustLevel},
     Rules,
 };
@@ -183,6 +184,10 @@ impl Precompile for Things {
             abi::statusOfCall::SELECTOR => frame.dispatch(View, requests::status_of),
             abi::resultOfCall::SELECTOR => frame.dispatch(View, requests::result_of),
             abi::pendingCall::SELECTOR => frame.dispatch(View, requests::pending),
+            IFleetCommands::commandFleetCall::SELECTOR => frame.dispatch(Payable, requests::fleet::command),
+            IFleetCommands::updateDevicesCall::SELECTOR => frame.dispatch(Write, requests::fleet::update),
+            IFleetCommands::devicesOfCall::SELECTOR => frame.dispatch(View, requests::fleet::devices_of),
+            IFleetCommands::summaryOfCall::SELECTOR => frame.dispatch(View, requests::fleet::summary_of),
             abi::publishCall::SELECTOR => triggers::dispatch(frame, messages::publish),
             abi::publishBatchCall::SELECTOR => triggers::dispatch(frame, messages::publish_batch),
             abi::ingestCall::SELECTOR => triggers::dispatch(frame, ingest::ingest),

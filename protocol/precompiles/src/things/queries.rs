@@ -87,6 +87,10 @@ pub struct RequestRecord {
     pub provider: Option<B256>,
     /// The requested content, if any. Blocks that prove the content settle the request.
     pub content: Option<ContentRange>,
+    /// The devices of a fleet command, each with its `IFleetCommands.DeviceStatus`.
+    pub devices: Vec<(B256, u8)>,
+    /// Whether `thing` is a private stream.
+    pub is_private: bool,
 }
 
 /// Returns a registered thing or fleet.
@@ -172,11 +176,16 @@ pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
     let status = stored::status_of(frame, statusOfCall { requestId: id })?;
     let binding = stored::challenge_of(frame, challengeOfCall { requestId: id })?;
     let arguments = found.request_;
-    let (provider, content) = match stored::source_of(frame, id)? {
-        RequestSource::Thing => (None, None),
-        RequestSource::Provider(provider) => (Some(provider), None),
-        RequestSource::Content(range) => (None, Some(range)),
-    };
+    let (mut provider, mut content, mut devices) = (None, None, Vec::new());
+    match stored::source_of(frame, id)? {
+        RequestSource::Thing => {}
+        RequestSource::Provider(name) => provider = Some(name),
+        RequestSource::Content(range) => content = Some(range),
+        RequestSource::Devices(listed) => {
+            let statuses = stored::Request::load(frame, id)?.statuses(frame)?;
+            devices.extend(listed.into_iter().zip(statuses.into_iter().map(u8::from)));
+        }
+    }
     Ok(RequestRecord {
         requester: found.requester,
         thing: arguments.thing,
@@ -198,6 +207,8 @@ pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
         gateways: stored::gateways_of(frame, id)?,
         provider,
         content,
+        is_private: !devices.is_empty() && Thing::at(frame, arguments.thing)?.is_private(),
+        devices,
     })
 }
 

@@ -1,7 +1,7 @@
 //! The functions that protocol version 2 adds.
 use crate::{Functions, v1::THINGS};
 
-/// The functions of `IPrivateStreams` and `IMeasurements`.
+/// The functions of `IPrivateStreams`, `IMeasurements` and `IFleetCommands`.
 pub(crate) const ADDED_TO_THINGS: Functions = Functions {
     added: &[
         (0x0157_7833, "approveMeasurement(uint64)"),
@@ -14,8 +14,14 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
         (0x6f74_911f, "batchOf(bytes32,uint64)"),
         (0x7132_541f, "registerPrivate(bytes32,bool,bytes32,address[])"),
         (0x7566_cdf4, "privateTriggerOf(uint256)"),
+        (
+            0x75f3_5931,
+            "commandFleet((bytes32,uint8,string,bytes,bytes32,uint8,uint8,uint64,uint8,uint32,bytes4,\
+            bytes4,uint32,uint128),bytes32[])",
+        ),
         (0x8376_8c0c, "cancelMeasurement(uint64)"),
         (0x8f9c_af9f, "outcomeOf(uint64)"),
+        (0x9112_d131, "devicesOf(uint256)"),
         (0x940d_332d, "setRetention(bytes32,uint32)"),
         (0x95ec_5543, "commit(bytes32,uint64,bytes32,uint32,uint64,uint64)"),
         (
@@ -23,6 +29,7 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
             "createMeasurement((address,address,address,bytes32,bytes32,uint8,bytes,bytes32,bytes32,byt\
             es32,uint8,int256,int8,int256[],uint32,uint64,uint64,uint32,uint32,uint32))",
         ),
+        (0xa06c_5cca, "summaryOf(uint256)"),
         (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
         (
             0xa439_1c87,
@@ -31,6 +38,7 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
             uint32,uint128),(bytes32,uint32,uint64,uint32))",
         ),
         (0xa717_c76e, "readerOf(bytes32,uint32,bytes32)"),
+        (0xab46_e588, "updateDevices(uint256,(uint16,uint8)[])"),
         (0xbd76_c724, "setReader(bytes32,uint32,bytes32,uint64,uint64)"),
         (0xc5c1_9066, "progressOf(uint64)"),
         (0xc644_1798, "expire(bytes32)"),

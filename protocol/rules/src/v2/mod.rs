@@ -1,4 +1,4 @@
-//! Protocol version 2, which adds private streams and measurements. It is not released yet, so its rules may change.
+//! Protocol version 2, which adds private streams, measurements and fleet commands. Until its release, it may change.
 use crate::{
     GasPrices, Limits, ProtocolVersion, Rules,
     v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
@@ -12,6 +12,7 @@ pub(crate) const RULES: Rules = Rules {
     version: ProtocolVersion::V2,
     functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, ADDED_TO_THINGS],
     limits: Limits {
+        command_devices_max: Some(1_024),
         private_messages_max: Some(1_048_576),
         private_gateways_max: Some(65_536),
         private_readers_max: Some(4_096),
@@ -30,6 +31,11 @@ pub(crate) const RULES: Rules = Rules {
         recoveries_per_minute_max: Some(8),
         ..v1::RULES.limits
     },
-    gas: GasPrices { trie_node: Some(3_000), measurement_timers: Some(400_000), ..v1::RULES.gas },
+    gas: GasPrices {
+        command_device: Some(60),
+        trie_node: Some(3_000),
+        measurement_timers: Some(400_000),
+        ..v1::RULES.gas
+    },
     ..v1::RULES
 };

@@ -62,6 +62,7 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "02-private-streams", script: private::record_streams },
         Segment { name: "03-private-triggers", script: private::record_facts },
         Segment { name: "04-measurements", script: private::record_measurements },
+        Segment { name: "05-fleet-commands", script: private::record_commands },
     ],
 };
 

@@ -1,6 +1,6 @@
 //! Validates and creates requests.
 use super::{
-    Request, callback_price, list,
+    Request, callback_price, fleet, list,
     record::RequestContext,
     source::{ContentRange, RequestSource},
 };
@@ -50,7 +50,7 @@ pub(crate) fn fetch(
     create(frame, requester, value, arguments, source)
 }
 
-fn create(
+pub(super) fn create(
     frame: &mut Frame<'_>,
     requester: Address,
     value: U256,
@@ -70,6 +70,10 @@ fn create(
         RequestSource::Content(_) if arguments.thing.is_zero() => {
             let number = frame.call().block_number;
             (0, governance::gateways_at(frame, number)?, 0)
+        }
+        RequestSource::Devices(devices) => {
+            let fleet = fleet::authorize(frame, requester, &arguments, devices)?;
+            (fleet.generation(), fleet.gateways(frame)?, 0)
         }
         _ => {
             let thing = Thing::load(frame, arguments.thing)?;
@@ -165,7 +169,7 @@ fn check(frame: &Frame<'_>, arguments: &IThings::Request, source: &RequestSource
 }
 
 /// Checks that the thing has the affordance, and returns whether the affordance lists the request's mapping.
-fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::Request) -> Result<bool> {
+pub(super) fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::Request) -> Result<bool> {
     let document = thing.description(frame)?;
     description::charge(frame, &document)?;
     let (kind, missing) = match arguments.operation {

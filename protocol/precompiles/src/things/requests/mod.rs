@@ -12,6 +12,7 @@
 mod aggregation;
 mod challenge;
 mod create;
+pub(super) mod fleet;
 mod list;
 mod record;
 mod report;
@@ -30,7 +31,7 @@ pub(crate) use source::RequestSource;
 
 use super::{
     CALLBACK_OVERHEAD_GAS_WORST,
-    IThings::{self, ReportFault, Status},
+    IThings::{self, Operation, ReportFault, Status},
     Result, balances, custom,
     entry::Thing,
     queue::{self, ScheduledCall},
@@ -46,7 +47,7 @@ use crate::{
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{Custody, IPrecompile::Limit};
+use pervade_contracts::{Custody, IPrecompile::Limit, ProtocolVersion};
 use record::Callback;
 
 /// The failure code of a request whose deadline passed.
@@ -106,6 +107,7 @@ pub(super) fn cancel(frame: &mut Frame<'_>, call: IThings::cancelCall) -> Result
 
 pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<IThings::queueReturn> {
     let mut request = Request::load(frame, call.requestId)?;
+    request.check_single()?;
     if request.status() != Status::Pending {
         return Err(wrong_status(request.status()));
     }
@@ -115,9 +117,12 @@ pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<I
     let signed = Custody { requestHash: request.binding(frame)?.requestHash };
     let digest = digest_in(frame, &signed)?;
     let gateways = request.gateways(frame)?;
-    match signer(frame, digest, &call.signature)? {
-        Some(gateway) if gateways.contains(&gateway) => {}
-        _ => return Err(custom(&IThings::InvalidProof {})),
+    let gateway = signer(frame, digest, &call.signature)?.filter(|gateway| gateways.contains(gateway));
+    let (gateway, caller) = (gateway.ok_or_else(|| custom(&IThings::InvalidProof {}))?, frame.call().caller);
+    // A gateway sends a command only if its own transaction has won, so a copy of its claim would block the command.
+    let is_exclusive = frame.rules().version != ProtocolVersion::V1 && request.operation() != Operation::ReadProperty;
+    if is_exclusive && caller != gateway {
+        return Err(not_authorized(caller));
     }
     transition(frame, &mut request, Status::Queued)?;
     Ok(IThings::queueReturn {})

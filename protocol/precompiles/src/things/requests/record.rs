@@ -14,11 +14,11 @@
 //!   +11  bits 0-63 generation of the thing, 64-127 parked until (Unix seconds), 128-191 the creating block,
 //!        192-255 the revision of the description, if the result updates the thing's latest values
 //!   +12  bits 0-127 previous open request of the thing, 128-255 next one
-//!   +13, +14 the provider or content range, if any (source.rs)
+//!   +13, +14 the provider or content range, if any (source.rs); from +13 the devices of a fleet command (fleet.rs)
 //! ```
 use super::{
     callback_price,
-    source::{ContentRange, LENGTH, OFFSET, RequestSource},
+    source::{ContentRange, DEVICES_KIND, LENGTH, OFFSET, RequestSource},
 };
 use crate::{
     Frame,
@@ -140,14 +140,26 @@ impl Request {
         if let RequestSource::Content(range) = origin.source {
             frame.store_bytes(THINGS_ADDRESS, offset(slot, 14), &range.cid)?;
         }
-        Ok(Self { id, slot, head })
+        let request = Self { id, slot, head };
+        if let RequestSource::Devices(devices) = origin.source {
+            request.set_devices(frame, devices)?;
+        }
+        Ok(request)
     }
 
-    fn field(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
+    pub(super) fn slot_at(&self, index: u64) -> U256 {
+        offset(self.slot, index)
+    }
+
+    pub(super) fn is_fleet_command(&self) -> bool {
+        SOURCE.get_u64(self.head) == DEVICES_KIND
+    }
+
+    pub(super) fn field(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
         frame.load(THINGS_ADDRESS, offset(self.slot, index))
     }
 
-    fn set_field(&self, frame: &mut Frame<'_>, index: u64, value: U256) -> Result<()> {
+    pub(super) fn set_field(&self, frame: &mut Frame<'_>, index: u64, value: U256) -> Result<()> {
         frame.store(THINGS_ADDRESS, offset(self.slot, index), value)
     }
 
@@ -212,6 +224,9 @@ impl Request {
         let kind = SOURCE.get_u64(self.head);
         if kind == 0 {
             return Ok(RequestSource::Thing);
+        }
+        if self.is_fleet_command() {
+            return self.devices(frame).map(RequestSource::Devices);
         }
         let word = self.field(frame, 13)?;
         if kind == 1 {

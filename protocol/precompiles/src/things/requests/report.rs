@@ -25,12 +25,8 @@ pub(in crate::things) fn report(
     inbox: &mut Inbox,
 ) -> Result<IThings::reportReturn> {
     let mut request = Request::load(frame, call.requestId)?;
-    if !request.is_open() {
-        return Err(wrong_status(request.status()));
-    }
-    if frame.call().block_timestamp > request.deadline(frame)? {
-        return Err(wrong_status(Status::Expired));
-    }
+    request.check_single()?;
+    check_open(frame, &request)?;
     // Content is verified against its identifier. Only a failure to find it needs signatures.
     let proves_itself = call.code == 0 && request.is_content(frame)?;
     check_outcome(frame, &request, &call, proves_itself)?;
@@ -45,10 +41,34 @@ pub(in crate::things) fn report(
     };
     let outcome = match call.code {
         0 => response::resolve(frame, &request, &call.result, observed_at_ms)?,
-        code => RequestOutcome::failure(code),
+        code => RequestOutcome::without_result(code),
     };
-    list::close(frame, &request)?;
-    pay_fee(frame, &request, &signers, proof.relayer)?;
+    settle(frame, &mut request, &outcome, &signers, proof.relayer)?;
+    response::record(frame, &request, &outcome, observed_at_ms, inbox)?;
+    Ok(IThings::reportReturn {})
+}
+
+/// Reverts unless the request can still get an outcome.
+pub(super) fn check_open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
+    if !request.is_open() {
+        return Err(wrong_status(request.status()));
+    }
+    if frame.call().block_timestamp > request.deadline(frame)? {
+        return Err(wrong_status(Status::Expired));
+    }
+    Ok(())
+}
+
+/// Stores the outcome, pays the fee and schedules the callback.
+pub(super) fn settle(
+    frame: &mut Frame<'_>,
+    request: &mut Request,
+    outcome: &RequestOutcome,
+    signers: &[Address],
+    relayer: Address,
+) -> Result<()> {
+    list::close(frame, request)?;
+    pay_fee(frame, request, signers, relayer)?;
     request.set_outcome(frame, outcome.code, &outcome.result)?;
     let callback = match outcome.code {
         0 => Callback::Result,
@@ -56,15 +76,14 @@ pub(in crate::things) fn report(
         _ => Callback::Failure,
     };
     request.set_callback(frame, callback)?;
-    transition(frame, &mut request, Status::Settled)?;
+    transition(frame, request, Status::Settled)?;
     if callback == Callback::None {
-        release(frame, &request, U256::ZERO)?;
-        transition(frame, &mut request, Status::Failed)?;
+        release(frame, request, U256::ZERO)?;
+        transition(frame, request, Status::Failed)?;
     } else {
         queue::push(frame, request.requester(), ScheduledCall::Request(request.id))?;
     }
-    response::record(frame, &request, &outcome, observed_at_ms, inbox)?;
-    Ok(IThings::reportReturn {})
+    Ok(())
 }
 
 fn check_outcome(

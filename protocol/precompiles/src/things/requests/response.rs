@@ -34,7 +34,7 @@ pub(super) struct RequestOutcome {
 }
 
 impl RequestOutcome {
-    pub(super) fn failure(code: u16) -> Self {
+    pub(super) fn without_result(code: u16) -> Self {
         Self { code, result: Bytes::new(), decoded: None }
     }
 }
@@ -58,7 +58,7 @@ pub(super) fn resolve(
         return Ok(if is_small {
             RequestOutcome { code: 0, result: payload, decoded: None }
         } else {
-            RequestOutcome::failure(TOO_LARGE)
+            RequestOutcome::without_result(TOO_LARGE)
         });
     }
     let by_gateways =
@@ -68,10 +68,10 @@ pub(super) fn resolve(
     } else {
         read_on_chain(frame, request, &source, &payload, observed_at_ms)?
     };
-    let Some(decoded) = decoded else { return Ok(RequestOutcome::failure(MAPPING_FAILED)) };
+    let Some(decoded) = decoded else { return Ok(RequestOutcome::without_result(MAPPING_FAILED)) };
     let result = semantics::encode(frame, &decoded.payload.observations)?;
     if result.len() > max_bytes {
-        return Ok(RequestOutcome::failure(TOO_LARGE));
+        return Ok(RequestOutcome::without_result(TOO_LARGE));
     }
     Ok(RequestOutcome { code: 0, result, decoded: Some(decoded) })
 }

@@ -5,7 +5,7 @@
 //!   Provider   +13 the provider's ID
 //!   Content    +13 bits 0-63 offset, 64-95 length; +14 bytes binary content identifier
 //! ```
-use super::Request;
+use super::{Request, fleet::DEVICE_COUNT};
 use crate::{
     Frame, database,
     slots::Field,
@@ -16,6 +16,7 @@ use pervade_contracts::Fetch;
 
 pub(super) const OFFSET: Field = Field::new(0, 64);
 pub(super) const LENGTH: Field = Field::new(64, 32);
+pub(super) const DEVICES_KIND: u64 = 3;
 
 /// The data source of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub(crate) enum RequestSource {
     Provider(B256),
     /// Content-addressed data, which any account that has the blocks can report.
     Content(ContentRange),
+    /// The devices of a fleet command (`fleet.rs`).
+    Devices(Vec<B256>),
 }
 
 /// A byte range of a content-addressed file.
@@ -46,22 +49,24 @@ impl RequestSource {
             Self::Thing => 0,
             Self::Provider(_) => 1,
             Self::Content(_) => 2,
+            Self::Devices(_) => DEVICES_KIND,
         }
     }
 
-    /// Returns the storage word with the provider's ID, or with the offset and length.
+    /// Returns the storage word with the provider's ID, the offset and length, or the number of devices.
     pub(super) fn word(&self) -> U256 {
         match self {
             Self::Thing => U256::ZERO,
             Self::Provider(provider) => U256::from_be_bytes(provider.0),
             Self::Content(range) => LENGTH.set_u64(OFFSET.set_u64(U256::ZERO, range.offset), u64::from(range.length)),
+            Self::Devices(devices) => DEVICE_COUNT.set(U256::ZERO, U256::from(devices.len())),
         }
     }
 
     /// Verifies the source's proof in a result, and returns the data that it contains.
     pub(super) fn data(&self, frame: &mut Frame<'_>, request: &Request, result: &Bytes) -> Result<Bytes> {
         match self {
-            Self::Thing => Ok(result.clone()),
+            Self::Thing | Self::Devices(_) => Ok(result.clone()),
             Self::Provider(provider) => {
                 let signed = Fetch { requestHash: request.binding(frame)?.requestHash };
                 let nonce = digest_in(frame, &signed)?;

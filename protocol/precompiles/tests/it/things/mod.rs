@@ -4,6 +4,7 @@ mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;
 mod event_time;
+mod fleet_commands;
 mod fleets;
 mod gateway_attestation;
 mod ingest;

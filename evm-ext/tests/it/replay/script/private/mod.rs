@@ -1,8 +1,10 @@
 //! A network that activates version 2 by vote, and then uses private streams.
+mod commands;
 mod facts;
 mod measurements;
 mod streams;
 
+pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
 pub(super) use measurements::record as record_measurements;
 pub(super) use streams::record as record_streams;
@@ -11,6 +13,7 @@ use super::{devices::*, governance::schedule_upgrade, triggers, *};
 use crate::replay::recorder::Recorder;
 use pervade_chainspec::ProtocolVersion;
 use pervade_contracts::{
+    IFleetCommands::IFleetCommandsCalls,
     IGovernance::{Readiness, protocolVersionCall},
     IMeasurements::IMeasurementsCalls,
     IPrivateStreams::*,
@@ -51,7 +54,9 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
     chain.announced = ProtocolVersion::V2;
     chain.send(VALIDATORS[0], schedule_upgrade(2, chain.now + 3_600, Readiness::AllValidators).proposal(chain));
     chain.wait(3_600);
-    for selector in [IPrivateStreamsCalls::SELECTORS, IMeasurementsCalls::SELECTORS].concat() {
+    for selector in
+        [IPrivateStreamsCalls::SELECTORS, IMeasurementsCalls::SELECTORS, IFleetCommandsCalls::SELECTORS].concat()
+    {
         chain.transact(OWNER, THINGS_ADDRESS.into(), selector.to_vec()).gives("UnknownFunction");
     }
     chain.send(OWNER, stream_registration(2, false)).gives("UnknownFunction");
