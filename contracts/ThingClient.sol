@@ -79,6 +79,16 @@ abstract contract ThingClient {
         return code == 9 ? CommandOutcome.Replaced : CommandOutcome.Unknown;
     }
 
+    /// @notice Returns who stands behind the outcome of a command. Device: it has signed its confirmation. Gateway: at least one gateway
+    /// has attested the outcome. None: the command is open, was canceled or has expired.
+    function _commandTrustLevel(uint256 requestId) internal view returns (IThings.TrustLevel) {
+        (IThings.Status status, uint16 code,) = THINGS.statusOf(requestId);
+        bool hasTimedOut = status == IThings.Status.Expired && code != 0;
+        if (status < IThings.Status.Settled || status == IThings.Status.Canceled || hasTimedOut) return IThings.TrustLevel.None;
+        (, IThings.Request memory command,) = THINGS.requestOf(requestId);
+        return code == 0 && command.aggregation >= IThings.Aggregation.Device ? IThings.TrustLevel.Device : IThings.TrustLevel.Gateway;
+    }
+
     /// @param input JSON of the form {"uriVariables": {...}, "data": ...}, or empty.
     /// @param mappingId The mapping that decodes the response, or 0 to receive the raw bytes.
     function _request(

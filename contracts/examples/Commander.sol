@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {FleetClient} from "../FleetClient.sol";
 import {IThings} from "../IThings.sol";
-import {ThingClient} from "../ThingClient.sol";
 
 /// @title Sends its owner's commands and logs their outcomes
 /// @notice Only contracts can create requests, so `pervade thing write` and `pervade thing invoke` deploy this one.
-contract Commander is ThingClient {
+contract Commander is FleetClient {
     address private immutable _owner = msg.sender;
 
     event Ended(uint256 indexed requestId, CommandOutcome outcome);
@@ -14,9 +14,17 @@ contract Commander is ThingClient {
     error CallerIsNotOwner(address caller);
 
     function request(IThings.Request memory command) external payable returns (uint256 requestId) {
+        return THINGS.request{value: msg.value}(_adopt(command));
+    }
+
+    function commandFleet(IThings.Request memory command, bytes32[] calldata devices) external payable returns (uint256 requestId) {
+        return FLEETS.commandFleet{value: msg.value}(_adopt(command), devices);
+    }
+
+    function _adopt(IThings.Request memory command) private view returns (IThings.Request memory) {
         if (msg.sender != _owner) revert CallerIsNotOwner(msg.sender);
         (command.onResult, command.onFailure) = (this.thingResult.selector, this.thingFailure.selector);
-        return THINGS.request{value: msg.value}(command);
+        return command;
     }
 
     /// @notice Returns the unused funds to the owner.

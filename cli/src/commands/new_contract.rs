@@ -31,7 +31,9 @@ type Files = &'static [(&'static str, &'static str)];
 const LIBRARY: Files = library![
     "Agreement.sol",
     "DatabaseClient.sol",
+    "FleetClient.sol",
     "IContractDatabase.sol",
+    "IFleetCommands.sol",
     "IMeasurements.sol",
     "IPrecompile.sol",
     "IPrivateStreams.sol",
