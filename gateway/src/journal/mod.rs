@@ -147,6 +147,7 @@ impl Drop for WriterThread {
 pub struct Journal {
     shared: Arc<Shared>,
     writer: Arc<WriterThread>,
+    directory: Option<Arc<Path>>,
 }
 
 impl Journal {
@@ -156,7 +157,13 @@ impl Journal {
     /// # Errors
     /// Returns an error if the directory is in use, cannot be written, or holds the journal of another account.
     pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
-        Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)
+        let journal = Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)?;
+        Ok(Self { directory: Some(directory.into()), ..journal })
+    }
+
+    /// Returns the directory, unless the journal is in memory.
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        self.directory.as_deref()
     }
 
     fn start(medium: Box<dyn Medium>, bytes_max: u64, account: Address) -> Result<Self, JournalError> {
@@ -165,7 +172,7 @@ impl Journal {
         let writer = Writer::open(medium, account, shared.clone())?;
         let (commands, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("gateway-journal".into()).spawn(move || writer.run(&received))?;
-        Ok(Self { shared, writer: Arc::new(WriterThread { commands, thread: Some(thread) }) })
+        Ok(Self { shared, writer: Arc::new(WriterThread { commands, thread: Some(thread) }), directory: None })
     }
 
     /// Binds a new journal to a chain, or checks that it belongs to that chain.

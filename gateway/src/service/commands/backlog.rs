@@ -1,13 +1,14 @@
 //! The open commands that are held in memory. Each tenant gets its oldest ones, so no queue ever has a gap.
+use super::command::CommandId;
 use crate::{service::chain::ThingRequest, tenant::Tenant};
-use alloy_primitives::U256;
-use std::collections::BTreeMap;
+use pervade_rpc_types::DeviceStatus;
+use std::{collections::BTreeMap, sync::Arc};
 
 #[derive(Debug, Default)]
 struct TenantBacklog {
-    requests: BTreeMap<U256, ThingRequest>,
+    requests: BTreeMap<CommandId, Arc<ThingRequest>>,
     /// The oldest command that was left on chain. Newer ones must not overtake it.
-    first_omitted: Option<U256>,
+    first_omitted: Option<CommandId>,
 }
 
 /// The requests of the open commands.
@@ -23,29 +24,35 @@ impl CommandBacklog {
         Self { tenants: BTreeMap::new(), share }
     }
 
-    /// Adds a request, and omits the tenant's newest one if there are too many.
-    pub(crate) fn insert(&mut self, request: ThingRequest, tenant: Tenant) {
-        let backlog = self.tenants.entry(tenant).or_default();
-        if backlog.first_omitted.is_none_or(|omitted| request.request_id < omitted) {
-            backlog.requests.insert(request.request_id, request);
+    /// Adds the open commands of a request, and omits the tenant's newest ones if there are too many. Returns their IDs.
+    pub(crate) fn insert(&mut self, request: ThingRequest, tenant: Tenant) -> Vec<CommandId> {
+        let (backlog, request) = (self.tenants.entry(tenant).or_default(), Arc::new(request));
+        let open = (0..)
+            .zip(&request.devices)
+            .filter(|(_, device)| matches!(device.status, DeviceStatus::Pending | DeviceStatus::Claimed));
+        let devices = open.map(|(index, _)| Some(index)).chain(request.devices.is_empty().then_some(None));
+        let ids: Vec<_> = devices.map(|device| CommandId { request: request.request_id, device }).collect();
+        for id in &ids {
+            if backlog.first_omitted.is_none_or(|omitted| *id < omitted) {
+                backlog.requests.insert(*id, request.clone());
+            }
+            if backlog.requests.len() > self.share {
+                backlog.first_omitted = backlog.requests.pop_last().map(|(id, _)| id);
+            }
         }
-        if backlog.requests.len() > self.share {
-            backlog.first_omitted = backlog.requests.pop_last().map(|(id, _)| id);
-        }
+        ids
     }
 
-    pub(super) fn remove(&mut self, id: U256) -> Option<Tenant> {
+    pub(super) fn remove(&mut self, id: CommandId) -> Option<Tenant> {
         self.tenants.iter_mut().find_map(|(tenant, backlog)| backlog.requests.remove(&id).map(|_| *tenant))
     }
 
-    pub(crate) fn get(&self, id: U256) -> Option<(&ThingRequest, Tenant)> {
-        self.tenants.iter().find_map(|(tenant, backlog)| Some((backlog.requests.get(&id)?, *tenant)))
+    pub(crate) fn get(&self, id: CommandId) -> Option<(&ThingRequest, Tenant)> {
+        self.tenants.iter().find_map(|(tenant, backlog)| Some((&**backlog.requests.get(&id)?, *tenant)))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&ThingRequest, Tenant)> {
-        self.tenants
-            .iter()
-            .flat_map(|(tenant, backlog)| backlog.requests.values().map(move |request| (request, *tenant)))
+    pub(crate) fn iter(&self) -> impl Iterator<Item = CommandId> {
+        self.tenants.values().flat_map(|backlog| backlog.requests.keys().copied())
     }
 
     /// Returns whether omitted commands would now fit.

@@ -5,7 +5,28 @@ use crate::{
     tenant::Tenant,
 };
 use alloy_primitives::{B256, Bytes, U256};
-use std::time::Instant;
+use std::{ops::RangeInclusive, time::Instant};
+
+/// The identity of a command to one device. The order is that of the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CommandId {
+    pub(crate) request: U256,
+    /// The index of the device in a fleet command.
+    pub(crate) device: Option<u16>,
+}
+
+impl From<U256> for CommandId {
+    fn from(request: U256) -> Self {
+        Self { request, device: None }
+    }
+}
+
+impl CommandId {
+    /// Returns the range of all commands of a request.
+    pub(super) fn all(request: U256) -> RangeInclusive<Self> {
+        Self::from(request)..=Self { request, device: Some(u16::MAX) }
+    }
+}
 
 /// A point in time. Deadlines use Unix time, and all delays use the local monotonic clock.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +38,8 @@ pub(super) struct Moment {
 /// The properties of a request that the queue needs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Command {
-    pub(super) id: U256,
+    pub(super) id: CommandId,
+    /// The key of the device's queue.
     pub(super) thing: B256,
     pub(super) tenant: Tenant,
     /// The hash of what a write sets, or `None` for an action.

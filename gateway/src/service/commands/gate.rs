@@ -1,6 +1,6 @@
 //! Connects a running attempt to the queues and the journal, without waiting for the service loop.
 use super::{
-    command::{CommandVerdict, Ending, Moment},
+    command::{CommandId, CommandVerdict, Ending, Moment},
     queue::{Changes, Queues},
     store,
 };
@@ -15,7 +15,7 @@ use crate::{
         usage::AttemptPermit,
     },
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::Bytes;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use std::{
@@ -73,7 +73,7 @@ pub(super) enum Occupancy {
 
 /// The gate of one attempt.
 pub(super) struct CommandGate {
-    pub(super) id: U256,
+    pub(super) id: CommandId,
     pub(super) deadline_ms: u64,
     pub(super) clock: ChainClock,
     pub(super) durable: Arc<DurableQueues>,

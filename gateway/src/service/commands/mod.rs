@@ -1,4 +1,5 @@
-//! Executes writes and invocations through one ordered queue per device.
+//! Executes writes and invocations through one ordered queue per device. A fleet command has one command in the
+//! queue of each of its devices.
 //!
 //! ```text
 //!  open requests ──► backlog ──► queues ── start ──► binding ── connected ──► gate: journal ──► device
@@ -13,10 +14,14 @@
 //! - With several gateways, only the one whose claim has won on chain sends a command or reports anything but unknown.
 mod backlog;
 mod command;
+mod device;
 mod gate;
 mod queue;
 mod request;
+mod seal;
 mod store;
+
+pub(super) use command::CommandId;
 
 use super::{
     attempt::attempt,
@@ -28,18 +33,21 @@ use super::{
     usage::{AttemptPermit, Usage},
 };
 use crate::{
-    command::Handover,
+    command::{CommandOutcome, Handover, Stage},
     dispatch::Bindings,
     journal::{Journal, JournalError},
     tenant::Tenant,
 };
 use alloy_primitives::{Address, U256};
 use backlog::CommandBacklog;
-use command::CommandVerdict;
+use command::{CommandVerdict, Ending};
+use device::DefinitionCache;
 use gate::{CommandGate, DurableQueues, Occupancy, WITHHELD, moment};
+use pervade_rpc_types::DeviceStatus;
 use queue::{Queues, Step};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -47,6 +55,9 @@ use tokio::{
     sync::{Semaphore, oneshot},
     task::JoinSet,
 };
+
+/// The reason that stands in for one that may name the address of a private device.
+const CONCEALED: &str = "the attempt at a private device failed; the log has the reason at the level debug";
 
 /// A transaction that a command needs.
 #[derive(Debug)]
@@ -75,8 +86,9 @@ pub(super) struct Commands {
     is_complete: bool,
     running: JoinSet<()>,
     /// The handles that stop the running attempts when they are dropped.
-    stops: BTreeMap<U256, oneshot::Sender<()>>,
+    stops: BTreeMap<CommandId, oneshot::Sender<()>>,
     listeners: BTreeMap<Tenant, Arc<Semaphore>>,
+    definitions: DefinitionCache,
 }
 
 impl Commands {
@@ -98,6 +110,7 @@ impl Commands {
             running: JoinSet::new(),
             stops: BTreeMap::new(),
             listeners: BTreeMap::new(),
+            definitions: DefinitionCache::default(),
         })
     }
 
@@ -127,39 +140,56 @@ impl Commands {
     pub(super) fn finish_listing(&mut self, backlog: CommandBacklog, open: &BTreeSet<U256>) {
         let (mut queues, now) = (self.durable.queues.lock(), Instant::now());
         queues.retain(open, now);
-        // The thing of such a request has been transferred or retired.
-        for (request, _) in self.backlog.iter().filter(|(request, _)| backlog.get(request.request_id).is_none()) {
-            queues.close(request.request_id, false, now);
-        }
-        backlog.iter().for_each(|(request, tenant)| queues.insert(request::command(request, tenant, self.own), now));
+        // Such a device has an outcome, or its thing has been transferred or retired.
+        self.backlog.iter().filter(|id| backlog.get(*id).is_none()).for_each(|id| queues.close(id, false, now));
         (self.backlog, self.is_complete) = (backlog, true);
+        self.enqueue(&mut queues, self.backlog.iter());
     }
 
-    /// Adds a new command.
-    pub(super) fn admit(&mut self, request: ThingRequest, tenant: Tenant) {
-        let command = request::command(&request, tenant, self.own);
-        if self.is_complete {
-            self.backlog.insert(request, tenant);
+    fn enqueue(&self, queues: &mut Queues, ids: impl IntoIterator<Item = CommandId>) {
+        for id in ids {
+            if let Some((request, tenant)) = self.backlog.get(id) {
+                queues.insert(request::command(id, request, tenant, self.own), Instant::now());
+            }
         }
-        if self.backlog.get(command.id).is_some() {
-            self.durable.queues.lock().insert(command, Instant::now());
+    }
+
+    /// Adds the commands of a new request.
+    pub(super) fn admit(&mut self, mut request: ThingRequest, tenant: Tenant) {
+        if request.gateways.len() > 1 {
+            // Another gateway may be sending to a device that looks finished. The logs that follow close it again.
+            let touched = request.devices.iter_mut().filter(|device| device.status != DeviceStatus::Pending);
+            touched.for_each(|device| device.status = DeviceStatus::Claimed);
+        }
+        if self.is_complete {
+            let ids = self.backlog.insert(request, tenant);
+            self.enqueue(&mut self.durable.queues.lock(), ids);
         }
     }
 
     /// Notes that a claim has won. `submitted` is the time of its submission, if it is this process's claim.
-    pub(super) fn claimed(&self, id: U256, submitted: Option<Instant>) {
-        self.durable.queues.lock().claimed(id, submitted, Instant::now());
+    pub(super) fn claimed(&self, id: impl Into<CommandId>, submitted: Option<Instant>) {
+        self.durable.queues.lock().claimed(id.into(), submitted, Instant::now());
     }
 
-    /// Notes that a request is closed, and stops its attempt. Returns its tenant if it was an open command.
-    pub(super) fn close(&mut self, id: U256, is_reported: bool) -> Option<Tenant> {
-        self.durable.queues.lock().close(id, is_reported, Instant::now());
-        self.stops.remove(&id);
-        self.backlog.remove(id)
+    /// Notes that a request is closed, and stops its attempts. Returns its tenant if it had an open command.
+    pub(super) fn close(&mut self, request: U256, is_reported: bool) -> Option<Tenant> {
+        self.close_range(CommandId::all(request), is_reported)
+    }
+
+    /// Works like [`Self::close`] for some of a request's commands.
+    pub(super) fn close_range(&mut self, range: RangeInclusive<CommandId>, is_reported: bool) -> Option<Tenant> {
+        let (mut queues, mut tenant) = (self.durable.queues.lock(), None);
+        for id in queues.known(range) {
+            queues.close(id, is_reported, Instant::now());
+            self.stops.remove(&id);
+            tenant = self.backlog.remove(id).or(tenant);
+        }
+        tenant
     }
 
     /// Makes a submission due again.
-    pub(super) fn defer(&self, id: U256) {
+    pub(super) fn defer(&self, id: CommandId) {
         self.durable.queues.lock().defer(id);
     }
 
@@ -178,7 +208,7 @@ impl Commands {
         &mut self,
         context: &AttemptContext,
         usage: &Usage,
-    ) -> Result<Vec<(U256, Submission)>, JournalError> {
+    ) -> Result<Vec<(CommandId, Submission)>, JournalError> {
         while self.running.try_join_next().is_some() {}
         self.stops.retain(|_, stop| !stop.is_closed());
         let (mut permits, mut submissions) = (BTreeMap::new(), Vec::new());
@@ -205,10 +235,12 @@ impl Commands {
         Ok(submissions)
     }
 
-    fn start(&mut self, id: U256, number: u32, _permit: AttemptPermit, context: AttemptContext) {
+    fn start(&mut self, id: CommandId, number: u32, _permit: AttemptPermit, context: AttemptContext) {
         let Some((request, tenant)) = self.backlog.get(id) else { return };
         let AttemptContext { chain, clock, bindings, ownership, status } = context;
-        let (request, durable, (stop, stopped)) = (request.clone(), self.durable.clone(), oneshot::channel());
+        let (device, definitions) =
+            (request::device(id, request).map(|listed| listed.device), self.definitions.clone());
+        let (mut request, durable, (stop, stopped)) = (request.clone(), self.durable.clone(), oneshot::channel());
         let handover = Handover::through(CommandGate {
             id,
             deadline_ms: request.deadline.to::<u64>().saturating_mul(1_000),
@@ -217,32 +249,44 @@ impl Commands {
             listeners: self.listeners.entry(tenant).or_insert_with(|| gate::listeners(self.tenants)).clone(),
             occupancy: Occupancy::Attempt { _permit }.into(),
         });
-        let left_ms = request::command(&request, tenant, self.own).cutoff_ms.saturating_sub(moment(clock).unix_ms);
+        let left_ms = request::command(id, &request, tenant, self.own).cutoff_ms.saturating_sub(moment(clock).unix_ms);
         let cutoff = tokio::time::sleep(Duration::from_millis(left_ms));
         self.stops.insert(id, stop);
         self.running.spawn(async move {
             let work = Box::pin(async {
-                match ownership.authorize(&chain, &request, tenant).await? {
-                    Ok(served) => attempt(&chain, &bindings, &request, &served, None, handover.clone()).await,
-                    Err(failure) => Ok(failure.into()),
-                }
+                let served = match device::resolve(&chain, &ownership, &definitions, &mut request, device, tenant).await? {
+                    Ok(served) => served,
+                    Err(failure) => return Ok(failure.into()),
+                };
+                attempt(&chain, &bindings, &request, &served, None, handover.clone()).await.map(|mut outcome| {
+                    if request.private && outcome.code != 0 && outcome.reason != WITHHELD {
+                        let reason = std::mem::replace(&mut outcome.reason, CONCEALED.to_owned());
+                        tracing::debug!(request = %id.request, reason, "attempt at a private device failed");
+                    }
+                    outcome
+                })
             });
             let outcome = tokio::select! {
                 biased;
                 _ = stopped => None,
                 () = cutoff => None,
                 outcome = work => outcome
-                    .inspect_err(|error| tracing::warn!(request = %id, %error, "attempt interrupted by a node error"))
+                    .inspect_err(|error| tracing::warn!(request = %id.request, %error, "attempt interrupted by a node error"))
                     .ok(),
             };
             let (stage, now) = (handover.stage(), moment(clock));
-            durable.queues.lock().end_attempt(id, gate::ending(stage, outcome.as_ref(), now.unix_ms), now);
+            let ending = match (device, stage) {
+                // A fleet command has no results, and the reply of a private device must not enter the journal.
+                (Some(_), Stage::Confirmed) => Ending::Decided(CommandOutcome::Confirmed.into()),
+                _ => gate::ending(stage, outcome.as_ref(), now.unix_ms),
+            };
+            durable.queues.lock().end_attempt(id, ending, now);
             if let Some(outcome) = outcome.filter(|outcome| outcome.reason != WITHHELD) {
                 let (code, reason) = (outcome.code, outcome.reason);
                 count_attempt(code);
                 if code != 0 {
-                    tracing::info!(request = %id, attempt = number, code, ?stage, reason, "attempt failed");
-                    status.failed(AttemptFailure { request_id: id, attempt: number, code, reason });
+                    tracing::info!(request = %id.request, attempt = number, code, ?stage, reason, "attempt failed");
+                    status.failed(AttemptFailure { request_id: id.request, attempt: number, code, reason });
                 }
             }
             // The service loop may be waiting for its node. The journal reports its own failures.

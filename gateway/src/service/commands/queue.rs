@@ -1,7 +1,9 @@
 //! One ordered queue of commands per device, as a state machine without I/O.
 //!
 //! The caller must store [`Queues::take_changes`] durably before it sends a command, a claim or a report.
-use super::command::{Attempt, Command, CommandRecord, CommandVerdict, Custody, Ending, Moment, OpenCommand};
+use super::command::{
+    Attempt, Command, CommandId, CommandRecord, CommandVerdict, Custody, Ending, Moment, OpenCommand,
+};
 use crate::{
     command::CommandOutcome,
     service::limits::{
@@ -13,6 +15,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     time::Instant,
 };
 
@@ -29,23 +32,23 @@ pub(super) enum Step {
 }
 
 /// The records to store, and `None` for those to delete.
-pub(super) type Changes = BTreeMap<U256, Option<CommandRecord>>;
+pub(super) type Changes = BTreeMap<CommandId, Option<CommandRecord>>;
 
 /// The commands of one device, in the order of the chain.
 #[derive(Debug, Default)]
 struct DeviceQueue {
-    commands: BTreeMap<U256, OpenCommand>,
+    commands: BTreeMap<CommandId, OpenCommand>,
     /// Whether this gateway won the last claim. It then does not wait for its turn.
     is_leader: bool,
 }
 
 impl DeviceQueue {
-    fn after(&self, id: U256) -> impl Iterator<Item = &OpenCommand> {
+    fn after(&self, id: CommandId) -> impl Iterator<Item = &OpenCommand> {
         self.commands.range(id..).skip(1).map(|(_, open)| open).filter(|open| open.is_undecided())
     }
 
     /// Returns whether a newer write sets the same value, and no action in between could depend on the older one.
-    fn is_superseded(&self, id: U256, now: Moment) -> bool {
+    fn is_superseded(&self, id: CommandId, now: Moment) -> bool {
         let slot = self.commands.get(&id).and_then(|open| open.command.slot);
         let mut writes = self.after(id).take_while(|open| open.command.slot.is_some());
         writes.any(|open| open.command.slot == slot && !open.is_late(now))
@@ -65,9 +68,9 @@ struct Turn {
 #[derive(Debug)]
 pub(super) struct Queues {
     devices: BTreeMap<B256, DeviceQueue>,
-    things: BTreeMap<U256, B256>,
+    things: BTreeMap<CommandId, B256>,
     /// The stored records whose commands are not in a queue.
-    stored: BTreeMap<U256, CommandRecord>,
+    stored: BTreeMap<CommandId, CommandRecord>,
     /// The highest request ID that may have been sent before the journal existed.
     inherited: U256,
     changes: Changes,
@@ -78,14 +81,14 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    pub(super) fn new(stored: BTreeMap<U256, CommandRecord>, inherited: U256, now: Instant) -> Self {
+    pub(super) fn new(stored: BTreeMap<CommandId, CommandRecord>, inherited: U256, now: Instant) -> Self {
         let was_sending = stored.values().any(|record| record.sends > 0 && record.verdict.is_none());
         let own_hold = if was_sending { now + COMMAND_TRANSIT_MAX } else { now };
         let (devices, things, changes) = Default::default();
         Self { devices, things, stored, inherited, changes, own_hold, shared_hold: now }
     }
 
-    fn get(&mut self, id: U256) -> Option<&mut OpenCommand> {
+    fn get(&mut self, id: CommandId) -> Option<&mut OpenCommand> {
         self.devices.get_mut(self.things.get(&id)?)?.commands.get_mut(&id)
     }
 
@@ -97,22 +100,23 @@ impl Queues {
             }
             return;
         }
-        let open = OpenCommand::new(command, self.stored.remove(&command.id), command.id <= self.inherited, now);
+        let open =
+            OpenCommand::new(command, self.stored.remove(&command.id), command.id.request <= self.inherited, now);
         self.things.insert(command.id, command.thing);
         self.devices.entry(command.thing).or_default().commands.insert(command.id, open);
     }
 
-    /// Closes all commands that are not in `open`, after the gateway has skipped blocks.
+    /// Closes all commands whose requests are not in `open`, after the gateway has skipped blocks.
     pub(super) fn retain(&mut self, open: &BTreeSet<U256>, now: Instant) {
         let known = self.things.keys().chain(self.stored.keys());
-        for id in known.filter(|id| !open.contains(*id)).copied().collect::<Vec<_>>() {
+        for id in known.filter(|id| !open.contains(&id.request)).copied().collect::<Vec<_>>() {
             self.close(id, false, now);
         }
         self.shared_hold = now + COMMAND_TRANSIT_MAX;
     }
 
     /// Notes that a claim has won. `submitted` is the time of its submission, if it is this process's claim.
-    pub(super) fn claimed(&mut self, id: U256, submitted: Option<Instant>, now: Instant) {
+    pub(super) fn claimed(&mut self, id: CommandId, submitted: Option<Instant>, now: Instant) {
         let Some(queue) = self.things.get(&id).and_then(|thing| self.devices.get_mut(thing)) else { return };
         queue.is_leader = submitted.is_some();
         if let Some(open) = queue.commands.get_mut(&id) {
@@ -120,8 +124,14 @@ impl Queues {
         }
     }
 
-    /// Notes that a request is closed. Unless it was reported, another gateway may still be sending it.
-    pub(super) fn close(&mut self, id: U256, is_reported: bool, now: Instant) {
+    /// Returns the IDs in a range that have a command or a record.
+    pub(super) fn known(&self, range: RangeInclusive<CommandId>) -> Vec<CommandId> {
+        let stored = self.stored.range(range.clone()).map(|(id, _)| *id);
+        self.things.range(range).map(|(id, _)| *id).chain(stored).collect()
+    }
+
+    /// Notes that a command is closed on chain. Unless it was reported, another gateway may still be sending it.
+    pub(super) fn close(&mut self, id: CommandId, is_reported: bool, now: Instant) {
         if self.stored.remove(&id).is_some() {
             self.changes.insert(id, None);
         }
@@ -133,7 +143,7 @@ impl Queues {
     }
 
     /// Returns whether a connected attempt may send its command, and records the copy if so.
-    pub(super) fn begin_send(&mut self, id: U256, is_repeatable: bool, now: Moment) -> bool {
+    pub(super) fn begin_send(&mut self, id: CommandId, is_repeatable: bool, now: Moment) -> bool {
         let queue = self.things.get(&id).and_then(|thing| self.devices.get(thing));
         let is_superseded = queue.is_some_and(|queue| queue.is_superseded(id, now));
         let Some(open) = self.get(id).filter(|open| open.attempt == Attempt::Connecting) else { return false };
@@ -152,11 +162,11 @@ impl Queues {
     }
 
     /// Returns whether a send has become too late, for example while its record was being stored.
-    pub(super) fn is_late(&mut self, id: U256, now: Moment) -> bool {
+    pub(super) fn is_late(&mut self, id: CommandId, now: Moment) -> bool {
         self.get(id).is_none_or(|open| open.is_late(now))
     }
 
-    pub(super) fn end_attempt(&mut self, id: U256, ending: Ending, now: Moment) {
+    pub(super) fn end_attempt(&mut self, id: CommandId, ending: Ending, now: Moment) {
         let Some(open) = self.get(id) else { return };
         let before = open.record.clone();
         open.end_attempt(ending, now);
@@ -167,7 +177,7 @@ impl Queues {
     }
 
     /// Makes a claim or report due again, because it could not be submitted.
-    pub(super) fn defer(&mut self, id: U256) {
+    pub(super) fn defer(&mut self, id: CommandId) {
         if let Some(open) = self.get(id) {
             open.submitted = None;
         }
@@ -178,7 +188,11 @@ impl Queues {
     }
 
     /// Returns the steps that are due. `admit` reserves the resources for an attempt with the given number.
-    pub(super) fn poll(&mut self, now: Moment, mut admit: impl FnMut(U256, Tenant, u32) -> bool) -> Vec<(U256, Step)> {
+    pub(super) fn poll(
+        &mut self,
+        now: Moment,
+        mut admit: impl FnMut(CommandId, Tenant, u32) -> bool,
+    ) -> Vec<(CommandId, Step)> {
         let mut steps = Vec::new();
         for queue in self.devices.values_mut() {
             for (id, _) in queue.commands.extract_if(.., |_, open| open.is_closed && !open.is_busy(now)) {

@@ -1,6 +1,7 @@
 //! Translates between the chain's requests and reports, and the queue's commands and verdicts.
-use super::command::{Command, CommandVerdict};
+use super::command::{Command, CommandId, CommandVerdict};
 use crate::{
+    command::CommandOutcome,
     service::{
         aggregation::{Report, proof},
         chain::{RequestOperation, RequestStatus, ThingRequest},
@@ -13,26 +14,40 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
-use pervade_contracts::SigningDomain;
+use pervade_contracts::{IFleetCommands, SigningDomain};
+use pervade_rpc_types::{CommandedDevice, DeviceStatus};
 use serde_json::{Value, json};
 
-pub(super) fn command(request: &ThingRequest, tenant: Tenant, own: Address) -> Command {
-    let (id, created, deadline) = (request.request_id, request.created.to::<u64>(), request.deadline.to::<u64>());
+/// Returns the device of a fleet command that `id` selects.
+pub(super) fn device(id: CommandId, request: &ThingRequest) -> Option<CommandedDevice> {
+    request.devices.get(usize::from(id.device?)).copied()
+}
+
+pub(super) fn command(id: CommandId, request: &ThingRequest, tenant: Tenant, own: Address) -> Command {
+    let (created, deadline) = (request.created.to::<u64>(), request.deadline.to::<u64>());
     // At least a second remains, because Mosquitto takes an expiry of 0 for none.
     let margin = (deadline.saturating_sub(created) / 4).clamp(1, COMMAND_REPORT_SECONDS);
-    let window = |time| AttemptWindow::at(id, created, request.max_attempts, time);
+    let window = |time| AttemptWindow::at(id.request, created, request.max_attempts, time);
     let last_window = std::iter::successors(window(created), |previous| window(previous.ends_at)).last();
+    let (thing, is_claimed) = match device(id, request) {
+        None => (request.thing, request.status == RequestStatus::Queued),
+        // Anyone can list any tag for a stream of their own, which must not get into the queue of the real device.
+        Some(CommandedDevice { device, status }) if request.private => {
+            (keccak256([b"tag".as_slice(), &request.thing.0, &device.0].concat()), status != DeviceStatus::Pending)
+        }
+        Some(CommandedDevice { device, status }) => (device, status != DeviceStatus::Pending),
+    };
     Command {
         id,
-        thing: request.thing,
+        thing,
         tenant,
         slot: slot(request),
         cutoff_ms: deadline.saturating_sub(margin).saturating_mul(1_000),
         give_up_ms: last_window.map_or(created, |window| window.starts_at).saturating_mul(1_000),
         sends_max: request.max_attempts,
         gateways: request.gateways.len() as u32,
-        rank: rotation::rank(request.thing.into(), 0, &request.gateways, own).unwrap_or_default(),
-        is_claimed: request.status == RequestStatus::Queued,
+        rank: rotation::rank(thing.into(), 0, &request.gateways, own).unwrap_or_default(),
+        is_claimed,
     }
 }
 
@@ -49,6 +64,19 @@ fn shape(data: &Value) -> Value {
 }
 
 impl CommandVerdict {
+    /// Returns the outcome as a fleet command records it.
+    pub(crate) const fn device_status(&self) -> IFleetCommands::DeviceStatus {
+        use IFleetCommands::DeviceStatus as Status;
+        match CommandOutcome::from_code(self.code) {
+            CommandOutcome::Confirmed => Status::Confirmed,
+            CommandOutcome::Unknown => Status::Unknown,
+            CommandOutcome::Unreachable | CommandOutcome::NotAllowed => Status::NotSent,
+            CommandOutcome::Refused => Status::Refused,
+            CommandOutcome::HandedOver => Status::HandedOver,
+            CommandOutcome::Replaced => Status::Replaced,
+        }
+    }
+
     /// Builds the report at `now_ms`. Returns `None` if the chain requires the signatures of other gateways, which know
     /// nothing about the command. Such a request expires.
     pub(crate) fn into_report(

@@ -1,20 +1,23 @@
 //! The command records in the journal. No other part of the command path depends on how the journal stores data.
 //!
 //! A record is `abi.encode(uint16 sends, bool isRepeatable, bool isDecided, uint16 code, uint64 observedAtMs,
-//! bytes result, bytes signature)` under its big-endian request ID.
+//! bytes result, bytes signature)` under its big-endian request ID, followed in a fleet command by two bytes with the
+//! index of the device.
 use super::{
-    command::{CommandRecord, CommandVerdict},
+    command::{CommandId, CommandRecord, CommandVerdict},
     queue::Changes,
+    seal::Seal,
 };
 use crate::journal::{Journal, JournalError, Row, Table, Transaction};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolValue;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, io, path::Path};
 
 const RECORDS: Table = Table("commands");
 const MARKS: Table = Table("command_marks");
 const INHERITED: &[u8] = b"inherited";
 const BLOCK: &[u8] = b"block";
+const SEAL: &[u8] = b"seal";
 const CORRUPT: JournalError = JournalError::Corrupt("command");
 
 type Fields = (u16, bool, bool, u16, u64, Bytes, Bytes);
@@ -22,41 +25,73 @@ type Fields = (u16, bool, bool, u16, u64, Bytes, Bytes);
 /// Everything that the journal knows about commands.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StoredCommands {
-    pub(super) records: BTreeMap<U256, CommandRecord>,
-    /// The highest request ID that may have been sent before the journal existed.
+    pub(super) records: BTreeMap<CommandId, CommandRecord>,
+    /// The highest request ID that may have been sent without a record.
     pub(super) inherited: U256,
     /// The newest block that the records reflect.
     pub(super) block: u64,
 }
 
-/// Loads the records. A new journal notes `newest`, which is at least the ID of every open request.
+/// Loads the records. A new or restored journal notes `newest`, which is at least the ID of every open request, and a
+/// restored one keeps only the outcomes.
 pub(super) async fn load(journal: &Journal, newest: U256) -> Result<StoredCommands, JournalError> {
+    let directory = journal.directory().map(Path::to_owned);
     let work = move |transaction: &mut Transaction<'_>| {
         let mark =
             |key| transaction.get(MARKS, key)?.map(|bytes| U256::try_from_be_slice(&bytes).ok_or(CORRUPT)).transpose();
-        let (inherited, block) = (mark(INHERITED)?, mark(BLOCK)?.unwrap_or_default().saturating_to());
-        if inherited.is_none() {
-            transaction.put(MARKS, INHERITED, &newest.to_be_bytes::<32>())?;
-        }
+        let (mut inherited, block) =
+            (mark(INHERITED)?.unwrap_or(newest), mark(BLOCK)?.unwrap_or_default().saturating_to());
         let rows = transaction.rows(RECORDS, &[], None, usize::MAX)?;
-        let records = rows.iter().map(decode).collect::<Option<_>>().ok_or(CORRUPT)?;
-        Ok(StoredCommands { records, inherited: inherited.unwrap_or(newest), block })
+        let mut records: BTreeMap<_, _> = rows.iter().map(decode).collect::<Option<_>>().ok_or(CORRUPT)?;
+        if let Some((directory, bytes)) = directory.as_deref().zip(transaction.get(MARKS, SEAL)?) {
+            let (number, created_ns) = <(u64, i128)>::abi_decode_params(&bytes).map_err(|_| CORRUPT)?;
+            if !(Seal { number, created_ns }).is_intact(directory) {
+                tracing::warn!("the journal was restored or copied; open commands end as unknown");
+                inherited = inherited.max(newest);
+                for (id, _) in records.extract_if(.., |_, record| record.verdict.is_none()) {
+                    transaction.delete(RECORDS, &key(id))?;
+                }
+            }
+        }
+        transaction.put(MARKS, INHERITED, &inherited.to_be_bytes::<32>())?;
+        Ok(StoredCommands { records, inherited, block })
     };
-    journal.transact(work).await
+    transact_sealed(journal, work).await
 }
 
 /// Stores changes atomically and durably.
 pub(super) async fn save(journal: &Journal, changes: Changes, block: u64) -> Result<(), JournalError> {
+    let is_sending = changes.values().flatten().any(|record| record.sends > 0 && record.verdict.is_none());
     let work = move |transaction: &mut Transaction<'_>| {
         for (id, record) in changes {
             match record {
-                Some(record) => transaction.put(RECORDS, &id.to_be_bytes::<32>(), &encode(record))?,
-                None => transaction.delete(RECORDS, &id.to_be_bytes::<32>())?,
+                Some(record) => transaction.put(RECORDS, &key(id), &encode(record))?,
+                None => transaction.delete(RECORDS, &key(id))?,
             }
         }
         transaction.put(MARKS, BLOCK, &block.to_be_bytes())
     };
-    journal.transact(work).await
+    if is_sending { transact_sealed(journal, work).await } else { journal.transact(work).await }
+}
+
+/// Runs a transaction, after which every earlier copy of the journal is recognized as restored.
+async fn transact_sealed<T: Send + 'static>(
+    journal: &Journal,
+    work: impl FnOnce(&mut Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
+) -> Result<T, JournalError> {
+    let Some(directory) = journal.directory().map(Path::to_owned) else { return journal.transact(work).await };
+    let sealed = move |transaction: &mut Transaction<'_>| {
+        let (value, seal) = (work(transaction)?, Seal::create(&directory)?);
+        transaction.put(MARKS, SEAL, &(seal.number, seal.created_ns).abi_encode_params())?;
+        Ok((value, move || seal.break_older(&directory)))
+    };
+    let (value, break_older) = journal.transact(sealed).await?;
+    tokio::task::spawn_blocking(break_older).await.map_err(io::Error::other)??;
+    Ok(value)
+}
+
+fn key(id: CommandId) -> Vec<u8> {
+    id.request.to_be_bytes::<32>().into_iter().chain(id.device.into_iter().flat_map(u16::to_be_bytes)).collect()
 }
 
 fn encode(CommandRecord { sends, is_repeatable, verdict }: CommandRecord) -> Vec<u8> {
@@ -66,11 +101,14 @@ fn encode(CommandRecord { sends, is_repeatable, verdict }: CommandRecord) -> Vec
     fields.abi_encode_params()
 }
 
-fn decode(row: &Row) -> Option<(U256, CommandRecord)> {
+fn decode(row: &Row) -> Option<(CommandId, CommandRecord)> {
     let (sends, is_repeatable, is_decided, code, observed_at_ms, result, signature) =
         Fields::abi_decode_params(&row.value).ok()?;
     let verdict = is_decided.then_some(CommandVerdict { code, result, observed_at_ms, signature });
-    Some((U256::try_from_be_slice(&row.key)?, CommandRecord { sends: sends.try_into().ok()?, is_repeatable, verdict }))
+    let (request, device) = row.key.split_first_chunk::<32>()?;
+    let id =
+        CommandId { request: U256::from_be_bytes(*request), device: device.try_into().ok().map(u16::from_be_bytes) };
+    Some((id, CommandRecord { sends: sends.try_into().ok()?, is_repeatable, verdict }))
 }
 
 #[cfg(test)]
@@ -88,6 +126,8 @@ mod tests {
         let record = CommandRecord { sends: 2, is_repeatable: false, verdict: Some(verdict) };
         assert_eq!(encode(record.clone()), [2_u64, 0, 1, 3, 7, 224, 288, 32, 9, 0].abi_encode());
         let (journal, [kept, deleted, newest]) = (Journal::in_memory(), [1_u64, 2, 3].map(U256::from));
+        let (kept, deleted) = (CommandId { request: kept, device: Some(258) }, CommandId::from(deleted));
+        assert_eq!((&key(kept)[31..], &key(deleted)[31..]), (&[1, 1, 2][..], &[2][..]));
         load(&journal, newest).await.unwrap();
         save(&journal, [(kept, Some(record.clone())), (deleted, Some(CommandRecord::default()))].into(), 5)
             .await
@@ -95,5 +135,26 @@ mod tests {
         save(&journal, [(deleted, None)].into(), 6).await.unwrap();
         let expected = StoredCommands { records: [(kept, record)].into(), inherited: newest, block: 6 };
         assert_eq!(load(&journal, U256::MAX).await.unwrap(), expected);
+    }
+
+    #[tokio::test]
+    async fn journal_without_its_own_seal_keeps_only_outcomes() {
+        let directory = tempfile::tempdir().unwrap();
+        let journal = Journal::open(directory.path(), 64, Default::default()).unwrap();
+        let seal = |number: u8| directory.path().join(format!("commands.{number}.seal"));
+        let reload = async |newest: u8| {
+            let stored = load(&journal, U256::from(newest)).await.unwrap();
+            (stored.records.len(), stored.inherited.to::<u8>())
+        };
+        reload(0).await;
+        let sent = CommandRecord { sends: 1, is_repeatable: true, verdict: None };
+        let decided = CommandRecord { verdict: Some(CommandVerdict::default()), ..sent.clone() };
+        save(&journal, [(U256::ONE.into(), Some(sent)), (U256::MAX.into(), Some(decided))].into(), 1).await.unwrap();
+        assert!(!seal(1).exists(), "a backup from before the send names this seal");
+        // The process crashes before the journal records its next seal.
+        Seal::create(directory.path()).unwrap();
+        assert_eq!(reload(5).await, (2, 0));
+        std::fs::remove_file(seal(4)).unwrap();
+        assert_eq!([reload(6).await, reload(7).await], [(1, 6); 2]);
     }
 }

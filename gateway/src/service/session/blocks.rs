@@ -15,7 +15,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::{IPrivateStreams, IThings, explain_revert};
+use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings, explain_revert};
 use std::{collections::BTreeSet, time::Instant};
 
 /// The rejection code for a payload that the mapping cannot decode.
@@ -77,6 +77,7 @@ impl Session {
         let kinds = [
             IThings::Requested::SIGNATURE_HASH,
             IThings::StatusChanged::SIGNATURE_HASH,
+            IFleetCommands::DevicesUpdated::SIGNATURE_HASH,
             IThings::Published::SIGNATURE_HASH,
             IThings::MessageRejected::SIGNATURE_HASH,
             IThings::MinTrustLevelSet::SIGNATURE_HASH,
@@ -107,6 +108,7 @@ impl Session {
                     self.admit_requests(state, request.into_iter().collect()).await?;
                 }
                 IThings::StatusChanged::SIGNATURE_HASH => status_changed(self, state, subject.into(), &log),
+                IFleetCommands::DevicesUpdated::SIGNATURE_HASH => self.devices_updated(state, &log),
                 IThings::ThingTransferred::SIGNATURE_HASH => {
                     // Stop at once. The old subscription's messages must not become the new owner's data.
                     state.subscriptions.set(subject, None);

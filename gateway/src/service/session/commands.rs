@@ -54,7 +54,12 @@ impl Session {
             ownership: state.ownership.clone(),
             status: self.status.clone(),
         };
+        let mut updates = Vec::new();
         for (id, submission) in commands.advance(&context, &state.usage).await? {
+            if id.device.is_some() {
+                updates.push((id, submission));
+                continue;
+            }
             let Some(commands) = &state.commands else { break };
             let Some((request, tenant)) = commands.backlog.get(id) else { continue };
             if !self.may_send_for_request(state, tenant) {
@@ -63,13 +68,17 @@ impl Session {
             }
             let (request_hash, now_ms) = (request.request_hash, self.clock.milliseconds(Instant::now()));
             match submission {
-                Submission::Claim => self.send_custody(state, id, tenant, request_hash).await?,
+                Submission::Claim => self.send_custody(state, id.request, tenant, request_hash).await?,
                 Submission::Report(verdict) => {
                     if let Some(report) = verdict.into_report(request, &self.key, self.chain.domain, now_ms) {
-                        self.send_report(state, id, tenant, report).await?;
+                        self.send_report(state, id.request, tenant, report).await?;
                     }
                 }
             }
+        }
+        updates.sort_by_key(|(id, _)| *id);
+        for batch in updates.chunk_by(|a, b| a.0.request == b.0.request).collect::<Vec<_>>() {
+            self.update_devices(state, batch).await?;
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 //! outlives it.
 mod blocks;
 mod commands;
+mod fleet_commands;
 mod fleets;
 mod messages;
 mod private;

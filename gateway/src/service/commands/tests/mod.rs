@@ -16,8 +16,10 @@ use crate::{
 };
 use alloy_primitives::{B256, U64};
 use alloy_signer_local::PrivateKeySigner;
+use pervade_rpc_types::CommandedDevice;
 use world::{Mode, World};
 
+const FIRST: CommandId = CommandId { request: U256::ONE, device: None };
 const MS: Duration = Duration::from_millis(1);
 const ZERO: Duration = Duration::ZERO;
 
@@ -69,7 +71,7 @@ fn write(id: u64, input: &str) -> ThingRequest {
 }
 
 fn command_of(request: &ThingRequest) -> Command {
-    request::command(request, Tenant::Anyone, Address::ZERO)
+    request::command(request.request_id.into(), request, Tenant::Anyone, Address::ZERO)
 }
 
 fn action(id: u64) -> Command {
@@ -95,13 +97,13 @@ impl Fixture {
     }
 
     fn poll(&mut self, time: Duration) -> Vec<(u64, Step)> {
-        self.0.poll(self.at(time), |_, _, _| true).into_iter().map(|(id, step)| (id.to(), step)).collect()
+        self.0.poll(self.at(time), |_, _, _| true).into_iter().map(|(id, step)| (id.request.to(), step)).collect()
     }
 
     /// Starts an attempt at the first command, and returns whether it may send at `time`.
     fn send(&mut self, start: Duration, time: Duration) -> bool {
         assert_eq!(self.poll(start), [(1, Step::Start)]);
-        self.0.begin_send(U256::ONE, true, self.at(time))
+        self.0.begin_send(FIRST, true, self.at(time))
     }
 }
 
@@ -122,7 +124,7 @@ fn nothing_is_sent_from_the_cutoff_or_the_end_of_the_lease() {
     for (command, end) in [(short, Duration::from_secs(55)), (Command { gateways: 2, ..action(1) }, COMMAND_LEASE)] {
         for time in [end - MS, end] {
             let mut fixture = Fixture::new(&[command]);
-            fixture.0.claimed(U256::ONE, Some(fixture.1), fixture.1);
+            fixture.0.claimed(FIRST, Some(fixture.1), fixture.1);
             assert_eq!(fixture.send(ZERO, time), time < end);
         }
     }
@@ -131,10 +133,10 @@ fn nothing_is_sent_from_the_cutoff_or_the_end_of_the_lease() {
 #[test]
 fn safe_command_is_repeated_after_the_transit_time_up_to_its_attempts() {
     let mut fixture = Fixture::new(&[action(1)]);
-    fixture.0.claimed(U256::ONE, None, fixture.1);
+    fixture.0.claimed(FIRST, None, fixture.1);
     for time in [ZERO, COMMAND_TRANSIT_MAX] {
         assert!(fixture.send(time, time));
-        fixture.0.end_attempt(U256::ONE, Ending::Uncertain, fixture.at(time));
+        fixture.0.end_attempt(FIRST, Ending::Uncertain, fixture.at(time));
         assert_eq!(fixture.poll(time + COMMAND_TRANSIT_MAX - MS), []);
     }
     assert_eq!(fixture.poll(2 * COMMAND_TRANSIT_MAX), [(1, report(CommandOutcome::Unknown))]);
@@ -177,13 +179,13 @@ async fn full_backlog_keeps_the_oldest_commands_and_lets_none_overtake() {
     let mut commands =
         Commands::open(&Journal::in_memory(), Address::ZERO, COMMANDS_MAX / 2, U256::ZERO).await.unwrap();
     let mut backlog = commands.begin_listing(0).unwrap();
-    [3, 2, 1].into_iter().for_each(|id| backlog.insert(write(id, ""), Tenant::Anyone));
+    [3, 2, 1].into_iter().for_each(|id| drop(backlog.insert(write(id, ""), Tenant::Anyone)));
     commands.finish_listing(backlog, &BTreeSet::new());
     assert!(!commands.needs_listing(0));
     commands.close(U256::ONE, true);
     commands.admit(write(4, ""), Tenant::Anyone);
     commands.admit(write(5, ""), Tenant::Account(Address::ZERO));
-    let held: BTreeSet<u64> = commands.backlog.iter().map(|(request, _)| request.request_id.to()).collect();
+    let held: BTreeSet<u64> = commands.backlog.iter().map(|id| id.request.to()).collect();
     assert_eq!((held, commands.needs_listing(0)), ([2, 5].into(), true));
 }
 
@@ -194,7 +196,7 @@ async fn gate_journals_the_copy_and_the_block_and_limits_listeners() {
     fixture.poll(ZERO);
     let _permit = gate::listeners(1).try_acquire_owned().unwrap();
     let gate = CommandGate {
-        id: U256::ONE,
+        id: FIRST,
         deadline_ms: u64::MAX,
         clock: ChainClock::new(0, 0, fixture.1),
         durable: Arc::new(DurableQueues::new(fixture.0, 7, journal.clone())),
@@ -203,7 +205,25 @@ async fn gate_journals_the_copy_and_the_block_and_limits_listeners() {
     };
     assert!(gate.open(false).await.is_ok() && gate.open(false).await.is_err());
     assert_eq!([gate.keep_listening(), gate.keep_listening()], [true, false]);
-    assert_eq!(store::load(&journal, U256::ZERO).await.unwrap().records[&U256::ONE].sends, 1);
+    assert_eq!(store::load(&journal, U256::ZERO).await.unwrap().records[&FIRST].sends, 1);
     let mut restarted = Commands::open(&journal, Address::ZERO, 1, U256::ZERO).await.unwrap();
     assert!(restarted.begin_listing(6).is_none() && restarted.begin_listing(7).is_some());
+}
+
+#[tokio::test]
+async fn fleet_command_shares_the_queue_of_an_instance_but_a_foreign_tag_does_not() {
+    let (replaced, data) = (report(CommandOutcome::Replaced), r#"{"data": 1}"#);
+    for (private, first) in [(false, replaced), (true, Step::Start)] {
+        let mut commands = Commands::open(&Journal::in_memory(), Address::ZERO, 1, U256::ZERO).await.unwrap();
+        commands.finish_listing(CommandBacklog::new(9), &BTreeSet::new());
+        let devices = [(1, DeviceStatus::Confirmed), (0, DeviceStatus::Pending)]
+            .map(|(byte, status)| CommandedDevice { device: B256::repeat_byte(byte), status });
+        let fleet = ThingRequest { thing: B256::repeat_byte(9), devices: devices.into(), private, ..write(2, data) };
+        commands.admit(write(1, data), Tenant::Anyone);
+        commands.admit(fleet, Tenant::Anyone);
+        let steps = commands.durable.queues.lock().poll(Moment { unix_ms: 0, own: Instant::now() }, |_, _, _| true);
+        assert_eq!(steps, [(FIRST, first), (CommandId { request: U256::from(2), device: Some(1) }, Step::Start)]);
+        commands.close(U256::from(2), false);
+        assert!(commands.backlog.iter().eq([FIRST]));
+    }
 }

@@ -1,7 +1,7 @@
 //! A seeded simulation of a chain, gateways with their journals, a network and devices. Times are in milliseconds.
 use super::{
     super::{
-        command::{Command, CommandRecord, Ending, Moment},
+        command::{Command, CommandId, CommandRecord, Ending, Moment},
         queue::{Queues, Step},
     },
     checker::{Arrival, Issued, check},
@@ -49,7 +49,7 @@ enum Phase {
 struct Gateway {
     queues: Option<Queues>,
     process: u64,
-    disk: BTreeMap<U256, CommandRecord>,
+    disk: BTreeMap<CommandId, CommandRecord>,
     /// The journal's mark, or `None` if the journal is lost.
     inherited: Option<U256>,
     cursor: usize,
@@ -75,8 +75,8 @@ pub(super) struct World {
     arrivals: Vec<(u64, Arrival)>,
 }
 
-fn id(number: usize) -> U256 {
-    U256::from(number + 1)
+fn id(number: usize) -> CommandId {
+    U256::from(number + 1).into()
 }
 
 impl World {
@@ -197,7 +197,7 @@ impl World {
         let mut queues = gateway.queues.take().unwrap_or_else(|| Queues::new(gateway.disk.clone(), inherited, now.own));
         if has_lost_its_node {
             (gateway.process, gateway.cursor) = (self.rng.random(), self.log.len());
-            queues.retain(&self.open.iter().copied().map(id).collect(), now.own);
+            queues.retain(&self.open.iter().map(|number| id(*number).request).collect(), now.own);
             self.open.iter().for_each(|number| queues.insert(self.command(*number, index), now.own));
         }
         if self.now >= gateway.synced_at + LAG || self.rng.random() {
@@ -259,7 +259,7 @@ impl World {
         let steps = queues.poll(now, |_, _, _| true);
         self.save(gateway, queues)?;
         for (id, step) in steps {
-            let (number, at) = (id.to::<usize>() - 1, self.later(2_000));
+            let (number, at) = (id.request.to::<usize>() - 1, self.later(2_000));
             match step {
                 Step::Start => assert!(gateway.attempts.insert(number, (at, Phase::Connecting)).is_none()),
                 Step::Stop => match gateway.attempts.remove(&number).unwrap().1 {
