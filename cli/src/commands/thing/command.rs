@@ -7,7 +7,10 @@ use alloy_primitives::{Address, B256, Log, U256, hex};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings::{self, Operation};
+use pervade_contracts::{
+    IFleetCommands,
+    IThings::{self, Operation},
+};
 use pervade_gateway::CommandOutcome;
 use pervade_node::NodeError;
 use pervade_rpc_types::{GatewayStatus, ThingRequest};
@@ -17,7 +20,8 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// The creation code of `Commander.sol`. Its function `request` has the signature of the precompile's.
+/// The creation code of `Commander.sol`. Its functions `request` and `commandFleet` have the signatures of
+/// the precompile's.
 const COMMANDER: &str = include_str!("../../../../contracts/examples/Commander.hex");
 const POLL: Duration = Duration::from_millis(100);
 /// The time after the deadline for which the command waits for the chain.
@@ -31,7 +35,7 @@ alloy_sol_types::sol! {
 /// Arguments of `pervade thing write` and `pervade thing invoke`.
 #[derive(Debug, Args)]
 pub struct CommandArgs {
-    /// URI of the thing, or its 0x-prefixed on-chain ID
+    /// URI of the thing or fleet, or its 0x-prefixed on-chain ID
     #[arg(value_name = "THING")]
     pub thing: String,
     /// Name of the property or action
@@ -40,6 +44,9 @@ pub struct CommandArgs {
     /// Value to write, or input of the action, as JSON. A plain word is a string
     #[arg(value_name = "DATA", value_parser = parse_data, allow_negative_numbers = true)]
     pub data: Option<Value>,
+    /// Device of the fleet to command, by URI, on-chain ID or tag. Repeat it for up to 1,024 devices
+    #[arg(long = "device", value_name = "THING")]
+    pub devices: Vec<String>,
     /// Time after which the command must no longer reach the device
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1m")]
     pub within: NonZeroU64,
@@ -63,13 +70,13 @@ pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), 
         return Err(NodeError::Argument { name: "DATA", reason: "is missing; pass the value to write".into() });
     }
     let account = Account::open(&args.account).await?;
-    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    let (thing, devices) = recipients(&account, args).await?;
     let code = hex::decode(COMMANDER.trim()).map_err(|error| NodeError::Call { reason: error.to_string() })?;
     let consumer = account.deploy(code.into()).await?;
     let expiry = now() + args.within.get() / 1_000 + GRACE_SECONDS;
     let grant = |operations: u8| IThings::grantCall { thing, consumer, operations, expiry };
     account.send(THINGS_ADDRESS, &grant(1 << operation as u8)).await?;
-    let outcome = Box::pin(send(&account, consumer, thing, operation, args)).await;
+    let outcome = Box::pin(send(&account, consumer, thing, devices, operation, args)).await;
     account.send(THINGS_ADDRESS, &grant(0)).await?;
     if !account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: consumer }).await?.free.is_zero() {
         account.send(consumer, &refundCall {}).await?;
@@ -80,10 +87,27 @@ pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), 
     }
 }
 
+/// Returns the thing, or a fleet or private stream with its devices to command.
+async fn recipients(account: &Account, args: &CommandArgs) -> Result<(B256, Vec<B256>), NodeError> {
+    let (node, owner, mut devices) = (&account.node, Some(account.address()), Vec::new());
+    let thing = names::find(node, &args.thing, owner).await?;
+    for device in &args.devices {
+        devices.push(names::find(node, device, owner).await?);
+    }
+    match names::get(node, thing).await?.filter(|_| devices.is_empty()) {
+        Some(found) if names::has_devices(&found) => {
+            Err(NodeError::Argument { name: "THING", reason: "is a fleet; name its devices with --device".into() })
+        }
+        Some(found) if found.private => Ok((found.fleet.unwrap_or(thing), vec![thing])),
+        _ => Ok((thing, devices)),
+    }
+}
+
 async fn send(
     account: &Account,
     contract: Address,
     thing: B256,
+    devices: Vec<B256>,
     operation: Operation,
     args: &CommandArgs,
 ) -> Result<CommandOutcome, NodeError> {
@@ -110,7 +134,12 @@ async fn send(
         maxFeePerGas: node.call::<U256>("eth_gasPrice", json!([])).await?.saturating_to::<u128>().saturating_mul(4),
     };
     let price = account.view(THINGS_ADDRESS, &IThings::quoteCall { request_: request_.clone() }).await?;
-    let mut receipt = account.transact(contract, price, IThings::requestCall { request_ }.abi_encode().into()).await?;
+    let call = if devices.is_empty() {
+        IThings::requestCall { request_ }.abi_encode()
+    } else {
+        IFleetCommands::commandFleetCall { command: request_, devices }.abi_encode()
+    };
+    let mut receipt = account.transact(contract, price, call.into()).await?;
     let logs: Vec<Log> = serde_json::from_value(receipt["logs"].take()).unwrap_or_default();
     let requested = logs.iter().find_map(|log| IThings::Requested::decode_log(log).ok());
     let id = requested.ok_or_else(|| node.error("the transaction created no request".into()))?.requestId;
@@ -129,6 +158,9 @@ async fn send(
         // The callback releases the deposit.
         let deposit = account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: contract }).await?.reserved;
         if !request.is_open() && deposit.is_zero() || now() > deadline + GRACE_SECONDS {
+            for (name, device) in args.devices.iter().zip(&request.devices) {
+                print_field("device", &format!("{name}: {}", device.status));
+            }
             break if request.is_open() { CommandOutcome::Unknown } else { CommandOutcome::from_code(request.code) };
         }
         tokio::time::sleep(POLL).await;
