@@ -61,10 +61,10 @@ test-agreements: deps ## Play random games against each party of an agreement: G
 	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements::
 
 COMMANDS ?= 50000
-test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and with three gateways: COMMANDS=N SEED=N
+test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and three gateways and on version 1: COMMANDS=N SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
-	for gateways in 1 3; do \
-	  $(TARGET_DIR)/release/gateway commands --gateways $$gateways --count $(COMMANDS) --faults $$(($(COMMANDS) / 200)) $(if $(SEED),--seed $(SEED)) || exit; \
+	for setup in --gateways=1 --gateways=3 --protocol-version=1; do \
+	  $(TARGET_DIR)/release/gateway commands $$setup --count $(COMMANDS) --faults $$(($(COMMANDS) / 200)) $(if $(SEED),--seed $(SEED)) || exit; \
 	done
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs

@@ -12,10 +12,7 @@ use std::{
     fs::{self, File},
     io::Write,
     path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -50,18 +47,45 @@ impl ActuatorProtocol {
     pub(super) fn scheme(self) -> &'static str {
         ["mqtt", "amqp", "http", "coap", "modbus+tcp", "opc.tcp"][self as usize]
     }
+
+    /// Returns the affordances of the Thing Model. Over MQTT, the action `keyed` expects the idempotency key in the reply,
+    /// and `blind` expects no reply.
+    pub(super) fn affordances(self) -> Value {
+        let name = "{{NAME}}";
+        let href = |path: &str| format!("{}://{HOST}:{{{{PORT}}}}/{path}", self.scheme());
+        let form = match self {
+            Self::Amqp => json!({ "href": href(""), "amqv:queue": name, "amqv:reply": true }),
+            Self::Modbus => {
+                json!({ "href": href("1/0"), "modv:entity": "HoldingRegister", "modv:type": "xsd:unsignedShort", "modv:zeroBasedAddressing": true })
+            }
+            Self::Opcua => json!({ "href": href("?id=ns=2;s=level") }),
+            _ => json!({ "href": href(name) }),
+        };
+        let (mut dispense, replies) = (json!({ "forms": [form] }), format!("{name}/reply"));
+        let mut actions = json!({});
+        if self == Self::Mqtt {
+            actions = json!({ "blind": dispense, "keyed": { "forms": [{ "href": href(name), "mqv:responseTopic": replies }] } });
+            dispense["pervade:command"] =
+                json!({ "topics": [replies], "confirmed": [{ "done": "$data" }], "refused": [{ "error": "$data" }] });
+        }
+        actions["dispense"] = match self {
+            Self::Opcua => json!({ "forms": [{ "href": href("?id=ns=2;s=dispense") }] }),
+            _ => dispense.clone(),
+        };
+        dispense["idempotent"] = true.into();
+        json!({ "properties": { "level": dispense }, "actions": actions })
+    }
 }
 
 #[derive(Debug)]
 struct Firmware {
     log: PathBuf,
-    is_mute: AtomicBool,
 }
 
 impl Firmware {
     /// Logs a command. Returns whether it was executed, or `None` if the reply is lost.
     fn receive(&self, value: u64) -> Option<bool> {
-        let is_mute = self.is_mute.load(Ordering::SeqCst);
+        let is_mute = self.log.with_extension("mute").exists();
         let mut log = File::options().create(true).append(true).open(&self.log).unwrap();
         log.write_all(format!("{value} {}\n", now_ms()).as_bytes()).unwrap();
         (!is_mute).then_some(value % 10 != 7)
@@ -93,33 +117,8 @@ pub struct Actuator {
 
 impl Actuator {
     pub(super) fn new(name: String, protocol: ActuatorProtocol, port: u16, log: PathBuf) -> Self {
-        let firmware = Arc::new(Firmware { log, is_mute: false.into() });
+        let firmware = Arc::new(Firmware { log });
         Self { name, protocol, port, firmware, task: JoinSet::new(), child: None }
-    }
-
-    /// Returns the description's affordances. Over MQTT, the action `keyed` expects the idempotency key in the reply,
-    /// and `blind` expects no reply.
-    pub(super) fn affordances(&self) -> Value {
-        let name = &self.name;
-        let href = |path: &str| format!("{}://{HOST}:{}/{path}", self.protocol.scheme(), self.port);
-        let form = match self.protocol {
-            ActuatorProtocol::Amqp => json!({ "href": href(""), "amqv:queue": name, "amqv:reply": true }),
-            ActuatorProtocol::Modbus => {
-                json!({ "href": href("1/0"), "modv:entity": "HoldingRegister", "modv:type": "xsd:unsignedShort", "modv:zeroBasedAddressing": true })
-            }
-            ActuatorProtocol::Opcua => json!({ "href": href("?id=ns=2;s=level") }),
-            _ => json!({ "href": href(name) }),
-        };
-        let (mut dispense, replies) = (json!({ "forms": [form] }), format!("{name}/reply"));
-        let mut actions = json!({});
-        if self.protocol == ActuatorProtocol::Mqtt {
-            actions = json!({ "blind": dispense, "keyed": { "forms": [{ "href": href(name), "mqv:responseTopic": replies }] } });
-            dispense["pervade:command"] =
-                json!({ "topics": [replies], "confirmed": [{ "done": "$data" }], "refused": [{ "error": "$data" }] });
-        }
-        actions["dispense"] = dispense.clone();
-        dispense["idempotent"] = true.into();
-        json!({ "properties": { "level": dispense }, "actions": actions })
     }
 
     pub(super) fn receipts(&self) -> Vec<Receipt> {
@@ -131,9 +130,10 @@ impl Actuator {
         self.receipts().iter().map(|receipt| receipt.value).collect()
     }
 
-    /// Sets whether replies are lost. Modbus and OPC UA devices always reply.
+    /// Sets whether replies are lost.
     pub fn set_mute(&self, is_mute: bool) {
-        self.firmware.is_mute.store(is_mute, Ordering::SeqCst);
+        let flag = self.firmware.log.with_extension("mute");
+        if is_mute { fs::write(flag, "") } else { fs::remove_file(flag) }.unwrap();
     }
 
     /// Disconnects the device without notice.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 /// The time by which a receipt may follow the start of the deadline's second. Brokers count in whole seconds too.
 const ROUNDING_MS: u64 = 2_000;
+/// The time after a repair within which devices and gateways have reconnected.
+const RECOVERY_MS: u64 = 2_000;
 
 /// The enum `CommandOutcome` of `ThingClient.sol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +38,8 @@ pub(super) struct Issued {
     pub(super) is_write: bool,
     /// The deadline in Unix seconds.
     pub(super) deadline: u64,
+    /// The Unix times in milliseconds between which the command was open.
+    pub(super) open_ms: [u64; 2],
     pub(super) outcome: Option<ContractOutcome>,
 }
 
@@ -69,5 +73,16 @@ pub(super) fn check(issued: &[Issued], receipts: &[Receipt]) -> eyre::Result<()>
         ensure!(is_true, "false outcome: {command:?}, received at {times:?}");
     }
     ensure!(times.is_empty(), "commands that nobody issued: {times:?}");
+    Ok(())
+}
+
+/// Checks that only commands that were open during a fault have an indefinite outcome.
+pub(super) fn check_explained(issued: &[Issued], faults_ms: &[[u64; 2]]) -> eyre::Result<()> {
+    for command in issued {
+        let is_definite = !matches!(command.outcome, Some(ContractOutcome::Unknown | ContractOutcome::HandedOver));
+        let overlaps =
+            |[start, end]: &[u64; 2]| *start <= command.open_ms[1] && command.open_ms[0] <= end + RECOVERY_MS;
+        ensure!(is_definite || faults_ms.iter().any(overlaps), "no fault explains {command:?}");
+    }
     Ok(())
 }

@@ -5,18 +5,30 @@ use super::{
 };
 use crate::{
     gateway::{
-        AccountClient, GatewayProcess, Mosquitto, RabbitMq, SimulatedDevice, allow, allow_rule, gateway_key,
-        large_budget, now_ms, testbed::ether,
+        AccountClient, GatewayProcess, Mosquitto, RabbitMq, allow, allow_rule, gateway_key, large_budget, now_ms,
+        testbed::ether,
     },
     harness::{NodeOptions, RunningNode, dev_account, free_ports, parse_quantity},
     journey::request,
 };
 use alloy_primitives::{Address, B256, U64, U256};
+use clap::ValueEnum;
 use eyre::{WrapErr, ensure};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings::{self, Operation};
+use pervade_contracts::{
+    IFleetCommands,
+    IThings::{self, Operation},
+    fleet::instance_name,
+    thing_name,
+};
 use serde_json::json;
-use std::{path::Path, time::Duration};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 /// The number of transactions that are sent without waiting for a block.
 const BURST: usize = 16;
@@ -35,7 +47,11 @@ pub struct CommandSite {
     pub(super) node: RunningNode,
     /// The commands in the order of their request IDs.
     pub(super) issued: Vec<Issued>,
-    _rabbitmq: Option<RabbitMq>,
+    pub(super) rabbitmq: Option<RabbitMq>,
+    /// The commands of each request that has not ended, as indexes of `issued`.
+    open: BTreeMap<u64, Range<usize>>,
+    requests: u64,
+    dir: PathBuf,
     owner: AccountClient,
     contract: Address,
     things: Vec<B256>,
@@ -43,12 +59,41 @@ pub struct CommandSite {
     next_block: u64,
 }
 
+fn fleet_id(protocol: ActuatorProtocol) -> String {
+    format!("urn:example:{protocol:?}:{{{{NAME}}}}")
+}
+
+/// Registers the fleet of a protocol, and lets the contract command it.
+async fn register(
+    owner: &mut AccountClient,
+    protocol: ActuatorProtocol,
+    gateways: &[Address],
+    consumer: Address,
+) -> eyre::Result<B256> {
+    let (id, affordances) = (fleet_id(protocol), protocol.affordances());
+    let model = json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1", "@type": "tm:ThingModel", "id": id, "title": "Actuator",
+        "securityDefinitions": { "open": { "scheme": "nosec" } }, "security": "open",
+        "properties": affordances["properties"], "actions": affordances["actions"],
+    });
+    let thing = thing_name(owner.address(), &id);
+    owner.things(&IThings::registerFleetCall { id, model: model.to_string().into_bytes().into() }).await?;
+    owner.things(&IThings::assignGatewaysCall { thing, gateways: gateways.to_vec() }).await?;
+    owner.things(&IThings::grantCall { thing, consumer, operations: 0b110, expiry: u64::MAX }).await?;
+    Ok(thing)
+}
+
 impl CommandSite {
-    /// Starts a site with one sleeping actuator for each entry of `protocols`.
+    /// Starts a site with one sleeping actuator for each entry of `protocols`. Each protocol is a fleet.
     ///
     /// # Errors
     /// Returns an error if a process fails to start.
-    pub async fn start(dir: &Path, protocols: &[ActuatorProtocol], gateway_count: u32) -> eyre::Result<Self> {
+    pub async fn start(
+        dir: &Path,
+        protocols: &[ActuatorProtocol],
+        gateway_count: u32,
+        version: u16,
+    ) -> eyre::Result<Self> {
         std::fs::create_dir_all(dir)?;
         let mosquitto = Mosquitto::start(dir)?;
         let rabbitmq =
@@ -61,7 +106,10 @@ impl CommandSite {
                 (ActuatorProtocol::Amqp, Some(broker)) => [broker.port],
                 _ => free_ports()?,
             };
-            config += &allow_rule(protocol.scheme(), HOST, port);
+            let rule = allow_rule(protocol.scheme(), HOST, port);
+            if !config.contains(&rule) {
+                config += &rule;
+            }
             actuators.push(Actuator::new(
                 format!("actuator-{index}"),
                 protocol,
@@ -69,7 +117,11 @@ impl CommandSite {
                 dir.join(format!("{index}.log")),
             ));
         }
-        let node = NodeOptions::dev(&dir.join("node")).arg("--dev.period").arg("100ms");
+        let node = NodeOptions::dev(&dir.join("node"))
+            .arg("--dev.period")
+            .arg("100ms")
+            .arg("--dev.protocol-version")
+            .arg(version.to_string());
         let node = RunningNode::start(&node.arg("--dev.gaslimit").arg("200000000")).await?;
         let mut gateways = Vec::new();
         for index in 0..gateway_count {
@@ -82,20 +134,18 @@ impl CommandSite {
         let contract = owner.deploy(code, Vec::new(), U256::ZERO).await?;
         owner.call(THINGS_ADDRESS, &IThings::fundCall { account: contract }, ether(1_000)).await?;
         let accounts: Vec<_> = (0..gateway_count).map(|index| gateway_key(index).address()).collect();
-        let mut things = Vec::new();
-        for group in actuators.chunks(BURST) {
-            let (mut registrations, mut assignments, mut grants) = (Vec::new(), Vec::new(), Vec::new());
-            for actuator in group {
-                let device = SimulatedDevice::new(&owner, &actuator.name);
-                let thing = device.id();
-                registrations.push(device.registration(&actuator.affordances())?);
-                assignments.push(IThings::assignGatewaysCall { thing, gateways: accounts.clone() });
-                grants.push(IThings::grantCall { thing, consumer: contract, operations: 0b110, expiry: u64::MAX });
-                things.push(thing);
+        let mut things = vec![B256::ZERO; actuators.len()];
+        for &protocol in ActuatorProtocol::value_variants().iter().filter(|protocol| protocols.contains(protocol)) {
+            let (fleet, mut instances) = (register(&mut owner, protocol, &accounts, contract).await?, Vec::new());
+            for (actuator, thing) in
+                actuators.iter().zip(&mut things).filter(|(actuator, _)| actuator.protocol == protocol)
+            {
+                *thing = instance_name(fleet, &fleet_id(protocol).replace("{{NAME}}", &actuator.name));
+                instances.push(vec![actuator.name.clone(), actuator.port.to_string()]);
             }
-            owner.call_all(THINGS_ADDRESS, &registrations).await?;
-            owner.call_all(THINGS_ADDRESS, &assignments).await?;
-            owner.call_all(THINGS_ADDRESS, &grants).await?;
+            for group in instances.chunks(BURST) {
+                owner.things(&IThings::enrollCall { fleet, instances: group.to_vec() }).await?;
+            }
         }
         let (last_values, issued) = (vec![0; things.len()], Vec::new());
         Ok(Self {
@@ -104,7 +154,10 @@ impl CommandSite {
             mosquitto,
             node,
             issued,
-            _rabbitmq: rabbitmq,
+            rabbitmq,
+            open: BTreeMap::new(),
+            requests: 0,
+            dir: dir.to_owned(),
             owner,
             contract,
             things,
@@ -119,38 +172,106 @@ impl CommandSite {
     /// Returns an error if a transaction reverts.
     pub async fn issue(&mut self, commands: &[(usize, &str)], seconds: u64) -> eyre::Result<()> {
         for burst in commands.chunks(BURST) {
-            let (deadline, mut calls) = (now_ms() / 1_000 + seconds, Vec::new());
+            let mut calls = Vec::new();
             for &(device, affordance) in burst {
-                self.last_values[device] += 1;
-                let (value, is_write) = (self.last_values[device], affordance == "level");
-                let operation = if is_write { Operation::WriteProperty } else { Operation::InvokeAction };
-                let mut call = request(self.things[device], operation, affordance, B256::ZERO, deadline);
-                call.request_.input = json!({ "data": value }).to_string().into_bytes().into();
-                calls.push(call);
-                self.issued.push(Issued { device, value, is_write, deadline, outcome: None });
+                calls.push(IThings::requestCall { request_: self.record(&[device], affordance, seconds) });
             }
             self.owner.call_all(self.contract, &calls).await?;
         }
         Ok(())
     }
 
-    /// Waits until at most `open_max` commands lack an outcome.
-    pub(super) async fn drain(&mut self, open_max: usize) -> eyre::Result<()> {
+    /// Issues one command to several devices with the same protocol.
+    ///
+    /// # Errors
+    /// Returns an error if the transaction reverts.
+    pub async fn issue_fleet(&mut self, devices: &[usize], affordance: &str, seconds: u64) -> eyre::Result<()> {
+        let thing = thing_name(self.owner.address(), &fleet_id(self.actuators[devices[0]].protocol));
+        let command = IThings::Request { thing, ..self.record(devices, affordance, seconds) };
+        let devices = devices.iter().map(|device| self.things[*device]).collect();
+        self.owner.call_all(self.contract, &[IFleetCommands::commandFleetCall { command, devices }]).await
+    }
+
+    /// Notes the commands of the next request, and returns the request for the first device.
+    fn record(&mut self, devices: &[usize], affordance: &str, seconds: u64) -> IThings::Request {
+        let value = devices.iter().map(|device| self.last_values[*device]).max().unwrap_or_default() + 1;
+        let (deadline, is_write) = (now_ms() / 1_000 + seconds, affordance == "level");
+        self.requests += 1;
+        self.open.insert(self.requests, self.issued.len()..self.issued.len() + devices.len());
+        for &device in devices {
+            self.last_values[device] = value;
+            self.issued.push(Issued {
+                device,
+                value,
+                is_write,
+                deadline,
+                open_ms: [now_ms(), u64::MAX],
+                outcome: None,
+            });
+        }
+        let operation = if is_write { Operation::WriteProperty } else { Operation::InvokeAction };
+        let is_method = !is_write && self.actuators[devices[0]].protocol == ActuatorProtocol::Opcua;
+        let data = if is_method { json!({ "0": value }) } else { json!(value) };
+        let input = json!({ "data": data }).to_string().into_bytes().into();
+        IThings::Request {
+            input,
+            ..request(self.things[devices[0]], operation, affordance, B256::ZERO, deadline).request_
+        }
+    }
+
+    /// Returns the number of each device's commands whose request has not ended.
+    pub(super) fn open_commands(&self) -> Vec<usize> {
+        let mut counts = vec![0; self.things.len()];
+        self.open.values().cloned().flatten().for_each(|index| counts[self.issued[index].device] += 1);
+        counts
+    }
+
+    /// Collects outcomes until some device has fewer than `limit` open commands, or until no command is open.
+    pub(super) async fn drain(&mut self, limit: usize) -> eyre::Result<()> {
         loop {
             let head: u64 = parse_quantity(&self.owner.rpc.call("eth_blockNumber", json!([])).await?)?.to();
             let filter = json!({ "address": self.contract, "fromBlock": U64::from(self.next_block), "toBlock": U64::from(head) });
             for log in self.owner.rpc.call("eth_getLogs", json!([filter])).await?.as_array().into_iter().flatten() {
                 let (id, outcome): (U256, U256) = serde_json::from_value(json!([log["topics"][1], log["data"]]))?;
-                self.issued[id.to::<usize>() - 1].outcome = Some(ContractOutcome::ALL[outcome.to::<usize>()]);
+                self.end(id, ContractOutcome::ALL[outcome.to::<usize>()]).await?;
             }
             self.next_block = head;
-            let open: Vec<_> = self.issued.iter().filter(|command| command.outcome.is_none()).collect();
-            if open.len() <= open_max {
+            let Some(oldest) = self.open.values().next().map(|range| self.issued[range.start]) else { return Ok(()) };
+            ensure!(now_ms() / 1_000 < oldest.deadline + GRACE_SECONDS, "no outcome: {oldest:?}");
+            if self.open_commands().iter().any(|open| *open < limit) {
                 return Ok(());
             }
-            ensure!(now_ms() / 1_000 < open[0].deadline + GRACE_SECONDS, "no outcome: {:?}", open[0]);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    /// Notes the outcomes of a request for which the contract was told `overall`.
+    async fn end(&mut self, id: U256, overall: ContractOutcome) -> eyre::Result<()> {
+        let (Some(range), mut outcomes) = (self.open.remove(&id.to::<u64>()), vec![overall]) else { return Ok(()) };
+        if range.len() > 1 {
+            let listed = self.owner.view(THINGS_ADDRESS, &IFleetCommands::devicesOfCall { requestId: id }).await?;
+            outcomes = listed.statuses.into_iter().map(|status| ContractOutcome::ALL[status as usize - 2]).collect();
+            let is_shared = outcomes.iter().all(|outcome| *outcome == overall);
+            ensure!(is_shared || overall == ContractOutcome::Unknown, "false outcome: {overall:?} for {outcomes:?}");
+        }
+        for (command, outcome) in self.issued[range].iter_mut().zip(outcomes) {
+            (command.outcome, command.open_ms[1]) = (Some(outcome), now_ms());
+        }
+        Ok(())
+    }
+
+    /// Replaces one directory of a stopped gateway with a copy of another, if that exists. One of them is `journal`.
+    ///
+    /// # Errors
+    /// Returns an error if the copy fails.
+    pub fn copy_journal(&self, gateway: usize, from: &str, to: &str) -> eyre::Result<()> {
+        let script = format!("[ ! -d {from} ] || {{ rm -rf {to} && cp -a {from} {to}; }}");
+        let status = Command::new("sh")
+            .args(["-c", &script])
+            .current_dir(self.dir.join(format!("gateway{gateway}")))
+            .status()?;
+        ensure!(status.success(), "{script} failed");
+        Ok(())
     }
 
     /// Waits for all outcomes, compares them with what the devices have received, and returns them in order.

@@ -16,7 +16,7 @@ const SHORT: u64 = 8;
 
 async fn start(protocols: &[ActuatorProtocol], awake: usize) -> eyre::Result<(TempDir, CommandSite)> {
     let dir = tempfile::tempdir()?;
-    let mut site = CommandSite::start(dir.path(), protocols, 1).await?;
+    let mut site = CommandSite::start(dir.path(), protocols, 1, 2).await?;
     for actuator in &mut site.actuators[..awake] {
         actuator.wake().await?;
     }
@@ -52,6 +52,57 @@ async fn killed_gateway_repeats_only_the_idempotent_command() -> eyre::Result<()
     Ok(())
 }
 
+/// The gateway dies before it has sent any transaction, so only the journal knew of the command.
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_journal_repeats_nothing() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Mqtt], 1).await?;
+    site.issue(&[(0, "dispense")], LONG).await?;
+    site.check().await?;
+    site.gateways[0].kill()?;
+    site.copy_journal(0, "journal", "backup")?;
+    site.gateways[0].restart().await?;
+    site.actuators[0].set_mute(true);
+    site.issue(&[(0, "dispense")], LONG).await?;
+    wait_until("the command", async || Ok(site.actuators[0].received() == [1, 2])).await?;
+    site.gateways[0].kill()?;
+    site.actuators[0].set_mute(false);
+    site.copy_journal(0, "backup", "journal")?;
+    site.gateways[0].restart().await?;
+    site.check().await?;
+    site.issue(&[(0, "dispense")], LONG).await?;
+    assert_eq!(site.check().await?, [Confirmed, Unknown, Confirmed]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_devices_are_commanded_by_tag_without_revealing_their_names_or_replies() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let _plugs = mqtt_responder(testbed.broker.port(), "cmnd/marked-a/Power", |_| {
+        vec![("stat/marked-a/RESULT".to_owned(), json!({ "POWER": "ON", "marked-reply": 1 }))]
+    })
+    .await?;
+    testbed.run("thing add urn:y:plug --private --mqtt BROKER/tele/marked-a/STATE --commands tasmota")?;
+    assert!(!testbed.run("thing write urn:y:plug power ON")?.contains("marked-"));
+    testbed.run("fleet add urn:x:{{NAME}} --private --mqtt BROKER/tele/{{NAME}}/SENSOR --commands tasmota")?;
+    let rpc = &testbed.node.rpc;
+    for name in ["marked-a", "marked-b"] {
+        testbed.publish(&format!("tele/{name}/SENSOR"), "{}").await?;
+        let is_known = async || Ok(rpc.call("pervade_resolveThing", json!([format!("urn:x:{name}")])).await.is_ok());
+        wait_until("the device's first message", is_known).await?;
+    }
+    testbed.run("thing write urn:x:marked-a power ON")?;
+    let both = "thing write urn:x:{{NAME}} power ON --within 8s --device urn:x:marked-a --device urn:x:marked-b";
+    let output = testbed.command(both)?.output()?;
+    assert!(
+        !output.status.success() && String::from_utf8_lossy(&output.stdout).contains("marked-a: confirmed"),
+        "{output:?}"
+    );
+    let status = rpc.call("pervade_gatewayStatus", json!([])).await?.to_string();
+    assert!(status.contains("private device failed") && !(status + &testbed.node.log()).contains("marked-"));
+    Ok(())
+}
+
 /// The devices reply without the key, lose their reply, and sleep behind a retained state that looks like success.
 #[tokio::test(flavor = "multi_thread")]
 async fn unconfirmed_command_is_sent_once_and_expires_in_the_broker() -> eyre::Result<()> {
@@ -74,10 +125,12 @@ async fn unconfirmed_command_is_sent_once_and_expires_in_the_broker() -> eyre::R
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logger_and_error_reply_confirm_nothing() -> eyre::Result<()> {
-    let (_dir, mut site) = start(&[Mqtt, Http, Mqtt], 2).await?;
+    let (dir, mut site) = start(&[Mqtt, Http, Mqtt], 2).await?;
     let _logger = mqtt_responder(site.mosquitto.port, "#", |_| Vec::new()).await?;
     site.issue(&[[(0, "dispense"), (1, "dispense")].repeat(7), vec![(2, "blind")]].concat(), LONG).await?;
     assert_eq!(site.check().await?, [vec![Confirmed; 12], vec![Refused, Refused, HandedOver]].concat());
+    let connections = std::fs::read_to_string(dir.path().join("mosquitto.log"))?.matches(" as pv").count();
+    assert!((1..4).contains(&connections), "eight commands to two devices used {connections} connections");
     Ok(())
 }
 
@@ -87,7 +140,7 @@ async fn slow_only_the_heat_pumps_that_obey_are_confirmed_even_if_they_wake_late
     for actuator in &mut site.actuators[159..] {
         actuator.sleep().await;
     }
-    site.issue(&(0..200).map(|device| (device, "level")).collect::<Vec<_>>(), 25).await?;
+    site.issue_fleet(&Vec::from_iter(0..200), "level", 25).await?;
     let timed_out_ms = now_ms() + 12_000;
     wait_until("the attempt timeout", async || Ok(now_ms() > timed_out_ms)).await?;
     site.actuators[159].wake().await?;
@@ -97,12 +150,22 @@ async fn slow_only_the_heat_pumps_that_obey_are_confirmed_even_if_they_wake_late
 
 async fn run(
     protocols: &[ActuatorProtocol],
+    protocol_version: u16,
     gateways: u32,
     count: usize,
     faults: usize,
     seconds: u64,
 ) -> eyre::Result<()> {
-    let options = CommandOptions { count, faults, gateways, protocols: protocols.to_vec(), seconds, seed: 1 };
+    let options = CommandOptions {
+        count,
+        faults,
+        gateways,
+        protocol_version,
+        devices: 2,
+        protocols: protocols.to_vec(),
+        seconds,
+        seed: 1,
+    };
     let counts = command_faults(tempfile::tempdir()?.path(), &options).await?;
     println!("{counts:?}");
     assert!(counts.contains_key(&Confirmed));
@@ -111,17 +174,18 @@ async fn run(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_gateways_confirm_every_command_that_is_not_replaced_or_refused() -> eyre::Result<()> {
-    run(&[Mqtt, Http, Coap], 2, 40, 0, LONG).await
+    run(&[Mqtt, Http, Coap], 2, 2, 40, 0, LONG).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn guarantees_hold_under_each_kind_of_fault() -> eyre::Result<()> {
-    run(&[Mqtt, Mqtt, Http, Coap], 1, 60, 6, 20).await
+async fn guarantees_hold_under_faults_in_both_protocol_versions() -> eyre::Result<()> {
+    let on_version = |version| Box::pin(run(&[Mqtt, Http, Coap], version, 1, 60, 6, 20));
+    tokio::try_join!(on_version(1), on_version(2)).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_guarantees_hold_for_all_bindings_and_three_gateways() -> eyre::Result<()> {
-    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 3, 300, 12, 90).await
+    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 2, 3, 300, 12, 90).await
 }
 
 /// Responds like each platform's documentation. A message about something else precedes the decisive one.
