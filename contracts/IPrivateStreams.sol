@@ -19,13 +19,13 @@ interface IPrivateStreams is IPrecompile {
 
     /// @notice The reason for InvalidTerms.
     enum TermsFault {
-        /// A private trigger must be a Threshold, Geofence or Silence trigger. To measure an exposure, use IMeasurements.
+        /// A private trigger watches the messages of one device, so it cannot be a Colocated, Encountered, AtTime or Every trigger.
         UnsupportedKind,
-        /// A Threshold or Geofence trigger needs the mappingId of a defined mapping, and that mapping's model.
+        /// Every kind but Silence needs the mappingId of a defined mapping, and that mapping's model.
         InvalidMapping,
         /// A private Silence trigger counts every message, so its mappingId, property and subject must be zero.
         SilenceFilter,
-        /// Private readings have the trust level Gateway, so minTrustLevel must not be higher.
+        /// Private streams have no quorum, and a Silence trigger checks no signatures. Use the minTrustLevel Gateway, or Device for other kinds.
         TrustLevelTooHigh,
         /// The expiry must be in the future, after startTime, not before endTime, and below 2^37.
         InvalidExpiry,
@@ -46,7 +46,11 @@ interface IPrivateStreams is IPrecompile {
         /// A silence can only be claimed once it has lasted for the trigger's duration.
         SilenceNotOver,
         /// The response time of the claim would not end before the trigger expires.
-        ClaimTooLate
+        ClaimTooLate,
+        /// The device's tag does not bind this key.
+        WrongKey,
+        /// The message does not have a valid signature of the device, or does not reach the trigger's minTrustLevel.
+        NotSigned
     }
 
     /// @param member The member of the owner, which may read everything.
@@ -94,19 +98,25 @@ interface IPrivateStreams is IPrecompile {
     /// @param responseSeconds The time that the owner has to refute a claim of silence.
     struct Terms { bytes32 device; uint32 counterparty; uint64 expiry; uint32 responseSeconds; }
 
-    /// @notice A fact of a Threshold, Geofence or Silence trigger.
+    /// @notice A fact of a trigger.
     /// @param beyond True if the device was beyond the limit, inside the area or silent at this time, and false if it was back.
     struct Mark { uint64 timeMs; bool beyond; }
 
     /// @notice A message as its gateway delivered it.
-    /// @param signature Empty, or the rest of the device's signed envelope. The chain hashes it, but does not verify it.
+    /// @param signature Empty, or the rest of the device's signed envelope.
     struct PrivateMessage { uint64 timeMs; bytes32 mappingId; bool possibleDuplicate; bytes payload; bytes signature; }
+
+    /// @notice The proof that a tag binds a public key. It does not reveal the device's ID.
+    /// @param unkeyed The tag that an instance would have without a key, or the blinded ID that a single thing would have.
+    /// @param keyType An IThings.KeyType.
+    /// @param key Empty for an unsigned message.
+    struct KeyProof { bytes32 unkeyed; uint8 keyType; bytes key; }
 
     /// @notice A message with the proof that it was committed.
     /// @param leaves The leaves of all of the device's messages in the batch, in order.
     /// @param proof The trie nodes from the batch's root to the device.
     /// @param readingTimeMs If this is not zero, only the message's readings with this time are evaluated.
-    struct Disclosure { uint64 batch; PrivateMessage message; bytes32 salt; bytes32[] leaves; bytes[] proof; uint64 readingTimeMs; }
+    struct Disclosure { uint64 batch; PrivateMessage message; bytes32 salt; bytes32[] leaves; bytes[] proof; uint64 readingTimeMs; KeyProof signer; }
 
     /// @notice An order to erase the messages of a device, or of all devices if `device` is zero, from firstDay through lastDay.
     /// @param throughBatch The last batch that it applies to.

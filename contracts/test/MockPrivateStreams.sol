@@ -47,7 +47,7 @@ abstract contract MockPrivateStreams is MockTriggers {
         emit IPrivateStreams.TriggerApproved(triggerId, record.config.thing);
     }
 
-    /// @notice Establishes that the device of a Threshold, Geofence or Silence trigger was beyond the limit, inside the area or
+    /// @notice Establishes that the device of a trigger was beyond the limit, inside the area or
     /// silent at this time, or that it was back.
     function establishMark(uint256 triggerId, uint64 timeMs, bool beyond) external {
         Record storage record = _approved(triggerId);
@@ -57,6 +57,10 @@ abstract contract MockPrivateStreams is MockTriggers {
         PrivateTrigger storage agreement = _agreements[triggerId];
         IPrivateStreams.Mark[] storage marks = agreement.marks;
         uint256 index = _insert(marks, IPrivateStreams.Mark(timeMs, beyond));
+        if (t.kind == IThings.TriggerKind.Published || t.kind == IThings.TriggerKind.Exposure) {
+            if (index == 0 || _order(marks[index - 1]) != _order(marks[index])) _count(record, marks[index]);
+            return;
+        }
         bool late = index + 1 < marks.length;
         // A mark between two others adds two changes of side or none.
         if ((index != 0 && marks[index - 1].beyond) == beyond || (late && marks[index + 1].beyond == beyond)) return;
@@ -80,12 +84,14 @@ abstract contract MockPrivateStreams is MockTriggers {
             _requireTerms((t.mappingId | t.property | t.subject) == 0, IPrivateStreams.TermsFault.SilenceFilter);
         } else {
             _requireTerms(
-                t.kind == IThings.TriggerKind.Threshold || t.kind == IThings.TriggerKind.Geofence,
+                t.kind != IThings.TriggerKind.Colocated && t.kind != IThings.TriggerKind.Encountered
+                    && t.kind != IThings.TriggerKind.AtTime && t.kind != IThings.TriggerKind.Every,
                 IPrivateStreams.TermsFault.UnsupportedKind
             );
             _requireTerms(t.mappingId != 0, IPrivateStreams.TermsFault.InvalidMapping);
         }
-        _requireTerms(t.minTrustLevel <= IThings.TrustLevel.Gateway, IPrivateStreams.TermsFault.TrustLevelTooHigh);
+        bool signs = t.minTrustLevel == IThings.TrustLevel.Device && t.kind != IThings.TriggerKind.Silence;
+        _requireTerms(signs || t.minTrustLevel <= IThings.TrustLevel.Gateway, IPrivateStreams.TermsFault.TrustLevelTooHigh);
         _requireTerms(
             terms.expiry > block.timestamp && terms.expiry > t.startTime && terms.expiry >= t.endTime && terms.expiry < 1 << 37,
             IPrivateStreams.TermsFault.InvalidExpiry
@@ -93,9 +99,16 @@ abstract contract MockPrivateStreams is MockTriggers {
         _requireTerms(terms.responseSeconds != 0, IPrivateStreams.TermsFault.MissingResponseTime);
     }
 
+    function _count(Record storage record, IPrivateStreams.Mark storage mark) private {
+        IThings.Firing memory firing = _firing(record.id, mark.timeMs);
+        firing.kind = IThings.FiringKind.Triggered;
+        Track storage track = _states[record.id].tracks[firing.thing][firing.subject];
+        if (record.config.kind == IThings.TriggerKind.Published ? mark.beyond : _expose(record.config, track, firing, mark.beyond)) _fire(record, firing);
+    }
+
     function _changeSide(Record storage record, IPrivateStreams.Mark storage mark, bool late) private {
         _agreements[record.id].changes++;
-        if (!mark.beyond && record.config.kind == IThings.TriggerKind.Threshold) return;
+        if (!mark.beyond && (record.config.kind == IThings.TriggerKind.Threshold || record.config.kind == IThings.TriggerKind.Sustained)) return;
         IThings.Firing memory firing = _firing(record.id, mark.timeMs);
         (firing.kind, firing.late) = (mark.beyond ? IThings.FiringKind.Triggered : IThings.FiringKind.Cleared, late);
         _fire(record, firing);

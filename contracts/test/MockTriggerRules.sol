@@ -205,9 +205,13 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     }
 
     function _exposure(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing) private returns (bool) {
+        (bool beyond,) = _compare(t, firing);
+        return _expose(t, track, firing, beyond);
+    }
+
+    function _expose(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool beyond) internal returns (bool) {
         uint256 slot = (firing.timeMs / 1000 - t.startTime) / t.interval;
         track.covered[slot] = true;
-        (bool beyond,) = _compare(t, firing);
         if (!beyond || track.exposed[slot]) return false;
         track.exposed[slot] = true;
         bool wasBelow = track.exposedSeconds < t.duration;

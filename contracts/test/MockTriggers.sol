@@ -98,7 +98,6 @@ abstract contract MockTriggers is MockTriggerRules {
     {
         IThings.Trigger storage t = _existing(triggerId).config;
         if (t.kind != IThings.TriggerKind.Exposure) revert IThings.NotExposure(triggerId);
-        if (subject == 0 && _triggers[triggerId].expiry != 0) subject = t.subject == 0 ? thing : t.subject;
         Track storage track = _states[triggerId].tracks[thing][subject];
         if (fromTime < t.startTime) fromTime = t.startTime;
         if (toTime > t.endTime) toTime = t.endTime;

@@ -91,7 +91,7 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
     let Completeness { stream, device, block, block_time_ms, batches, messages, .. } = *proved;
     print_field("stream", &format!("{stream} (private)"));
     if let Some(key) = &proved.key {
-        print_field("device key", key.as_str());
+        print_field("device key", &key.to_text());
     }
     let device = name(verifier, &device);
     let about = selection.subject.map(|subject| format!(" about {}", name(verifier, &subject))).unwrap_or_default();

@@ -11,10 +11,13 @@ mod period;
 mod tests;
 mod trie;
 
-pub use crate::IPrivateStreams::{BatchHeader, Disclosure, Mark, PrivateMessage, PrivateStream, Terms, Tombstone};
+pub use crate::IPrivateStreams::{
+    BatchHeader, Disclosure, KeyProof, Mark, PrivateMessage, PrivateStream, Terms, Tombstone,
+};
 pub use period::Period;
 pub use trie::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, proofs, root, verify};
 
+use crate::DeviceMessage;
 use alloc::{format, string::String};
 use alloy_primitives::{Address, B256, Keccak256};
 
@@ -31,6 +34,7 @@ pub const DAY_SECONDS: u64 = 86_400;
 const SALT_DOMAIN: &[u8] = b"pervade.salt";
 const ID_DOMAIN: &[u8] = b"pervade.id";
 const TAG_DOMAIN: &[u8] = b"pervade.tag";
+const KEY_DOMAIN: &[u8] = b"pervade.key";
 const DEFINITION_DOMAIN: &[u8] = b"pervade.definition";
 
 fn hash(parts: &[&[u8]]) -> B256 {
@@ -68,6 +72,11 @@ pub fn instance_tag(stream: B256, salt: B256, id: &str) -> B256 {
     hash(&[TAG_DOMAIN, stream.as_slice(), salt.as_slice(), id.as_bytes()])
 }
 
+/// Returns the hash that replaces the [`blinded_id`] or the [`instance_tag`] of a device with a key.
+pub fn keyed(unkeyed: B256, key_type: u8, key: &[u8]) -> B256 {
+    hash(&[KEY_DOMAIN, unkeyed.as_slice(), &[key_type], key])
+}
+
 /// Returns the hash of a definition. `id` is the ID or ID template, and `document` the description or model.
 pub fn definition_hash(secret: B256, id: &str, document: &[u8]) -> B256 {
     hash(&[DEFINITION_DOMAIN, secret.as_slice(), &length(id.as_bytes()), id.as_bytes(), document])
@@ -86,6 +95,26 @@ pub struct MessageRef<'a> {
     pub payload: &'a [u8],
     /// Empty, or the rest of the device's signed envelope.
     pub signature: &'a [u8],
+}
+
+impl<'a> MessageRef<'a> {
+    /// Parses the envelope `thing ‖ sequence ‖ observedAtMs ‖ mappingId ‖ signature`. Returns the struct that the device
+    /// with this tag must have signed, and the signature.
+    pub fn signed(&self, tag: B256) -> Option<(DeviceMessage, &'a [u8])> {
+        let (sequence, rest) = self.signature.get(B256::len_bytes()..)?.split_first_chunk()?;
+        let (time_ms, rest) = rest.split_first_chunk()?;
+        let (mapping, signature) = rest.split_first_chunk()?;
+        let signed = DeviceMessage {
+            thing: tag,
+            // A stream is registered only once.
+            generation: 1,
+            sequence: u64::from_be_bytes(*sequence),
+            observedAtMs: u64::from_be_bytes(*time_ms),
+            mappingId: B256::new(*mapping),
+            payloadHash: hash(&[self.payload]),
+        };
+        Some((signed, signature))
+    }
 }
 
 impl<'a> From<&'a PrivateMessage> for MessageRef<'a> {

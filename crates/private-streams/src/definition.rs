@@ -2,14 +2,15 @@
 use crate::{
     DESCRIPTION_BYTES_MAX, DEVICE_ID_BYTES_MAX, DeviceKey, Invalid,
     codec::{Put, Reader},
-    key::KEY_BYTES_MAX,
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::private as hashes;
+use pervade_contracts::private::{self as hashes, KeyProof};
 use serde_json::{Map, Value};
-use std::{borrow::Cow, collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt};
 
 const VERSION: u8 = 1;
+/// An upper bound on the length of a key as text.
+const KEY_BYTES_MAX: usize = 256;
 /// The member of a description that has the keys of the devices by ID.
 const KEYS_TERM: &str = "pervade:deviceKeys";
 
@@ -76,7 +77,7 @@ impl Definition {
         let Some(keys) = description.as_ref().and_then(|parsed| parsed.as_ref().ok()?.get(KEYS_TERM)) else {
             return Ok(BTreeMap::new());
         };
-        let parse = |(id, key): (&String, &Value)| Ok((id.clone(), key.as_str().ok_or(Invalid::Key)?.parse()?));
+        let parse = |(id, key): (&String, &Value)| Ok((id.clone(), key.as_str().and_then(DeviceKey::parse).ok_or(Invalid::Key)?));
         keys.as_object().ok_or(Invalid::Key)?.iter().map(parse).collect()
     }
 
@@ -87,7 +88,7 @@ impl Definition {
     pub fn set_keys(&mut self, keys: &BTreeMap<String, DeviceKey>) -> Result<(), Invalid> {
         let mut description: Map<String, Value> =
             serde_json::from_str(&self.description).map_err(|_| Invalid::Malformed("the description"))?;
-        description.insert(KEYS_TERM.into(), keys.iter().map(|(id, key)| (id.as_str(), key.as_str())).collect());
+        description.insert(KEYS_TERM.into(), keys.iter().map(|(id, key)| (id.as_str(), key.to_text())).collect());
         self.description = Value::Object(description).to_string();
         Ok(())
     }
@@ -104,7 +105,7 @@ impl Definition {
     /// Returns the blinded ID with which the owner registers the stream.
     pub fn blinded_id(&self) -> B256 {
         let key = if self.is_fleet { None } else { self.key_of(&self.id) };
-        hashes::blinded_id(hashes::device_salt(self.secret, &self.id), &hashed_name(&self.id, key.as_ref()))
+        bound(hashes::blinded_id(hashes::device_salt(self.secret, &self.id), &self.id), key.as_ref())
     }
 
     /// Returns the identifier of the stream.
@@ -147,12 +148,25 @@ pub struct Device {
 
 impl Device {
     fn new(stream: B256, owner: Option<Address>, id: String, salt: B256, key: Option<DeviceKey>) -> Self {
-        let name = hashed_name(&id, key.as_ref());
-        let tag = match owner {
-            Some(owner) => hashes::stream_name(owner, hashes::blinded_id(salt, &name)),
-            None => hashes::instance_tag(stream, salt, &name),
-        };
-        Self { tag, id, salt, owner, key }
+        let device = Self { tag: B256::ZERO, id, salt, owner, key };
+        let hash = bound(device.unkeyed(stream), device.key.as_ref());
+        Self { tag: owner.map_or(hash, |owner| hashes::stream_name(owner, hash)), ..device }
+    }
+
+    fn unkeyed(&self, stream: B256) -> B256 {
+        match self.owner {
+            Some(_) => hashes::blinded_id(self.salt, &self.id),
+            None => hashes::instance_tag(stream, self.salt, &self.id),
+        }
+    }
+
+    /// Returns the proof that the tag binds the key, which does not reveal the ID. It is empty if there is no key.
+    pub fn key_proof(&self, stream: B256) -> KeyProof {
+        self.key.as_ref().map_or_else(KeyProof::default, |key| KeyProof {
+            unkeyed: self.unkeyed(stream),
+            keyType: key.key_type() as u8,
+            key: key.as_bytes().to_vec().into(),
+        })
     }
 
     /// Computes the tag of a device of `stream` from untrusted values.
@@ -166,7 +180,7 @@ impl Device {
         salt: B256,
         key: Option<&str>,
     ) -> Result<Self, Invalid> {
-        let device = Self::new(stream, owner, id, salt, key.map(str::parse).transpose()?);
+        let device = Self::new(stream, owner, id, salt, key.map(|key| DeviceKey::parse(key).ok_or(Invalid::Key)).transpose()?);
         device.check(stream).map(|()| device)
     }
 
@@ -183,7 +197,7 @@ impl Device {
         }
         out.extend(self.salt);
         out.put_bytes(self.id.as_bytes());
-        out.put_bytes(self.key.as_ref().map_or("", DeviceKey::as_str).as_bytes());
+        out.put_bytes(self.key.as_ref().map(DeviceKey::to_text).unwrap_or_default().as_bytes());
     }
 
     /// Reads a device. Its tag is computed rather than read, so it always matches the ID.
@@ -202,9 +216,8 @@ impl fmt::Debug for Device {
     }
 }
 
-/// Returns the text that a tag hashes. An ID has no line break, so no other ID and key yield the same text.
-fn hashed_name<'a>(id: &'a str, key: Option<&DeviceKey>) -> Cow<'a, str> {
-    key.map_or(id.into(), |key| format!("{id}\n{}", key.as_str()).into())
+fn bound(unkeyed: B256, key: Option<&DeviceKey>) -> B256 {
+    key.map_or(unkeyed, |key| key.bind(unkeyed))
 }
 
 fn check_id(id: &str) -> Result<(), Invalid> {

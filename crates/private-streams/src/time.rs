@@ -6,7 +6,7 @@ use crate::{
 use alloy_primitives::B256;
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-/// The event times that the owner declares for a message. A message without readings has its time of arrival.
+/// The event times that the owner declares for a message. A message without readings has its own time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
     /// The earliest time, in Unix milliseconds.

@@ -108,7 +108,12 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns the marks for the next `endorse` call of a member, which are empty if it has nothing to add.
     ///
     /// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
-    pub fn to_endorse(&mut self, judge: &Judge, member: u32, complete_before: u64) -> Result<Vec<Mark>, StorageError> {
+    pub fn to_endorse(
+        &mut self,
+        judge: &mut Judge,
+        member: u32,
+        complete_before: u64,
+    ) -> Result<Vec<Mark>, StorageError> {
         self.read(|frame| private::to_endorse(frame, judge, member, complete_before))
     }
 

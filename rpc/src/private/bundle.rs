@@ -157,7 +157,7 @@ impl PrivateView<'_> {
                 _ => return self.fail_as_missing(stream, header, tag, tombstones.len()),
             };
         if let Some(device) = device {
-            let key = device.key.map(|key| key.as_str().to_owned());
+            let key = device.key.map(|key| key.to_text());
             evidence.device = Some(ProvedDevice { id: device.id, salt: device.salt, owner: device.owner, key });
         }
         evidence.bytes += proof.iter().map(|node| node.len()).sum::<usize>() + leaves.len() * size_of::<ProvedLeaf>();

@@ -29,7 +29,8 @@ impl Mappings {
 
     /// Returns the event times to declare for one of these messages.
     pub fn date(&self, message: &Message) -> Span {
-        message.date(|time_ms| self.get(message)?.decode(B256::ZERO, time_ms, &message.payload, time_ms / 1_000).ok())
+        let decoder = self.get(message).filter(|decoder| decoder.reads_timestamps());
+        message.date(|time_ms| decoder?.decode(B256::ZERO, time_ms, &message.payload, time_ms / 1_000).ok())
     }
 
     fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
@@ -74,7 +75,7 @@ impl PrivateView<'_> {
     /// invalid message, which is noted as a gap.
     pub(crate) fn decode(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, RpcError> {
         let (source, span) = (stored.position.device, stored.span);
-        let Readings { observations, signed, possible_duplicate } = self.read(stored)?.unwrap_or_else(|fault| {
+        let Readings { observations, signed, possible_duplicate, .. } = self.read(stored)?.unwrap_or_else(|fault| {
             let reason = match fault {
                 MessageFault::Signature => GapReason::BadSignature,
                 MessageFault::Payload => GapReason::Undecodable,

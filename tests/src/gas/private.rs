@@ -94,7 +94,7 @@ fn disclosure(bench: &GasBench, mapping: B256, batch: u64, children: u8) -> eyre
     let entries = siblings.map(|change: U256| (key ^ B256::from(change), key));
     let (root, mut proofs) = private::proofs(entries.chain([(key, private::device_value(&leaves))]), &[key]);
     let proof = proofs.pop().filter(|proof| proof.len() == private::PROOF_NODES_MAX).ok_or_eyre("a short proof")?;
-    Ok((root, Disclosure { batch, message, salt: B256::ZERO, leaves, proof, readingTimeMs: 0 }))
+    Ok((root, Disclosure { batch, message, salt: B256::ZERO, leaves, proof, ..Disclosure::default() }))
 }
 
 fn case(function: &'static str, input: &str, against: StorageLoop) -> GasCase {

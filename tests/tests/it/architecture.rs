@@ -17,7 +17,7 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 25] = [
+const LAYERS: [&str; 26] = [
     "pervade-fs",
     "pervade-tls",
     "pervade-rules",
@@ -29,6 +29,7 @@ const LAYERS: [&str; 25] = [
     "pervade-storage",
     "pervade-semantics",
     "pervade-attestation",
+    "pervade-readings",
     "pervade-precompiles",
     "pervade-evm-ext",
     "pervade-txpool",
@@ -52,10 +53,13 @@ const STANDALONE: [(&str, &[&str]); 15] = [
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
-    ("pervade-private-streams", &["pervade-contracts", "pervade-attestation", "pervade-semantics"]),
+    ("pervade-private-streams", &["pervade-contracts", "pervade-attestation", "pervade-semantics", "pervade-readings"]),
     ("pervade-rpc-types", &["pervade-light"]),
     ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
-    ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics"]),
+    (
+        "pervade-precompiles",
+        &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics", "pervade-readings"],
+    ),
     (
         "pervade-gateway",
         &[

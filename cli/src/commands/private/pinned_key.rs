@@ -18,7 +18,7 @@ pub(in crate::commands) async fn check_pinned_key(node: &Remote, terms: &Measure
         stored.ok_or_else(|| node.error("the device is unknown here; use a node of the supplier".to_owned()))?;
     let definition = Definition::decode(&stored.definition).map_err(|error| node.error(error.to_string()))?;
     let pinned = format!("{:?}:{}", terms.keyType, hex::encode(&terms.key)).to_lowercase();
-    let is_pinned = |key: &DeviceKey| key.as_str().to_lowercase().replace(":0x", ":") == pinned;
+    let is_pinned = |key: &DeviceKey| key.to_text() == pinned;
     let keys = definition.keys().unwrap_or_default();
     if keys.iter().any(|(id, key)| is_pinned(key) && definition.device(id).tag == terms.source()) {
         return Ok(());

@@ -1,6 +1,6 @@
 //! Describes the terms of a private trigger in words.
 use alloy_primitives::{I256, Sign, hex};
-use pervade_contracts::IThings::{Comparison, Trigger, TriggerKind};
+use pervade_contracts::IThings::{Comparison, Trigger, TriggerKind, TrustLevel};
 
 /// The decimal exponent of a packed coordinate.
 const DEGREES_EXPONENT: i8 = -7;
@@ -17,6 +17,17 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
     let beyond = || format!("{} is {} {}", quantity.name, comparison(trigger.comparison), amount(trigger.threshold));
     let mut text = match trigger.kind {
         TriggerKind::Threshold => format!("when {}", beyond()),
+        TriggerKind::Published if trigger.property.is_zero() => "for each message".to_owned(),
+        TriggerKind::Published => format!("for each reading of {}", quantity.name),
+        TriggerKind::Sustained => {
+            let limits = [(trigger.duration, "s"), (trigger.minReadings.into(), "readings")];
+            let limits: Vec<_> =
+                limits.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect();
+            let gap = (trigger.interval > 0).then(|| format!(", with readings at most {} s apart", trigger.interval));
+            format!("when {} for {}{}", beyond(), limits.join(" or "), gap.unwrap_or_default())
+        }
+        TriggerKind::Exposure if trigger.duration == 0 => format!("never, but counts the time in which {}", beyond()),
+        TriggerKind::Exposure => format!("when {} for {} s in total", beyond(), trigger.duration),
         TriggerKind::Geofence => {
             let points: Vec<_> = trigger.area.iter().map(|point| position(*point)).collect();
             match trigger.radiusMeters {
@@ -37,6 +48,9 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
     if !trigger.subject.is_zero() {
         text += &format!(", for the subject {}", trigger.subject);
     }
+    if trigger.minTrustLevel == TrustLevel::Device {
+        text += ", in messages that the device has signed";
+    }
     printable(text.as_bytes())
 }
 
@@ -45,6 +59,10 @@ pub(super) fn revealed(trigger: &Trigger) -> String {
     match trigger.kind {
         TriggerKind::Geofence => "the times at which the device enters and leaves the area".to_owned(),
         TriggerKind::Silence => "the times at which the device falls silent and reports again".to_owned(),
+        TriggerKind::Published => "the time of each of these messages or readings".to_owned(),
+        TriggerKind::Exposure => {
+            format!("for every {} s, whether there are readings beyond and within the limit", trigger.interval)
+        }
         _ => "the times at which the value crosses the limit".to_owned(),
     }
 }

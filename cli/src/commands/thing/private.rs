@@ -16,7 +16,7 @@ use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
-use pervade_private_streams::{Definition, DeviceKey};
+use pervade_private_streams::{Definition, DeviceKey, Invalid};
 use pervade_rpc_types::PrivateDefinition;
 use serde_json::{Value, json};
 use std::{
@@ -157,7 +157,7 @@ fn device_keys(args: &AddArgs, known: Option<&Known>) -> Result<BTreeMap<String,
         if is_fleet == (id == args.id) {
             return Err(invalid("device-key", "write ID=KEY for a device of a fleet, and KEY for a single thing"));
         }
-        let key = key.parse::<DeviceKey>().map_err(|error| invalid("device-key", error.to_string()))?;
+        let key = DeviceKey::parse(key).ok_or_else(|| invalid("device-key", Invalid::Key.to_string()))?;
         if keys.insert(id.to_owned(), key.clone()) != Some(key) && !is_fleet && registered.is_some() {
             return Err(invalid("device-key", "the key is part of the thing's identity; retire it and add it again"));
         }

@@ -240,7 +240,7 @@ fn debug_output_has_no_private_data() {
 fn a_tag_binds_the_key_of_its_device() {
     let key = "secp256k1:0x0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     for mut definition in [fleet(), Definition { id: device_id(0), is_fleet: false, ..fleet() }] {
-        definition.set_keys(&[(device_id(0), key.parse().unwrap())].into()).unwrap();
+        definition.set_keys(&[(device_id(0), crate::DeviceKey::parse(key).unwrap())].into()).unwrap();
         let Device { tag, id, salt, owner, .. } = definition.device(&device_id(0));
         let has_tag = |id: &str, key| {
             Device::derive(definition.stream(), owner, id.into(), salt, key).is_ok_and(|it| it.tag == tag)
@@ -248,7 +248,7 @@ fn a_tag_binds_the_key_of_its_device() {
         let other = key.replace("0x02", "0x03");
         assert!(has_tag(&id, Some(key)) && !has_tag(&id, Some(&other)));
         assert!(!has_tag(&id, None) && !has_tag(&format!("{id}\n{key}"), None));
-        definition.description = definition.description.replace("0x02", "0x07");
+        definition.description = definition.description.replace(":02", ":07");
         assert_eq!(Definition::decode(&definition.encode()), Err(Invalid::Key));
     }
 }

@@ -12,7 +12,7 @@ impl Contents {
                 return Err(Invalid::Empty);
             }
             Invalid::check("the number of messages of a device", entry.messages.list.len(), DEVICE_MESSAGES_MAX)?;
-            bytes += entry.device.key.as_ref().map_or(0, |key| key.as_str().len());
+            bytes += entry.device.key.as_ref().map_or(0, |key| key.to_text().len());
             for message in entry.messages.list.iter().map(|dated| &dated.message) {
                 Invalid::check("the size of a payload", message.payload.len(), PAYLOAD_BYTES_MAX)?;
                 Invalid::check("the size of a signature", message.signature.len(), SIGNATURE_BYTES_MAX)?;

@@ -226,7 +226,7 @@ impl MessageReader<'_> {
         let decode = |time_ms| {
             mapping?.read_message(tag, &message.payload, EventTime::message(time_ms), &mut WorkCounter::default()).ok()
         };
-        let Readings { mut observations, signed, possible_duplicate } = match message.read(leaf.span, signer, decode) {
+        let Readings { mut observations, signed, possible_duplicate, .. } = match message.read(leaf.span, signer, decode) {
             Ok(readings) => readings,
             Err(MessageFault::Signature) => {
                 proved.bad_signatures += 1;

@@ -7,7 +7,7 @@ use pervade_client::rpc_types::{DisclosedMessage, PrivateDisclosures};
 use pervade_contracts::{IPrivateStreams::discloseCall, IThings::TriggerKind, private::Disclosure};
 use pervade_evm_ext::private::{Decoder, Judge, PrivateTrigger, Source};
 use pervade_private_streams::{Presence, Store, trie_leaves};
-use std::collections::BTreeSet;
+use std::{cell::OnceCell, collections::BTreeSet};
 
 /// The maximum number of disclosures in one response. Each takes a pass over its batch.
 pub(in crate::private) const DISCLOSURES_MAX: usize = 128;
@@ -38,15 +38,22 @@ impl Evaluation {
 
     /// Adds what [`DeviceScan::advance`] visits, and returns whether there were any messages.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, batches: u64, revision: u64) -> Result<bool> {
-        let mut has_messages = false;
-        self.scan.advance(head, store, batches, revision, &mut |batch, message| {
+        let (mut has_messages, trigger) = (false, self.judge.trigger());
+        let (stream, tag, device) = (trigger.config.thing, trigger.terms.device, OnceCell::new());
+        let mut scan = self.scan.clone();
+        scan.advance(head, store, batches, revision, &mut |batch, message| {
             has_messages = true;
             // A message from outside the reader's time span still ends a silence.
             self.judge.add_batch(batch);
-            if let Some((decoder, (index, message))) = self.decoder.as_ref().zip(message) {
-                self.judge.add_message(batch, index, message, decoder);
+            if let Some((decoder, (index, message))) = self.decoder.as_ref().zip(message)
+                && let Ok(Some(device)) = device.get_or_init(|| store.device(stream, tag))
+            {
+                self.judge.add_message(batch, index, message, decoder, device.key.as_ref());
             }
         })?;
+        // The messages are visited again if their key could not be read.
+        device.into_inner().transpose()?;
+        self.scan = scan;
         Ok(has_messages)
     }
 
@@ -78,6 +85,9 @@ pub(in crate::private) fn disclosures(
     let mut evaluation = Evaluation::new(head, trigger, batches)?;
     if evaluation.is_silence() {
         return Err(rejected("reports silence, which no message can prove; the counterparty's node claims it"));
+    }
+    if evaluation.judge.trigger().config.kind == TriggerKind::Sustained {
+        return Err(rejected("needs the endorsements of both parties; only an Exposure trigger can prove a duration"));
     }
     while !evaluation.scan.has_examined(batches) {
         evaluation.advance(head, store, batches, 0)?;
@@ -113,7 +123,7 @@ pub(in crate::private) fn disclosures(
 fn disclosure(store: &Store, stream: B256, device: B256, source: &Source) -> Result<Disclosure> {
     let erased = || PrivateError::Rejected(format!("batch {} has just been erased; retry", source.batch));
     let proof = store.prove(stream, source.batch, device)?.ok_or_else(erased)?;
-    let Presence::Present { messages, leaves, .. } = proof.presence else { return Err(erased()) };
+    let Presence::Present { device: Some(device), messages, leaves } = proof.presence else { return Err(erased()) };
     let disclosed = u8::try_from(source.index).ok().and_then(|index| messages.get(&index)).ok_or_else(erased)?;
     Ok(Disclosure {
         batch: source.batch,
@@ -122,5 +132,6 @@ fn disclosure(store: &Store, stream: B256, device: B256, source: &Source) -> Res
         leaves: trie_leaves(&leaves),
         proof: proof.nodes,
         readingTimeMs: source.time_ms,
+        signer: device.key_proof(stream),
     })
 }

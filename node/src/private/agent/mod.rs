@@ -192,7 +192,7 @@ impl Round<'_> {
         if duty.is_endorsed || !self.service.settings.endorse {
             return Ok(());
         }
-        let marks = self.head.state.to_endorse(&duty.evaluation.judge, self.member, complete_before)?;
+        let marks = self.head.state.to_endorse(&mut duty.evaluation.judge, self.member, complete_before)?;
         duty.is_endorsed = marks.is_empty();
         if !duty.is_endorsed {
             self.act(

@@ -16,6 +16,7 @@ const ADVANCE_BATCHES_MAX: u64 = 4_096;
 /// the batch has only messages of the device that this node may not read.
 type Visitor<'a> = dyn FnMut(&BatchHeader, Option<(usize, MessageRef<'_>)>) + 'a;
 
+#[derive(Clone)]
 pub(super) struct DeviceScan {
     stream: B256,
     query: DeviceQuery,

@@ -338,7 +338,9 @@ fn only_a_device_without_messages_can_get_a_key() {
     network.commit(&owner, &[("a", 1)]);
     let accepted = ["a", "b"].map(|device| {
         let mut definition = network.definition.clone();
-        definition.set_keys(&[(device.into(), key.parse().unwrap())].into()).unwrap();
+        definition
+            .set_keys(&[(device.into(), pervade_private_streams::DeviceKey::parse(key).unwrap())].into())
+            .unwrap();
         owner
             .service
             .put_definition(&PrivateDefinition { stream: network.stream, definition: definition.encode().into() })

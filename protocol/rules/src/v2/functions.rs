@@ -5,6 +5,11 @@ use crate::{Functions, v1::THINGS};
 pub(crate) const ADDED_TO_THINGS: Functions = Functions {
     added: &[
         (0x0157_7833, "approveMeasurement(uint64)"),
+        (
+            0x01a9_cd2c,
+            "disclose(uint256,(uint64,(uint64,bytes32,bool,bytes,bytes),bytes32,bytes32[],bytes[],uint6\
+            4,(bytes32,uint8,bytes))[])",
+        ),
         (0x105f_0d13, "endorse(uint256,(uint64,bool)[])"),
         (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
         (0x33ed_b720, "claimSilence(uint256,uint64)"),
@@ -48,11 +53,6 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
         (0xd81c_f67e, "completeErasure(bytes32,uint64)"),
         (0xe1b0_882c, "withdrawChallenge(bytes32,uint64)"),
         (0xe8da_4188, "approveTrigger(uint256)"),
-        (
-            0xf232_f0dd,
-            "disclose(uint256,(uint64,(uint64,bytes32,bool,bytes,bytes),bytes32,bytes32[],bytes[],uint6\
-            4)[])",
-        ),
         (0xf2c6_afdb, "submitStatement(uint64,(uint64,uint64,uint64))"),
         (0xf81f_737c, "concludeSilence(uint256,uint32)"),
         (0xf8ba_3f3e, "termsOf(uint64)"),

@@ -4,8 +4,9 @@ use alloy_primitives::keccak256;
 use std::fs;
 
 /// The directories and files that hold consensus code.
-const CONSENSUS: [&str; 10] = [
+const CONSENSUS: [&str; 11] = [
     "protocol/attestation/src",
+    "protocol/readings/src",
     "chainspec/src/members.rs",
     "chainspec/src/params.rs",
     "chainspec/src/upgrades.rs",

@@ -181,3 +181,12 @@ impl TimePolicy {
         Ok(ResolvedTime { time: EventTime { ms: clock.now.ms, source: TimeSource::Fallback }, fault: Some(fault) })
     }
 }
+
+impl super::Mapping {
+    /// Returns whether an observation can have another time than its message.
+    pub fn reads_timestamps(&self) -> bool {
+        let is_native = self.format.has_records() || self.format == Format::Epcis;
+        let mut times = self.rules.iter().filter_map(|rule| rule.setting.time.as_deref());
+        is_native || self.content.is_some() || times.any(|time| matches!(time, super::time::Time::FromPayload { .. }))
+    }
+}

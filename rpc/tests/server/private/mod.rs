@@ -24,7 +24,7 @@ use pervade_evm_ext::{
     canonical::{CanonicalContext, interpret_block},
     private::{self as state, PrivateState},
 };
-use pervade_private_streams::{Access, Commitment, Definition, DeviceMessage, Message, Scope, Span, Store};
+use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
 use pervade_rpc::{LocalCalls, Mappings, PrivateProgress, PrivateStreams, RpcConfig};
 use pervade_rpc_types::{
     PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateStatus, PrivateSubmission,
@@ -189,7 +189,7 @@ impl Fixture {
         let id = if is_fleet { "urn:secret:meter-{{N}}".into() } else { device_id(0) };
         let mut definition =
             Definition { secret: B256::repeat_byte(7), ..Definition::generate(owner, id, "{}".into(), is_fleet) };
-        let key = format!("secp256k1:{}", hex::encode(device_public_key())).parse().unwrap();
+        let key = DeviceKey::parse(&format!("secp256k1:{}", hex::encode(device_public_key()))).unwrap();
         definition.set_keys(&[(device_id(SIGNING), key)].into()).unwrap();
         origin.put_definition(&definition).unwrap();
         let property = |iri: &str| ISemantics::Property {

@@ -1,7 +1,9 @@
 //! [`Decoder`]: decodes private messages in the same way on chain and off chain.
-use crate::{Frame, semantics::PayloadDecoder, things::Result};
+use crate::{Frame, PrecompileError, meter::GasMeter, semantics::PayloadDecoder, things::Result};
 use alloy_primitives::B256;
-use pervade_contracts::Rules;
+use pervade_attestation::{AttestationLimits, CountingMeter, Exhausted, Work};
+use pervade_contracts::{Rules, SigningDomain, private::MessageRef};
+use pervade_readings::{DeviceKey, MessageFault, Readings, Signer};
 use pervade_semantics::{DecodedPayload, Error, EventTime, Meter};
 use std::fmt;
 
@@ -10,6 +12,7 @@ use std::fmt;
 pub struct Decoder {
     mapping: PayloadDecoder,
     rules: &'static Rules,
+    domain: SigningDomain,
 }
 
 impl fmt::Debug for Decoder {
@@ -31,6 +34,23 @@ impl Meter for Unmetered {
     }
 }
 
+/// A meter that charges a frame, and keeps the error that ends the call.
+struct Charged<'f, 'a> {
+    gas: GasMeter<'f, 'a>,
+    failure: Option<PrecompileError>,
+}
+
+impl pervade_attestation::Meter for Charged<'_, '_> {
+    fn spend(&mut self, work: Work) -> std::result::Result<(), Exhausted> {
+        pervade_attestation::Meter::spend(&mut self.gas, work)
+            .inspect_err(|_| self.failure = Some(PrecompileError::OutOfGas))
+    }
+
+    fn limits(&self) -> &'static AttestationLimits {
+        &self.gas.0.rules().attestation
+    }
+}
+
 /// Returns the time of a private message. Its commitment takes the place of the block that publishes a public message.
 const fn event_time(time_ms: u64, block_time: u64) -> EventTime {
     EventTime::of_message(time_ms, block_time.saturating_mul(1_000))
@@ -42,12 +62,17 @@ impl Decoder {
     /// # Errors
     /// Returns an error if it is not defined or the state cannot be read.
     pub fn load(frame: &mut Frame<'_>, mapping: B256) -> Result<Self> {
-        Ok(Self { mapping: PayloadDecoder::load(frame, mapping)?, rules: frame.rules() })
+        Ok(Self { mapping: PayloadDecoder::load(frame, mapping)?, rules: frame.rules(), domain: frame.call().domain })
     }
 
     /// Returns the ID of the mapping's model.
     pub fn model(&self) -> B256 {
         self.mapping.model()
+    }
+
+    /// Returns whether a reading can have another time than its message.
+    pub fn reads_timestamps(&self) -> bool {
+        self.mapping.compiled().reads_timestamps()
     }
 
     /// Decodes the payload of a device's message, whose batch was committed at `block_time` in Unix seconds.
@@ -64,15 +89,36 @@ impl Decoder {
         self.mapping.compiled().read_message(tag, payload, event_time(time_ms, block_time), &mut Unmetered(self.rules))
     }
 
-    /// Like [`Self::decode`], but charges gas and reverts if the mapping rejects the payload.
+    /// Authenticates and decodes a message that has this mapping.
+    ///
+    /// # Errors
+    /// Returns the reason why the message yields no readings.
+    pub fn readings(
+        &self,
+        tag: B256,
+        key: Option<&DeviceKey>,
+        message: MessageRef<'_>,
+    ) -> std::result::Result<Readings, MessageFault> {
+        let signer = key.map(|key| Signer { tag, key, domain: self.domain });
+        pervade_readings::read(message, signer, self.rules, &mut CountingMeter::default(), |_, time_ms| {
+            self.decode(tag, time_ms, message.payload, time_ms / 1_000).ok()
+        })
+    }
+
+    /// Like [`Self::readings`], but charges gas and reverts if the mapping rejects the payload.
     pub(in crate::things) fn read(
         &self,
         frame: &mut Frame<'_>,
         tag: B256,
-        time_ms: u64,
-        payload: &[u8],
-        block_time: u64,
-    ) -> Result<DecodedPayload> {
-        self.mapping.read(frame, tag, payload, event_time(time_ms, block_time))
+        key: Option<&DeviceKey>,
+        message: MessageRef<'_>,
+    ) -> Result<std::result::Result<Readings, MessageFault>> {
+        let signer = key.map(|key| Signer { tag, key, domain: self.domain });
+        let mut meter = Charged { gas: GasMeter(frame), failure: None };
+        let readings = pervade_readings::read(message, signer, self.rules, &mut meter, |meter, time_ms| {
+            let decoded = self.mapping.read(meter.gas.0, tag, message.payload, EventTime::message(time_ms));
+            decoded.map_err(|error| meter.failure = Some(error)).ok()
+        });
+        meter.failure.map_or(Ok(readings), Err)
     }
 }

@@ -6,9 +6,8 @@ use crate::{
         IThings::TriggerKind, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::ThingObservations,
     },
 };
-use alloy_primitives::{B256, I256};
+use alloy_primitives::B256;
 use pervade_contracts::OFFLINE_MAPPING;
-use pervade_semantics::ValueKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A message, or the result of a request, that a thing's triggers are to evaluate.
@@ -107,14 +106,6 @@ impl Message {
 
     /// Returns the reading that stands for the whole message.
     pub(super) fn as_reading(&self) -> Reading {
-        Reading {
-            subject: self.header.name,
-            property: B256::ZERO,
-            kind: ValueKind::Number,
-            value: I256::ZERO,
-            exponent: 0,
-            time_ms: self.header.time_ms,
-            has_own_time: false,
-        }
+        Reading::of_message(self.header.name, self.header.time_ms)
     }
 }

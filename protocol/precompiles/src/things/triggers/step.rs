@@ -52,7 +52,10 @@ pub(super) fn evaluate(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256
             Some(side) => track(frame, trigger, thing, reading, side)?,
             None => None,
         },
-        TriggerKind::Exposure => expose(frame, trigger, thing, reading)?,
+        TriggerKind::Exposure => {
+            let side = side_of_value(frame, trigger, reading)?;
+            expose(frame, trigger, thing, reading, side == Side::Beyond)?
+        }
         TriggerKind::Colocated => colocate(frame, trigger, thing, reading)?,
         TriggerKind::Encountered => encounter(frame, trigger, thing, reading)?,
         TriggerKind::Silence => return timers::report(frame, trigger, thing, reading),
@@ -87,7 +90,7 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        _ if trigger.is_private => private::is_beyond(frame, id, thing, subject)?,
+        kind if trigger.is_private && kind != TriggerKind::Exposure => private::is_beyond(frame, id, thing, subject)?,
         TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence => Track::from_word(state).has_fired(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
@@ -122,8 +125,14 @@ fn bitmap_slot(state: U256, index: u64) -> U256 {
     offset(state, index.saturating_add(1))
 }
 
-fn expose(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
-    let is_beyond = side_of_value(frame, trigger, reading)? == Side::Beyond;
+/// Marks the slot of a reading, and returns the firing if the exposure has just reached the trigger's duration.
+pub(super) fn expose(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    thing: B256,
+    reading: &Reading,
+    is_beyond: bool,
+) -> Result<Option<Firing>> {
     let period = Period(&trigger.config);
     let (state, time_slot) = (state_slot(frame, trigger, thing, reading.subject)?, period.slot_of(reading.time_ms));
     let slot = bitmap_slot(state, Bitmap::index_of(time_slot));

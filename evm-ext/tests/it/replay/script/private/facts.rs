@@ -40,7 +40,7 @@ fn terms(chain: &mut Recorder, threshold: &Trigger) {
     let (id, now) = (chain.get(consumer(0), valid.clone()), chain.now);
     chain.send(OWNER, valid.clone()).gives("CallerIsNotContract");
     let faults: [(&str, &dyn Fn(&mut Trigger, &mut Terms)); 11] = [
-        ("TermsFault.UnsupportedKind", &|trigger, _| trigger.kind = TriggerKind::Published),
+        ("TermsFault.UnsupportedKind", &|trigger, _| trigger.kind = TriggerKind::AtTime),
         ("TermsFault.InvalidMapping", &|trigger, _| trigger.mappingId = B256::ZERO),
         ("TermsFault.InvalidMapping", &|trigger, _| trigger.model = word(1)),
         ("TermsFault.SilenceFilter", &|trigger, _| (trigger.kind, trigger.duration) = (TriggerKind::Silence, 1)),
@@ -122,15 +122,25 @@ fn disclosures(chain: &mut Recorder, stream: &mut Stream, threshold: &Trigger) {
             chain.send(OUTSIDER, disclose(id, stream.disclosure(batch, 0)));
         }
     }
+    let strict = open(chain, Trigger { minTrustLevel: IThings::TrustLevel::Device, ..threshold.clone() }, DEVICE);
+    let exposure =
+        Trigger { startTime: chain.now, endTime: chain.now + 600, interval: 60, duration: 60, ..threshold.clone() };
+    let others = [TriggerKind::Published, TriggerKind::Exposure]
+        .map(|kind| open(chain, Trigger { kind, ..exposure.clone() }, DEVICE));
     chain.wait(10);
     let batch = stream.commit(chain, &[(DEVICE, r#"{"n":9}"#), (word(1), r#"{"n":9}"#), (DEVICE, "{")]);
     let valid = stream.disclosure(batch, 0);
+    chain.send(OUTSIDER, disclose(strict, valid.clone())).gives("FactFault.NotSigned");
+    for id in others {
+        chain.send(OUTSIDER, disclose(id, valid.clone()));
+    }
     let with = |change: &dyn Fn(&mut Disclosure)| {
         let mut disclosure = valid.clone();
         change(&mut disclosure);
         disclose(id, disclosure)
     };
-    let faults: [(&str, &dyn Fn(&mut Disclosure)); 11] = [
+    let faults: [(&str, &dyn Fn(&mut Disclosure)); 12] = [
+        ("FactFault.WrongKey", &|disclosure| disclosure.signer.key = bytes("key")),
         ("FactFault.WrongMapping", &|disclosure| disclosure.message.mappingId = word(1)),
         ("FactFault.NotCommitted", &|disclosure| disclosure.message.payload = bytes(r#"{"n":10}"#)),
         ("FactFault.NotCommitted", &|disclosure| disclosure.leaves.truncate(1)),

@@ -141,7 +141,7 @@ impl Stream {
     fn disclosure(&self, batch: u64, index: usize) -> Disclosure {
         let (device, message) = self.messages(batch)[index].clone();
         let (leaves, proof) = (self.leaves(batch, device), self.proof(batch, device));
-        Disclosure { batch, message, salt: word(index), leaves, proof, readingTimeMs: 0 }
+        Disclosure { batch, message, salt: word(index), leaves, proof, ..Disclosure::default() }
     }
 }
 

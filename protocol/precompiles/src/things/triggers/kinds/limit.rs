@@ -5,14 +5,14 @@ use alloy_primitives::I256;
 use num_bigint::{BigInt, Sign};
 
 /// The position of a value relative to a limit, or of a point relative to an area.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Side {
-    /// The trigger's condition holds.
-    Beyond,
-    /// The condition does not hold, but the value is within the hysteresis.
-    Margin,
     /// The value is far enough from the limit to arm the trigger again.
     Back,
+    /// The condition does not hold, but the value is within the hysteresis.
+    Margin,
+    /// The trigger's condition holds.
+    Beyond,
 }
 
 impl Side {

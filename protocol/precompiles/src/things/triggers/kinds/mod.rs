@@ -38,6 +38,14 @@ pub(crate) struct Reading {
     pub(super) has_own_time: bool,
 }
 
+impl Reading {
+    /// Returns the reading without a value that stands for a whole message.
+    pub(super) const fn of_message(subject: B256, time_ms: u64) -> Self {
+        let (property, kind, value) = (B256::ZERO, ValueKind::Number, I256::ZERO);
+        Self { subject, property, kind, value, exponent: 0, time_ms, has_own_time: false }
+    }
+}
+
 impl From<&Observation> for Reading {
     fn from(observation: &Observation) -> Self {
         Self {

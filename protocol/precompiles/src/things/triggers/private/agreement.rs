@@ -134,7 +134,7 @@ impl Agreement {
 
 /// Checks what a private trigger must satisfy in addition to the rules for all triggers.
 fn check_terms(frame: &mut Frame<'_>, config: &IThings::Trigger, terms: &Terms) -> Result<()> {
-    use TriggerKind::{Geofence, Silence, Threshold};
+    use TriggerKind::{Exposure, Geofence, Published, Silence, Sustained, Threshold};
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
     let maximum = rule(limits.response_seconds_max)?;
     if terms.responseSeconds > maximum {
@@ -148,10 +148,14 @@ fn check_terms(frame: &mut Frame<'_>, config: &IThings::Trigger, terms: &Terms) 
     let has_filter = [config.mappingId, config.property, config.subject].iter().any(|filter| !filter.is_zero());
     let earliest_expiry = now.max(config.startTime).saturating_add(1).max(config.endTime);
     let faults = [
-        (TermsFault::UnsupportedKind, !matches!(config.kind, Threshold | Geofence | Silence)),
+        (
+            TermsFault::UnsupportedKind,
+            !matches!(config.kind, Published | Threshold | Sustained | Exposure | Geofence | Silence),
+        ),
         (TermsFault::InvalidMapping, !is_silence && !has_mapping),
         (TermsFault::SilenceFilter, is_silence && has_filter),
-        (TermsFault::TrustLevelTooHigh, config.minTrustLevel as u8 > TrustLevel::Gateway as u8),
+        (TermsFault::TrustLevelTooHigh, config.minTrustLevel == TrustLevel::Quorum),
+        (TermsFault::TrustLevelTooHigh, is_silence && config.minTrustLevel == TrustLevel::Device),
         (TermsFault::InvalidExpiry, !(earliest_expiry..=limits.trigger_seconds_max).contains(&terms.expiry)),
         (TermsFault::MissingResponseTime, terms.responseSeconds == 0),
     ];

@@ -10,12 +10,14 @@ use crate::{
     },
 };
 use alloy_primitives::{B256, Bytes};
+use pervade_attestation::KeyType;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
     IPrivateStreams::{self as abi, FactFault},
     private::{self, BatchHeader, DEVICE_MESSAGES_MAX, Disclosure, PROOF_NODES_MAX},
 };
+use pervade_readings::{DeviceKey, MessageFault};
 
 /// The size in bytes of the input of a trie key.
 const KEY_INPUT_BYTES: usize = 60;
@@ -46,11 +48,11 @@ impl Agreement {
         }
     }
 
-    /// Checks that a disclosed message was committed, and returns the header of its batch.
-    fn verify(&self, frame: &mut Frame<'_>, disclosure: &Disclosure) -> Result<BatchHeader> {
+    /// Checks that a disclosed message was committed.
+    fn verify(&self, frame: &mut Frame<'_>, disclosure: &Disclosure) -> Result<()> {
         let Disclosure { batch, message, salt, leaves, proof, .. } = disclosure;
         check_limit(Limit::ProofItems, leaves.len(), DEVICE_MESSAGES_MAX)?;
-        let (header, value) = self.committed(frame, *batch, proof)?;
+        let (_, value) = self.committed(frame, *batch, proof)?;
         charge_hash(
             frame,
             LEAF_INPUT_BYTES.saturating_add(message.payload.len()).saturating_add(message.signature.len()),
@@ -60,8 +62,24 @@ impl Agreement {
         if !leaves.contains(&leaf) || private::device_value(leaves) != value {
             return Err(invalid(FactFault::NotCommitted));
         }
-        frame.emit(THINGS_ADDRESS, &abi::Disclosed { triggerId: self.trigger.id, batch: *batch, leaf })?;
-        Ok(header)
+        frame.emit(THINGS_ADDRESS, &abi::Disclosed { triggerId: self.trigger.id, batch: *batch, leaf })
+    }
+
+    /// Returns the key of a disclosure, which the device's tag must bind, and charges for the digest that it signs.
+    fn key(&self, frame: &mut Frame<'_>, disclosure: &Disclosure) -> Result<Option<DeviceKey>> {
+        let (proof, gas) = (&disclosure.signer, &frame.rules().gas);
+        if proof.key.is_empty() {
+            return Ok(None);
+        }
+        frame.charge(gas.secp256k1.saturating_add(gas.digest))?;
+        charge_hash(frame, disclosure.message.payload.len())?;
+        let (owner, tag) = (self.stream(frame)?.entry.owner(), self.trigger.terms.device);
+        let is_bound = |key: &DeviceKey| {
+            let keyed = key.bind(proof.unkeyed);
+            tag == keyed || tag == private::stream_name(owner, keyed)
+        };
+        let key = KeyType::from_index(proof.keyType).and_then(|key_type| DeviceKey::from_raw(key_type, &proof.key));
+        key.filter(is_bound).map(Some).ok_or_else(|| invalid(FactFault::WrongKey))
     }
 
     fn evaluate(&mut self, frame: &mut Frame<'_>, decoder: &Decoder, disclosure: &Disclosure) -> Result<()> {
@@ -73,14 +91,19 @@ impl Agreement {
             TriggerKind::Geofence => gas.distance.saturating_add(gas.vertex.saturating_mul(config.area.len() as u64)),
             _ => gas.comparison,
         };
-        let (header, device) = (self.verify(frame, disclosure)?, self.trigger.terms.device);
-        let decoded = decoder.read(frame, device, message.timeMs, &message.payload, header.blockTime)?;
-        for observation in &decoded.observations {
-            frame.charge(gas.trigger_match)?;
-            let is_selected = disclosure.readingTimeMs == 0 || disclosure.readingTimeMs == observation.time_ms;
-            let Some(reading) = self.trigger.reading(observation).filter(|_| is_selected) else { continue };
+        self.verify(frame, disclosure)?;
+        let (key, is_exposure) = (self.key(frame, disclosure)?, config.kind == TriggerKind::Exposure);
+        let readings = match decoder.read(frame, self.trigger.terms.device, key.as_ref(), message.into())? {
+            Ok(readings) if self.trigger.trusts(&readings) => readings,
+            Ok(_) | Err(MessageFault::Signature) => return Err(invalid(FactFault::NotSigned)),
+            Err(MessageFault::Payload | MessageFault::Misdated) => return Ok(()),
+        };
+        frame.charge(gas.trigger_match.saturating_mul(readings.observations.len() as u64))?;
+        let is_selected = |time_ms: u64| disclosure.readingTimeMs == 0 || disclosure.readingTimeMs == time_ms;
+        for reading in self.trigger.readings(&readings).iter().filter(|reading| is_selected(reading.time_ms)) {
             frame.charge(side_gas)?;
-            if let Some(mark) = self.trigger.mark(&reading) {
+            // The chain cannot tell whether the readers have received a message, so only endorsements add coverage.
+            if let Some(mark) = self.trigger.mark(reading).filter(|mark| mark.is_beyond() || !is_exposure) {
                 self.establish_mark(frame, mark)?;
             }
         }
@@ -91,7 +114,8 @@ impl Agreement {
 pub(in crate::things) fn disclose(frame: &mut Frame<'_>, call: abi::discloseCall) -> Result<abi::discloseReturn> {
     check_limit(Limit::BatchItems, call.disclosures.len(), rule(frame.rules().limits.private_items_max)?)?;
     let mut agreement = Agreement::open(frame, call.triggerId)?;
-    if agreement.trigger.config.kind == TriggerKind::Silence {
+    // These kinds depend on the absence of other messages, which no message proves.
+    if matches!(agreement.trigger.config.kind, TriggerKind::Silence | TriggerKind::Sustained) {
         return Err(invalid(FactFault::WrongKind));
     }
     let decoder = Decoder::load(frame, agreement.trigger.config.mappingId)?;

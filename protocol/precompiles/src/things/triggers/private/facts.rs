@@ -9,12 +9,13 @@ use crate::{
     error::{check_limit, not_authorized},
     things::{
         IThings::{Firing, FiringKind, TriggerKind},
-        Result, custom,
+        Result, TrustLevel, custom,
         geodesy::Position,
         private::{calling_member, rule},
         triggers::{
             definition,
-            kinds::{Area, Reading, Side},
+            kinds::{Area, Period, Reading, Side},
+            step, to_ms,
         },
     },
 };
@@ -25,7 +26,7 @@ use pervade_contracts::{
     IPrivateStreams::{self as abi, FactFault},
     private::layout::pack,
 };
-use pervade_semantics::Observation;
+use pervade_readings::Readings;
 
 const ENDORSEMENTS: u64 = 10;
 /// The key of a mark, and the member that endorses it.
@@ -36,20 +37,39 @@ pub(super) fn invalid(fault: FactFault) -> PrecompileError {
 }
 
 impl PrivateTrigger {
-    /// Returns the reading of an observation, if the trigger evaluates it.
-    pub(super) fn reading(&self, observation: &Observation) -> Option<Reading> {
-        let reading = Reading::from(observation);
-        let matches = reading.subject == self.subject() && self.includes(reading.time_ms);
-        (matches && definition::matches(&self.config, &reading)).then_some(reading)
+    /// Returns whether a valid message has the trust level that the trigger requires.
+    pub(super) fn trusts(&self, message: &Readings) -> bool {
+        self.config.minTrustLevel != TrustLevel::Device || message.signed.is_some()
     }
 
-    /// Returns the mark that a [`Self::reading`] shows. A reading within the hysteresis yields no mark.
+    /// Returns the readings of a message that the trigger evaluates.
+    pub(super) fn readings(&self, message: &Readings) -> Vec<Reading> {
+        let mut readings = if definition::matches_messages(&self.config) {
+            vec![Reading::of_message(self.terms.device, message.time_ms)]
+        } else {
+            message.observations.iter().map(Reading::from).collect()
+        };
+        readings.retain(|reading| {
+            reading.subject == self.subject()
+                && self.includes(reading.time_ms)
+                && definition::matches(&self.config, reading)
+        });
+        readings
+    }
+
+    /// Returns the mark that one of the [`Self::readings`] shows. A reading within the hysteresis yields no mark.
     pub(super) fn mark(&self, reading: &Reading) -> Option<MarkKey> {
         let config = &self.config;
         let side = match config.kind {
+            TriggerKind::Published => Side::Beyond,
             TriggerKind::Geofence => Area::of(config)?.side_of(config, Position::unpack(reading.value)?),
             _ => Side::of_value(config, reading),
         };
+        if config.kind == TriggerKind::Exposure {
+            // The readings of a slot share their marks, which therefore reveal no more than the slot.
+            let offset = Period(config).seconds(Period(config).slot_of(reading.time_ms));
+            return Some(MarkKey::new(to_ms(config.startTime.saturating_add(offset)), side == Side::Beyond));
+        }
         (side != Side::Margin).then(|| MarkKey::new(reading.time_ms, side == Side::Beyond))
     }
 
@@ -78,15 +98,31 @@ impl Agreement {
         Ok(!frame.load(THINGS_ADDRESS, slot)?.is_zero())
     }
 
-    /// Adds a mark, and fires for each change of side that this adds. Before its first mark, a device is back.
+    /// Adds a mark, and queues the firings that it causes if it is new.
+    pub(super) fn establish_mark(&mut self, frame: &mut Frame<'_>, mark: MarkKey) -> Result<()> {
+        if !MarkSet::of(&self.record).insert(frame, mark)? {
+            return Ok(());
+        }
+        let firing = match self.trigger.config.kind {
+            TriggerKind::Published => {
+                mark.is_beyond().then(|| self.firing(frame, FiringKind::Triggered, mark.time_ms()))
+            }
+            TriggerKind::Exposure => {
+                let reading = Reading::of_message(self.trigger.subject(), mark.time_ms());
+                step::expose(frame, &self.record, self.trigger.terms.device, &reading, mark.is_beyond())?
+            }
+            _ => return self.change_side(frame, mark),
+        };
+        firing.map_or(Ok(()), |firing| self.record.fire(frame, &firing))
+    }
+
+    /// Fires for each change of side that a new mark adds. Before its first mark, a device is back.
     ///
     /// A mark at the end adds one change if it differs from the previous mark. A mark between two others adds two
     /// changes if it differs from both: one at its own time, and one at the time of the next mark.
-    pub(super) fn establish_mark(&mut self, frame: &mut Frame<'_>, mark: MarkKey) -> Result<()> {
+    fn change_side(&mut self, frame: &mut Frame<'_>, mark: MarkKey) -> Result<()> {
         let marks = MarkSet::of(&self.record);
-        if !marks.insert(frame, mark)?
-            || marks.neighbor(frame, mark, Direction::Earlier)?.is_some_and(MarkKey::is_beyond) == mark.is_beyond()
-        {
+        if marks.neighbor(frame, mark, Direction::Earlier)?.is_some_and(MarkKey::is_beyond) == mark.is_beyond() {
             return Ok(());
         }
         let next = marks.neighbor(frame, mark, Direction::Later)?;
@@ -97,7 +133,9 @@ impl Agreement {
             self.trigger.changes = self.trigger.changes.saturating_add(1);
             let kind = match change.is_beyond() {
                 true => FiringKind::Triggered,
-                false if self.trigger.config.kind == TriggerKind::Threshold => continue,
+                false if matches!(self.trigger.config.kind, TriggerKind::Threshold | TriggerKind::Sustained) => {
+                    continue;
+                }
                 false => FiringKind::Cleared,
             };
             let firing = Firing { late: next.is_some(), ..self.firing(frame, kind, change.time_ms()) };

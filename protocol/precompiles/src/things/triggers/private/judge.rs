@@ -1,7 +1,8 @@
 //! [`Judge`]: works out the facts of a private trigger off chain, with the code that `disclose` uses.
 //!
 //! Consecutive marks on the same side form a *run*. The chain shows every change of side once it has one mark of each
-//! run. Both parties endorse the first one, so they agree without talking to each other.
+//! run. Both parties endorse the first one, so they agree without talking to each other. For `Published` and
+//! `Exposure` triggers, each mark is a run of its own.
 use super::{
     Claim, PrivateTrigger,
     agreement::Agreement,
@@ -13,12 +14,16 @@ use crate::{
         IThings::TriggerKind,
         Result,
         private::{Decoder, rule},
-        triggers::to_ms,
+        triggers::{
+            kinds::{Reading, Side, Track},
+            to_ms,
+        },
         uptime::after_pause,
     },
 };
 use pervade_contracts::private::{BatchHeader, Mark, MessageRef};
-use std::collections::BTreeMap;
+use pervade_readings::DeviceKey;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The place of the reading or commitment that shows a fact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +41,7 @@ pub struct Source {
 pub struct Unproven {
     /// The fact.
     pub mark: Mark,
-    /// What proves it, or `None` for a silence, which must be claimed.
+    /// What proves it, or `None` if no message can.
     pub source: Option<Source>,
 }
 
@@ -63,12 +68,16 @@ pub struct Judge {
     trigger: PrivateTrigger,
     /// The marks of readings or, for a `Silence` trigger, of commitments.
     marks: BTreeMap<MarkKey, Source>,
+    /// The times and sides of the readings of a `Sustained` trigger, which has no marks of single readings.
+    sides: BTreeSet<(u64, Side)>,
+    /// The marks that [`to_endorse`] has found in the state, so that a long history is read only once.
+    established: BTreeSet<MarkKey>,
 }
 
 impl Judge {
     /// Creates a judge that has seen nothing.
     pub const fn new(trigger: PrivateTrigger) -> Self {
-        Self { trigger, marks: BTreeMap::new() }
+        Self { trigger, marks: BTreeMap::new(), sides: BTreeSet::new(), established: BTreeSet::new() }
     }
 
     /// Returns the trigger as it was passed to [`Self::new`].
@@ -85,21 +94,41 @@ impl Judge {
         }
     }
 
-    /// Adds message `index` of the device in a batch. `decoder` must be that of the trigger's mapping.
-    pub fn add_message(&mut self, batch: &BatchHeader, index: usize, message: MessageRef<'_>, decoder: &Decoder) {
+    /// Adds message `index` of the device in a batch. `decoder` must be that of the trigger's mapping, and `key` the one
+    /// that the device's tag binds.
+    pub fn add_message(
+        &mut self,
+        batch: &BatchHeader,
+        index: usize,
+        message: MessageRef<'_>,
+        decoder: &Decoder,
+        key: Option<&DeviceKey>,
+    ) {
         let PrivateTrigger { config, terms, .. } = &self.trigger;
         if config.kind == TriggerKind::Silence || message.mapping != config.mappingId || !self.trigger.counts(batch) {
             return;
         }
-        let Ok(decoded) = decoder.decode(terms.device, message.time_ms, message.payload, batch.blockTime) else {
+        let Some(readings) = decoder.readings(terms.device, key, message).ok().filter(|it| self.trigger.trusts(it))
+        else {
             return;
         };
-        for reading in decoded.observations.iter().filter_map(|observation| self.trigger.reading(observation)) {
+        for reading in self.trigger.readings(&readings) {
             let source = Source { batch: batch.number, index, time_ms: reading.time_ms };
-            if let Some(mark) = self.trigger.mark(&reading) {
+            if config.kind == TriggerKind::Sustained {
+                self.sides.insert((reading.time_ms, Side::of_value(config, &reading)));
+            } else if let Some(mark) = self.trigger.mark(&reading) {
                 self.marks.entry(mark).or_insert(source);
             }
         }
+    }
+
+    /// Returns a mark for each reading of a `Sustained` trigger, which is beyond from a firing until it is armed again.
+    fn sustained(&self) -> impl Iterator<Item = MarkKey> {
+        let mut track = Track::default();
+        self.sides.iter().map(move |&(time_ms, side)| {
+            track.step(&self.trigger.config, &Reading::of_message(self.trigger.subject(), time_ms), side);
+            MarkKey::new(time_ms, track.has_fired())
+        })
     }
 
     /// Returns a batch that refutes a claim, if the judge has seen one.
@@ -111,6 +140,13 @@ impl Judge {
 
     /// Returns the runs from the first one beyond the limit. Silences and commitments count before `complete_before`.
     fn runs(&self, frame: &mut Frame<'_>, complete_before: u64) -> Result<Vec<Run>> {
+        if matches!(self.trigger.config.kind, TriggerKind::Published | TriggerKind::Exposure) {
+            return Ok(self
+                .marks
+                .iter()
+                .map(|(&mark, &source)| Run { first: mark, last: mark, source: Some(source) })
+                .collect());
+        }
         let mut runs = Vec::<Run>::new();
         let mut add = |mark: MarkKey, source: Option<Source>| match runs.last_mut() {
             Some(run) if run.last.is_beyond() == mark.is_beyond() => run.last = mark,
@@ -119,6 +155,7 @@ impl Judge {
         };
         if self.trigger.config.kind != TriggerKind::Silence {
             self.marks.iter().for_each(|(mark, source)| add(*mark, Some(*source)));
+            self.sustained().for_each(|mark| add(mark, None));
             return Ok(runs);
         }
         let period = self.trigger.period();
@@ -146,17 +183,19 @@ impl Judge {
 ///
 /// # Errors
 /// Returns an error if the trigger does not exist or the state cannot be read.
-pub fn to_endorse(frame: &mut Frame<'_>, judge: &Judge, member: u32, complete_before: u64) -> Result<Vec<Mark>> {
+pub fn to_endorse(frame: &mut Frame<'_>, judge: &mut Judge, member: u32, complete_before: u64) -> Result<Vec<Mark>> {
     let (agreement, mut next) = (Agreement::load(frame, judge.trigger.id)?, Vec::new());
     if !agreement.trigger.is_open || agreement.trigger.other_party(member).is_none() {
         return Ok(next);
     }
     let maximum = rule(frame.rules().limits.private_items_max)?;
     for run in judge.runs(frame, complete_before)? {
-        if next.len() < maximum
-            && !agreement.has_endorsed(frame, member, run.first)?
-            && !run.is_established(frame, &agreement)?
-        {
+        if next.len() == maximum || judge.established.contains(&run.first) {
+            continue;
+        }
+        if MarkSet::of(&agreement.record).contains(frame, run.first)? {
+            judge.established.insert(run.first);
+        } else if !agreement.has_endorsed(frame, member, run.first)? && !run.is_established(frame, &agreement)? {
             next.push(run.first.mark());
         }
     }
@@ -174,6 +213,12 @@ pub fn unproven(frame: &mut Frame<'_>, judge: &Judge, complete_before: u64) -> R
     let (mut runs, mut facts) = (judge.runs(frame, complete_before)?, Vec::new());
     // The return from the last excursion causes no firing of a threshold, so it is not worth a disclosure.
     runs.pop_if(|run| judge.trigger.config.kind == TriggerKind::Threshold && !run.first.is_beyond());
+    let config = &judge.trigger.config;
+    if config.kind == TriggerKind::Exposure {
+        runs.retain(|run| run.first.is_beyond());
+        let needed = usize::try_from(config.duration.div_ceil(config.interval)).ok().filter(|slots| *slots > 0);
+        runs.truncate(needed.unwrap_or(usize::MAX));
+    }
     // The owner chooses the number of runs, and a query can only read so much state.
     let maximum = frame.rules().limits.exposure_slots_max;
     for run in runs {

@@ -3,6 +3,8 @@ mod disputes;
 mod erasure;
 mod facts;
 mod model;
+mod parity;
+mod signatures;
 mod silence;
 mod streams;
 mod terms;
@@ -20,6 +22,7 @@ use pervade_precompiles::{
     Frame, PrecompileError,
     things::private::{self as queries, Decoder, Judge},
 };
+use pervade_readings::DeviceKey;
 use std::collections::BTreeMap;
 
 /// The member of [`OWNER`].
@@ -97,7 +100,7 @@ impl Batch {
             salt: Self::salt(index),
             leaves: self.leaves(tag),
             proof: self.proof(tag),
-            readingTimeMs: 0,
+            ..Disclosure::default()
         }
     }
 }
@@ -221,13 +224,17 @@ impl Fleet {
 
     /// Returns a judge that has seen these batches.
     fn judge(&mut self, id: U256, batches: &[Batch]) -> Judge {
+        self.judge_of(id, batches, TRUCK, None)
+    }
+
+    fn judge_of(&mut self, id: U256, batches: &[Batch], tag: B256, key: Option<&DeviceKey>) -> Judge {
         let mapping = self.mapping;
         let decoder = self.query(|frame, _| Decoder::load(frame, mapping));
         let mut judge = Judge::new(self.query(|frame, _| queries::trigger(frame, id)));
         for batch in batches {
-            for (index, message) in batch.messages.get(&TRUCK).into_iter().flatten().enumerate() {
+            for (index, message) in batch.messages.get(&tag).into_iter().flatten().enumerate() {
                 judge.add_batch(&batch.header);
-                judge.add_message(&batch.header, index, message.into(), &decoder);
+                judge.add_message(&batch.header, index, message.into(), &decoder, key);
             }
         }
         judge
@@ -236,7 +243,7 @@ impl Fleet {
     /// Endorses what a member's node would, and returns whether there was anything.
     fn run_agent(&mut self, judge: &Judge, member: u32) -> bool {
         let now = self.now();
-        let next = self.query(|frame, _| queries::to_endorse(frame, judge, member, now));
+        let next = self.query(|frame, _| queries::to_endorse(frame, &mut judge.clone(), member, now));
         let has_work = !next.is_empty();
         if has_work {
             let call = abi::endorseCall { triggerId: judge.trigger().id, marks: next };

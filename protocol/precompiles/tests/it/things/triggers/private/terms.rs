@@ -9,14 +9,15 @@ fn rejects_invalid_terms() {
     let (valid, silence) = (|| fleet.threshold(), || fleet.silence());
     let expiring = |expiry| Terms { expiry, ..TERMS };
     let cases = [
-        (Trigger { kind: TriggerKind::Published, ..valid() }, TERMS, UnsupportedKind),
-        (Trigger { kind: TriggerKind::Exposure, endTime: START, interval: 10, ..valid() }, TERMS, UnsupportedKind),
+        (Trigger { kind: TriggerKind::Colocated, otherThing: VAN, ..valid() }, TERMS, UnsupportedKind),
+        (Trigger { kind: TriggerKind::Encountered, otherThing: VAN, ..valid() }, TERMS, UnsupportedKind),
         (Trigger { mappingId: B256::ZERO, ..valid() }, TERMS, InvalidMapping),
         (Trigger { model: VAN, ..valid() }, TERMS, InvalidMapping),
         (Trigger { mappingId: fleet.mapping, ..silence() }, TERMS, SilenceFilter),
         (Trigger { property: VAN, ..silence() }, TERMS, SilenceFilter),
         (Trigger { subject: VAN, ..silence() }, TERMS, SilenceFilter),
         (Trigger { minTrustLevel: TrustLevel::Quorum, ..valid() }, TERMS, TrustLevelTooHigh),
+        (Trigger { minTrustLevel: TrustLevel::Device, ..silence() }, TERMS, TrustLevelTooHigh),
         (valid(), expiring(START), InvalidExpiry),
         (valid(), expiring(1 << 37), InvalidExpiry),
         (Trigger { startTime: EXPIRY, ..valid() }, TERMS, InvalidExpiry),

@@ -1,0 +1,147 @@
+//! Turns the message of a private device into readings.
+//!
+//! ```text
+//! message ──► signature ──► mapping ──► event times ──► queries, sinks, proof bundles, triggers, disclosures
+//! ```
+//!
+//! The chain, the nodes and the verifier of bundles all call [`read`], so they agree on each reading's time and trust
+//! level. The crate has no state. A caller that counts messages drops the replays, which have the same [`SignedId`].
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+#![deny(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::arithmetic_side_effects,
+    clippy::float_arithmetic
+)]
+
+mod key;
+
+pub use key::DeviceKey;
+
+use alloy_primitives::B256;
+use pervade_attestation::Meter;
+use pervade_contracts::{DeviceMessage, Rules, SigningDomain, digest, private::MessageRef};
+use pervade_semantics::{DecodedPayload, EventTime, Observation, TimeSource};
+
+/// The reason why a committed message yields no readings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MessageFault {
+    /// The signature is invalid or missing, or the device has no key with which to check it.
+    Signature,
+    /// The mapping is not defined, or rejects the payload.
+    Payload,
+    /// A reading lies outside the span that the owner has declared. Only the holders of a batch can tell.
+    Misdated,
+}
+
+/// The values that identify a signed message of a device. A later message with the same ones is a replay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SignedId {
+    /// The sequence number.
+    pub sequence: u64,
+    /// The signed time, in Unix milliseconds.
+    pub time_ms: u64,
+}
+
+impl SignedId {
+    /// Returns the identity that a message's envelope claims, without checking the signature.
+    pub fn claimed_by(message: MessageRef<'_>) -> Option<Self> {
+        message.signed(B256::ZERO).map(|(signed, _)| Self { sequence: signed.sequence, time_ms: signed.observedAtMs })
+    }
+}
+
+/// A device that has a key, on one chain.
+#[derive(Debug, Clone, Copy)]
+pub struct Signer<'a> {
+    /// The tag of the device, which it signs as its `thing`.
+    pub tag: B256,
+    /// The key that the tag binds.
+    pub key: &'a DeviceKey,
+    /// The chain.
+    pub domain: SigningDomain,
+}
+
+/// The readings of a valid message.
+#[derive(Default)]
+pub struct Readings {
+    /// The values.
+    pub observations: Vec<Observation>,
+    /// The time of the message itself, in Unix milliseconds.
+    pub time_ms: u64,
+    /// The identity of the message, if the device's signature covers the values and their times.
+    pub signed: Option<SignedId>,
+    /// Whether the message may have been counted before.
+    pub possible_duplicate: bool,
+}
+
+/// Checks the signature of a message, and returns its readings. `decode` applies the message's mapping, given the
+/// message's time in Unix milliseconds.
+///
+/// # Errors
+/// Returns the reason why the message yields no readings. An exhausted meter fails the signature.
+pub fn read<M: Meter>(
+    message: MessageRef<'_>,
+    signer: Option<Signer<'_>>,
+    rules: &Rules,
+    meter: &mut M,
+    decode: impl FnOnce(&mut M, u64) -> Option<DecodedPayload>,
+) -> Result<Readings, MessageFault> {
+    let signed = authenticate(message, signer, meter)?;
+    let decoded = decode(meter, time_of(message, signed).ms);
+    let decoded = decoded.filter(|it| !it.observations.is_empty() || it.rejected.is_empty());
+    Ok(dated(message, signed, rules, decoded.ok_or(MessageFault::Payload)?))
+}
+
+/// Returns the first and the last event time that [`read`] yields if the signature is valid, in Unix milliseconds.
+/// Without readings, both are the time of the message.
+pub fn event_times(
+    message: MessageRef<'_>,
+    rules: &Rules,
+    decode: impl FnOnce(u64) -> Option<DecodedPayload>,
+) -> [u64; 2] {
+    let signed = SignedId::claimed_by(message);
+    let readings = dated(message, signed, rules, decode(time_of(message, signed).ms).unwrap_or_default());
+    let times = || readings.observations.iter().map(|it| it.time_ms);
+    [times().min(), times().max()].map(|time_ms| time_ms.unwrap_or(readings.time_ms))
+}
+
+fn authenticate(
+    message: MessageRef<'_>,
+    signer: Option<Signer<'_>>,
+    meter: &mut impl Meter,
+) -> Result<Option<SignedId>, MessageFault> {
+    if signer.is_none() && message.signature.is_empty() {
+        return Ok(None);
+    }
+    let Signer { tag, key, domain } = signer.ok_or(MessageFault::Signature)?;
+    let (claim, signature) = message.signed(tag).ok_or(MessageFault::Signature)?;
+    let claim = DeviceMessage { mappingId: message.mapping, ..claim };
+    if !key.has_signed(digest(&claim, domain), signature, meter) {
+        return Err(MessageFault::Signature);
+    }
+    Ok(Some(SignedId { sequence: claim.sequence, time_ms: claim.observedAtMs }))
+}
+
+fn time_of(message: MessageRef<'_>, signed: Option<SignedId>) -> EventTime {
+    EventTime::of_message(signed.map_or(message.time_ms, |signed| signed.time_ms), message.time_ms)
+}
+
+/// Replaces the times that the chain would not commit with the time of arrival.
+fn dated(message: MessageRef<'_>, signed: Option<SignedId>, rules: &Rules, decoded: DecodedPayload) -> Readings {
+    let (time, mut observations) = (time_of(message, signed), decoded.observations);
+    let latest_ms = message.time_ms.saturating_add(rules.limits.observed_ahead_ms_max);
+    let mut uses_arrival = time.source == TimeSource::Fallback || time.ms > latest_ms;
+    let time_ms = if uses_arrival { message.time_ms } else { time.ms };
+    for observation in &mut observations {
+        if observation.time_ms > latest_ms {
+            (observation.time_ms, observation.time_source, uses_arrival) =
+                (message.time_ms, TimeSource::Fallback, true);
+        } else if observation.time_source == TimeSource::Message {
+            observation.time_source = time.source;
+        }
+    }
+    // Only the gateway attests the time of arrival, and a replay would have another one.
+    let possible_duplicate = if signed.is_some() { uses_arrival } else { message.possible_duplicate };
+    Readings { observations, time_ms, signed: signed.filter(|_| !uses_arrival), possible_duplicate }
+}
