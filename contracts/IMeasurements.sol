@@ -133,6 +133,9 @@ interface IMeasurements is IPrecompile {
     /// @notice States the outcome for a private device, once per member. It is final if both parties state the same, or if the arbiter
     /// states it. Nodes call this automatically.
     function submitStatement(uint64 measurement, Outcome calldata statement) external;
+    /// @notice Counts the readings of the caller's public thing or fleet from the next block on, so that proof bundles can show that
+    /// none is missing. Approving a measurement does the same. It adds gas to each message, and cannot be undone.
+    function countReadings(bytes32 thing) external;
     function termsOf(uint64 measurement) external view returns (MeasurementTerms memory);
     function progressOf(uint64 measurement) external view returns (Progress memory);
     /// @notice Returns the final outcome or, for a public device, the outcome so far.

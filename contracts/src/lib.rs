@@ -7,6 +7,7 @@
 //!             agreement   the functions of an escrow that settles on a measurement
 //!             batch       the encoding of the batches of unsigned messages
 //!             columns     the row format of the Contract Database
+//!             counts      the slots that count the readings of a public device
 //!             fleet       Thing Descriptions derived from a Thing Model
 //!             limits      the limits that no protocol version changes
 //!             private     the hashes and proofs of private streams
@@ -27,6 +28,7 @@ pub mod addresses;
 mod agreement;
 pub mod batch;
 mod columns;
+pub mod counts;
 mod errors;
 pub mod fleet;
 pub mod limits;

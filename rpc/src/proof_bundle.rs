@@ -9,16 +9,19 @@ use crate::{
     private::{Selection, bundle_page},
     receipt_proof::{encoded, prove_each},
 };
-use alloy_primitives::{B256, Bytes, U64};
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::counts::{BUCKET_MS, Counting, bucket_slot, buckets_of};
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
-    BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, CertifiedHeader,
-    PROOF_BUNDLE_VERSION, ProofBundle, ThingName, ValidatorChange,
+    BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, COUNTED_BUNDLE_VERSION,
+    CertifiedHeader, CountProof, PROOF_BUNDLE_VERSION, ProofBundle, ThingName, ValidatorChange,
 };
-use pervade_storage::{ObservationFilter, ObservationOrigin, Storage, StorageError};
+use pervade_storage::{ObservationFilter, ObservationOrigin, StateReader, StateView, Storage, StorageError};
 use std::{
     collections::BTreeSet,
+    ops::Range,
     time::{Duration, Instant},
 };
 
@@ -32,6 +35,8 @@ pub(crate) const BUILD_TIME_MAX: Duration = Duration::from_secs(2);
 const CHANGES_MAX: usize = 1_024;
 /// The maximum number of blocks by which a reading may precede the checkpoint. Each adds its header to the bundle.
 const ANCESTORS_MAX: u64 = 8_192;
+/// The maximum number of days whose counts a bundle proves. Each takes about two kilobytes.
+const COUNTED_DAYS_MAX: usize = 1_024;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getProofBundle", 1, |api, arguments| {
@@ -56,14 +61,36 @@ fn page(api: &Api, request: &BundleRequest) -> Result<BundlePage, RpcError> {
     if end.saturating_sub(indexed) > OBSERVATION_LAG_BLOCKS_MAX {
         return Err(RpcError::IndexBehind { indexed });
     }
-    let end = end.min(indexed);
+    if request.complete && (request.to_block.is_none() || subject.is_some()) {
+        return Err(RpcError::argument(0, "complete: specify a source and toBlock, and no subject"));
+    }
+    if request.complete && indexed < end {
+        return Err(RpcError::IndexBehind { indexed });
+    }
+    let selection = BundleSelection { source, subject, from_time_ms, to_time_ms };
+    let (end, buckets) = (end.min(indexed), buckets_of(&selection.times_ms()));
+    // Without certificates, a verifier can only check the blocks up to its checkpoint.
+    let counted_end = match request.checkpoint {
+        Some(number) if storage.certificate(end)?.is_none() => end.min(number.to()),
+        _ => end,
+    };
+    let counts = match source.filter(|_| request.complete && request.from_block.is_none()) {
+        Some(source) => prove_counts(storage, source, &buckets, counted_end)?,
+        None => None,
+    };
+    let is_counted = counts.is_some() || (request.complete && request.from_block.is_some());
+    let (end, [from_time_ms, to_time_ms]) = if is_counted {
+        (counted_end, [buckets.start, buckets.end].map(|bucket| Some(bucket.saturating_mul(BUCKET_MS))))
+    } else {
+        (end, [from_time_ms, to_time_ms].map(|time| time.map(|time| time.to())))
+    };
     let filter = ObservationFilter {
         sources: source.into_iter().collect(),
         subjects: subject.into_iter().collect(),
         from_block: Some(request.from_block.map_or(0, |first| first.to())),
         to_block: Some(end),
-        from_time_ms: from_time_ms.map(|time| time.to()),
-        to_time_ms: to_time_ms.map(|time| time.to()),
+        from_time_ms,
+        to_time_ms,
         ..ObservationFilter::default()
     };
     let mut numbered = storage.numbered_observations(&filter, READINGS_MAX)?;
@@ -89,21 +116,66 @@ fn page(api: &Api, request: &BundleRequest) -> Result<BundlePage, RpcError> {
             break;
         }
     }
-    let first_proved = numbered.found.first().map(|found| found.block);
+    let counted_at = counts.is_some().then_some(end);
+    let first_proved = numbered.found.first().map(|found| found.block).or(counted_at);
     let checkpoint = request.checkpoint.map(|number| link_checkpoint(api, number.to(), first_proved));
     let bundle = ProofBundle {
-        version: PROOF_BUNDLE_VERSION,
+        version: if is_counted { COUNTED_BUNDLE_VERSION } else { PROOF_BUNDLE_VERSION },
         genesis_hash: api.spec().genesis_hash(),
-        selection: BundleSelection { source, subject, from_time_ms, to_time_ms },
+        selection,
         labels: labels.into_iter().collect(),
         things: thing_names(api, sources)?,
         checkpoint: checkpoint.transpose()?,
-        validator_changes: validator_changes(storage, last_proved)?,
+        validator_changes: validator_changes(storage, counted_at.unwrap_or(last_proved))?,
         blocks,
         private: None,
+        counts,
     };
     let next = (numbered.last_block < end).then(|| U64::from(numbered.last_block + 1));
     Ok(BundlePage { bundle, next, next_batch: None })
+}
+
+/// Proves the counts of some buckets in the state of a block, or returns `None` if the source has none there.
+fn prove_counts(
+    storage: &Storage,
+    source: B256,
+    buckets: &Range<u64>,
+    number: u64,
+) -> Result<Option<CountProof>, RpcError> {
+    let first = Counting::slot(source);
+    // The bundle of a source that is not counted needs no old state.
+    if storage.latest_view().storage(&THINGS_ADDRESS, &first)?.is_zero() {
+        return Ok(None);
+    }
+    let state = storage.view_at(number)?;
+    let Some(counting) = Counting::from_word(state.storage(&THINGS_ADDRESS, &first)?) else { return Ok(None) };
+    let mut slots = day_slots(first, counting.within(buckets))?;
+    slots.insert(first);
+    let state = prove_slots(&state, THINGS_ADDRESS, slots)?.into_iter().collect();
+    Ok(Some(CountProof { block: certified_header(storage, number)?, state }))
+}
+
+fn day_slots(first: U256, buckets: Range<u64>) -> Result<BTreeSet<U256>, RpcError> {
+    let mut slots = BTreeSet::new();
+    for bucket in buckets {
+        if slots.insert(bucket_slot(first, bucket)) && slots.len() > COUNTED_DAYS_MAX {
+            return Err(RpcError::argument(
+                0,
+                format!("the readings span more than {COUNTED_DAYS_MAX} days; narrow the period"),
+            ));
+        }
+    }
+    Ok(slots)
+}
+
+/// Returns the trie nodes that prove some slots of an account.
+pub(crate) fn prove_slots(
+    state: &StateView,
+    address: Address,
+    slots: BTreeSet<U256>,
+) -> Result<BTreeSet<Bytes>, StorageError> {
+    let proof = state.proof(&address, &Vec::from_iter(slots))?;
+    Ok(proof.slots.into_iter().flat_map(|(_, _, nodes)| nodes).chain(proof.nodes).collect())
 }
 
 fn encoded_header(storage: &Storage, number: u64) -> Result<Bytes, StorageError> {
@@ -160,4 +232,15 @@ fn thing_names(api: &Api, sources: BTreeSet<B256>) -> Result<Vec<ThingName>, Sto
         }
     }
     Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limits_the_days_of_a_proof_of_counts() {
+        let most = 8 * COUNTED_DAYS_MAX as u64;
+        assert_eq!([most, most + 1].map(|buckets| day_slots(U256::ZERO, 0..buckets).is_ok()), [true, false]);
+    }
 }

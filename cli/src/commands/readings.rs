@@ -1,17 +1,19 @@
 //! `pervade readings`: writes readings to files, as a table or with their proofs.
 use super::{
-    print_field,
+    names, print_field,
     sink::{PAGE_TIMEOUT, sink_error},
     time::parse_time,
     write_new,
 };
-use crate::remote::{Remote, RemoteArgs};
+use crate::{account::{Account, AccountArgs}, remote::{Remote, RemoteArgs}};
 use alloy_primitives::{Address, B256, U64, keccak256};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IMeasurements::countReadingsCall;
 use pervade_node::{NodeError, checkpoint::Checkpoint};
 use pervade_rpc_types::{
-    BundlePage, BundleRequest, CertifiedHeader, EventFilter, GapReason, ObservationPage, ProofBundle, SinkProblem,
+    BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, ObservationPage, ProofBundle, SinkProblem,
 };
 use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError, format_time};
 use serde_json::json;
@@ -35,6 +37,20 @@ pub enum ReadingsCommand {
     Export(ExportReadingsArgs),
     /// Write a proof bundle for a thing or an asset, which `pervade verify` checks offline
     Prove(ProveArgs),
+    /// Have the chain count the readings of a public thing or fleet from now on, so that its proof bundles show that
+    /// none is missing. This adds gas to each message, and cannot be undone
+    Count(CountArgs),
+}
+
+/// Arguments of `pervade readings count`.
+#[derive(Debug, Args)]
+pub struct CountArgs {
+    /// URI of the thing or fleet, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
 }
 
 /// The period and the node.
@@ -107,6 +123,7 @@ pub struct ProveArgs {
 /// Returns an error if the node does not have the whole range, or the file cannot be written.
 pub fn run(command: &ReadingsCommand) -> Result<(), NodeError> {
     match command {
+        ReadingsCommand::Count(args) => super::block_on(start_counting(args))?,
         ReadingsCommand::Export(args) if args.file == Path::new("-") => {
             match super::block_on(export(args, io::stdout().lock()))? {
                 // A reader such as `head` closes the output early.
@@ -130,6 +147,14 @@ pub fn run(command: &ReadingsCommand) -> Result<(), NodeError> {
             Ok(())
         }
     }
+}
+
+async fn start_counting(args: &CountArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    account.send(THINGS_ADDRESS, &countReadingsCall { thing }).await?;
+    print_field("counting", &format!("the readings of {thing}"));
+    Ok(())
 }
 
 fn write_synced<T>(path: &Path, write: impl FnOnce(&File) -> Result<T, NodeError>) -> Result<T, NodeError> {
@@ -247,6 +272,7 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
         checkpoint: args.checkpoint.map(|checkpoint| U64::from(checkpoint.number)),
         fleet: args.fleet,
         from_batch: None,
+        complete: args.subject.is_none() && !args.period.retained,
     };
     let asset = args.subject.as_deref().map(|asset| pervade_semantics::canonical(asset).into_owned());
     let asset = asset.filter(|asset| Some(keccak256(asset)) == request.subject);
@@ -255,13 +281,14 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
         let page = remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await?;
         let BundlePage { mut bundle, next, next_batch } = page;
         check_anchor(&bundle, args.checkpoint)?;
+        request.complete = bundle.version == COUNTED_BUNDLE_VERSION;
         if let Some(proof) = &bundle.private {
             *batches.get_or_insert(0) += proof.batches.len();
         } else {
             blocks += bundle.blocks.len();
             bundle.labels.extend(asset.clone());
         }
-        if bundle.private.is_some() || !bundle.blocks.is_empty() {
+        if bundle.private.is_some() || bundle.counts.is_some() || !bundle.blocks.is_empty() {
             let line = serde_json::to_string(&bundle).unwrap_or_default() + "\n";
             file.write_all(line.as_bytes()).map_err(NodeError::file("write", &args.file))?;
         }
@@ -278,7 +305,7 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
     progress.finish_and_clear();
     match (batches, blocks) {
         (Some(batches), _) => Ok(format!("{batches} private batches")),
-        (None, 0) => Err(remote.error("it has no provable readings of this thing or asset in this period".into())),
+        (None, 0) if !request.complete => Err(remote.error("it has no provable readings of this thing or asset in this period".into())),
         (None, _) => Ok(format!("{blocks} blocks")),
     }
 }
@@ -294,6 +321,7 @@ fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<
         .iter()
         .map(|block| &block.block)
         .chain(bundle.private.as_ref().map(|it| &it.block))
+        .chain(bundle.counts.as_ref().map(|it| &it.block))
         .all(is_linked)
     {
         "a development node has no commit certificates, so name a block after the readings: --checkpoint $(pervade checkpoint)"

@@ -17,7 +17,7 @@ const PROVES: &str = "Each of these readings is in a final block of this chain, 
 const DOES_NOT_PROVE: &str = "That these are all readings of the period: the author of the bundle can have left some out. \
                               Nor that the device measured correctly.";
 
-const PRIVATE_DOES_NOT_PROVE: &str = "That the owner has committed all that the device sent, or will commit nothing more for this period. \
+const COMPLETE_DOES_NOT_PROVE: &str = "That the owner has committed all that the device sent, or will commit nothing more for this period. \
                                       Nor that the device measured correctly.";
 
 /// Verifies the bundles in a file and prints the readings, as a summary or with `lists` one by one.
@@ -74,7 +74,7 @@ pub(super) fn run(
     match completeness {
         Some(proved) => {
             print_completeness(&verifier, &proved, &selection);
-            print_field("not proved", PRIVATE_DOES_NOT_PROVE);
+            print_field("not proved", COMPLETE_DOES_NOT_PROVE);
         }
         None => print_field("not proved", DOES_NOT_PROVE),
     }
@@ -86,10 +86,12 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Prints that the bundle has every message of a private device, and each limit of that statement.
+/// Prints that the bundle has every reading of a device, and each limit of that statement.
 fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selection: &BundleSelection) {
     let Completeness { stream, device, block, block_time_ms, batches, messages, .. } = *proved;
-    print_field("stream", &format!("{stream} (private)"));
+    if proved.counted_after.is_none() {
+        print_field("stream", &format!("{stream} (private)"));
+    }
     if let Some(key) = &proved.key {
         print_field("device key", &key.to_text());
     }
@@ -99,22 +101,38 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
         "of {device}{about} with an event time in this period that was committed up to block {block} at {}",
         format_time(block_time_ms)
     );
-    match proved.erased_batches {
-        0 => print_field(
+    match (proved.counted_after, proved.erased_batches) {
+        (Some(_), _) if proved.is_complete() => {
+            print_field("complete", &format!("The bundle has every reading {scope}."))
+        }
+        (Some(start), _) => print_field(
+            "partial",
+            &format!(
+                "The chain has only counted the readings after block {start}. Of those, the bundle has every reading {scope}."
+            ),
+        ),
+        (None, 0) => print_field(
             "complete",
             &format!("The bundle has every reading {scope}: {messages} messages in {batches} batches."),
         ),
-        erased => print_field(
+        (None, erased) => print_field(
             "erased",
             &format!(
                 "Readings were erased from up to {erased} of {batches} batches. The bundle has every other reading {scope}."
             ),
         ),
     }
-    print_field(
-        "relying on",
-        "the event times that the owner has declared for the messages that the bundle does not show",
-    );
+    let assumption = match proved.counted_after {
+        None => Some(
+            "the event times that the owner has declared for the messages that the bundle does not show".to_owned(),
+        ),
+        Some(start) => (start > 0 && proved.is_complete()).then(|| {
+            format!("no reading up to block {start}, where counting began, being dated ahead into this period")
+        }),
+    };
+    if let Some(assumption) = assumption {
+        print_field("relying on", &assumption);
+    }
     for (label, count, what) in [
         ("no readings", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
         ("rejected", proved.bad_signatures, "messages are not signed with a registered key of the device"),

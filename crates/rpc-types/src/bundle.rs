@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub const PROOF_BUNDLE_VERSION: u32 = 1;
 /// The version of the format of bundles that have a [`PrivateProof`].
 pub const PRIVATE_BUNDLE_VERSION: u32 = 3;
+/// The version of the format of files whose first bundle has a [`CountProof`].
+pub const COUNTED_BUNDLE_VERSION: u32 = 4;
 
 /// The argument of `pervade_getProofBundle`. It needs a source, a subject or both.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,10 @@ pub struct BundleRequest {
     /// For a private source, the `nextBatch` of the previous page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_batch: Option<U64>,
+    /// Whether to prove that no reading of a public source is missing, if the chain counts them. It needs `to_block`
+    /// and no `subject`. On further pages, set it only if the first had `counts`.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub complete: bool,
 }
 
 /// The response of `pervade_getProofBundle`.
@@ -53,7 +59,7 @@ pub struct BundlePage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ProofBundle {
-    /// The version of the format: [`PROOF_BUNDLE_VERSION`] or [`PRIVATE_BUNDLE_VERSION`].
+    /// The version of the format: [`PROOF_BUNDLE_VERSION`], [`COUNTED_BUNDLE_VERSION`] or [`PRIVATE_BUNDLE_VERSION`].
     pub version: u32,
     /// The hash of the chain's genesis block.
     pub genesis_hash: B256,
@@ -72,6 +78,19 @@ pub struct ProofBundle {
     /// The messages of a private source. Such a bundle has no `labels`, `things` or `blocks`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<PrivateProof>,
+    /// The number of readings that the whole file must show. Only its first bundle has this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<CountProof>,
+}
+
+/// The proof of the number of a public device's readings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CountProof {
+    /// The last block whose readings the file covers.
+    pub block: CertifiedHeader,
+    /// The trie nodes that prove the counts of the period in its state, each listed once.
+    pub state: Vec<Bytes>,
 }
 
 /// The proof of all messages that one device has in consecutive batches of a private stream.
@@ -171,6 +190,13 @@ pub struct BundleSelection {
     pub from_time_ms: Option<U64>,
     /// The event time at which the period ends, in Unix milliseconds. It is not included.
     pub to_time_ms: Option<U64>,
+}
+
+impl BundleSelection {
+    /// Returns the period in Unix milliseconds.
+    pub fn times_ms(&self) -> core::ops::Range<u64> {
+        self.from_time_ms.map_or(0, |time| time.to())..self.to_time_ms.map_or(u64::MAX, |time| time.to())
+    }
 }
 
 /// The values from which the on-chain identifier of a thing is derived.

@@ -54,7 +54,7 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     bundle::{
-        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
+        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, COUNTED_BUNDLE_VERSION, CountProof,
         PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch, ProvedDevice, ProvedLeaf,
         ProvedMessage, ThingName,
     },

@@ -5,7 +5,7 @@ use crate::{
     api::Api,
     events::missing_block,
     limits::OBSERVATION_LAG_BLOCKS_MAX,
-    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, validator_changes},
+    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, prove_slots, validator_changes},
 };
 use alloy_primitives::{B256, Bytes, U64, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -87,8 +87,7 @@ pub(crate) fn bundle_page(
     evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
     evidence.slots.extend(evidence.tombstones.iter().flat_map(|index| tombstone_slots(stream, *index)));
     evidence.slots.insert(counters_slot(stream));
-    let proof = state.proof(&THINGS_ADDRESS, &Vec::from_iter(evidence.slots))?;
-    let nodes: BTreeSet<Bytes> = proof.slots.into_iter().flat_map(|(_, _, nodes)| nodes).chain(proof.nodes).collect();
+    let nodes = prove_slots(&state, THINGS_ADDRESS, evidence.slots)?;
     let mut documents = BTreeSet::new();
     for mapping in evidence.mappings {
         documents.extend(view.state.mapping_documents(mapping)?.into_iter().map(Bytes::from));
@@ -102,6 +101,7 @@ pub(crate) fn bundle_page(
         checkpoint: request.checkpoint.map(|trusted| link_checkpoint(api, trusted.to(), Some(number))).transpose()?,
         validator_changes: validator_changes(api.storage(), number)?,
         blocks: Vec::new(),
+        counts: None,
         private: Some(PrivateProof {
             stream,
             device: evidence.device,

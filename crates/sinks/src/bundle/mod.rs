@@ -8,10 +8,12 @@
 //!
 //! Every reading is decoded from a proved receipt, and every name is checked against its hash. The selection is the only
 //! part of a bundle that is not proved. It decides which of the proved readings are returned.
+mod completeness;
+mod counts;
 mod private;
 mod state;
 
-pub use private::Completeness;
+pub use completeness::Completeness;
 
 use alloy_consensus::{Header, ReceiptEnvelope};
 use alloy_eips::Decodable2718;
@@ -20,8 +22,8 @@ use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
 use pervade_contracts::{ISemantics::Observed, SigningDomain};
 use pervade_rpc_types::{
-    BundleReceipt, BundleSelection, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, ProofBundle, ReadingKind, TimeSource,
-    TrustLevel,
+    BundleReceipt, BundleSelection, COUNTED_BUNDLE_VERSION, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, ProofBundle,
+    ReadingKind, TimeSource, TrustLevel,
 };
 use std::{iter::Peekable, slice};
 
@@ -30,7 +32,8 @@ use std::{iter::Peekable, slice};
 pub enum BundleError {
     /// The format is unknown to this release.
     #[error(
-        "the bundle has version {0}, and this release verifies {PROOF_BUNDLE_VERSION} and {PRIVATE_BUNDLE_VERSION}"
+        "the bundle has version {0}, and this release verifies {PROOF_BUNDLE_VERSION}, {PRIVATE_BUNDLE_VERSION} and \
+         {COUNTED_BUNDLE_VERSION}"
     )]
     Version(u32),
     /// The bundle names another chain than the genesis file.
@@ -59,6 +62,14 @@ pub enum BundleError {
         block: u64,
         /// The failure.
         source: ProofError,
+    },
+    /// Readings have been left out.
+    #[error("the chain has counted {expected} readings around this period, but the file shows {found}")]
+    Incomplete {
+        /// The number of readings in the state.
+        expected: u64,
+        /// The number of those in the file.
+        found: u64,
     },
     /// The parts of the bundle do not fit together.
     #[error("{0}")]
@@ -115,6 +126,8 @@ pub struct BundleVerifier {
     names: B256Map<String>,
     /// The progress through the batches, if the bundles are those of a private device.
     audit: Option<private::Audit>,
+    /// The progress through the readings, if the bundles are those of a counted public device.
+    counts: Option<counts::CountAudit>,
 }
 
 /// The state of the verification of one bundle's headers.
@@ -132,7 +145,15 @@ impl BundleVerifier {
     /// Creates a verifier that trusts the block with the hash `checkpoint`, or else the genesis block. Blocks after a
     /// checkpoint need the genesis too, because certificates are signed for one chain.
     pub fn new(genesis: Option<GenesisAnchor>, checkpoint: Option<B256>) -> Self {
-        Self { genesis, checkpoint, selection: None, last_block: 0, names: B256Map::default(), audit: None }
+        Self {
+            genesis,
+            checkpoint,
+            selection: None,
+            last_block: 0,
+            names: B256Map::default(),
+            audit: None,
+            counts: None,
+        }
     }
 
     /// Returns the selection of the bundles so far.
@@ -150,7 +171,7 @@ impl BundleVerifier {
     /// # Errors
     /// Returns an error if any part that the readings depend on is invalid.
     pub fn verify(&mut self, bundle: &ProofBundle) -> Result<Vec<ProvedReading>, BundleError> {
-        if ![PROOF_BUNDLE_VERSION, PRIVATE_BUNDLE_VERSION].contains(&bundle.version) {
+        if ![PROOF_BUNDLE_VERSION, PRIVATE_BUNDLE_VERSION, COUNTED_BUNDLE_VERSION].contains(&bundle.version) {
             return Err(BundleError::Version(bundle.version));
         }
         let is_private = bundle.private.is_some();
@@ -163,6 +184,14 @@ impl BundleVerifier {
         {
             return Err(BundleError::OtherChain { found: bundle.genesis_hash, expected });
         }
+        if let Some(proof) = &bundle.counts {
+            private::require(self.selection.is_none(), "only the first bundle of a file can have counts")?;
+            let header = self.anchor(bundle)?.verify(&proof.block, 0)?;
+            self.counts = Some(counts::CountAudit::new(proof, &header, &bundle.selection)?);
+        }
+        let is_counted = bundle.version == COUNTED_BUNDLE_VERSION;
+        private::require(self.counts.is_some() == is_counted, "the counts are missing, or do not fit the version")?;
+        let shown = self.counts.as_ref().map_or(bundle.selection, |counts| counts.shown);
         if *self.selection.get_or_insert(bundle.selection) != bundle.selection {
             return Err(BundleError::Inconsistent("the bundles in the file have different selections"));
         }
@@ -187,7 +216,7 @@ impl BundleVerifier {
                 return Err(BundleError::Inconsistent("a block's receipts are missing, repeated or out of order"));
             }
             for receipt in &block.receipts {
-                let found = readings_of(&header, receipt, &bundle.selection)?;
+                let found = readings_of(&header, receipt, &shown)?;
                 if found.is_empty() {
                     return Err(BundleError::Inconsistent("a receipt has no reading that matches the selection"));
                 }
@@ -205,15 +234,23 @@ impl BundleVerifier {
             return Err(BundleError::Inconsistent("a label or a thing's name does not belong to any reading"));
         }
         self.names.extend(names);
+        if let Some(counts) = &mut self.counts {
+            counts.add(&readings)?;
+            readings.retain(|reading| bundle.selection.times_ms().contains(&reading.time_ms));
+        }
         Ok(readings)
     }
 
-    /// Returns what the bundles so far prove about completeness, or `None` if they have public readings.
+    /// Returns what the bundles so far prove about completeness, or `None` if they make no such claim.
     ///
     /// # Errors
-    /// Returns an error if they end before the last batch that can overlap the period.
+    /// Returns an error if they end before the last batch that can overlap the period, or lack a counted reading.
     pub fn completeness(&self) -> Result<Option<Completeness>, BundleError> {
-        self.audit.as_ref().map(private::Audit::finish).transpose()
+        self.audit
+            .as_ref()
+            .map(private::Audit::finish)
+            .or(self.counts.as_ref().map(counts::CountAudit::finish))
+            .transpose()
     }
 
     fn anchor<'a>(&self, bundle: &'a ProofBundle) -> Result<HeaderChain<'a>, BundleError> {

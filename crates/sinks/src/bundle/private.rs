@@ -8,19 +8,19 @@
 //! Batches are numbered without gaps, and the state has the time span of each. The bundles must account for every
 //! number in the range, so none can be left out. [`Period`] explains the ends of the range.
 //! A root binds the event times that the owner has declared for each message, so only the period's need to be shown.
-use super::{BundleError, ProvedReading, state::ProvedStorage};
+use super::{BundleError, Completeness, ProvedReading, state::ProvedStorage};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes, keccak256, map::B256Map};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
-    ISemantics, SigningDomain,
+    ISemantics, SigningDomain, addresses::THINGS_ADDRESS,
     private::{
         self, BatchHeader, Period, Tombstone,
         layout::{Counters, StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
     },
 };
 use pervade_private_streams::{
-    Commitment, Device, DeviceKey, Erasure, Leaf, Message, MessageFault, Readings, SignedId, Signer, Span, trie_leaves,
+    Commitment, Device, Erasure, Leaf, Message, MessageFault, Readings, SignedId, Signer, Span, trie_leaves,
 };
 use pervade_rpc_types::{
     BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
@@ -28,34 +28,6 @@ use pervade_rpc_types::{
 };
 use pervade_semantics::{EventTime, Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter};
 use std::collections::BTreeMap;
-
-/// What the bundles of a private device prove. Unless some were erased, they have each of its readings that was
-/// committed up to `block` and declared with an event time in the period.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Completeness {
-    /// The stream.
-    pub stream: B256,
-    /// The tag of the device.
-    pub device: B256,
-    /// The public key that the tag binds, if the device signs its messages.
-    pub key: Option<DeviceKey>,
-    /// The last block that the proof covers.
-    pub block: u64,
-    /// The time of that block, in Unix milliseconds.
-    pub block_time_ms: u64,
-    /// The number of batches that overlap the period.
-    pub batches: u64,
-    /// The number of those in which messages of the period may have been erased.
-    pub erased_batches: u64,
-    /// The number of messages in the period.
-    pub messages: u64,
-    /// The number of those that have no mapping, or that their mapping rejects.
-    pub without_readings: u64,
-    /// The number of those whose signature is invalid or missing.
-    pub bad_signatures: u64,
-    /// The number of those that repeat an earlier signed message.
-    pub replays: u64,
-}
 
 /// The progress through the bundles of a file.
 pub(super) struct Audit {
@@ -74,7 +46,7 @@ impl Audit {
     }
 }
 
-fn require(condition: bool, failure: &'static str) -> Result<(), BundleError> {
+pub(super) fn require(condition: bool, failure: &'static str) -> Result<(), BundleError> {
     if condition { Ok(()) } else { Err(BundleError::Inconsistent(failure)) }
 }
 
@@ -93,7 +65,7 @@ pub(super) fn verify(
         from_ms: selection.from_time_ms.map_or(0, |time| time.to()),
         to_ms: selection.to_time_ms.map_or(u64::MAX, |time| time.to()),
     };
-    let storage = ProvedStorage::new(header.state_root, &proof.state)?;
+    let storage = ProvedStorage::new(header.state_root, THINGS_ADDRESS, &proof.state)?;
     let stored = |batch| storage.load(batch_slots(stream, batch)[1]).map(StoredBatch::from_word);
     let counters = Counters::from_word(storage.load(counters_slot(stream))?);
     require(counters.batches > 0, "the stream has no batches")?;

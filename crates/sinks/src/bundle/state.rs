@@ -1,21 +1,20 @@
-//! Reads storage slots of the Things precompile from a set of trie nodes.
+//! Reads storage slots of a precompile from a set of trie nodes.
 use super::BundleError;
-use alloy_primitives::{B256, Bytes, U256, keccak256, map::B256Map};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, TrieAccount, nodes::TrieNode};
-use pervade_contracts::addresses::THINGS_ADDRESS;
 
 const UNPROVED: BundleError = BundleError::Inconsistent("the state proof is incomplete or malformed");
 
-/// The storage of the Things precompile, as far as some trie nodes prove it under a trusted state root.
+/// The storage of a precompile, as far as some trie nodes prove it under a trusted state root.
 pub(super) struct ProvedStorage<'a> {
     nodes: B256Map<&'a [u8]>,
     root: B256,
 }
 
 impl<'a> ProvedStorage<'a> {
-    pub(super) fn new(state_root: B256, nodes: &'a [Bytes]) -> Result<Self, BundleError> {
+    pub(super) fn new(state_root: B256, address: Address, nodes: &'a [Bytes]) -> Result<Self, BundleError> {
         let state = Self { nodes: nodes.iter().map(|node| (keccak256(node), &node[..])).collect(), root: state_root };
-        let account = state.get(keccak256(THINGS_ADDRESS))?.ok_or(UNPROVED)?;
+        let account = state.get(keccak256(address))?.ok_or(UNPROVED)?;
         let account: TrieAccount = alloy_rlp::decode_exact(account).map_err(|_| UNPROVED)?;
         Ok(Self { root: account.storage_root, ..state })
     }

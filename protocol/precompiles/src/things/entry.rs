@@ -5,7 +5,7 @@
 //! ```text
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
-//!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
+//!       239 is counted, 240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
 //!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream, 255 is measured
 //!   +1  bytes key
 //!   +2  string id
@@ -27,6 +27,7 @@
 //!   +0  as above, but instead of the owner: bits 0-63 fleet number, 64-127 the fleet's generation at the last write
 //!   +3  the hash of a blob with its name, followed by its values separated by newlines
 //! ```
+pub(super) use super::accounts::{read_accounts, write_accounts};
 use super::{
     FLEETS, IThings, Result, THINGS, TrustLevel, custom,
     recorder::cached,
@@ -36,7 +37,7 @@ use crate::{
     Frame, PrecompileError,
     error::not_authorized,
     governance,
-    slots::{Field, address_word, offset, stored_length, word},
+    slots::{Field, offset, stored_length, word},
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_attestation::PublicKey;
@@ -49,7 +50,8 @@ const INSTANCE_FLEET: Field = Field::new(0, 64);
 const FLEET_GENERATION: Field = Field::new(64, 64);
 const GENERATION: Field = Field::new(160, 64);
 const KEY_TYPE: Field = Field::new(224, 8);
-const REGISTERED: Field = Field::new(232, 8);
+const REGISTERED: Field = Field::new(232, 1);
+const IS_COUNTED: Field = Field::new(239, 1);
 const TRUST_LEVEL: Field = Field::new(240, 8);
 const KIND: Field = Field::new(248, 2);
 const OFFLINE: Field = Field::new(250, 1);
@@ -382,6 +384,8 @@ impl Thing {
     pub(super) fn join(&mut self, frame: &mut Frame<'_>, fleet: &Self) -> Result<()> {
         if self.generation() > 0 {
             frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
+        } else {
+            self.head = IS_COUNTED.set_u64(self.head, fleet.is_counted().into());
         }
         let number = fleet.fleet_number(frame)?;
         let head = INSTANCE_FLEET.set(self.next_generation(EntryKind::Instance, IThings::KeyType::None), number);
@@ -389,7 +393,10 @@ impl Thing {
     }
 
     fn next_generation(&self, kind: EntryKind, key_type: IThings::KeyType) -> U256 {
-        let head = GENERATION.set_u64(U256::ZERO, GENERATION.get_u64(self.head).saturating_add(1));
+        let head = GENERATION.set_u64(
+            IS_COUNTED.set_u64(U256::ZERO, self.is_counted().into()),
+            GENERATION.get_u64(self.head).saturating_add(1),
+        );
         KIND.set_u64(REGISTERED.set_u64(KEY_TYPE.set_u64(head, u64::from(key_type as u8)), 1), kind as u64)
     }
 
@@ -440,6 +447,15 @@ impl Thing {
         self.set_head(frame, IS_MEASURED.set_u64(self.head, is_measured.into()))
     }
 
+    /// Returns whether this very entry has the flag of `counts.rs`, which outlasts its generations.
+    pub(super) fn is_counted(&self) -> bool {
+        IS_COUNTED.is_set(self.head)
+    }
+
+    pub(super) fn set_counted(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.set_head(frame, IS_COUNTED.set_u64(self.head, 1))
+    }
+
     pub(super) fn set_private(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         self.set_head(frame, IS_PRIVATE.set_u64(self.head, 1))
     }
@@ -467,30 +483,4 @@ impl Thing {
         frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES), packed)?;
         Ok(hash)
     }
-}
-
-/// Reads an `address[]`.
-pub(super) fn read_accounts(frame: &mut Frame<'_>, slot: U256) -> Result<Vec<Address>> {
-    let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
-    let first = frame.elements(slot)?;
-    let mut accounts = Vec::new();
-    for index in 0..count {
-        accounts.push(Address::from_word(B256::from(frame.load(THINGS_ADDRESS, offset(first, index))?)));
-    }
-    Ok(accounts)
-}
-
-/// Writes an `address[]`.
-pub(super) fn write_accounts(frame: &mut Frame<'_>, slot: U256, accounts: &[Address]) -> Result<()> {
-    let before: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
-    let after = u64::try_from(accounts.len()).unwrap_or(u64::MAX);
-    let first = frame.elements(slot)?;
-    frame.store(THINGS_ADDRESS, slot, U256::from(after))?;
-    for (index, account) in (0u64..).zip(accounts) {
-        frame.store(THINGS_ADDRESS, offset(first, index), address_word(*account))?;
-    }
-    for index in after..before {
-        frame.store(THINGS_ADDRESS, offset(first, index), U256::ZERO)?;
-    }
-    Ok(())
 }

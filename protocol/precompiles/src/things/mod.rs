@@ -37,8 +37,11 @@
 //! 35-37 the clock of deadlines                                  uptime.rs
 //! 38    uint64 number of measurements; IDs start at 1
 //! 39    mapping(uint64 => Measurement)                          measurements/
+//! 48    mapping(bytes32 => Counts)                              counts.rs
 //! ```
+mod accounts;
 mod balances;
+mod counts;
 mod description;
 mod entry;
 mod fleets;

@@ -1,5 +1,5 @@
 //! Decodes a thing's payloads and records their observations.
-use super::Result;
+use super::{Result, counts, entry::Thing};
 use crate::{
     Frame, PrecompileError,
     semantics::{PayloadDecoder, Provenance},
@@ -30,9 +30,16 @@ impl ThingObservations {
         Ok(Self { decoder, payload })
     }
 
-    /// Stores the observations as the thing's latest values, and emits `Observed`.
-    pub(super) fn record(&self, frame: &mut Frame<'_>, thing: B256, provenance: Provenance) -> Result<()> {
-        self.decoder.record(frame, thing, &self.payload, provenance)
+    /// Stores the observations as the thing's latest values, emits `Observed`, and counts them.
+    pub(super) fn record(
+        &self,
+        frame: &mut Frame<'_>,
+        name: B256,
+        thing: &Thing,
+        provenance: Provenance,
+    ) -> Result<()> {
+        self.decoder.record(frame, name, &self.payload, provenance)?;
+        counts::add(frame, name, thing, &self.payload.observations)
     }
 }
 

@@ -220,7 +220,7 @@ impl<'a> Recorder<'a> {
         let time_ms = time.ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         if let Some(decoded) = decoded {
-            decoded.record(frame, name, provenance)?;
+            decoded.record(frame, name, &thing, provenance)?;
         }
         if thing.is_measured() {
             let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);

@@ -14,11 +14,15 @@ fn request(fixture: &Fixture, device: u32, from_ms: u64, to_ms: u64) -> Value {
 }
 
 pub(super) async fn prove(fixture: &Fixture, mut request: Value) -> Vec<ProofBundle> {
-    let mut bundles = Vec::new();
+    let mut bundles = Vec::<ProofBundle>::new();
     loop {
         let page: BundlePage =
             serde_json::from_value(fixture.node.call("pervade_getProofBundle", json!([request])).await).unwrap();
         bundles.push(page.bundle);
+        if let Some(next) = page.next {
+            (request["fromBlock"], request["complete"]) = (json!(next), json!(bundles[0].counts.is_some()));
+            continue;
+        }
         let Some(next) = page.next_batch else { return bundles };
         request["fromBatch"] = json!(next);
     }

@@ -7,7 +7,7 @@ use crate::{
     Access, Frame,
     error::{no_value, not_authorized},
     things::{
-        Result, custom,
+        Result, counts, custom,
         entry::Thing,
         private::{self, Holder, StreamRecord, calling_member, rule},
     },
@@ -25,6 +25,7 @@ pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Resul
         abi::approveMeasurementCall::SELECTOR => frame.dispatch(Write, approve),
         abi::cancelMeasurementCall::SELECTOR => frame.dispatch(Write, cancel),
         abi::submitStatementCall::SELECTOR => frame.dispatch(Write, submit_statement),
+        abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
         abi::termsOfCall::SELECTOR => {
             frame.dispatch(View, |frame, call: abi::termsOfCall| Ok(Measurement::load(frame, call.measurement)?.terms))
         }
@@ -54,6 +55,9 @@ fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<a
     let [_, customer, arbiter] = terms::check(frame, &measurement.terms)?;
     frame.charge(rule(frame.rules().gas.measurement_timers)?)?;
     measurement.enter(frame, Stage::Measuring)?;
+    if !thing.is_private() {
+        counts::start(frame, measurement.terms.thing)?;
+    }
     let event =
         abi::MeasurementApproved { measurement: measurement.id, customerMember: customer, arbiterMember: arbiter };
     frame.emit(THINGS_ADDRESS, &event)?;

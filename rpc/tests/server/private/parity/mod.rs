@@ -78,7 +78,8 @@ async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &
     }
     let lines = expected.iter().map(|it| json!([format_time(it.time_ms), it.value.to_string(), it.trust_level]));
     assert_eq!(fixture.exported(source, period).await, Vec::from_iter(lines));
-    assert_eq!(fixture.verified(&fixture.bundles(source, period).await).unwrap().0, expected);
+    let (proved, completeness) = fixture.verified(&fixture.bundles(source, period).await).unwrap();
+    assert_eq!((&proved[..], completeness.map(|it| it.device)), (expected, Some(source)));
 }
 
 async fn run_random_history(member: u32, seed: u64) {
@@ -86,6 +87,9 @@ async fn run_random_history(member: u32, seed: u64) {
     let (mut random, mut fixture, mut model) =
         (StdRng::seed_from_u64(seed), Fixture::with_twins(member).await, Model::default());
     read_during(&fixture, &ALWAYS).await;
+    for device in DEVICES {
+        fixture.count_readings(device).await;
+    }
     let (mut sent, mut delivered) =
         (vec![Report::valid(1, 0, [START_MS; 2]), Report::valid(SIGNING, 1, [START_MS; 2])], 0);
     for _ in 0..5 {

@@ -41,6 +41,7 @@ fn mutations(value: &Value) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn changed_bundle_fails_or_reports_the_same_readings() {
     let (mut fixture, mut model) = (Fixture::with_twins(OWNER).await, Model::default());
+    fixture.count_readings(SIGNING).await;
     for batch in [[(1, [30, 30]), (2, [7, 4])], [(3, [3, 3]), (4, [0, 0])]] {
         let report = |device| {
             batch.map(|(value, hours)| Report::valid(device, value, hours.map(|ago| START_MS - ago * HOUR_MS)))
@@ -52,7 +53,8 @@ async fn changed_bundle_fails_or_reports_the_same_readings() {
     // A tombstone for another day of the first batch must not excuse a missing message.
     fixture.erase(None, DAY - 1).await;
     let period = START_MS - 5 * HOUR_MS..START_MS;
-    for (device, is_private) in [(1, true), (SIGNING, true), (1, false)] {
+    for (device, is_private) in [(1, true), (SIGNING, true), (1, false), (SIGNING, false)] {
+        let claims_all = is_private || device == SIGNING;
         let mut lines = fixture.bundles(fixture.twins(device)[usize::from(is_private)], &period).await;
         if is_private {
             // Each batch gets a line, as in a long history.
@@ -61,9 +63,14 @@ async fn changed_bundle_fails_or_reports_the_same_readings() {
                 [proof.from_batch, proof.to_batch] = [index + 1, index + 2].map(alloy_primitives::U64::from);
                 proof.batches.remove(1 - index);
             }
+        } else if claims_all {
+            let blocks = lines[0].blocks.split_off(1);
+            lines.push(ProofBundle { blocks, counts: None, ..lines[0].clone() });
+            // The first block has only one of the properties in the period.
+            lines[0].labels.clear();
         }
         let (original, mut rejected) = (fixture.verified(&lines).unwrap(), 0);
-        assert_eq!((&original.0, original.1.is_some()), (&model.readings(device, &period), is_private));
+        assert_eq!((&original.0, original.1.is_some()), (&model.readings(device, &period), claims_all));
         let claims =
             mutations(&json!(lines[0].selection)).into_iter().filter(|claim| claim["subject"].is_null()).map(|claim| {
                 let mut file = json!(lines);
@@ -81,8 +88,8 @@ async fn changed_bundle_fails_or_reports_the_same_readings() {
                         claim.from_time_ms.map_or(0, |it| it.to())..claim.to_time_ms.map_or(u64::MAX, |it| it.to());
                     assert!(proved.erased_batches > 0 || readings == model.readings(device, &period), "{claim:?}");
                 }
-                Ok(found) if is_private && !changed.is_empty() => assert_eq!(found, original, "{changed:?}"),
-                // A public bundle proves its readings, but never claims to have all of them.
+                Ok(found) if claims_all && !changed.is_empty() => assert_eq!(found, original, "{changed:?}"),
+                // A bundle without counts proves its readings, but never claims to have all of them.
                 Ok((readings, proved)) => {
                     let sent = DEVICES.map(|device| model.readings(device, &ALWAYS)).concat();
                     assert!(proved.is_none() && readings.iter().all(|reading| sent.contains(reading)), "{changed:?}");
@@ -90,5 +97,26 @@ async fn changed_bundle_fails_or_reports_the_same_readings() {
             }
         }
         assert!(rejected > 100, "only {rejected} changes were rejected");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uncounted_reading_neither_replaces_a_counted_one_nor_is_called_complete() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    let ([source, _], mut files) = (fixture.twins(1), Vec::new());
+    for value in 0..3 {
+        fixture.wait(100);
+        fixture.deliver(&[Report::valid(1, value, [fixture.now_ms(); 2])]).await;
+        fixture.count_readings(1).await;
+        files.push(fixture.bundles(source, &ALWAYS).await.remove(0));
+    }
+    let verify =
+        |bundle: ProofBundle| fixture.verified(&[bundle]).map(|(all, it)| (all.len(), it.unwrap().is_complete()));
+    let recent = fixture.bundles(source, &(fixture.now_ms() - 150_000..ALWAYS.end)).await.remove(0);
+    assert_eq!([files[2].clone(), recent].map(|bundle| verify(bundle).unwrap()), [(6, false), (4, true)]);
+    files[2].blocks.remove(1);
+    for (counted, error) in [(2, "counted 4 readings"), (1, "later than the counts")] {
+        let forged = ProofBundle { counts: files[counted].counts.clone(), ..files[2].clone() };
+        assert!(verify(forged).unwrap_err().to_string().contains(error), "{error}");
     }
 }

@@ -5,7 +5,7 @@ use super::{
 };
 use alloy_primitives::U64;
 use pervade_client::ChainIdentity;
-use pervade_contracts::{IThings, Register, digest, thing_name};
+use pervade_contracts::{IMeasurements, IThings, Register, digest, thing_name};
 use pervade_rpc_types::{EventFilter, EventKind, ObservationEntry, ProofBundle, TrustLevel};
 use pervade_sinks::{
     BundleError, BundleVerifier, Completeness, EventId, ExportFormat, GenesisAnchor, ProvedReading, ReadingWriter,
@@ -41,6 +41,10 @@ impl Fixture {
             fixture.send(&IThings::setMinTrustLevelCall { thing, minimum: (level as u8).try_into().unwrap() }).await;
         }
         fixture
+    }
+
+    pub(super) async fn count_readings(&self, device: u32) {
+        self.send(&IMeasurements::countReadingsCall { thing: self.twins(device)[0] }).await;
     }
 
     /// Returns the identifiers of the public and of the private twin.
@@ -148,7 +152,11 @@ impl Fixture {
 
     pub(super) async fn bundles(&self, source: B256, period: &Range<u64>) -> Vec<ProofBundle> {
         let [checkpoint, from, to] = [self.node.storage.head().number(), period.start, period.end].map(hex_of);
-        prove(self, json!({"source": source, "checkpoint": checkpoint, "fromTimeMs": from, "toTimeMs": to})).await
+        let request = json!({
+            "source": source, "fromTimeMs": from, "toTimeMs": to,
+            "checkpoint": checkpoint, "toBlock": checkpoint, "complete": true,
+        });
+        prove(self, request).await
     }
 
     pub(super) fn verified(

@@ -8,6 +8,9 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     let mapping = Telemetry::define(chain).mapping;
     let stream = Stream::register(chain, 80, true, mapping).name;
     let thing = chain.get(OWNER, keyed_registration(chain, "urn:measured", KEY));
+    chain.send(OTHER, countReadingsCall { thing }).gives("NotAuthorized");
+    chain.send(OWNER, countReadingsCall { thing: stream }).gives("IsPrivate");
+    chain.send(OWNER, countReadingsCall { thing });
     // The last segment has ended with a halt.
     run(chain, 600);
     chain.block();

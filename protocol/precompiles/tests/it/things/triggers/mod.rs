@@ -2,6 +2,7 @@
 mod binding;
 mod cases;
 mod costs;
+mod counts;
 mod delivery;
 mod fleets;
 mod kinds;

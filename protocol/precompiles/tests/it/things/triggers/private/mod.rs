@@ -38,7 +38,7 @@ const EXPIRY: u64 = START + 10_000;
 const RESPONSE: u64 = 60;
 const TERMS: Terms = Terms { device: TRUCK, counterparty: RETAILER, expiry: EXPIRY, responseSeconds: RESPONSE as u32 };
 
-fn harness_at(version: ProtocolVersion) -> Harness {
+pub(super) fn harness_at(version: ProtocolVersion) -> Harness {
     let mut chain = PervadeConfig::new(Vec::new(), 200_000_000);
     let members = [("carrier", OWNER), ("retailer", OTHER), ("rival", RIVAL_ACCOUNT)];
     chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
