@@ -10,6 +10,7 @@
 //!
 //! Each word lists its fields from the lowest bit.
 use super::{BatchHeader, Tombstone};
+use crate::ProtocolVersion;
 use alloy_primitives::{Address, B256, U256, keccak256};
 
 /// The slot of the mapping of streams.
@@ -180,4 +181,14 @@ impl Tombstone {
         let fields = [self.firstDay.into(), self.lastDay.into(), self.throughBatch, self.time];
         [self.device.into(), pack(TOMBSTONE_BITS, fields)]
     }
+}
+
+/// Returns the slot of the Semantics precompile whose value is the argument of [`mapping_version`].
+pub fn mapping_slot(mapping: B256) -> U256 {
+    keccak256([mapping, B256::with_last_byte(1)].concat()).into()
+}
+
+/// Returns the protocol version that has defined a mapping, by whose rules it decodes.
+pub fn mapping_version(word: U256) -> ProtocolVersion {
+    ProtocolVersion::new(word.wrapping_shr(64).wrapping_to())
 }

@@ -5,13 +5,15 @@ use crate::{
     api::Api,
     events::missing_block,
     limits::OBSERVATION_LAG_BLOCKS_MAX,
-    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, prove_slots, validator_changes},
+    proof_bundle::{
+        BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, prove_slots, validator_changes,
+    },
 };
 use alloy_primitives::{B256, Bytes, U64, U256};
-use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::private::{
     BatchHeader, Period, Tombstone,
-    layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
+    layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slots},
 };
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_streams::{Erasure, Leaf, Presence, SaltedMessage};
@@ -87,7 +89,12 @@ pub(crate) fn bundle_page(
     evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
     evidence.slots.extend(evidence.tombstones.iter().flat_map(|index| tombstone_slots(stream, *index)));
     evidence.slots.insert(counters_slot(stream));
-    let nodes = prove_slots(&state, THINGS_ADDRESS, evidence.slots)?;
+    let mut nodes = prove_slots(&state, THINGS_ADDRESS, evidence.slots)?;
+    nodes.extend(prove_slots(
+        &state,
+        SEMANTICS_ADDRESS,
+        evidence.mappings.iter().copied().map(mapping_slot).collect(),
+    )?);
     let mut documents = BTreeSet::new();
     for mapping in evidence.mappings {
         documents.extend(view.state.mapping_documents(mapping)?.into_iter().map(Bytes::from));

@@ -8,15 +8,22 @@
 //! Batches are numbered without gaps, and the state has the time span of each. The bundles must account for every
 //! number in the range, so none can be left out. [`Period`] explains the ends of the range.
 //! A root binds the event times that the owner has declared for each message, so only the period's need to be shown.
-use super::{BundleError, Completeness, ProvedReading, state::ProvedStorage};
+use super::{
+    BundleError, Completeness, ProvedReading,
+    state::{ProvedStorage, UNPROVED},
+};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes, keccak256, map::B256Map};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
-    ISemantics, SigningDomain, addresses::THINGS_ADDRESS,
+    ISemantics, Rules, SigningDomain,
+    addresses::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
     private::{
         self, BatchHeader, Period, Tombstone,
-        layout::{Counters, StoredBatch, batch_slots, counters_slot, gateway_slot, tombstone_slots},
+        layout::{
+            Counters, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, mapping_version,
+            tombstone_slots,
+        },
     },
 };
 use pervade_private_streams::{
@@ -99,8 +106,18 @@ pub(super) fn verify(
     }
     let documents = proof.documents.iter().map(|document| (keccak256(document), &document[..])).collect();
     let (mappings, readings) = Default::default();
-    let mut reader =
-        MessageReader { documents, mappings, subject: selection.subject, period, domain, signed, names, readings };
+    let semantics = ProvedStorage::new(header.state_root, SEMANTICS_ADDRESS, &proof.state).ok();
+    let mut reader = MessageReader {
+        semantics,
+        documents,
+        mappings,
+        subject: selection.subject,
+        period,
+        domain,
+        signed,
+        names,
+        readings,
+    };
     let mut entries = proof.batches.iter();
     for number in first..end {
         let batch = stored(number)?;
@@ -169,6 +186,8 @@ fn committed_leaves(
 
 /// Decodes proved messages with the mappings of a bundle.
 struct MessageReader<'a> {
+    /// The state that has the versions of the mappings, if the bundle proves it.
+    semantics: Option<ProvedStorage<'a>>,
     /// The documents by their hashes, which are the IDs of mappings and models.
     documents: B256Map<&'a [u8]>,
     mappings: B256Map<Option<Mapping>>,
@@ -192,13 +211,18 @@ impl MessageReader<'_> {
         let message = Message { time_ms: time_ms.to(), mapping: id, possible_duplicate, payload, signature };
         require(private::leaf(salt, (&message).into()) == leaf.hash, NOT_COMMITTED)?;
         proved.messages += 1;
-        let (tag, mapping) =
-            (proved.device, self.mappings.entry(id).or_insert_with(|| compile(&self.documents, id)).as_ref());
+        if self.documents.contains_key(&id) && !self.mappings.contains_key(&id) {
+            let version = mapping_version(self.semantics.as_ref().ok_or(UNPROVED)?.load(mapping_slot(id))?);
+            self.mappings.insert(id, Rules::for_version(version).and_then(|rules| compile(rules, &self.documents, id)));
+        }
+        let (tag, mapping) = (proved.device, self.mappings.get(&id).and_then(Option::as_ref));
         let signer = proved.key.as_ref().zip(self.domain).map(|(key, domain)| Signer { tag, key, domain });
         let decode = |time_ms| {
             mapping?.read_message(tag, &message.payload, EventTime::message(time_ms), &mut WorkCounter::default()).ok()
         };
-        let Readings { mut observations, signed, possible_duplicate, .. } = match message.read(leaf.span, signer, decode) {
+        let Readings { mut observations, signed, possible_duplicate, .. } = match message
+            .read(leaf.span, signer, decode)
+        {
             Ok(readings) => readings,
             Err(MessageFault::Signature) => {
                 proved.bad_signatures += 1;
@@ -252,7 +276,7 @@ impl MessageReader<'_> {
 }
 
 /// Compiles a mapping, or returns `None` if its documents are missing or invalid.
-fn compile(documents: &B256Map<&[u8]>, id: B256) -> Option<Mapping> {
+fn compile(rules: &'static Rules, documents: &B256Map<&[u8]>, id: B256) -> Option<Mapping> {
     let (model, format, program) = <(B256, ISemantics::Format, Bytes)>::abi_decode_params(documents.get(&id)?).ok()?;
     let (iri, properties) = <(String, Vec<ISemantics::Property>)>::abi_decode_params(documents.get(&model)?).ok()?;
     let properties = properties.into_iter().map(|property| {
@@ -260,5 +284,5 @@ fn compile(documents: &B256Map<&[u8]>, id: B256) -> Option<Mapping> {
         Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
     });
     let model = SemanticModel::new(iri, properties.collect::<Option<_>>()?).ok()?;
-    Mapping::compile(&model, *Format::ALL.get(format as usize)?, &program).ok()
+    Mapping::compile_with(&model, *Format::ALL.get(format as usize)?, &program, rules).ok()
 }

@@ -3,7 +3,7 @@ use super::BundleError;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, TrieAccount, nodes::TrieNode};
 
-const UNPROVED: BundleError = BundleError::Inconsistent("the state proof is incomplete or malformed");
+pub(super) const UNPROVED: BundleError = BundleError::Inconsistent("the state proof is incomplete or malformed");
 
 /// The storage of a precompile, as far as some trie nodes prove it under a trusted state root.
 pub(super) struct ProvedStorage<'a> {
