@@ -4,6 +4,7 @@
 //! listed once per page, and each reading is a short array that refers to those lists.
 use crate::{EventId, RequestOperation, RequestStatus, TimeSource, TrustLevel};
 use alloc::{
+    collections::BTreeSet,
     format,
     string::{String, ToString},
     vec::Vec,
@@ -57,6 +58,12 @@ pub struct EventFilter {
     /// The members whose private readings to leave out, so that the page does not wait for their batches.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub except_owners: Vec<u32>,
+    /// The private streams whose readings to leave out, for the same reason.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub except_streams: BTreeSet<B256>,
+    /// The private stream whose readings are the only readings to return.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_stream: Option<B256>,
     /// The member whose private readings are the only readings to return.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_owner: Option<u32>,

@@ -1,17 +1,53 @@
 //! The durable position of a sink.
 use crate::EventId;
+use alloy_primitives::B256;
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-/// The events that have been delivered. As text, it is `next`, followed by ` MEMBER@EVENT` for each delayed member.
+/// The maximum number of one member's streams that wait separately. Its other streams then wait together, so that it
+/// cannot slow a sink down by withholding the batches of many streams.
+const DELAYED_STREAMS_MAX: usize = 8;
+
+/// Private readings that have a position of their own, because one of their batches was missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Backlog {
+    /// The member that owns them.
+    pub owner: u32,
+    /// Their stream, or `None` for all of the member's streams that have no backlog of their own.
+    pub stream: Option<B256>,
+}
+
+impl Backlog {
+    const fn of_owner(self) -> Self {
+        Self { stream: None, ..self }
+    }
+}
+
+/// The events that have been delivered. As text, it is `next`, followed by ` MEMBER[:STREAM]@EVENT` for each backlog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The position before which all events have been delivered, except for the delayed ones.
     pub next: EventId,
-    /// The members whose private readings have only been delivered up to an earlier position.
-    pub delayed: BTreeMap<u32, EventId>,
+    /// The private readings that have only been delivered up to an earlier position.
+    pub delayed: BTreeMap<Backlog, EventId>,
 }
 
 impl Cursor {
+    /// Leaves a stream behind at the current position.
+    pub(crate) fn delay(&mut self, backlog: Backlog) {
+        let is_full = self.delayed.keys().filter(|known| known.owner == backlog.owner).count() >= DELAYED_STREAMS_MAX;
+        self.delayed.insert(if is_full { backlog.of_owner() } else { backlog }, self.next);
+    }
+
+    /// Moves a backlog forward, and removes it once it has caught up.
+    pub(crate) fn catch_up(&mut self, backlog: Backlog, next: EventId) {
+        // Without its own position, a stream would be delivered again from that of its owner.
+        if next < self.next || (backlog.stream.is_some() && self.delayed.contains_key(&backlog.of_owner())) {
+            self.delayed.insert(backlog, next.min(self.next));
+        } else {
+            self.delayed.remove(&backlog);
+        }
+    }
+
     /// Returns the first block that has not been delivered completely.
     pub(crate) fn first_block(&self) -> u64 {
         self.delayed.values().fold(self.next.block, |block, from| block.min(from.block))
@@ -27,7 +63,10 @@ impl From<EventId> for Cursor {
 impl fmt::Display for Cursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}", self.next)?;
-        self.delayed.iter().try_for_each(|(owner, from)| write!(formatter, " {owner}@{from}"))
+        self.delayed.iter().try_for_each(|(Backlog { owner, stream }, from)| match stream {
+            Some(stream) => write!(formatter, " {owner}:{stream}@{from}"),
+            None => write!(formatter, " {owner}@{from}"),
+        })
     }
 }
 
@@ -38,8 +77,12 @@ impl FromStr for Cursor {
         let mut parts = text.split(' ');
         let next = parts.next().unwrap_or_default().parse()?;
         let delayed = parts.map(|part| {
-            let parsed = part.split_once('@').and_then(|(owner, from)| owner.parse().ok().zip(from.parse().ok()));
-            parsed.ok_or_else(|| format!("`{part}` does not have the form MEMBER@EVENT"))
+            let parsed = part.split_once('@').and_then(|(backlog, from)| {
+                let mut names = backlog.splitn(2, ':');
+                let (owner, stream) = (names.next()?.parse().ok()?, names.next().map(str::parse).transpose().ok()?);
+                Some((Backlog { owner, stream }, from.parse().ok()?))
+            });
+            parsed.ok_or_else(|| format!("`{part}` does not have the form MEMBER[:STREAM]@EVENT"))
         });
         Ok(Self { next, delayed: delayed.collect::<Result<_, _>>()? })
     }

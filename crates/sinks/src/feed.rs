@@ -1,6 +1,6 @@
 //! Reads pages of events from a node and expands them into [`Event`]s.
 use crate::{
-    Cursor, Event, EventId, SinkError,
+    Backlog, Cursor, Event, EventId, SinkError,
     contract::ContractAbis,
     event::{Body, PrivateBatch, Reading, RecordKind, Source, format_day},
     format_time,
@@ -15,7 +15,7 @@ use pervade_rpc_types::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
 
 /// The maximum number of things in one `pervade_getThingIds` call.
 const THING_IDS_MAX: usize = 1_024;
@@ -59,10 +59,10 @@ pub struct Batch {
     pub next: EventId,
     /// The latest block whose events the node had.
     pub head: u64,
-    /// The members whose private readings are behind `next` after this batch. See [`Cursor::delayed`].
-    pub delayed: BTreeMap<u32, EventId>,
-    /// The member whose private batch at `next` the node has not received yet.
-    pub waiting_for: Option<u32>,
+    /// The private readings that are behind `next` after this batch. See [`Cursor::delayed`].
+    pub delayed: BTreeMap<Backlog, EventId>,
+    /// The stream whose batch at `next` the node has not received yet.
+    pub waiting_for: Option<Backlog>,
 }
 
 impl Batch {
@@ -120,34 +120,40 @@ impl Feed {
     }
 
     /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the
-    /// private readings of a member whose data is missing, and returns them once they have arrived.
+    /// private readings of a stream whose data is missing, and returns them once they have arrived.
     ///
     /// # Errors
     /// See [`Self::read`]. The cursor is then unchanged.
     pub async fn advance(&mut self, cursor: &mut Cursor) -> Result<Vec<Batch>, SinkError> {
-        let filter = EventFilter { except_owners: cursor.delayed.keys().copied().collect(), ..self.filter.clone() };
+        let streams: BTreeSet<B256> = cursor.delayed.keys().filter_map(|backlog| backlog.stream).collect();
+        let except_owners = cursor.delayed.keys().filter(|it| it.stream.is_none()).map(|it| it.owner).collect();
+        let filter = EventFilter { except_owners, except_streams: streams.clone(), ..self.filter.clone() };
         let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
         let (mut end, waiting_for) = (main.end(), main.waiting_for);
         // A node that is behind may still have readings whose erasure has been delivered.
         let is_current = main.head.saturating_add(1) >= end.next.block;
         let mut batches = vec![main];
-        for (&owner, &from) in cursor.delayed.iter().filter(|_| is_current) {
-            let (kinds, contract, only_owner) = (vec![EventKind::Reading], Vec::new(), Some(owner));
-            let mut late =
-                self.read_with(EventFilter { kinds, contract, only_owner, ..self.filter.clone() }, from).await?;
-            if late.next == from {
+        for (&backlog, &from) in cursor.delayed.iter().filter(|_| is_current) {
+            let filter = EventFilter {
+                kinds: vec![EventKind::Reading],
+                contract: Vec::new(),
+                only_owner: Some(backlog.owner),
+                only_stream: backlog.stream,
+                except_streams: if backlog.stream.is_none() { streams.clone() } else { BTreeSet::new() },
+                ..self.filter.clone()
+            };
+            let mut late = self.read_with(filter, from).await?;
+            if late.next > from || late.waiting_for.is_none() {
+                end.catch_up(backlog, late.next);
+            }
+            if end.delayed.get(&backlog) == Some(&from) {
                 continue;
             }
             late.events.retain(|event| event.id < end.next);
-            if late.next < end.next {
-                end.delayed.insert(owner, late.next);
-            } else {
-                end.delayed.remove(&owner);
-            }
             batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
         }
-        if let Some(owner) = waiting_for {
-            end.delayed.insert(owner, end.next);
+        if let Some(backlog) = waiting_for {
+            end.delay(backlog);
             batches.push(Batch::empty(batches[0].genesis_hash, end.clone()));
         }
         *cursor = end;
@@ -202,7 +208,7 @@ impl Feed {
             next: page.next_event.max(from),
             head: page.head.to(),
             delayed: BTreeMap::new(),
-            waiting_for: page.waiting_for_owner,
+            waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
         })
     }
 

@@ -33,7 +33,7 @@ mod sink;
 
 pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedReading};
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
-pub use cursor::Cursor;
+pub use cursor::{Backlog, Cursor};
 pub use error::SinkError;
 pub use event::{Event, format_time};
 pub use export::{ExportFormat, ReadingWriter};

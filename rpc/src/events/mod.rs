@@ -94,7 +94,7 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
     let candidates = logs::candidates(storage, filter, view.is_some(), first, &mut last)?;
     let mut public = Vec::new();
-    if filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() {
+    if filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() && filter.only_stream.is_none() {
         let filter = ObservationFilter {
             subjects: filter.subject.clone(),
             sources: filter.source.clone(),

@@ -55,7 +55,8 @@ pub(super) fn open<'a>(
 fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Result<Option<Selection>, RpcError> {
     let is_whole = filter.source.is_empty() || filter.source.contains(&stream);
     let has_fleet = filter.fleet.is_empty() || filter.fleet.contains(&stream);
-    if !has_fleet || !view.is_reader(stream) {
+    let has_stream = filter.only_stream.is_none_or(|only| only == stream) && !filter.except_streams.contains(&stream);
+    if !has_fleet || !has_stream || !view.is_reader(stream) {
         return Ok(None);
     }
     let record = view.stream(stream)?;

@@ -61,8 +61,8 @@ impl CursorFile {
     /// Records that the events of a batch have been delivered up to `next`, which is not included.
     pub(super) async fn save_within(&mut self, batch: &Batch, next: EventId) -> Result<(), SinkError> {
         let mut cursor = self.next().unwrap_or_default();
-        // A batch has either the late readings of one member, or none.
-        match cursor.delayed.iter_mut().find(|(owner, from)| batch.delayed.get(owner) != Some(from)) {
+        // A batch has either the late readings of one backlog, or none.
+        match cursor.delayed.iter_mut().find(|(backlog, from)| batch.delayed.get(backlog) != Some(from)) {
             Some((_, from)) => (*from, cursor.next) = (next, batch.next),
             None => cursor.next = next,
         }
@@ -92,7 +92,8 @@ mod tests {
     async fn partial_delivery_moves_only_the_position_that_the_batch_continues() {
         let (directory, at) = (tempfile::tempdir().unwrap(), EventId::start_of);
         let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
-        let cursor = |next, late| Cursor { next: at(next), delayed: [(1, at(2)), (7, at(late))].into() };
+        let of = |owner| crate::Backlog { owner, stream: None };
+        let cursor = |next, late| Cursor { next: at(next), delayed: [(of(1), at(2)), (of(7), at(late))].into() };
         open().save(cursor(9, 3)).await.unwrap();
         open().save_within(&Batch::empty(B256::ZERO, cursor(9, 6)), at(5)).await.unwrap();
         assert_eq!(open().next(), Some(cursor(9, 5)));

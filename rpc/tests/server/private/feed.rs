@@ -148,3 +148,44 @@ async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
         assert!(private.is_sorted_by(|one, next| one < next));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_stream_delays_no_other_until_nine_of_its_owner_wait() {
+    let (mut fixture, mut streams) = (Fixture::start(OWNER).await, Vec::new());
+    for _ in 0..10 {
+        fixture.definition.secret = keccak256(fixture.definition.secret);
+        (fixture.stream, fixture.batches) = (fixture.definition.stream(), 0);
+        let (blinded, hash, gateways) =
+            (fixture.definition.blinded_id(), fixture.definition.hash(), vec![signer().address()]);
+        fixture
+            .send(&IPrivateStreams::registerPrivateCall {
+                blindedId: blinded,
+                isFleet: true,
+                definitionHash: hash,
+                gateways,
+            })
+            .await;
+        fixture.commit(&[(1, 0, 0)]).await;
+        streams.push(fixture.definition.clone());
+    }
+    for definition in &streams {
+        (fixture.definition, fixture.stream, fixture.batches) = (definition.clone(), definition.stream(), 1);
+        fixture.commit(&[(1, 0, 1)]).await;
+    }
+    let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
+    // Each step has the streams that wait, and the number of streams that have been delivered after it.
+    for steps in [[(0..8, 2), (1..8, 3), (0..0, 10)], [(0..9, 0), (8..9, 8), (0..0, 10)]] {
+        let (mut cursor, mut ids) = (Cursor::default(), BTreeSet::new());
+        for (waiting, delivered) in steps {
+            let waiting = streams[waiting].iter().map(|definition| (definition.stream(), 0)).collect();
+            fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).streams = waiting);
+            loop {
+                let read = Feed::new(fixture.local(), filter.clone()).advance(&mut cursor.clone()).await.unwrap();
+                let Some(batch) = read.into_iter().find(|batch| batch.end() != cursor) else { break };
+                assert!(lines(&batch.events).iter().all(|line| ids.insert(line["id"].to_string())), "a duplicate");
+                cursor = batch.end().to_string().parse().unwrap();
+            }
+            assert_eq!((ids.len(), cursor.delayed.is_empty()), (4 * delivered, delivered == 10));
+        }
+    }
+}
