@@ -5,7 +5,10 @@ use super::{
     time::parse_time,
     write_new,
 };
-use crate::{account::{Account, AccountArgs}, remote::{Remote, RemoteArgs}};
+use crate::{
+    account::{Account, AccountArgs},
+    remote::{Remote, RemoteArgs},
+};
 use alloy_primitives::{Address, B256, U64, keccak256};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -13,7 +16,8 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IMeasurements::countReadingsCall;
 use pervade_node::{NodeError, checkpoint::Checkpoint};
 use pervade_rpc_types::{
-    BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, ObservationPage, ProofBundle, SinkProblem,
+    BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, HistoryGap,
+    ObservationPage, ProofBundle, SinkProblem,
 };
 use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError, format_time};
 use serde_json::json;
@@ -212,6 +216,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
         } else if next.block <= head {
             tokio::time::sleep(BATCH_POLL_PERIOD).await;
         }
+        progress.suspend(|| batch.rejected.iter().for_each(warn_of));
         let disputed = batch.events.iter().filter(|event| !event.is_reading()).count();
         if disputed > 0 {
             progress.suspend(|| eprintln!("warning: {disputed} disputed private batches are missing"));
@@ -238,17 +243,20 @@ async fn warn_of_gaps(period: &PeriodArgs, filter: &EventFilter) -> Result<(), N
             "limit": "0x1",
         }]);
         let page: ObservationPage = remote.call_within("pervade_getObservations", query, PAGE_TIMEOUT).await?;
-        // The export waits for the batches that are on their way.
-        for gap in page.gaps.into_iter().flatten().filter(|gap| gap.reason != GapReason::Fetching) {
-            let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
-            eprintln!(
-                "warning: readings of {} from {from} to {to} are {}",
-                gap.device.unwrap_or(*name),
-                gap.reason.describe()
-            );
+        // The feed waits for the batches that are on their way, and reports the rejected messages itself.
+        let is_lacking =
+            |gap: &&HistoryGap| matches!(gap.reason, GapReason::Disputed | GapReason::NotReader | GapReason::Erased);
+        for gap in page.gaps.iter().flatten().filter(is_lacking) {
+            warn_of(&HistoryGap { device: gap.device.or(Some(*name)), ..*gap });
         }
     }
     Ok(())
+}
+
+fn warn_of(gap: &HistoryGap) {
+    let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
+    let device = gap.device.map_or("private devices".to_owned(), |device| device.to_string());
+    eprintln!("warning: readings of {device} from {from} to {to} are {}", gap.reason.describe());
 }
 
 /// Writes the bundles, and returns what they cover.
@@ -305,7 +313,9 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
     progress.finish_and_clear();
     match (batches, blocks) {
         (Some(batches), _) => Ok(format!("{batches} private batches")),
-        (None, 0) if !request.complete => Err(remote.error("it has no provable readings of this thing or asset in this period".into())),
+        (None, 0) if !request.complete => {
+            Err(remote.error("it has no provable readings of this thing or asset in this period".into()))
+        }
         (None, _) => Ok(format!("{blocks} blocks")),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A page ends at a position in the chain, so its cursor is valid on every node. What repeats among readings is
 //! listed once per page, and each reading is a short array that refers to those lists.
-use crate::{EventId, RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use crate::{EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
 use alloc::{
     collections::BTreeSet,
     format,
@@ -104,6 +104,9 @@ pub struct EventPage {
     /// The member that owns that stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for_owner: Option<u32>,
+    /// The periods of the private messages on this page that were rejected, and so have no readings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rejected: Vec<HistoryGap>,
     /// The latest block whose events the node can return.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub head: U64,

@@ -10,12 +10,15 @@ use async_trait::async_trait;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
 use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
-    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
-    SinkProblem,
+    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, HistoryGap,
+    LoggedEvent, SinkProblem,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
-use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The maximum number of things in one `pervade_getThingIds` call.
 const THING_IDS_MAX: usize = 1_024;
@@ -63,12 +66,22 @@ pub struct Batch {
     pub delayed: BTreeMap<Backlog, EventId>,
     /// The stream whose batch at `next` the node has not received yet.
     pub waiting_for: Option<Backlog>,
+    /// The periods of the private messages that were rejected.
+    pub rejected: Vec<HistoryGap>,
 }
 
 impl Batch {
     /// Returns a batch without events that ends at `cursor`.
     pub(crate) fn empty(genesis_hash: B256, Cursor { next, delayed }: Cursor) -> Self {
-        Self { genesis_hash, events: Vec::new(), next, head: next.block, delayed, waiting_for: None }
+        Self {
+            genesis_hash,
+            events: Vec::new(),
+            next,
+            head: next.block,
+            delayed,
+            waiting_for: None,
+            rejected: Vec::new(),
+        }
     }
 
     /// Returns the position after this batch.
@@ -208,6 +221,7 @@ impl Feed {
             next: page.next_event.max(from),
             head: page.head.to(),
             delayed: BTreeMap::new(),
+            rejected: page.rejected,
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
         })
     }

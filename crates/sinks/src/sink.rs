@@ -147,6 +147,9 @@ impl Sink {
                 if batch.genesis_hash != genesis_hash {
                     return Err(other_chain(&genesis_hash.to_string(), batch.genesis_hash));
                 }
+                if let Some(gap) = batch.rejected.first() {
+                    tracing::warn!(sink = self.name, block = batch.next.block, reason = ?gap.reason, "skipping rejected private messages");
+                }
                 let (cursor, end) = (target.cursor().unwrap_or_default(), batch.end());
                 let is_last = last.is_some_and(|last| end.first_block() > last);
                 // After a failure, only a successful write shows that the target has recovered.

@@ -148,6 +148,7 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
         let header = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?;
         page.blocks.push(BlockEvents { number: U64::from(number), timestamp: U64::from(header.timestamp), ..events });
     }
+    page.rejected = view.as_mut().map(PrivateView::take_rejected).unwrap_or_default();
     page.device_ids = device_ids.into_iter().collect();
     page.waiting_for = waiting_for.filter(|_| private_end == Some(end));
     if let Some((view, stream)) = view.as_mut().zip(page.waiting_for) {

@@ -92,6 +92,11 @@ impl PrivateView<'_> {
         Ok(summarize(std::mem::take(&mut self.gaps), &times_ms))
     }
 
+    /// Returns the periods of the messages that [`Self::decode`] has rejected, in a call that looks for no other gaps.
+    pub(crate) fn take_rejected(&mut self) -> Vec<HistoryGap> {
+        summarize(std::mem::take(&mut self.gaps), &(0..u64::MAX))
+    }
+
     /// Returns a gap for each batch of a scan that the member may read and the store lacks.
     pub(super) fn missing(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         let (stream, mut gaps) = (scan.selection.stream, Vec::new());

@@ -5,8 +5,8 @@ mod twins;
 
 use super::*;
 use model::{Model, Reading, Report, Signature};
-use pervade_rpc_types::{TimeSource, TrustLevel};
-use pervade_sinks::format_time;
+use pervade_rpc_types::{EventFilter, EventKind, TimeSource, TrustLevel};
+use pervade_sinks::{EventId, Feed, format_time};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, ops::Range};
 use twins::DEVICES;
@@ -163,6 +163,9 @@ async fn rejected_private_messages_are_reported() {
     let forged = Report { signature: Signature::Forged, ..valid };
     fixture.deliver(&[forged, forged, Report { is_garbled: true, ..valid }, valid, valid]).await;
     assert_eq!(gaps(&fixture, SIGNING, &ALWAYS).await, ["undecodable", "badSignature"]);
+    let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
+    let exported = Feed::new(fixture.local(), filter).read(EventId::default()).await.unwrap();
+    assert_eq!(Vec::from_iter(exported.rejected.iter().map(|gap| json!(gap.reason))), ["undecodable", "badSignature"]);
     let bundles = fixture.bundles(fixture.tag(SIGNING), &ALWAYS).await;
     let proved = fixture.verified(&bundles).unwrap().1.unwrap();
     assert_eq!([proved.messages, proved.bad_signatures, proved.without_readings, proved.replays], [5, 2, 1, 1]);
