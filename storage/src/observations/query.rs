@@ -235,12 +235,12 @@ impl Storage {
     }
 
     /// Like [`Self::latest_observations`], but ignores the first block of the query and never fails because of pruning.
-    /// It omits the values that a pruned observation could be newer than.
+    /// It omits the values that a pruned observation could be newer than, unless that is still dated in the future.
     ///
     /// # Errors
     /// Returns an error if a record cannot be read.
     pub fn latest_retained_observations(&self, query: &ObservationQuery) -> Result<ObservationPage, StorageError> {
-        let from_time_ms = self.retained_history(&query.filter)?.map(|retained| retained.time_ms);
+        let from_time_ms = self.retained_until_now(&query.filter)?.map(|retained| retained.time_ms);
         let from_time_ms = from_time_ms.max(query.filter.from_time_ms);
         let filter = ObservationFilter { from_block: None, from_time_ms, ..query.filter.clone() };
         self.latest_observations(&ObservationQuery { filter, ..*query })

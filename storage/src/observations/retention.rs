@@ -125,6 +125,23 @@ impl Storage {
     /// # Errors
     /// Returns an error if a record cannot be read.
     pub fn retained_history(&self, filter: &ObservationFilter) -> Result<Option<RetainedHistory>, StorageError> {
+        self.retained_up_to(filter, u64::MAX)
+    }
+
+    /// Like [`Self::retained_history`], but ignores pruned observations that are still dated in the future. As in the
+    /// state, they must not hide the values that have arrived since.
+    pub(super) fn retained_until_now(
+        &self,
+        filter: &ObservationFilter,
+    ) -> Result<Option<RetainedHistory>, StorageError> {
+        self.retained_up_to(filter, self.head().header().timestamp.saturating_mul(1_000))
+    }
+
+    fn retained_up_to(
+        &self,
+        filter: &ObservationFilter,
+        last_ms: u64,
+    ) -> Result<Option<RetainedHistory>, StorageError> {
         let store = self.store();
         loop {
             let block = self.first_indexed_block();
@@ -135,6 +152,7 @@ impl Storage {
                 Some(header) => {
                     let block_ms = header.timestamp.saturating_mul(1_000);
                     let postdated_ms = latest_pruned_ms(&store.database, filter, block, block_ms)?;
+                    let postdated_ms = if postdated_ms > last_ms { 0 } else { postdated_ms };
                     let time_ms =
                         block_ms.saturating_add(store.observations.lead_ms).max(postdated_ms).saturating_add(1);
                     return Ok(Some(RetainedHistory { block, time_ms }));

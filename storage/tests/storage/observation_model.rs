@@ -265,9 +265,15 @@ impl World {
             assert_eq!(storage.first_indexed_block(), storage.first_block().max(1), "every retained block is indexed");
         }
         if let [source] = filter.sources[..] {
-            let all_blocks = ObservationFilter { from_block: Some(0), ..filter.clone() };
             let start_ms = storage.retained_history(&filter).unwrap().map_or(0, |retained| retained.time_ms);
-            let mut expected = model_latest(&self.matches(&all_blocks), &source);
+            let first = storage.first_indexed_block();
+            // A pruned observation that is still dated in the future hides nothing.
+            let (from_block, start_ms) = match start_ms > block_time_ms(storage.head().number()) + 1 {
+                true => (Some(first), block_time_ms(first) + 60_001),
+                false => (Some(0), start_ms),
+            };
+            let mut expected =
+                model_latest(&self.matches(&ObservationFilter { from_block, ..filter.clone() }), &source);
             expected.retain(|found| found.record.time_ms >= start_ms);
             let mut found = pages(&query, |query| storage.latest_retained_observations(query));
             found.sort_by_key(|found| (found.record.subject, found.record.property));

@@ -220,13 +220,14 @@ fn postdated_observation_affects_only_its_own_names_and_only_once_it_is_pruned()
     let (storage, name) = (chain.storage(), B256::repeat_byte);
     storage.start_observation_index(1).unwrap();
     let (far_ms, near_ms) = (4_000_000_000_000, 3_600_000);
+    let current = ObservationRecord { time_ms: 360_000, ..record(1, 11, 0) };
     for number in 1..=300 {
         let observations = match number {
             2 => vec![
                 ObservationRecord { time_ms: far_ms, ..record(1, 11, 0) },
                 ObservationRecord { time_ms: near_ms, fleet: Some(name(21)), ..record(1, 12, 0) },
             ],
-            300 => vec![ObservationRecord { time_ms: far_ms, ..record(3, 13, 0) }],
+            300 => vec![ObservationRecord { time_ms: far_ms, ..record(3, 13, 0) }, current.clone()],
             _ => Vec::new(),
         };
         storage.put_observations(commit(storage), &BlockObservations { observations, bindings: Vec::new() }).unwrap();
@@ -248,6 +249,9 @@ fn postdated_observation_affects_only_its_own_names_and_only_once_it_is_pruned()
         assert_eq!(latest_pruned_ms(&[1], &[], &[]), usual_ms, "a source is not affected by being a subject");
     };
     check();
+    let query = ObservationQuery::new(ObservationFilter { sources: vec![name(11)], ..ObservationFilter::default() }, 9);
+    let latest = storage.latest_retained_observations(&query).unwrap().found;
+    assert_eq!(Vec::from_iter(latest.iter().map(|found| found.record.time_ms)), [current.time_ms]);
     storage.clear_observations().unwrap();
     storage.start_observation_index(storage.first_block()).unwrap();
     check();
