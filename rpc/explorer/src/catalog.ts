@@ -76,7 +76,7 @@ interface Page {
 }
 
 interface Methods {
-  pervade_getCatalog: [Selection & Page & { sort?: SortKey; descending?: boolean }, { counts: Counts; total: number; things: CatalogThing[] }];
+  pervade_getCatalog: [Selection & Page & { sort?: SortKey; descending?: boolean; countPrivate?: boolean }, { counts: Counts; total: number; things: CatalogThing[] }];
   pervade_getFleets: [Selection & Page, { total: number; fleets: (Named & { counts: Counts })[] }];
   pervade_getAlarms: [Selection & Page & { open?: boolean }, { total: number; alarms: Alarm[] }];
   pervade_getMap: [Selection & { view?: Bounds; columns?: number; rows?: number }, { extent: Bounds | null; clusters: Cluster[] }];

@@ -61,6 +61,7 @@ pub(super) struct Query {
     limit: Option<Number64>,
     sort: SortKey,
     descending: bool,
+    count_private: bool,
     open: Option<bool>,
     view: Option<Bounds>,
     columns: Option<u32>,
@@ -181,7 +182,18 @@ struct ThingsJson<'a> {
 }
 
 fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let query = Query::parse(arguments, &["sort", "descending", "offset", "limit"])?;
+    let query = Query::parse(arguments, &["sort", "descending", "offset", "limit", "countPrivate"])?;
+    let counts_private = query.count_private && query.thing.or(query.fleet).is_none() && arguments.has_private_role();
+    let mut private_counts = Counts::default();
+    if let Some(mut view) = PrivateView::if_available(api, counts_private) {
+        let (started, progress) = (Instant::now(), view.progress.clone());
+        for &stream in progress.streams.keys() {
+            if !view.stream(stream)?.isRetired {
+                private_counts =
+                    private_counts.plus(private::count(api, &mut view, stream, &query.selection(), started)?);
+            }
+        }
+    }
     let (catalog, selection) = (query.catalog(api, arguments)?, query.selection());
     let order = Order { key: query.sort.clone(), is_descending: query.descending };
     let found = rows::rows(&catalog, &selection, &order, query.range());
@@ -192,7 +204,10 @@ fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         last_time_ms: entry.values.last_time_ms.map(U64::from),
         values: entry.values.all().iter().map(LatestValue::json).collect(),
     });
-    respond(&catalog, ThingsJson { counts: found.counts, total: found.total, things: things.collect() })
+    respond(
+        &catalog,
+        ThingsJson { counts: found.counts.plus(private_counts), total: found.total, things: things.collect() },
+    )
 }
 
 #[derive(Serialize)]

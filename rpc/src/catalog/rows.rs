@@ -54,6 +54,18 @@ pub(super) struct Counts {
 }
 
 impl Counts {
+    pub(super) const fn plus(self, other: Self) -> Self {
+        Self {
+            things: self.things.saturating_add(other.things),
+            online: self.online.saturating_add(other.online),
+            unseen: self.unseen.saturating_add(other.unseen),
+            stale: self.stale.saturating_add(other.stale),
+            offline: self.offline.saturating_add(other.offline),
+            alarmed: self.alarmed.saturating_add(other.alarmed),
+            located: self.located.saturating_add(other.located),
+        }
+    }
+
     pub(super) fn add(&mut self, entry: &CatalogEntry, recent_ms: u64) {
         self.things += 1;
         self.alarmed += u32::from(entry.open_alarms > 0);

@@ -51,7 +51,7 @@ export function Overview() {
 }
 
 function Operations() {
-  const { value } = useCatalog("pervade_getCatalog", pageOf(0, 0));
+  const { value } = useCatalog("pervade_getCatalog", { ...pageOf(0, 0), countPrivate: true });
   if (!value?.counts.things) return null;
   return (
     <>

@@ -197,7 +197,10 @@ async fn private_fleet_is_listed_only_for_the_role() {
         json!([fleet["id"], fleet["counts"]["things"], fleet["counts"]["stale"]]),
         json!([fixture.definition.id, 2, 2])
     );
+    let overview = json!([{"countPrivate": true}]);
+    assert_eq!(fixture.node.call("pervade_getCatalog", overview.clone()).await["counts"], fleet["counts"]);
     fixture.use_key(OTHER_KEY);
+    assert_eq!(fixture.node.call("pervade_getCatalog", overview).await["counts"]["things"], 0);
     assert_eq!(fixture.node.call("pervade_getFleets", json!([{}])).await["total"], 0);
 }
 
