@@ -33,6 +33,19 @@ impl Mappings {
         message.date(|time_ms| decoder?.decode(B256::ZERO, time_ms, &message.payload, time_ms / 1_000).ok())
     }
 
+    /// Returns whether a message has event times outside the span that its owner has declared.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    pub fn is_misdated(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        stored: &StoredMessage,
+    ) -> Result<bool, StorageError> {
+        self.load(state, stored.message.mapping)?;
+        Ok(!stored.span.contains(self.date(&stored.message)))
+    }
+
     fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
         if let std::collections::hash_map::Entry::Vacant(entry) = self.0.entry(mapping) {
             entry.insert(state.decoder(mapping)?);

@@ -7,13 +7,14 @@ use crate::private::{
 use alloy_primitives::B256;
 use pervade_contracts::private::{BatchHeader, MessageRef};
 use pervade_private_streams::{Access, DeviceQuery, Message, Scope, Store};
+use pervade_rpc::Mappings;
 use std::{collections::BTreeSet, ops::Range};
 
 /// The maximum number of batches that [`DeviceScan::advance`] examines, so that a long period delays no other work.
 const ADVANCE_BATCHES_MAX: u64 = 4_096;
 
 /// A function that receives a message with its batch and its position among those of the device, or `None` if
-/// the batch has only messages of the device that this node may not read.
+/// the batch has only messages of the device that this node may not read. A misdated message is `None` too.
 type Visitor<'a> = dyn FnMut(&BatchHeader, Option<(usize, MessageRef<'_>)>) + 'a;
 
 #[derive(Clone)]
@@ -76,7 +77,8 @@ impl DeviceScan {
         if self.revision != Some(revision) {
             for number in self.gaps.clone().iter() {
                 if self.is_stored(store, number, &access)? {
-                    self.read(store, &head.batch(self.stream, number)?, visit)?;
+                    let batch = head.batch(self.stream, number)?;
+                    self.read(head, store, &batch, visit)?;
                     self.gaps.remove(number);
                 }
             }
@@ -86,7 +88,7 @@ impl DeviceScan {
             let batch = head.batch(self.stream, number)?;
             if batch.overlaps(self.times.start, self.times.end) {
                 match self.is_stored(store, number, &access)? {
-                    true => self.read(store, &batch, visit)?,
+                    true => self.read(head, store, &batch, visit)?,
                     false => self.gaps.insert(number),
                 }
             }
@@ -99,15 +101,17 @@ impl DeviceScan {
         Ok(store.missing(self.stream, batch, &Scope::Devices(BTreeSet::from([self.query.device])), access)?.is_none())
     }
 
-    fn read(&self, store: &Store, batch: &BatchHeader, visit: &mut Visitor<'_>) -> Result<()> {
+    fn read(&self, head: &mut Head<'_>, store: &Store, batch: &BatchHeader, visit: &mut Visitor<'_>) -> Result<()> {
         let mut query = DeviceQuery { batches: batch.number..=batch.number, ..self.query.clone() };
+        let mut mappings = Mappings::default();
         loop {
             let page = store.device_messages(self.stream, &query)?;
             if page.messages.is_empty() && !self.is_stored(store, batch.number, &Access::all())? {
                 visit(batch, None);
             }
             for stored in &page.messages {
-                visit(batch, Some((stored.position.index.into(), borrowed(&stored.message))));
+                let counts = !mappings.is_misdated(&mut head.state, stored)?;
+                visit(batch, counts.then(|| (stored.position.index.into(), borrowed(&stored.message))));
             }
             let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(()) };
             query.after = Some(last.cursor());

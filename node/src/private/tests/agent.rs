@@ -1,15 +1,18 @@
 //! Tests the agent's actions by executing them on the chain.
-use super::network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, settings};
+use super::network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings};
 use crate::{config::PrivateSettings, private::agent::Agent};
-use alloy_primitives::{I256, U256, keccak256};
+use alloy_primitives::{I256, U256, hex, keccak256};
+use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams as abi,
     IThings::{Comparison, Trigger, TriggerKind},
-    private::{Terms, day_of},
+    digest,
+    private::{MessageRef, Terms, day_of},
 };
 use pervade_evm_ext::private::PrivateTrigger;
+use pervade_private_streams::{DeviceKey, Message, Span, decode_messages, encode_messages};
 use pervade_rpc::PrivateStreams;
 
 const NOTHING: [&str; 0] = [];
@@ -98,6 +101,58 @@ fn both_parties_endorse_a_breach_once_and_others_do_not() {
         assert_eq!(party.act(&network, &[&owner.node]), NOTHING);
     }
     assert_eq!(owner.act(&network, &[]), NOTHING);
+}
+
+#[test]
+fn reading_outside_its_declared_times_does_not_count() {
+    let network = Network::new();
+    let (_, owner, mut reader) = open(&network, TriggerKind::Published, false);
+    network.wait(100);
+    for (declared_age, actions) in [(0, &[][..]), (50, &["endorse"])] {
+        network.ages.set(vec![50]);
+        let sent = network.submission(&owner.node, &[("a", 5)]);
+        let (sequence, messages) = (sent.sequence.to(), decode_messages(&sent.messages).unwrap());
+        let declare = |message: &Message| Span::at(message.time_ms - declared_age * 1_000);
+        let header =
+            owner.node.service.store.stage(&network.definition, sent.gateway, sequence, messages, declare).unwrap();
+        let (stream, root) = (network.stream, header.root);
+        network.send(
+            OWNER,
+            &abi::commitCall { stream, sequence, root, count: 1, firstMs: header.first_ms, lastMs: header.last_ms },
+        );
+        network.sync(&owner.node, &[]);
+        assert_eq!(reader.act(&network, &[&owner.node]), actions);
+    }
+}
+
+#[test]
+fn reader_proves_a_signed_breach_without_revealing_the_id_and_ignores_forged_ones() {
+    let (mut network, device) = (Network::new(), key(77));
+    let public = hex::encode(device.credential().verifying_key().to_encoded_point(true));
+    network
+        .definition
+        .set_keys(&[("a".into(), DeviceKey::parse(&format!("secp256k1:{public}")).unwrap())].into())
+        .unwrap();
+    network
+        .send(OWNER, &abi::updateDefinitionCall { stream: network.stream, definitionHash: network.definition.hash() });
+    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, false);
+    for (signer, actions) in [(key(78), &[][..]), (device, &["endorse"])] {
+        let mut sent = network.submission(&owner.node, &[("a", 9)]);
+        let mut messages = decode_messages(&sent.messages).unwrap();
+        let message = &mut messages[0].message;
+        message.signature = [&[0; 40][..], &message.time_ms.to_be_bytes(), &message.mapping[..]].concat().into();
+        let (claim, _) = MessageRef::from(&*message).signed(network.tag("a")).unwrap();
+        let signature = signer.sign_hash_sync(&digest(&claim, network.ledger.spec().signing_domain())).unwrap();
+        message.signature = [&message.signature[..], &signature.as_bytes()].concat().into();
+        sent.messages = encode_messages(&messages).into();
+        network.commit_submission(&owner.node, &sent);
+        network.sync(&owner.node, &[]);
+        assert_eq!(reader.act(&network, &[&owner.node]), actions);
+    }
+    let call = reader.node.service.disclosures(id).unwrap().calls.remove(0);
+    assert!(!call.windows(32).any(|word| word == network.definition.device("a").salt.as_slice()));
+    network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
+    assert_eq!(reader.trigger(id).changes, 1);
 }
 
 #[test]

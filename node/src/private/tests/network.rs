@@ -73,7 +73,7 @@ impl TransactionSource for OneTransaction {
 
 /// A chain with one private fleet, whose gateway is its owner's account.
 pub(super) struct Network {
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     pub(super) definition: Definition,
     pub(super) stream: B256,
     pub(super) model: B256,
@@ -278,8 +278,11 @@ impl Network {
 
     /// Submits a batch to a node and commits it, without stepping the node.
     pub(super) fn commit_unseen(&self, node: &TestNode, readings: &[(&str, i32)]) {
-        let submission = self.submission(node, readings);
-        let header = node.service.submit(&submission).unwrap();
+        self.commit_submission(node, &self.submission(node, readings));
+    }
+
+    pub(super) fn commit_submission(&self, node: &TestNode, submission: &PrivateSubmission) {
+        let header = node.service.submit(submission).unwrap();
         let commit = abi::commitCall {
             stream: self.stream,
             sequence: submission.sequence.to(),
