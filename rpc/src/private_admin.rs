@@ -10,8 +10,8 @@ use alloy_primitives::{B256, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_private_streams::Store;
 use pervade_rpc_types::{
-    PRIVATE_SUBMISSION_BYTES_MAX, PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures,
-    PrivateStatus, PrivateSubmission,
+    PRIVATE_SUBMISSION_BYTES_MAX, PrivateBackup, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus,
+    PrivateSubmission,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -83,7 +83,7 @@ pub trait PrivateStreams: Send + Sync {
     ///
     /// # Errors
     /// Returns an error if the messages are invalid, or if the node's member does not own the stream.
-    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateBatchHeader, String>;
+    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateStaging, String>;
     /// Returns the tag of a device, if the node can derive it.
     ///
     /// # Errors

@@ -64,6 +64,7 @@ impl Definition {
         reader.finish()?;
         check_id(&definition.id)?;
         definition.keys()?;
+        definition.enrollment()?;
         Ok(definition)
     }
 
@@ -72,12 +73,10 @@ impl Definition {
     /// # Errors
     /// Returns [`Invalid::Key`] if the description has an invalid one. [`Self::decode`] rejects such a definition.
     pub fn keys(&self) -> Result<BTreeMap<String, DeviceKey>, Invalid> {
-        let description =
-            self.description.contains(KEYS_TERM).then(|| serde_json::from_str::<Value>(&self.description));
-        let Some(keys) = description.as_ref().and_then(|parsed| parsed.as_ref().ok()?.get(KEYS_TERM)) else {
-            return Ok(BTreeMap::new());
+        let Some(keys) = self.term(KEYS_TERM) else { return Ok(BTreeMap::new()) };
+        let parse = |(id, key): (&String, &Value)| {
+            Ok((id.clone(), key.as_str().and_then(DeviceKey::parse).ok_or(Invalid::Key)?))
         };
-        let parse = |(id, key): (&String, &Value)| Ok((id.clone(), key.as_str().and_then(DeviceKey::parse).ok_or(Invalid::Key)?));
         keys.as_object().ok_or(Invalid::Key)?.iter().map(parse).collect()
     }
 
@@ -86,9 +85,22 @@ impl Definition {
     /// # Errors
     /// Returns an error if the description is not a JSON object.
     pub fn set_keys(&mut self, keys: &BTreeMap<String, DeviceKey>) -> Result<(), Invalid> {
+        self.set_term(KEYS_TERM, keys.iter().map(|(id, key)| (id.as_str(), key.to_text())).collect())
+    }
+
+    /// Returns a member of the description.
+    pub(crate) fn term(&self, name: &str) -> Option<Value> {
+        self.description
+            .contains(name)
+            .then(|| serde_json::from_str::<Map<_, _>>(&self.description))?
+            .ok()?
+            .remove(name)
+    }
+
+    pub(crate) fn set_term(&mut self, name: &str, value: Value) -> Result<(), Invalid> {
         let mut description: Map<String, Value> =
             serde_json::from_str(&self.description).map_err(|_| Invalid::Malformed("the description"))?;
-        description.insert(KEYS_TERM.into(), keys.iter().map(|(id, key)| (id.as_str(), key.to_text())).collect());
+        description.insert(name.into(), value);
         self.description = Value::Object(description).to_string();
         Ok(())
     }
@@ -180,7 +192,8 @@ impl Device {
         salt: B256,
         key: Option<&str>,
     ) -> Result<Self, Invalid> {
-        let device = Self::new(stream, owner, id, salt, key.map(|key| DeviceKey::parse(key).ok_or(Invalid::Key)).transpose()?);
+        let device =
+            Self::new(stream, owner, id, salt, key.map(|key| DeviceKey::parse(key).ok_or(Invalid::Key)).transpose()?);
         device.check(stream).map(|()| device)
     }
 

@@ -20,6 +20,7 @@
 mod batch;
 mod codec;
 mod definition;
+mod enrollment;
 mod error;
 mod limits;
 mod message;
@@ -30,6 +31,7 @@ mod time;
 
 pub use batch::{Commitment, DeviceProof, Header, Leaf, Presence, SaltedMessage, Scope, Tombstone, trie_leaves};
 pub use definition::{Definition, Device};
+pub use enrollment::Enrollment;
 pub use error::{Error, Invalid};
 pub use limits::*;
 pub use message::{DeviceMessage, Message, decode_messages, encode_messages};

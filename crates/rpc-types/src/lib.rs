@@ -54,9 +54,9 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     bundle::{
-        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, COUNTED_BUNDLE_VERSION, CountProof,
-        PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch, ProvedDevice, ProvedLeaf,
-        ProvedMessage, ThingName,
+        BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
+        COUNTED_BUNDLE_VERSION, CountProof, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle,
+        ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
     enums::{Aggregation, DeviceStatus, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
@@ -75,7 +75,8 @@ pub use {
     },
     private::{
         DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBackup, PrivateBatchHeader,
-        PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+        PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus,
+        PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, RelayedMessages, SignedStreamMessage},

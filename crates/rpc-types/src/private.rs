@@ -35,8 +35,21 @@ pub struct PrivateSubmission {
     pub messages: Bytes,
 }
 
-/// The result of `pervade_submitPrivateBatch`: the values that the gateway commits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of `pervade_submitPrivateBatch`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct PrivateStaging {
+    /// The values to commit, or zeros if the batch was not stored.
+    #[serde(flatten)]
+    pub header: PrivateBatchHeader,
+    /// The IDs of the devices that are not enrolled. If there are any, submit the batch again without their messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_enrolled: Vec<String>,
+}
+
+/// The values that a gateway commits for a batch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PrivateBatchHeader {
@@ -110,6 +123,10 @@ pub struct PrivateStreamStatus {
     pub open_triggers: Vec<U256>,
     /// The erasures that have not taken effect yet.
     pub pending_erasures: Vec<PendingPrivateErasure>,
+    /// On the owner's node, the number of devices with messages that are neither enrolled by ID nor have a key.
+    pub admitted: u64,
+    /// The IDs of up to 1,024 devices that this node has turned away since its start, because they are not enrolled.
+    pub waiting: Vec<String>,
 }
 
 /// A member's permission to read a private stream.
@@ -198,4 +215,4 @@ macro_rules! opaque_debug {
         }
     )*};
 }
-opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateDisclosures, DisclosedMessage);
+opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateStaging, PrivateDisclosures, DisclosedMessage);

@@ -1,6 +1,7 @@
 //! The state that the threads for private streams share, and the operations that JSON-RPC clients call.
 use super::{
     PrivateError, Result,
+    admission::{Admission, admitted},
     agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
     stream::StreamReport,
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_client::rpc_types::{
     PendingPrivateErasure, PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateReader,
-    PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+    PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, Store, decode_messages};
@@ -41,6 +42,7 @@ pub(crate) struct PrivateService {
     pub(super) progress: watch::Sender<Arc<PrivateProgress>>,
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
+    admissions: Mutex<BTreeMap<B256, Admission>>,
 }
 
 impl PrivateService {
@@ -61,6 +63,7 @@ impl PrivateService {
             progress,
             report: Mutex::default(),
             agent_problem: Mutex::default(),
+            admissions: Mutex::default(),
         }
     }
 
@@ -167,6 +170,8 @@ impl PrivateService {
         Ok(PrivateStreamStatus {
             stream: id,
             is_owner,
+            admitted: definition.as_ref().map(|it| admitted(&self.store, it)).transpose()?.unwrap_or_default(),
+            waiting: self.admissions.lock().get(&id).map(Admission::waiting).unwrap_or_default(),
             has_definition: definition.is_some(),
             id: definition.map(|definition| definition.id.clone()),
             batches: stream.batches,
@@ -248,7 +253,7 @@ impl PrivateStreams for PrivateService {
         for_client(|| Ok(self.store.definitions()?.iter().filter(|found| found.id == id).map(encoded).collect()))
     }
 
-    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateBatchHeader, String> {
+    fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateStaging, String> {
         for_client(|| {
             let (id, gateway, mut head) = (submission.stream, submission.gateway, self.head()?);
             let stream = self.owned(&mut head, id)?.filter(|stream| !stream.isRetired).ok_or_else(|| unknown(id))?;
@@ -258,11 +263,19 @@ impl PrivateStreams for PrivateService {
             let missing = || rejected("this node does not have the stream's definition yet; retry later");
             let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(missing)?;
             let messages = decode_messages(&submission.messages).map_err(Error::from)?;
+            let not_enrolled =
+                self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages)?;
+            if !not_enrolled.is_empty() {
+                // A node that is behind does not know all enrolled devices, and their messages must not be dropped.
+                self.require_synced(id)?;
+                return Ok(PrivateStaging { not_enrolled, ..PrivateStaging::default() });
+            }
             let mappings = Mappings::of(&mut head.state, &messages)?;
             let header =
                 self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| mappings.date(it))?;
             let (first_ms, last_ms) = (U64::from(header.first_ms), U64::from(header.last_ms));
-            Ok(PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms })
+            let header = PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms };
+            Ok(PrivateStaging { header, not_enrolled })
         })
     }
 

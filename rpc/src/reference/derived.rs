@@ -1,7 +1,7 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
-    AggregatePage, EventPage, GatewayStreams, ObservationPage, PrivateBatchHeader, PrivateDefinition,
-    PrivateDisclosures, PrivateStatus, RegisteredThing, RelayedMessages, RequestPage, ThingPage, TypedDataDomain,
+    AggregatePage, EventPage, GatewayStreams, ObservationPage, PrivateDefinition, PrivateDisclosures, PrivateStaging,
+    PrivateStatus, RegisteredThing, RelayedMessages, RequestPage, ThingPage, TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
@@ -16,7 +16,7 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<EventPage>();
     generator.subschema_for::<GatewayStreams>();
     generator.subschema_for::<ObservationPage>();
-    generator.subschema_for::<PrivateBatchHeader>();
+    generator.subschema_for::<PrivateStaging>();
     generator.subschema_for::<PrivateDefinition>();
     generator.subschema_for::<PrivateDisclosures>();
     generator.subschema_for::<PrivateStatus>();

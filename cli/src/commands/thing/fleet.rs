@@ -2,6 +2,7 @@
 use super::{
     NameArgs,
     add::{self, AddArgs},
+    enrollment::{self, PrivateFleet},
     names, print_field, show,
 };
 use crate::{
@@ -39,8 +40,8 @@ pub struct FleetArgs {
     #[command(flatten)]
     pub thing: AddArgs,
     /// Number of new devices that gateways may enroll on their first message. Others wait for `pervade fleet enroll`
-    /// [default: unchanged, initially 0]. A private fleet accepts all devices without enrollment
-    #[arg(long, value_name = "COUNT", conflicts_with = "private")]
+    /// [default: unchanged, initially 0, or no limit for a private fleet]
+    #[arg(long, value_name = "COUNT")]
     pub admit: Option<u32>,
     /// Only enroll devices whose IDs start with this prefix
     #[arg(long, value_name = "PREFIX", requires = "admit")]
@@ -88,10 +89,22 @@ pub struct EnrollArgs {
 pub fn run(command: FleetCommand) -> Result<(), NodeError> {
     crate::commands::block_on(async {
         match command {
-            FleetCommand::Add(args) => add(&args).await,
+            FleetCommand::Add(mut args) => {
+                args.thing.private.quota =
+                    args.admit.map(|count| (count, args.admit_prefix.clone().unwrap_or_default()));
+                add(&args).await
+            }
             FleetCommand::Admit(args) => {
                 let account = Account::open(&args.account).await?;
                 let known = find(&account, &args.fleet).await?;
+                if known.private {
+                    let mut fleet = PrivateFleet::load(&account.node, known.thing).await?;
+                    check_prefix(&fleet.definition.id, &args.prefix)?;
+                    let rule = enrollment::admitting(fleet.rule.take(), &fleet.status, args.count, args.prefix);
+                    fleet.set_rule(&account, rule).await?;
+                    fleet.show();
+                    return Ok(());
+                }
                 check_prefix(&known.id, &args.prefix)?;
                 let call =
                     IThings::setEnrollmentQuotaCall { fleet: known.thing, quota: args.count, prefix: args.prefix };
@@ -108,7 +121,7 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     check_placeholders(&args.thing)?;
     check_prefix(&args.thing.id, args.admit_prefix.as_deref().unwrap_or_default())?;
     let (account, fleet) = add::describe_and_register(&args.thing).await?;
-    if let Some(quota) = args.admit {
+    if let Some(quota) = args.admit.filter(|_| !args.thing.private.private) {
         let prefix = args.admit_prefix.clone().unwrap_or_default();
         account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet, quota, prefix }).await?;
     }
@@ -126,12 +139,6 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
 async fn find(account: &Account, id: &str) -> Result<RegisteredThing, NodeError> {
     let name = names::find(&account.node, id, Some(account.address())).await?;
     let known = names::get(&account.node, name).await?.filter(names::has_devices);
-    if known.as_ref().is_some_and(|known| known.private) {
-        return Err(NodeError::Argument {
-            name: "FLEET",
-            reason: "a private fleet accepts all devices without enrollment".into(),
-        });
-    }
     known.ok_or_else(|| account.node.error(format!("no fleet is registered as {id}")))
 }
 
@@ -173,11 +180,15 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
 
 async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let known = find(&account, &args.fleet).await?;
+    let mut known = find(&account, &args.fleet).await?;
     let name = known.thing;
+    let private = if known.private { Some(PrivateFleet::load(&account.node, name).await?) } else { None };
+    if let Some(fleet) = &private {
+        (known.id, known.description) = (fleet.definition.id.clone(), String::new());
+    }
     let variables = fleet::variables(&known.id, &known.description);
     let mut devices: Vec<_> = args.devices.iter().map(|text| parse(text, &variables)).collect();
-    if args.waiting {
+    if args.waiting && private.is_none() {
         devices.extend(waiting(&account.node, name).await?.into_iter().map(|device| device.values));
     }
     let mut checked = Vec::new();
@@ -188,6 +199,18 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
         }
         let id = fleet::instance_id(&known.id, &Vec::from_iter(&device)).map_err(invalid)?;
         checked.push((id, device.into_values().collect::<Vec<_>>()));
+    }
+    if let Some(mut fleet) = private {
+        let reason = "accepts all devices; set a quota with `pervade fleet admit` first".into();
+        let mut rule = fleet.rule.take().ok_or(NodeError::Argument { name: "FLEET", reason })?;
+        let waiting = fleet.status.waiting.iter().filter(|_| args.waiting).cloned();
+        let ids: Vec<_> = checked.into_iter().map(|(id, _)| id).chain(waiting).collect();
+        rule.devices.extend(ids.clone());
+        fleet.set_rule(&account, rule).await?;
+        for id in ids {
+            print_field("thing", &format!("{}  {}", fleet.definition.device(&id).tag, id.escape_debug()));
+        }
+        return Ok(());
     }
     if checked.is_empty() {
         println!("no devices are waiting");
@@ -216,6 +239,9 @@ async fn show(args: &NameArgs) -> Result<(), NodeError> {
         for device in names::private_devices(&node, name).await? {
             print_field("device", &format!("{}  {}", device.thing, device.id));
         }
+        if node.is_confidential() && enrollment::status(&node, name).await?.has_definition {
+            PrivateFleet::load(&node, name).await?.show();
+        }
         return Ok(());
     }
     show_quota(&node, name).await?;
@@ -231,13 +257,17 @@ async fn show(args: &NameArgs) -> Result<(), NodeError> {
 
 async fn show_quota(node: &Remote, fleet: B256) -> Result<(), NodeError> {
     let rule = node.view(None, THINGS_ADDRESS, &IThings::enrollmentQuotaOfCall { fleet }).await?;
-    let text = match (rule.quota, rule.prefix.as_str()) {
+    print_quota(rule.quota.into(), &rule.prefix);
+    Ok(())
+}
+
+pub(super) fn print_quota(quota: u64, prefix: &str) {
+    let text = match (quota, prefix) {
         (0, _) => "new devices wait for `pervade fleet enroll`".to_owned(),
         (quota, "") => format!("gateways may enroll {quota} more devices"),
         (quota, prefix) => format!("gateways may enroll {quota} more devices whose IDs start with {prefix}"),
     };
     print_field("quota", &text);
-    Ok(())
 }
 
 /// Returns the unenrolled devices that the node's embedded gateway has received messages from.

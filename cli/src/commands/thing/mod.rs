@@ -4,6 +4,7 @@ mod alarm;
 mod check;
 mod command;
 pub(super) mod description;
+mod enrollment;
 pub mod fleet;
 mod history;
 mod merge;

@@ -2,7 +2,7 @@
 //!
 //! The ID and the description go to one place only: a node of the owner's member, over a confidential connection. No
 //! transaction or `eth_call` contains them. Models and mappings are public, so they are checked for both.
-use super::{AddArgs, add::TrustLevel, names, print_field};
+use super::{AddArgs, add::TrustLevel, enrollment, names, print_field};
 use crate::{
     account::Account,
     commands::{
@@ -16,7 +16,7 @@ use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
-use pervade_private_streams::{Definition, DeviceKey, Invalid};
+use pervade_private_streams::{Definition, DeviceKey, Enrollment, Invalid};
 use pervade_rpc_types::PrivateDefinition;
 use serde_json::{Value, json};
 use std::{
@@ -44,6 +44,9 @@ pub struct PrivateArgs {
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
+    /// The values of `pervade fleet add --admit` and `--admit-prefix`.
+    #[arg(skip)]
+    pub quota: Option<(u32, String)>,
 }
 
 /// A private stream that has passed all checks and is about to be registered or updated.
@@ -54,6 +57,8 @@ pub(super) struct Registration {
     readers: Vec<(u32, String)>,
     /// The keys of the devices by ID, including those that are registered.
     keys: BTreeMap<String, DeviceKey>,
+    /// The enrollment rule of a fleet.
+    rule: Option<Enrollment>,
 }
 
 /// A definition on the node, with its stream's entry unless an earlier command ended before the registration.
@@ -89,7 +94,12 @@ impl Registration {
             return Err(invalid("private", reason));
         }
         let known = find(account, &args.id).await?;
-        Ok(Some(Self { keys: device_keys(args, known.as_ref())?, known, readers }))
+        let mut rule = known.as_ref().and_then(|known| known.definition.enrollment().ok()?);
+        if let Some((count, prefix)) = args.private.quota.clone() {
+            let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();
+            rule = Some(enrollment::admitting(rule, &enrollment::status(&account.node, stream).await?, count, prefix));
+        }
+        Ok(Some(Self { keys: device_keys(args, known.as_ref())?, known, readers, rule }))
     }
 
     /// Returns the description that is registered now.
@@ -117,6 +127,9 @@ impl Registration {
         };
         if !self.keys.is_empty() {
             definition.set_keys(&self.keys).map_err(|error| invalid("device-key", error.to_string()))?;
+        }
+        if let Some(rule) = &self.rule {
+            definition.set_enrollment(rule).map_err(|error| invalid("admit", error.to_string()))?;
         }
         let stream = definition.stream();
         // A stream whose secret no node has could never be used, so the node must have it first.

@@ -1,6 +1,7 @@
 //! Tests of several nodes in one process. They share a real chain, and have their own stores. Nothing runs by itself:
 //! a node that a test does not step is offline, and time passes only when the test says so.
 mod agent;
+mod enrollment;
 mod network;
 mod replication;
 mod statements;

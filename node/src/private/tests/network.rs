@@ -282,7 +282,7 @@ impl Network {
     }
 
     pub(super) fn commit_submission(&self, node: &TestNode, submission: &PrivateSubmission) {
-        let header = node.service.submit(submission).unwrap();
+        let header = node.service.submit(submission).unwrap().header;
         let commit = abi::commitCall {
             stream: self.stream,
             sequence: submission.sequence.to(),

@@ -27,7 +27,7 @@ use pervade_evm_ext::{
 use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
 use pervade_rpc::{LocalCalls, Mappings, PrivateProgress, PrivateStreams, RpcConfig};
 use pervade_rpc_types::{
-    PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateStatus, PrivateSubmission,
+    PrivateBackup, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission,
 };
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
@@ -92,7 +92,7 @@ impl PrivateStreams for Service {
     fn find_definitions(&self, _: &str) -> Result<Vec<PrivateDefinition>, String> {
         unsupported()
     }
-    fn submit(&self, _: &PrivateSubmission) -> Result<PrivateBatchHeader, String> {
+    fn submit(&self, _: &PrivateSubmission) -> Result<PrivateStaging, String> {
         unsupported()
     }
     fn tag(&self, _: B256, _: &str) -> Result<Option<B256>, String> {

@@ -1,0 +1,71 @@
+//! The enrollment rule of a private fleet, which is part of its definition.
+use super::print_field;
+use crate::{account::Account, commands::private::node_status, remote::Remote};
+use alloy_primitives::B256;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IPrivateStreams::updateDefinitionCall;
+use pervade_node::NodeError;
+use pervade_private_streams::{Definition, Enrollment, Invalid};
+use pervade_rpc_types::{PrivateDefinition, PrivateStreamStatus};
+use serde_json::json;
+
+/// A private fleet, as a node of its owner knows it.
+pub(super) struct PrivateFleet {
+    pub(super) definition: Definition,
+    /// The rule, or `None` if the fleet accepts all devices.
+    pub(super) rule: Option<Enrollment>,
+    pub(super) status: PrivateStreamStatus,
+}
+
+fn invalid(error: Invalid) -> NodeError {
+    NodeError::Argument { name: "FLEET", reason: error.to_string() }
+}
+
+/// Returns the node's status of a stream, which is empty if the node does not follow it yet.
+pub(super) async fn status(node: &Remote, stream: B256) -> Result<PrivateStreamStatus, NodeError> {
+    Ok(node_status(node).await?.streams.into_iter().find(|status| status.stream == stream).unwrap_or_default())
+}
+
+/// Returns a rule that admits `count` more devices.
+pub(super) fn admitting(
+    rule: Option<Enrollment>,
+    status: &PrivateStreamStatus,
+    count: u32,
+    prefix: String,
+) -> Enrollment {
+    Enrollment { limit: status.admitted + u64::from(count), prefix, ..rule.unwrap_or_default() }
+}
+
+impl PrivateFleet {
+    pub(super) async fn load(node: &Remote, stream: B256) -> Result<Self, NodeError> {
+        if !node.is_confidential() {
+            let reason = "plain HTTP to another host would expose the fleet's secret; use https:// or a local tunnel";
+            return Err(NodeError::Setting { setting: "rpc", reason: reason.into() });
+        }
+        let stored: Option<PrivateDefinition> = node.call("pervade_getPrivateDefinition", json!([stream])).await?;
+        let stored =
+            stored.ok_or_else(|| node.error("it does not have the fleet's definition yet; retry later".into()))?;
+        let definition = Definition::decode(&stored.definition).map_err(invalid)?;
+        Ok(Self { rule: definition.enrollment().map_err(invalid)?, definition, status: status(node, stream).await? })
+    }
+
+    /// Stores the definition with another rule, and registers its hash.
+    pub(super) async fn set_rule(&mut self, account: &Account, rule: Enrollment) -> Result<(), NodeError> {
+        self.definition.set_enrollment(&rule).map_err(invalid)?;
+        let (stream, definition) = (self.definition.stream(), self.definition.encode().into());
+        let stored = PrivateDefinition { stream, definition };
+        account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
+        account.send(THINGS_ADDRESS, &updateDefinitionCall { stream, definitionHash: self.definition.hash() }).await?;
+        self.rule = Some(rule);
+        Ok(())
+    }
+
+    /// Prints the quota and the waiting devices.
+    pub(super) fn show(&self) {
+        let Some(rule) = &self.rule else { return };
+        super::fleet::print_quota(rule.limit.saturating_sub(self.status.admitted), &rule.prefix);
+        for id in self.status.waiting.iter().filter(|id| !rule.devices.contains(*id)) {
+            print_field("waiting", &id.escape_debug().to_string());
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Applies the enrollment rule of a private fleet to the batches that its gateways submit.
+use super::Result;
+use pervade_private_streams::{Definition, DeviceMessage, Error, Store};
+use std::collections::BTreeSet;
+
+/// The maximum number of waiting devices that are listed for a fleet.
+pub(super) const WAITING_MAX: usize = 1_024;
+
+/// The devices of one fleet that the store does not know.
+#[derive(Default)]
+pub(super) struct Admission {
+    /// The devices that were admitted, and whose first batch is not committed yet.
+    pending: BTreeSet<String>,
+    /// The devices that were turned away.
+    waiting: BTreeSet<String>,
+}
+
+/// Returns the IDs that a definition enrolls, by its rule or with a key.
+fn listed(definition: &Definition) -> Result<BTreeSet<String>, Error> {
+    let enrolled = definition.enrollment()?.unwrap_or_default().devices;
+    Ok(definition.keys()?.into_keys().chain(enrolled).collect())
+}
+
+/// Returns the number of stored devices that count toward the limit of a fleet.
+pub(super) fn admitted(store: &Store, definition: &Definition) -> Result<u64> {
+    let stream = definition.stream();
+    let mut count = store.statistics(stream).devices;
+    for id in listed(definition)? {
+        count = count.saturating_sub(store.device_by_id(stream, &id)?.is_some().into());
+    }
+    Ok(count)
+}
+
+impl Admission {
+    /// Admits the new devices of a batch in the order of their messages, and returns the IDs of the others.
+    pub(super) fn check(
+        &mut self,
+        store: &Store,
+        definition: &Definition,
+        messages: &[DeviceMessage],
+    ) -> Result<Vec<String>> {
+        let Some(rule) = definition.enrollment().map_err(Error::from)? else { return Ok(Vec::new()) };
+        let (stream, listed, mut refused) = (definition.stream(), listed(definition)?, BTreeSet::new());
+        for id in self.pending.clone() {
+            if store.device_by_id(stream, &id)?.is_some() {
+                self.pending.remove(&id);
+            }
+        }
+        let stored = admitted(store, definition)?;
+        for DeviceMessage { device_id: id, .. } in messages {
+            if listed.contains(id) || self.pending.contains(id) || store.device_by_id(stream, id)?.is_some() {
+                continue;
+            }
+            if id.starts_with(&rule.prefix) && stored + (self.pending.len() as u64) < rule.limit {
+                self.pending.insert(id.clone());
+            } else {
+                refused.insert(id.clone());
+            }
+        }
+        self.waiting.retain(|id| !listed.contains(id) && !self.pending.contains(id));
+        let new: Vec<_> = refused.difference(&self.waiting).take(WAITING_MAX - self.waiting.len()).cloned().collect();
+        self.waiting.extend(new);
+        Ok(refused.into_iter().collect())
+    }
+
+    pub(super) fn waiting(&self) -> Vec<String> {
+        self.waiting.iter().cloned().collect()
+    }
+}
