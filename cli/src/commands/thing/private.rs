@@ -83,6 +83,9 @@ impl Registration {
                 "a private stream has no quorum of gateways; use `gateway`, or --device-key",
             ));
         }
+        if args.gateways.len() > 1 && !names::is_fleet(&args.id) {
+            return Err(invalid("gateway", "a private thing has no failover; name one gateway"));
+        }
         check_public_documents(args, draft)?;
         let members = Members::read(&account.node).await?;
         check_node(account, args, &members).await?;
@@ -149,6 +152,9 @@ impl Registration {
         }
         let remark = if on_chain.is_some() { ", already registered" } else { "" };
         print_field(if definition.is_fleet { "fleet" } else { "thing" }, &format!("{stream}  {id}, private{remark}"));
+        if gateways.len() > 1 {
+            print_field("note", "the gateways divide the devices, and do not replace each other");
+        }
         // A reader that joins later does not get the readings so far.
         let start = if on_chain.is_some_and(|on_chain| on_chain.batches > 0) { now() } else { 0 };
         for (member, name) in self.readers {

@@ -15,10 +15,10 @@ use std::{
 const NOBODY: u32 = 65_534;
 
 /// A server that listens on a socket in its directory.
-struct Postgres(TempDir);
+pub(super) struct Postgres(pub(super) TempDir);
 
 impl Postgres {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let server = Self(tempfile::tempdir().unwrap());
         if rustix::process::geteuid().is_root() {
             chown(server.0.path(), Some(NOBODY), Some(NOBODY)).unwrap();
@@ -45,7 +45,7 @@ impl Postgres {
         String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
     }
 
-    fn query(&self, statement: &str) -> Vec<String> {
+    pub(super) fn query(&self, statement: &str) -> Vec<String> {
         self.run("psql", &["-XAtq", "-U", "test", "-d", "postgres", "-c", statement])
     }
 }

@@ -4,6 +4,7 @@ mod delivery;
 mod devices;
 mod flaws;
 mod offline;
+mod parity;
 mod permissions;
 mod private;
 mod setup;

@@ -6,7 +6,7 @@ mod twins;
 use super::*;
 use model::{Model, Reading, Report, Signature};
 use pervade_rpc_types::{EventFilter, EventKind, TimeSource, TrustLevel};
-use pervade_sinks::{EventId, Feed, format_time};
+use pervade_sinks::{EventId, Feed, Sink, SinkConfig, format_time};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, ops::Range};
 use twins::DEVICES;
@@ -82,7 +82,7 @@ async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &
     assert_eq!((&proved[..], completeness.map(|it| it.device)), (expected, Some(source)));
 }
 
-async fn run_random_history(member: u32, seed: u64) {
+async fn run_random_history(member: u32, seed: u64) -> (Fixture, Model) {
     println!("seed {seed}");
     let (mut random, mut fixture, mut model) =
         (StdRng::seed_from_u64(seed), Fixture::with_twins(member).await, Model::default());
@@ -110,6 +110,7 @@ async fn run_random_history(member: u32, seed: u64) {
             }
         }
     }
+    (fixture, model)
 }
 
 async fn read_during(fixture: &Fixture, period: &Range<u64>) {
@@ -136,6 +137,24 @@ async fn random_histories_give_the_readings_of_the_model_on_both_paths() {
 async fn slow_many_random_histories_give_the_readings_of_the_model() {
     for member in [OWNER, READER].repeat(15) {
         run_random_history(member, rand::random()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_postgres_stores_the_readings_of_the_model_for_both_paths() {
+    let (server, (fixture, model)) = (postgres::Postgres::start(), run_random_history(READER, rand::random()).await);
+    let url = format!("postgres://test@/postgres?host={}", server.0.path().display());
+    let config = SinkConfig { url, private: true, ..SinkConfig::default() };
+    Sink::new(config, None).unwrap().catch_up(fixture.local()).await.unwrap();
+    for device in DEVICES {
+        let mut readings = model.readings(device, &ALWAYS);
+        readings.sort_by_key(|it| (it.time_ms, it.value));
+        let rows = Vec::from_iter(readings.iter().map(|it| format!("{}|{}|{}", it.time_ms, it.value, it.trust_level)));
+        for id in [twins::public_id(device), device_id(device)] {
+            let columns = "(extract(epoch FROM time) * 1000)::bigint, value, trust_level";
+            let query = format!("SELECT {columns} FROM pervade.readings WHERE thing_id = '{id}' ORDER BY 1, 2");
+            assert_eq!(server.query(&query), rows, "{id}");
+        }
     }
 }
 

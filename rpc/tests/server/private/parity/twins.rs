@@ -14,7 +14,7 @@ use std::ops::Range;
 
 pub(super) const DEVICES: [u32; 2] = [1, SIGNING];
 
-fn public_id(device: u32) -> String {
+pub(super) fn public_id(device: u32) -> String {
     format!("urn:public:{device}")
 }
 
