@@ -85,6 +85,7 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<V
     Ok(vec![
         view("measurements.termsOf", encoded(&abi::termsOfCall { measurement })),
         view("measurements.progressOf", encoded(&abi::progressOfCall { measurement })),
+        view("measurements.countReadings", encoded(&abi::countReadingsCall { thing })),
         view("measurements.outcomeOf", encoded(&abi::outcomeOfCall { measurement })),
         case("measurements.publishBatch", &format!("{count} measurements"), StorageLoop::Load).calls(1, vec![batch; 8]),
         case("measurements.createMeasurement", "", StorageLoop::Fill).calls(8, creations),
