@@ -8,6 +8,8 @@ import type { Hex, ObservationEntry, ObservationPage } from "./types";
 const READINGS_MAX = 100_000;
 /** The maximum size of a proof bundle in bytes. */
 const PROOF_BYTES_MAX = 256 << 20;
+/** The version of the bundles that prove the completeness of public readings. */
+const COUNTED_VERSION = 4;
 /** The time for which the browser may read a file that it is saving. */
 const SAVE_MS = 60_000;
 
@@ -67,10 +69,12 @@ export async function saveReadings(name: string, filter: ReadingFilter): Promise
 /** Saves a proof bundle, which `pervade verify` checks offline. */
 export async function saveProof(name: string, filter: ReadingFilter): Promise<void> {
   const lines: string[] = [];
-  let page: { bundle: unknown; next: Hex | null; nextBatch?: Hex } | undefined;
+  let page: { bundle: { version: number }; next: Hex | null; nextBatch?: Hex } | undefined;
   let bytes = 0;
+  const toBlock = await call<Hex>("eth_blockNumber", []);
   do {
-    page = await call<NonNullable<typeof page>>("pervade_getProofBundle", [{ ...filter, fromBlock: page?.next, fromBatch: page?.nextBatch }]);
+    const complete: boolean = page ? page.bundle.version === COUNTED_VERSION : !filter.subject;
+    page = await call<NonNullable<typeof page>>("pervade_getProofBundle", [{ ...filter, complete, toBlock, fromBlock: page?.next, fromBatch: page?.nextBatch }]);
     const line = `${JSON.stringify(page.bundle)}\n`;
     lines.push(line);
     bytes += line.length;
