@@ -10,8 +10,9 @@ interface ISemantics is IPrecompile {
     enum Format { Json, Cbor, SenmlJson, SenmlCbor, Binary, Epcis, AbiEvent, AbiCall, Protobuf, Sparkplug, Text, MessagePack, Xml, MBus }
 
     /// @notice The type of a value. For a Position, `number` holds the WGS 84 latitude in its high 128 bits and the longitude in its
-    /// low 128 bits, each as an int128 in units of 1e-7 degrees.
-    enum ValueKind { Number, Text, Bool, Bytes, Position }
+    /// low 128 bits, each as an int128 in units of 1e-7 degrees. From protocol version 2, a property can be a Counter, which accumulates
+    /// like the register of a meter. Its values have the kind Number.
+    enum ValueKind { Number, Text, Bool, Bytes, Position, Counter }
 
     /// @notice The strength of the proof behind a value, in ascending order. None: an account recorded it. Gateway: one of the
     /// thing's gateways attested it. Quorum: more than two thirds of them did. Device: the device signed it.

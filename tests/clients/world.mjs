@@ -117,7 +117,7 @@ export class World {
   }
 
   async defineDocuments(model, mapping) {
-    const kinds = ['Number', 'Text', 'Bool', 'Bytes', 'Position'];
+    const kinds = ['Number', 'Text', 'Bool', 'Bytes', 'Position', 'Counter'];
     const limit = 2n ** 255n;
     const scaled = (value, exponent) => BigInt(Math.round(value / 10 ** exponent));
     const properties = model.properties.map(({ iri, kind = 'Number', unit = '', exponent = 0, minimum, maximum }) => ({

@@ -6,7 +6,7 @@ use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
-use pervade_semantics::{Error, EventTime, Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter};
+use pervade_semantics::{Error, EventTime, Format, Mapping, Property, SemanticModel, WorkCounter};
 use schnellru::{ByLength, LruMap};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
@@ -116,7 +116,8 @@ pub(super) fn compile_definition(definition: &[u8]) -> Option<Mapping> {
 pub fn compile_mapping(mapping: &ISemantics::mappingOfReturn, model: ISemantics::modelOfReturn) -> Option<Mapping> {
     let property = |found: ISemantics::Property| {
         let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = found;
-        Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
+        let (kind, is_counter) = Property::kind_from_abi(kind as u8)?;
+        Some(Property { id, iri, kind, unit, exponent, minimum, maximum, is_counter })
     };
     let model =
         SemanticModel::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;

@@ -39,6 +39,7 @@ mod binary;
 mod calendar;
 pub mod cbor;
 pub mod cefact;
+pub mod counter;
 pub mod epcis;
 mod error;
 mod expression;

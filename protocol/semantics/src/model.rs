@@ -58,6 +58,26 @@ pub struct Property {
     pub minimum: I256,
     /// The maximum canonical number.
     pub maximum: I256,
+    /// Whether the number accumulates, so that [its increase](crate::counter) is a consumption.
+    pub is_counter: bool,
+}
+
+/// The index of `Counter` in the ABI enum. It is a kind of property, whose values are numbers.
+const COUNTER_KIND: u8 = 5;
+
+impl Property {
+    /// Returns `kind` and `is_counter` for a member of the ABI enum.
+    pub fn kind_from_abi(index: u8) -> Option<(ValueKind, bool)> {
+        match index {
+            COUNTER_KIND => Some((ValueKind::Number, true)),
+            _ => Some((*ValueKind::ALL.get(usize::from(index))?, false)),
+        }
+    }
+
+    /// Returns the index of the property's kind in the ABI enum.
+    pub const fn abi_kind(&self) -> u8 {
+        if self.is_counter { COUNTER_KIND } else { self.kind as u8 }
+    }
 }
 
 /// A list of properties that payloads are decoded into.
@@ -153,8 +173,11 @@ fn property(value: &DocumentValue, at: &str) -> Result<Property, Error> {
     check_members(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum"])?;
     let iri = text(value, "iri").map_err(|_| invalid(format!("{at}/iri"), "must be a string"))?;
     let kind = value.get("kind").and_then(DocumentValue::as_text).unwrap_or("Number");
-    let kind = ValueKind::ALL.into_iter().find(|known| known.name() == kind);
-    let kind = kind.ok_or_else(|| invalid(format!("{at}/kind"), "must be Number, Text, Bool, Bytes or Position"))?;
+    let is_counter = kind == "Counter";
+    let kind =
+        ValueKind::ALL.into_iter().find(|known| known.name() == kind).or(is_counter.then_some(ValueKind::Number));
+    let kind =
+        kind.ok_or_else(|| invalid(format!("{at}/kind"), "must be Number, Counter, Text, Bool, Bytes or Position"))?;
     let exponent = match value.get("exponent") {
         None => Some(0),
         Some(value) => value.as_number().and_then(Decimal::to_integer).and_then(|number| i8::try_from(number).ok()),
@@ -183,6 +206,7 @@ fn property(value: &DocumentValue, at: &str) -> Result<Property, Error> {
         exponent,
         minimum: bound("minimum", I256::MIN)?,
         maximum: bound("maximum", I256::MAX)?,
+        is_counter,
     })
 }
 

@@ -28,7 +28,7 @@ export interface Model {
 }
 
 /** The names of `ISemantics.ValueKind` and `ISemantics.Format`. */
-const KINDS = ["Number", "Text", "Bool", "Bytes", "Position"];
+const KINDS = ["Number", "Text", "Bool", "Bytes", "Position", "Counter"];
 const FORMATS = ["Json", "Cbor", "SenmlJson", "SenmlCbor", "Binary", "Epcis", "AbiEvent", "AbiCall", "Protobuf", "Sparkplug", "Text", "MessagePack", "Xml", "MBus"];
 export const [NUMBER, POSITION] = [0, 4];
 /** `IThings.KeyType.None` and `IThings.TrustLevel.Gateway`. */

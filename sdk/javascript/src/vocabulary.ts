@@ -14,7 +14,7 @@ export function propertyOf({ iri, kind = 'Number', unit = '', exponent = 0, mini
   return {
     property: keccak256(stringToHex(iri)),
     iri,
-    kind: kinds.indexOf(kind.toLowerCase() as (typeof kinds)[number]),
+    kind: [...kinds, 'counter'].indexOf(kind.toLowerCase()),
     unit,
     exponent,
     minimum: bound(minimum, -(2n ** 255n)),

@@ -353,6 +353,6 @@ def _property(document: dict[str, Any]) -> tuple[Any, ...]:
             raise ValueError(f"{document['iri']}: {name} has more digits than the exponent allows")
         return int(scaled)
 
-    kind = KINDS.index(document.get("kind", "Number").lower())
+    kind = [*KINDS, "counter"].index(document.get("kind", "Number").lower())
     limits = bound("minimum", -(1 << 255)), bound("maximum", (1 << 255) - 1)
     return keccak(text=document["iri"]), document["iri"], kind, document.get("unit", ""), exponent, *limits

@@ -264,7 +264,7 @@ pub fn model_call(document: &str) -> ISemantics::defineModelCall {
     let properties = model.properties().iter().map(|property| ISemantics::Property {
         property: property.id,
         iri: property.iri.clone(),
-        kind: ISemantics::ValueKind::try_from(property.kind as u8).expect("a kind"),
+        kind: ISemantics::ValueKind::try_from(property.abi_kind()).expect("a kind"),
         unit: property.unit.clone(),
         exponent: property.exponent,
         minimum: property.minimum,

@@ -6,7 +6,7 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_gateway::service::compile_mapping;
 use pervade_node::NodeError;
-use pervade_semantics::{Error, Format, Mapping, SemanticModel, ValueKind};
+use pervade_semantics::{Error, Format, Mapping, SemanticModel};
 use std::path::Path;
 
 /// Defines the mapping in `file` and its model if they do not exist yet. Returns the mapping ID.
@@ -47,7 +47,7 @@ pub(in crate::commands) async fn define_compiled(
     let properties = mapping.model().properties().iter().map(|property| ISemantics::Property {
         property: property.id,
         iri: property.iri.clone(),
-        kind: kind(property.kind),
+        kind: property.abi_kind().try_into().unwrap_or(ISemantics::ValueKind::__Invalid),
         unit: property.unit.clone(),
         exponent: property.exponent,
         minimum: property.minimum,
@@ -75,16 +75,6 @@ pub(in crate::commands) async fn fetch(node: &Remote, id: B256) -> Result<Mappin
     let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
     let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
     compile_mapping(&mapping, model).ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
-}
-
-fn kind(kind: ValueKind) -> ISemantics::ValueKind {
-    match kind {
-        ValueKind::Number => ISemantics::ValueKind::Number,
-        ValueKind::Text => ISemantics::ValueKind::Text,
-        ValueKind::Bool => ISemantics::ValueKind::Bool,
-        ValueKind::Bytes => ISemantics::ValueKind::Bytes,
-        ValueKind::Position => ISemantics::ValueKind::Position,
-    }
 }
 
 fn format(format: Format) -> ISemantics::Format {

@@ -83,7 +83,7 @@ async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<N
     for id in mappings(&registered.description) {
         let model = account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?.model;
         for property in account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await?.properties {
-            if matches!(property.kind, ISemantics::ValueKind::Number) {
+            if matches!(property.kind, ISemantics::ValueKind::Number | ISemantics::ValueKind::Counter) {
                 found.insert(NumericProperty { iri: property.iri, unit: property.unit, model });
             }
         }

@@ -33,7 +33,7 @@ use pervade_rpc_types::{
     BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
     TrustLevel,
 };
-use pervade_semantics::{EventTime, Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter};
+use pervade_semantics::{EventTime, Format, Mapping, Property, SemanticModel, WorkCounter};
 use std::collections::BTreeMap;
 
 /// The progress through the bundles of a file.
@@ -281,7 +281,8 @@ fn compile(rules: &'static Rules, documents: &B256Map<&[u8]>, id: B256) -> Optio
     let (iri, properties) = <(String, Vec<ISemantics::Property>)>::abi_decode_params(documents.get(&model)?).ok()?;
     let properties = properties.into_iter().map(|property| {
         let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = property;
-        Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
+        let (kind, is_counter) = Property::kind_from_abi(kind as u8)?;
+        Some(Property { id, iri, kind, unit, exponent, minimum, maximum, is_counter })
     });
     let model = SemanticModel::new(iri, properties.collect::<Option<_>>()?).ok()?;
     Mapping::compile_with(&model, *Format::ALL.get(format as usize)?, &program, rules).ok()

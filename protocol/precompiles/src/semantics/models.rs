@@ -8,12 +8,19 @@ use crate::{Frame, PrecompileError};
 use alloy_primitives::B256;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{Property, SemanticModel, ValueKind};
+use pervade_contracts::{IPrecompile::MalformedArguments, ProtocolVersion};
+use pervade_semantics::{Property, SemanticModel};
 
 /// The IRI and properties of a model. The model's ID is the hash of their ABI encoding.
 type Document = (String, Vec<ISemantics::Property>);
 
 pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -> Result<B256, PrecompileError> {
+    let has_counter = call.properties.iter().any(|property| property.kind == ISemantics::ValueKind::Counter);
+    if has_counter && frame.rules().version < ProtocolVersion::V2 {
+        // The decoder of version 1 does not know this kind.
+        let malformed = MalformedArguments { selector: ISemantics::defineModelCall::SELECTOR.into() };
+        return Err(PrecompileError::with_diagnostic(&malformed, "the kind Counter needs protocol version 2"));
+    }
     let document = call.abi_encode().split_off(4);
     frame.charge_words(document.len(), frame.rules().gas.model_word)?;
     let id = frame.keccak(&document)?;
@@ -60,18 +67,16 @@ fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError
 }
 
 fn property(property: &ISemantics::Property) -> Result<Property, PrecompileError> {
+    let (kind, is_counter) = Property::kind_from_abi(property.kind as u8)
+        .ok_or_else(|| PrecompileError::with_diagnostic(&ISemantics::InvalidModel {}, "unknown value kind"))?;
     Ok(Property {
         id: property.property,
         iri: property.iri.clone(),
-        kind: kind(property.kind)?,
+        kind,
         unit: property.unit.clone(),
         exponent: property.exponent,
         minimum: property.minimum,
         maximum: property.maximum,
+        is_counter,
     })
-}
-
-fn kind(kind: ISemantics::ValueKind) -> Result<ValueKind, PrecompileError> {
-    let found = ValueKind::ALL.get(usize::from(kind as u8)).copied();
-    found.ok_or_else(|| PrecompileError::with_diagnostic(&ISemantics::InvalidModel {}, "unknown value kind"))
 }

@@ -165,7 +165,10 @@ mod tests {
     fn properties(kind: ValueKind) -> Vec<Property> {
         let (minimum, maximum) = (I256::MIN, I256::MAX);
         let (iri, unit) = (String::new(), String::new());
-        vec![Property { id: B256::ZERO, iri, kind, unit, exponent: 0, minimum, maximum }; PAGE_PROPERTIES]
+        vec![
+            Property { id: B256::ZERO, iri, kind, unit, exponent: 0, minimum, maximum, is_counter: false };
+            PAGE_PROPERTIES
+        ]
     }
 
     #[test]

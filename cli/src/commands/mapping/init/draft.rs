@@ -74,7 +74,8 @@ impl Survey<'_> {
     /// Gives a model's property to the first field that has its name and fits it.
     fn add_shared(&self, draft: &mut Draft, property: &Value, usage: Use) {
         let text = |name: &str| property[name].as_str().unwrap_or_default();
-        let (iri, unit, kind) = (text("iri"), text("unit"), property["kind"].as_str().unwrap_or("Number"));
+        let (iri, unit) = (text("iri"), text("unit"));
+        let kind = property["kind"].as_str().filter(|kind| *kind != "Counter").unwrap_or("Number");
         let name = plain(iri.rsplit(['/', '#', ':']).next().unwrap_or_default());
         for (field, meaning) in self.fields.iter().filter(|(_, meaning)| meaning.kind.name() == kind) {
             let is_namesake =

@@ -31,7 +31,7 @@ pub(super) fn define(harness: &mut Harness, model: &Path, program: String) -> (B
     let properties = parsed.properties().iter().map(|property| ISemantics::Property {
         property: property.id,
         iri: property.iri.clone(),
-        kind: (property.kind as u8).try_into().unwrap(),
+        kind: property.abi_kind().try_into().unwrap(),
         unit: property.unit.clone(),
         exponent: property.exponent,
         minimum: property.minimum,

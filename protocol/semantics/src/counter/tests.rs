@@ -1,0 +1,134 @@
+use super::{Quality::*, *};
+
+const START: u64 = 36_000;
+const METER: Counter = Counter { max_per_hour: 100, resolution: 0, modulus: 0 };
+/// Stands for a missing reading.
+const X: u64 = u64::MAX;
+
+const fn hour(index: u64) -> u64 {
+    START + 3_600 * index
+}
+
+fn hourly(values: &[u64]) -> Series {
+    let readings = values.iter().zip(0..).map(|(value, index)| Reading { time: hour(index), value: *value });
+    Series { readings: readings.filter(|reading| reading.value != X).collect(), exchanges: Vec::new() }
+}
+
+fn tariff(counter: Counter, weights: &[i64]) -> Tariff {
+    let register = Register { counter, fallback_min: 0, fallback_max: counter.max_per_hour, weights: weights.into() };
+    Tariff { boundaries: (0..=weights.len() as u64).map(hour).collect(), max_gap: 3_600, registers: vec![register] }
+}
+
+fn total(tariff: &Tariff, series: Series) -> (i128, Quality) {
+    let total = tariff.total(&[series]);
+    (total.amount, total.quality)
+}
+
+#[test]
+fn queries_and_totals_apply_the_same_rules() {
+    let wraps = Counter { modulus: 10_000, ..METER };
+    let cases: [(&str, Counter, &[u64], u64, Quality); 25] = [
+        ("spurious zero", METER, &[100, 101, 0, 102], 2, Measured),
+        ("zero, no limit", Counter::UNLIMITED, &[100, 101, 0, 102], 2, Measured),
+        ("many zeros", METER, &[100, 101, 0, 0, 0, 0, 0, 0, 102], 2, Measured),
+        ("zero first", METER, &[0, 250, 251, 252, 253], 3, Doubtful),
+        ("zero last", METER, &[100, 101, 0], 1, Doubtful),
+        ("dip", METER, &[1_000, 999, 1_010], 10, Measured),
+        ("three dips", METER, &[1_000, 7, 8, 9, 1_010], 10, Measured),
+        ("four dips", METER, &[1_000, 6, 7, 8, 9, 1_010], 3, Doubtful),
+        ("spike", METER, &[1_234, 40_001_234, 1_236], 2, Measured),
+        ("spike, no limit", Counter::UNLIMITED, &[1_234, 40_001_234, 1_236], 2, Measured),
+        ("plausible spike", METER, &[10, 90, 12, 13], 3, Measured),
+        ("spikes at rest", METER, &[0, 4_096, 0, 4_096, 0, 4_096, 0, 4_096, 0], 0, Measured),
+        ("spike last", METER, &[10, 11, 40_000], 1, Doubtful),
+        ("at the limit", METER, &[1, 102], 101, Measured),
+        ("past the limit", METER, &[1, 103], 0, Doubtful),
+        ("coarse steps", Counter { resolution: 1_000, ..METER }, &[1_000, 1_000, 2_000], 1_000, Measured),
+        ("rollover", wraps, &[9_980, 9_990, 5, 15], 35, Measured),
+        ("rollover to zero", wraps, &[9_990, 0, 15], 25, Measured),
+        ("zero before a rollover", wraps, &[9_990, 0, 9_995], 5, Measured),
+        ("undeclared rollover", METER, &[9_980, 9_990, 5, 15], 20, Doubtful),
+        ("dip is no rollover", wraps, &[5_000, 4_999, 5_001], 1, Measured),
+        ("possible full turn", Counter { modulus: 200, ..METER }, &[10, X, 20], 0, Doubtful),
+        ("reset", wraps, &[500, 510, 0, 10, 20], 30, Doubtful),
+        ("jump", METER, &[10, 11, 12, 200, 201, 202], 4, Doubtful),
+        ("gap", METER, &[10, X, X, 250], 240, Measured),
+    ];
+    for (name, counter, values, quantity, quality) in cases {
+        let (mut series, tariff) = (hourly(values), tariff(counter, &vec![1; values.len() - 1]));
+        series.readings.reverse();
+        series.readings.extend_from_within(..);
+        let consumption = counter.curve(&series).consumption(tariff.period(), 3_600);
+        assert_eq!(consumption, Consumption { quantity: quantity.into(), quality }, "{name}");
+        assert_eq!(total(&tariff, series), (quantity.into(), quality), "{name}");
+    }
+}
+
+#[test]
+fn lists_the_rejected_readings() {
+    let curve = METER.curve(&hourly(&[100, 101, 0, 102, 9_000, 105, 104, 106]));
+    assert_eq!(curve.rejected().iter().map(|reading| reading.value).collect::<Vec<_>>(), [0, 9_000, 104]);
+}
+
+#[test]
+fn an_exchange_joins_two_meters() {
+    for (time, last, expected) in
+        [(hour(1) + 600, 514, (27, Measured)), (hour(2), 514, (27, Measured)), (hour(2), 9_000, (23, Doubtful))]
+    {
+        let series = Series { exchanges: vec![Exchange { time, last, first: 67 }], ..hourly(&[500, 510, 70, 80]) };
+        assert_eq!(total(&tariff(METER, &[1; 3]), series), expected);
+    }
+}
+
+#[test]
+fn estimates_are_marked_and_add_up() {
+    let curve = METER.curve(&hourly(&[0, X, X, 100, 110]));
+    let parts = [0, 1, 2, 3, 4].map(|index| curve.consumption(hour(index)..hour(index + 1), 3_600));
+    let expected = [(33, Estimated), (33, Estimated), (34, Estimated), (10, Measured), (0, Doubtful)];
+    assert_eq!(parts.map(|part| (part.quantity, part.quality)), expected);
+}
+
+#[test]
+fn a_gap_fills_the_cheapest_windows_first() {
+    assert_eq!(total(&tariff(METER, &[30, -5, 10]), hourly(&[0, X, X, 130])), (-5 * 100 + 10 * 30, Estimated));
+}
+
+#[test]
+fn unknown_time_takes_the_fallback() {
+    let mut tariff = tariff(METER, &[30, -5, 10]);
+    (tariff.registers[0].fallback_min, tariff.registers[0].fallback_max) = (2, 40);
+    assert_eq!(total(&tariff, hourly(&[0, 7])), (30 * 7 - 5 * 40 + 10 * 2, Doubtful));
+}
+
+#[test]
+fn consecutive_periods_share_a_span_unless_it_is_a_gap() {
+    for (max_gap, expected) in [(3_600, [(13, Measured), (18, Measured)]), (3_599, [(10, Doubtful); 2])] {
+        let periods = [[hour(0), hour(1) + 1_000], [hour(1) + 1_000, hour(3)]];
+        let tariffs = periods.map(|period| Tariff { boundaries: period.into(), max_gap, ..tariff(METER, &[1]) });
+        assert_eq!(tariffs.map(|tariff| total(&tariff, hourly(&[0, 10, 21, 31]))), expected);
+    }
+}
+
+#[test]
+fn withholding_any_readings_never_raises_the_total() {
+    let increases = [50, 0, 13, 50, 50, 1, 0, 0, 37, 20];
+    for weights in [[30, 10, 30, 10, 20], [-8, 3, -8, 0, 5], [-1, -9, -2, -7, -3]] {
+        let tariff = tariff(Counter { modulus: 300, ..METER }, &weights);
+        let truth: i64 = increases.iter().enumerate().map(|(index, it)| *it as i64 * weights[index / 2]).sum();
+        let value = |index: u64| (200 + increases[..index as usize].iter().sum::<u64>()) % 300;
+        for withheld in 0..1 << 11 {
+            let kept = (0..11).filter(|index| withheld >> index & 1 == 0);
+            let readings = kept.map(|index| Reading { time: START + index * 1_800, value: value(index) }).collect();
+            let (amount, _) = total(&tariff, Series { readings, exchanges: Vec::new() });
+            assert!(
+                amount == i128::from(truth) || (withheld != 0 && amount < i128::from(truth)),
+                "{weights:?} {withheld:b}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_total_that_does_not_fit_is_doubtful() {
+    assert_eq!(total(&tariff(Counter::UNLIMITED, &[i64::MIN; 3]), Series::default()), (i128::MIN, Doubtful));
+}
