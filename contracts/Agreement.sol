@@ -2,15 +2,16 @@
 pragma solidity ^0.8.24;
 
 import {IMeasurements} from "./IMeasurements.sol";
+import {ITotals} from "./ITotals.sol";
 import {IERC20, SafeERC20} from "./openzeppelin/token/ERC20/utils/SafeERC20.sol";
 
-/// @title Base contract for an escrow that pays a supplier according to the readings of its public or private device
-/// @notice Override `_amountOwed`. docs/concepts/agreements.md states what each party can rely on.
+/// @title The life cycle of every agreement, which pays a supplier according to a measurement of its public or private devices
+/// @notice `Agreement` below and examples/Metered.sol build on it. docs/concepts/agreements.md states what each party can rely on.
 ///
 ///     Offered ──accept──► Accepted ──fund──► Funded ──the outcome is final, or both propose the same──► Settled
 ///
 /// The shares are a function of the measurement's state, so settling takes no transaction or callback. The deployer has no rights.
-abstract contract Agreement {
+abstract contract Escrow {
     using SafeERC20 for IERC20;
 
     enum Phase { Offered, Accepted, Funded, Settled }
@@ -23,6 +24,9 @@ abstract contract Agreement {
     /// @notice A party's proposal to settle by paying `amount` to the supplier.
     struct Proposal { bool isOpen; uint128 amount; }
 
+    /// @dev The bounds of the supplier's amount, which is its part of the price and the collateral.
+    struct Range { uint256 least; uint256 most; }
+
     IMeasurements internal constant MEASUREMENTS = IMeasurements(address(0x7101));
 
     uint64 public measurement;
@@ -30,6 +34,8 @@ abstract contract Agreement {
     address public customer;
     address public arbiter;
     Payment public payment;
+    /// @notice The deposit of the supplier for the case that it owes the customer.
+    uint128 public collateral;
     mapping(address party => Proposal) public proposalOf;
     mapping(address account => uint256) public withdrawn;
     /// @dev The last of the steps Offered, Accepted and Funded that was taken.
@@ -57,21 +63,20 @@ abstract contract Agreement {
         _;
     }
 
-    constructor(IMeasurements.MeasurementTerms memory terms, Payment memory payment_) {
-        (supplier, customer, arbiter, payment) = (terms.supplier, terms.customer, terms.arbiter, payment_);
-        measurement = MEASUREMENTS.createMeasurement(terms);
+    constructor(uint64 measurement_, address supplier_, address customer_, address arbiter_, Payment memory payment_, uint128 collateral_) {
+        (measurement, supplier, customer, arbiter) = (measurement_, supplier_, customer_, arbiter_);
+        (payment, collateral) = (payment_, collateral_);
     }
 
-    /// @dev Returns what the supplier has earned, of which it gets at most the price. The result must depend only on the arguments and
-    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival. If it reverts with a reason or
-    /// an arithmetic error, the supplier has earned nothing.
-    /// @param breachSeconds The time beyond the limit or without readings. A gap that cost less would pay for withholding a reading.
-    /// @param arrivalTime The time of the arrival, or zero.
-    function _amountOwed(uint64 breachSeconds, uint64 arrivalTime) internal view virtual returns (uint256);
+    /// @dev Returns the supplier's amount if a member's statement is right. It must never change or revert.
+    function _stated(ITotals.Role role, IMeasurements.Outcome memory statement) internal view virtual returns (Range memory);
 
-    /// @notice Lets the supplier accept the offer and deposit the arbitration fee. It must have approved the measurement.
+    /// @dev Returns the supplier's amount once the outcome is final. It may only narrow, and must end up as one value.
+    function _decided() internal view virtual returns (Range memory);
+
+    /// @notice Lets the supplier accept the offer and deposit the collateral and the arbitration fee. It must have approved the measurement.
     function accept() external payable {
-        _deposit(supplier, Phase.Offered, payment.arbitrationFee);
+        _deposit(supplier, Phase.Offered, uint256(collateral) + payment.arbitrationFee);
         emit Accepted();
     }
 
@@ -87,7 +92,8 @@ abstract contract Agreement {
         MEASUREMENTS.cancelMeasurement(measurement);
     }
 
-    /// @notice Proposes to pay `amount` to the supplier, whatever the outcome. The other party can match it until it is retracted.
+    /// @notice Proposes to pay `amount` of the price and the collateral to the supplier, whatever the outcome.
+    /// The other party can match it until it is retracted.
     function proposeSettlement(uint128 amount) external onlyParties {
         if (phase() != Phase.Funded) revert WrongPhase(phase());
         (uint256 least, uint256 most) = _bounds(MEASUREMENTS.progressOf(measurement));
@@ -119,11 +125,6 @@ abstract contract Agreement {
         return MEASUREMENTS.progressOf(measurement).stage >= IMeasurements.Stage.Final ? Phase.Settled : _step;
     }
 
-    /// @notice Returns what the supplier gets for an outcome.
-    function amountFor(IMeasurements.Outcome memory outcome) public view returns (uint256) {
-        return _clamp(_amountOwed(outcome.exposedSeconds + outcome.gapSeconds, outcome.arrivalTime), 0, payment.price);
-    }
-
     /// @notice Returns what an account can withdraw now. While the arbiter has not decided, this is the undisputed part.
     function credit(address account) public view returns (uint256) {
         return _share(account) - withdrawn[account];
@@ -132,12 +133,13 @@ abstract contract Agreement {
     /// @dev Returns all that an account has become entitled to. It never decreases.
     function _share(address account) private view returns (uint256) {
         IMeasurements.Progress memory progress = MEASUREMENTS.progressOf(measurement);
-        uint256 fee = progress.stage >= IMeasurements.Stage.Final ? payment.arbitrationFee : 0;
-        if (_step != Phase.Funded) return _step == Phase.Accepted && account == supplier ? fee : 0;
+        bool isOver = progress.stage >= IMeasurements.Stage.Final;
+        uint256 fee = isOver ? payment.arbitrationFee : 0;
+        if (_step != Phase.Funded) return isOver && _step == Phase.Accepted && account == supplier ? collateral + fee : 0;
         (uint256 least, uint256 most) = _bounds(progress);
         (uint256 ofSupplier, uint256 ofCustomer) = _forfeits(progress);
         if (account == supplier) return least + fee - ofSupplier;
-        if (account == customer) return payment.price - most + fee - ofCustomer;
+        if (account == customer) return _pot() - most + fee - ofCustomer;
         return account == arbiter ? ofSupplier + ofCustomer : 0;
     }
 
@@ -145,31 +147,26 @@ abstract contract Agreement {
     /// outcome, so its silence counts too. That of a customer does not, because the supplier may have withheld the readings.
     function _forfeits(IMeasurements.Progress memory progress) private view returns (uint256 ofSupplier, uint256 ofCustomer) {
         if (!progress.arbiter.hasStated) return (0, 0);
-        uint256 ruled = _earned(progress.arbiter.statement);
-        if (!progress.supplier.hasStated || _earned(progress.supplier.statement) > ruled) ofSupplier = payment.arbitrationFee;
-        if (progress.customer.hasStated && _earned(progress.customer.statement) < ruled) ofCustomer = payment.arbitrationFee;
-    }
-
-    /// @dev Like `amountFor`, but a party cannot lock the funds with an outcome on which `_amountOwed` reverts.
-    function _earned(IMeasurements.Outcome memory outcome) private view returns (uint256) {
-        try this.amountFor(outcome) returns (uint256 amount) {
-            return amount;
-        } catch (bytes memory reason) {
-            // The caller chooses the gas, so running out of it must not count.
-            require(reason.length != 0);
-            return 0;
+        uint256 ruled = _stated(ITotals.Role.Arbiter, progress.arbiter.statement).least;
+        if (!progress.supplier.hasStated || _stated(ITotals.Role.Supplier, progress.supplier.statement).least > ruled) {
+            ofSupplier = payment.arbitrationFee;
+        }
+        if (progress.customer.hasStated && _stated(ITotals.Role.Customer, progress.customer.statement).least < ruled) {
+            ofCustomer = payment.arbitrationFee;
         }
     }
 
     /// @dev Returns the range in which the supplier's amount will end up. It only narrows, because statements cannot be changed.
     function _bounds(IMeasurements.Progress memory progress) private view returns (uint256 least, uint256 most) {
-        most = payment.price;
+        most = _pot();
         if (progress.supplier.hasStated && progress.customer.hasStated) {
-            (least, most) = (_earned(progress.customer.statement), _earned(progress.supplier.statement));
-            if (least > most) (least, most) = (most, least);
+            Range memory one = _stated(ITotals.Role.Supplier, progress.supplier.statement);
+            Range memory other = _stated(ITotals.Role.Customer, progress.customer.statement);
+            (least, most) = (one.least < other.least ? one.least : other.least, one.most > other.most ? one.most : other.most);
         }
         if (progress.stage == IMeasurements.Stage.Final) {
-            least = most = _clamp(_earned(MEASUREMENTS.outcomeOf(measurement)), least, most);
+            Range memory decided = _decided();
+            (least, most) = (_clamp(decided.least, least, most), _clamp(decided.most, least, most));
         } else if (progress.stage == IMeasurements.Stage.Canceled) {
             least = most = proposalOf[supplier].amount;
         }
@@ -192,7 +189,54 @@ abstract contract Agreement {
         _step = Phase(uint8(from) + 1);
     }
 
-    function _clamp(uint256 amount, uint256 least, uint256 most) private pure returns (uint256) {
+    function _isFunded() internal view returns (bool) {
+        return _step == Phase.Funded;
+    }
+
+    function _pot() internal view returns (uint256) {
+        return uint256(payment.price) + collateral;
+    }
+
+    function _clamp(uint256 amount, uint256 least, uint256 most) internal pure returns (uint256) {
         return amount < least ? least : amount > most ? most : amount;
+    }
+}
+
+/// @title Base contract for an escrow that pays a supplier according to the time that its device spends beyond a limit
+/// @notice Override `_amountOwed`.
+abstract contract Agreement is Escrow {
+    constructor(IMeasurements.MeasurementTerms memory terms, Payment memory payment_)
+        Escrow(MEASUREMENTS.createMeasurement(terms), terms.supplier, terms.customer, terms.arbiter, payment_, 0)
+    {}
+
+    /// @dev Returns what the supplier has earned, of which it gets at most the price. The result must depend only on the arguments and
+    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival. If it reverts with a reason or
+    /// an arithmetic error, the supplier has earned nothing.
+    /// @param breachSeconds The time beyond the limit or without readings. A gap that cost less would pay for withholding a reading.
+    /// @param arrivalTime The time of the arrival, or zero.
+    function _amountOwed(uint64 breachSeconds, uint64 arrivalTime) internal view virtual returns (uint256);
+
+    /// @notice Returns what the supplier gets for an outcome.
+    function amountFor(IMeasurements.Outcome memory outcome) public view returns (uint256) {
+        return _clamp(_amountOwed(outcome.exposedSeconds + outcome.gapSeconds, outcome.arrivalTime), 0, payment.price);
+    }
+
+    function _stated(ITotals.Role, IMeasurements.Outcome memory statement) internal view override returns (Range memory range) {
+        range.least = range.most = _earned(statement);
+    }
+
+    function _decided() internal view override returns (Range memory range) {
+        range.least = range.most = _earned(MEASUREMENTS.outcomeOf(measurement));
+    }
+
+    /// @dev Like `amountFor`, but a party cannot lock the funds with an outcome on which `_amountOwed` reverts.
+    function _earned(IMeasurements.Outcome memory outcome) private view returns (uint256) {
+        try this.amountFor(outcome) returns (uint256 amount) {
+            return amount;
+        } catch (bytes memory reason) {
+            // The caller chooses the gas, so running out of it must not count.
+            require(reason.length != 0);
+            return 0;
+        }
     }
 }

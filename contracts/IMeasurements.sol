@@ -47,7 +47,7 @@ interface IMeasurements is IPrecompile {
         Key,
         /// The graceSeconds must not be zero, or less than the interval with a key and no destination. A private device needs responseSeconds.
         Deadlines,
-        /// The stated times do not fit the period.
+        /// The stated times must fit the period, and there must be one total for each meter.
         Statement
     }
 
@@ -134,8 +134,10 @@ interface IMeasurements is IPrecompile {
     /// states it. Nodes call this automatically.
     function submitStatement(uint64 measurement, Outcome calldata statement) external;
     /// @notice Counts the readings of the caller's public thing or fleet from the next block on, so that proof bundles can show that
-    /// none is missing. Approving a measurement does the same. It adds gas to each message, and cannot be undone.
+    /// none is missing. Approving a measurement other than a total does the same.
+    /// It adds gas to each message, and cannot be undone.
     function countReadings(bytes32 thing) external;
+    /// @notice For a total (see ITotals), the property is zero and the interval is the maxGapSeconds of its tariff.
     function termsOf(uint64 measurement) external view returns (MeasurementTerms memory);
     function progressOf(uint64 measurement) external view returns (Progress memory);
     /// @notice Returns the final outcome or, for a public device, the outcome so far.

@@ -110,7 +110,15 @@ interface IPrecompile {
         /// The number of slots in the period of the measurement.
         MeasuredSlots,
         /// The number of devices or updates of the fleet command.
-        CommandDevices
+        CommandDevices,
+        /// The number of registers in the tariff.
+        Registers,
+        /// The number of windows times the number of registers in the tariff.
+        Weights,
+        /// The number of meters in the list.
+        Meters,
+        /// The number of meter exchanges in the total.
+        Exchanges
     }
 
     /// @notice The calldata has no function selector.

@@ -4,11 +4,12 @@
 //! invocation. `sdk/interfaces.mjs` extracts the same error messages for the other SDKs and the explorer.
 use std::{collections::BTreeMap, env, fs, io, mem, path::Path};
 
-const INTERFACES: [&str; 8] = [
+const INTERFACES: [&str; 9] = [
     "IPrecompile",
     "IThings",
     "IPrivateStreams",
     "IMeasurements",
+    "ITotals",
     "IFleetCommands",
     "IContractDatabase",
     "ISemantics",

@@ -24,6 +24,7 @@ alloy_sol_types::sol! {
         function withdraw(address to) external;
         function measurement() external view returns (uint64);
         function payment() external view returns (Payment memory);
+        function collateral() external view returns (uint128);
         function phase() external view returns (Phase);
         function amountFor((uint64, uint64, uint64) outcome) external view returns (uint256);
         function credit(address account) external view returns (uint256);
@@ -73,6 +74,11 @@ impl MeasurementTerms {
     /// Returns the identifier of the device: that of a public thing, or the tag of a private device.
     pub fn source(&self) -> B256 {
         if self.device.is_zero() { self.thing } else { self.device }
+    }
+
+    /// Returns whether these are the common terms of a total, whose other terms are in `ITotals`.
+    pub fn is_total(&self) -> bool {
+        self.property.is_zero()
     }
 
     /// Returns the number of slots in the period.

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
     use crate::{
         IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics,
-        IThings,
+        IThings, ITotals,
     };
     use alloc::{collections::BTreeSet, vec};
     use alloy_sol_types::Revert;
@@ -90,6 +90,7 @@ mod tests {
             IPrivateStreams::IPrivateStreamsErrors::SIGNATURES,
             IMeasurements::IMeasurementsErrors::SIGNATURES,
             IFleetCommands::IFleetCommandsErrors::SIGNATURES,
+            ITotals::ITotalsErrors::SIGNATURES,
             IContractDatabase::IContractDatabaseErrors::SIGNATURES,
             ISemantics::ISemanticsErrors::SIGNATURES,
             IGovernance::IGovernanceErrors::SIGNATURES,

@@ -32,6 +32,7 @@ pub mod counts;
 mod errors;
 pub mod fleet;
 pub mod limits;
+mod metered;
 mod observed;
 pub mod private;
 mod requests;
@@ -40,10 +41,12 @@ mod triggers;
 
 pub use abi::{
     IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
+    ITotals,
 };
 pub use agreement::{Agreement, ColdChain};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
+pub use metered::{Households, Metered};
 pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};
 pub use requests::{RequestEvent, request_event};
 pub use signed::{

@@ -35,6 +35,8 @@ const outputs = {
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'ColdChain.hex': hex(compile(library, 'examples/ColdChain.sol').bytecode),
+  'Metered.hex': hex(compile(library, 'examples/Metered.sol').bytecode),
+  'Households.hex': hex(compile(library, 'examples/Households.sol').bytecode),
   'PrivateWatcher.hex': hex(compile(target, 'PrivateWatcher.sol').bytecode),
   'Encounter.hex': hex(compile(library, 'examples/Encounter.sol').bytecode),
   // Warning 5159 is about `selfdestruct`, which this contract uses on purpose.

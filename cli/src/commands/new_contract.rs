@@ -39,6 +39,7 @@ const LIBRARY: Files = library![
     "IPrivateStreams.sol",
     "ISemantics.sol",
     "IThings.sol",
+    "ITotals.sol",
     "PervasiveContract.sol",
     "SemanticClient.sol",
     "Services.sol",

@@ -1,7 +1,7 @@
 //! Checks that the Solidity interfaces and the protocol's rules list the same functions.
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, Rules,
-    addresses::PRECOMPILE_ADDRESSES,
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, ITotals,
+    Rules, addresses::PRECOMPILE_ADDRESSES,
 };
 use std::collections::BTreeSet;
 
@@ -12,6 +12,7 @@ fn the_interfaces_declare_the_functions_of_the_released_versions() {
         IPrivateStreams::IPrivateStreamsCalls::SIGNATURES,
         IMeasurements::IMeasurementsCalls::SIGNATURES,
         IFleetCommands::IFleetCommandsCalls::SIGNATURES,
+        ITotals::ITotalsCalls::SIGNATURES,
     ]
     .concat();
     let interfaces = [

@@ -217,6 +217,14 @@ parameters! {
         measured_slots_max: Option<u64>,
         /// The maximum number of signed messages in a measurement. A slot with more than its equal share is a gap.
         measured_messages_max: Option<u64>,
+        /// The maximum number of registers in a tariff.
+        tariff_registers_max: Option<usize>,
+        /// The maximum number of windows times registers. One transaction must be able to compute a meter's total.
+        tariff_weights_max: Option<usize>,
+        /// The maximum number of meters in a total.
+        total_meters_max: Option<usize>,
+        /// The maximum number of meter exchanges in a total.
+        total_exchanges_max: Option<usize>,
         /// The time after which the next block is due while a deadline is running, in seconds.
         heartbeat_seconds: Option<u64>,
         /// The delay of a block from which the chain counts as having halted, in seconds.

@@ -12,6 +12,7 @@ import database from "../../../contracts/IContractDatabase.sol";
 import governance from "../../../contracts/IGovernance.sol";
 import fleetCommands from "../../../contracts/IFleetCommands.sol";
 import measurements from "../../../contracts/IMeasurements.sol";
+import totals from "../../../contracts/ITotals.sol";
 import privateStreams from "../../../contracts/IPrivateStreams.sol";
 import semantics from "../../../contracts/ISemantics.sol";
 import things from "../../../contracts/IThings.sol";
@@ -27,7 +28,7 @@ export const SYSTEM: Hex = "0xc0abf8222b10f1940c7e020a0499a3463cda0713";
 
 /** The precompiles, keyed by lowercase address. */
 export const PRECOMPILES: Record<string, { name: string; abi: Abi }> = {
-  [THINGS]: { name: "Things", abi: [...things, ...privateStreams, ...measurements, ...fleetCommands] },
+  [THINGS]: { name: "Things", abi: [...things, ...privateStreams, ...measurements, ...totals, ...fleetCommands] },
   [DATABASE]: { name: "Contract Database", abi: database },
   [SEMANTICS]: { name: "Semantics", abi: semantics },
   [GOVERNANCE]: { name: "Governance", abi: governance },

@@ -15,7 +15,7 @@ export {
 } from './device.js';
 export type { Thing } from './names.js';
 export { explainRevert } from './errors.js';
-export { contractDatabaseAbi, governanceAbi, measurementsAbi, privateStreamsAbi, semanticsAbi, thingsAbi } from './interfaces.js';
+export { contractDatabaseAbi, governanceAbi, measurementsAbi, privateStreamsAbi, semanticsAbi, thingsAbi, totalsAbi } from './interfaces.js';
 export { ed25519Key, keyTypes, p256Key, secp256k1Key, type Key, type KeyType } from './keys.js';
 export type { Observation, ObservedValue, Position, TimeSource } from './observations.js';
 export { observationsOfLog, OBSERVED_TOPIC, SEMANTICS_ADDRESS, type RawLog } from './observed.js';

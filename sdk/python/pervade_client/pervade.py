@@ -97,6 +97,11 @@ class Pervade(Module):
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IFleetCommands"])
 
     @cached_property
+    def totals(self) -> Contract:
+        """The functions of the Things precompile for the totals of meters. They exist from protocol version 2."""
+        return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["ITotals"])
+
+    @cached_property
     def database(self) -> Contract:
         return self.w3.eth.contract(DATABASE_ADDRESS, abi=INTERFACES["IContractDatabase"])
 

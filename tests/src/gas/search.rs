@@ -12,7 +12,7 @@ use pervade_chainspec::params::{
     CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS, TRANSACTION_GAS_MAX,
 };
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings,
+    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, ITotals,
 };
 use pervade_evm_ext::{AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, call};
 use rand::{
@@ -71,6 +71,7 @@ impl ArgumentSearch {
             (THINGS_ADDRESS, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES),
             (THINGS_ADDRESS, IMeasurements::IMeasurementsCalls::SIGNATURES),
             (THINGS_ADDRESS, IFleetCommands::IFleetCommandsCalls::SIGNATURES),
+            (THINGS_ADDRESS, ITotals::ITotalsCalls::SIGNATURES),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::IContractDatabaseCalls::SIGNATURES),
             (SEMANTICS_ADDRESS, ISemantics::ISemanticsCalls::SIGNATURES),
             (GOVERNANCE_ADDRESS, IGovernance::IGovernanceCalls::SIGNATURES),

@@ -2,17 +2,19 @@
 use alloy_primitives::{Address, B256, Selector};
 use pervade_contracts::{
     IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
+    ITotals,
     addresses::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use std::{collections::BTreeMap, sync::LazyLock};
 
 /// The ABI does not name enums, so they are read from the sources.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
     include_str!("../../../../contracts/IPrecompile.sol"),
     include_str!("../../../../contracts/IThings.sol"),
     include_str!("../../../../contracts/IPrivateStreams.sol"),
     include_str!("../../../../contracts/IMeasurements.sol"),
     include_str!("../../../../contracts/IFleetCommands.sol"),
+    include_str!("../../../../contracts/ITotals.sol"),
     include_str!("../../../../contracts/IContractDatabase.sol"),
     include_str!("../../../../contracts/ISemantics.sol"),
     include_str!("../../../../contracts/IGovernance.sol"),
@@ -54,6 +56,7 @@ impl Interfaces {
             (THINGS_ADDRESS, IPrivateStreams::abi::contract()),
             (THINGS_ADDRESS, IMeasurements::abi::contract()),
             (THINGS_ADDRESS, IFleetCommands::abi::contract()),
+            (THINGS_ADDRESS, ITotals::abi::contract()),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::abi::contract()),
             (SEMANTICS_ADDRESS, ISemantics::abi::contract()),
             (GOVERNANCE_ADDRESS, IGovernance::abi::contract()),

@@ -32,7 +32,7 @@ impl Evaluation {
             _ => head.state.decoder(trigger.config.mappingId)?,
         };
         let times = trigger.config.startTime..trigger.terms.expiry;
-        let scan = DeviceScan::new(head, trigger.config.thing, trigger.terms.device, times, batches)?;
+        let scan = DeviceScan::new(head, trigger.config.thing, [trigger.terms.device].into(), times, batches)?;
         Ok(Self { judge: Judge::new(trigger), decoder, scan })
     }
 

@@ -1,4 +1,4 @@
-//! [`DeviceScan`]: reads the stored messages of one device in a period, and tracks the batches that are missing.
+//! [`DeviceScan`]: reads the stored messages of some devices in a period, and tracks the batches that are missing.
 use crate::private::{
     Result,
     chain::{AHEAD_SECONDS_MAX, Head},
@@ -6,12 +6,14 @@ use crate::private::{
 };
 use alloy_primitives::B256;
 use pervade_contracts::private::{BatchHeader, MessageRef};
-use pervade_private_streams::{Access, DeviceQuery, Message, Scope, Store};
+use pervade_private_streams::{Access, DeviceQuery, Message, Scope, Store, StoredMessage};
 use pervade_rpc::Mappings;
 use std::{collections::BTreeSet, ops::Range};
 
 /// The maximum number of batches that [`DeviceScan::advance`] examines, so that a long period delays no other work.
 const ADVANCE_BATCHES_MAX: u64 = 4_096;
+/// The number of pairs of a batch and a device in it after which a scan pauses, for the same reason.
+const ADVANCE_ROWS_MAX: u64 = 16_384;
 
 /// A function that receives a message with its batch and its position among those of the device, or `None` if
 /// the batch has only messages of the device that this node may not read. A misdated message is `None` too.
@@ -20,7 +22,7 @@ type Visitor<'a> = dyn FnMut(&BatchHeader, Option<(usize, MessageRef<'_>)>) + 'a
 #[derive(Clone)]
 pub(super) struct DeviceScan {
     stream: B256,
-    query: DeviceQuery,
+    devices: BTreeSet<B256>,
     /// The Unix seconds that a batch must overlap.
     times: Range<u64>,
     /// The first batch that has not been examined.
@@ -36,7 +38,7 @@ impl DeviceScan {
     pub(super) fn new(
         head: &mut Head<'_>,
         stream: B256,
-        device: B256,
+        devices: BTreeSet<B256>,
         times: Range<u64>,
         batches: u64,
     ) -> Result<Self> {
@@ -49,14 +51,7 @@ impl DeviceScan {
                 false => end = middle,
             }
         }
-        Ok(Self { stream, query: DeviceQuery::new(device), times, next, gaps: Ranges::default(), revision: None })
-    }
-
-    /// Leaves out the messages from outside the period, so that all nodes visit the same ones whatever else they hold.
-    pub(super) fn within_period(mut self) -> Self {
-        self.query.times_ms =
-            self.times.start.saturating_mul(1_000)..=self.times.end.saturating_mul(1_000).saturating_sub(1);
-        self
+        Ok(Self { stream, devices, times, next, gaps: Ranges::default(), revision: None })
     }
 
     /// Returns whether all batches up to `batches` have been examined.
@@ -73,46 +68,107 @@ impl DeviceScan {
         revision: u64,
         visit: &mut Visitor<'_>,
     ) -> Result<()> {
+        self.examine(head, store, batches, revision, &mut |scan, head, stored| {
+            let mut mappings = Mappings::default();
+            for (batch, device) in
+                stored.iter().flat_map(|batch| scan.devices.iter().map(move |device| (batch, *device)))
+            {
+                let query = DeviceQuery { batches: batch.number..=batch.number, ..DeviceQuery::new(device) };
+                let mut is_empty = true;
+                scan.read(store, query, &mut |found| {
+                    is_empty = false;
+                    let counts = !mappings.is_misdated(&mut head.state, found)?;
+                    visit(batch, counts.then(|| (found.position.index.into(), borrowed(&found.message))));
+                    Ok(())
+                })?;
+                if is_empty && !scan.is_stored(store, batch.number, &Access::all())? {
+                    visit(batch, None);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Like [`Self::advance`], but with one search for each device instead of each batch. It leaves out the messages from
+    /// outside the period, so that all nodes visit the same ones whatever else they hold.
+    pub(super) fn advance_within_period(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        batches: u64,
+        revision: u64,
+        visit: &mut dyn FnMut(B256, &BatchHeader, MessageRef<'_>),
+    ) -> Result<()> {
+        let times_ms = self.times.start.saturating_mul(1_000)..=self.times.end.saturating_mul(1_000).saturating_sub(1);
+        self.examine(head, store, batches, revision, &mut |scan, head, stored| {
+            let mut mappings = Mappings::default();
+            for (run, device) in stored
+                .chunk_by(|batch, next| batch.number + 1 == next.number)
+                .flat_map(|run| scan.devices.iter().map(move |device| (run, *device)))
+            {
+                let batches = run[0].number..=run[run.len() - 1].number;
+                let query = DeviceQuery { batches, times_ms: times_ms.clone(), ..DeviceQuery::new(device) };
+                scan.read(store, query, &mut |found| {
+                    if let Ok(index) = run.binary_search_by_key(&found.position.batch, |batch| batch.number)
+                        && !mappings.is_misdated(&mut head.state, found)?
+                    {
+                        visit(device, &run[index], borrowed(&found.message));
+                    }
+                    Ok(())
+                })?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Passes the batches that have become readable to `read`, in ascending order. If that fails, they come again.
+    fn examine(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        batches: u64,
+        revision: u64,
+        read: &mut dyn FnMut(&Self, &mut Head<'_>, &[BatchHeader]) -> Result<()>,
+    ) -> Result<()> {
         let access = Access::during(self.times.start, self.times.end);
+        let (mut stored, mut gaps, mut next, mut rows) = (Vec::new(), self.gaps.clone(), self.next, 0);
         if self.revision != Some(revision) {
-            for number in self.gaps.clone().iter() {
+            for number in self.gaps.iter() {
                 if self.is_stored(store, number, &access)? {
-                    let batch = head.batch(self.stream, number)?;
-                    self.read(head, store, &batch, visit)?;
-                    self.gaps.remove(number);
+                    stored.push(head.batch(self.stream, number)?);
+                    gaps.remove(number);
                 }
             }
-            self.revision = Some(revision);
         }
-        for number in self.next..=batches.min(self.next.saturating_add(ADVANCE_BATCHES_MAX - 1)) {
-            let batch = head.batch(self.stream, number)?;
+        while next <= batches && next - self.next < ADVANCE_BATCHES_MAX && rows < ADVANCE_ROWS_MAX {
+            let batch = head.batch(self.stream, next)?;
             if batch.overlaps(self.times.start, self.times.end) {
-                match self.is_stored(store, number, &access)? {
-                    true => self.read(head, store, &batch, visit)?,
-                    false => self.gaps.insert(number),
+                rows += u64::from(batch.count).min(self.devices.len() as u64);
+                match self.is_stored(store, next, &access)? {
+                    true => stored.push(batch),
+                    false => gaps.insert(next),
                 }
             }
-            self.next = number + 1;
+            next += 1;
         }
+        read(self, head, &stored)?;
+        (self.gaps, self.next, self.revision) = (gaps, next, Some(revision));
         Ok(())
     }
 
     fn is_stored(&self, store: &Store, batch: u64, access: &Access) -> Result<bool> {
-        Ok(store.missing(self.stream, batch, &Scope::Devices(BTreeSet::from([self.query.device])), access)?.is_none())
+        Ok(store.missing(self.stream, batch, &Scope::Devices(self.devices.clone()), access)?.is_none())
     }
 
-    fn read(&self, head: &mut Head<'_>, store: &Store, batch: &BatchHeader, visit: &mut Visitor<'_>) -> Result<()> {
-        let mut query = DeviceQuery { batches: batch.number..=batch.number, ..self.query.clone() };
-        let mut mappings = Mappings::default();
+    fn read(
+        &self,
+        store: &Store,
+        mut query: DeviceQuery,
+        visit: &mut dyn FnMut(&StoredMessage) -> Result<()>,
+    ) -> Result<()> {
         loop {
             let page = store.device_messages(self.stream, &query)?;
-            if page.messages.is_empty() && !self.is_stored(store, batch.number, &Access::all())? {
-                visit(batch, None);
-            }
-            for stored in &page.messages {
-                let counts = !mappings.is_misdated(&mut head.state, stored)?;
-                visit(batch, counts.then(|| (stored.position.index.into(), borrowed(&stored.message))));
-            }
+            page.messages.iter().try_for_each(&mut *visit)?;
             let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(()) };
             query.after = Some(last.cursor());
         }

@@ -7,6 +7,7 @@ use crate::private::{Result, stream::StreamReport};
 use alloy_primitives::B256;
 use pervade_contracts::{
     IMeasurements::{Participant, Progress, Stage, submitStatementCall},
+    ITotals::submitTotalsCall,
     private::PrivateStream,
 };
 use pervade_evm_ext::private::Assessor;
@@ -55,8 +56,8 @@ impl Statements {
             if !self.duties.contains_key(&id)
                 && let Some(assessor) = round.head.state.assessor(id)?
             {
-                let (device, times) = (assessor.terms().source(), assessor.times());
-                let scan = DeviceScan::new(&mut round.head, stream, device, times, progress.lastBatch)?.within_period();
+                let (devices, times) = (assessor.devices().collect(), assessor.times());
+                let scan = DeviceScan::new(&mut round.head, stream, devices, times, progress.lastBatch)?;
                 let tombstones = round.head.state.stream(stream)?.map_or(0, |stream| stream.tombstones);
                 self.duties.insert(id, Duty { assessor, scan, since: round.instant, tombstones });
             }
@@ -86,11 +87,15 @@ impl Statements {
             {
                 continue;
             }
-            scan.advance(&mut round.head, store, progress.lastBatch, round.revision, &mut |batch, message| {
-                if let Some((_, message)) = message {
-                    assessor.add(batch, message);
-                }
-            })?;
+            scan.advance_within_period(
+                &mut round.head,
+                store,
+                progress.lastBatch,
+                round.revision,
+                &mut |device, batch, message| {
+                    assessor.add(device, batch, message);
+                },
+            )?;
             if !scan.has_examined(progress.lastBatch) {
                 is_behind = true;
                 continue;
@@ -104,8 +109,13 @@ impl Statements {
                 && tried.as_secs() >= times * u64::from(assessor.terms().responseSeconds);
             if scan.gaps.is_empty() || gives_up {
                 round.party = if stream.member == round.member { progress.customer.member } else { stream.member };
-                let call = submitStatementCall { measurement: *id, statement: assessor.statement() };
-                round.act(Subject::Statement { measurement: *id }, Priority::Outcome, &call);
+                let (measurement, subject) = (*id, Subject::Statement { measurement: *id });
+                if let Some(totals) = assessor.totals() {
+                    round.act(subject, Priority::Outcome, &submitTotalsCall { measurement, totals });
+                } else {
+                    let statement = assessor.statement();
+                    round.act(subject, Priority::Outcome, &submitStatementCall { measurement, statement });
+                }
             }
         }
         Ok(is_behind)

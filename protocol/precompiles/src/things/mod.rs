@@ -37,6 +37,7 @@
 //! 35-37 the clock of deadlines                                  uptime.rs
 //! 38    uint64 number of measurements; IDs start at 1
 //! 39    mapping(uint64 => Measurement)                          measurements/
+//! 44-46 tariffs, lists of meters, and the terms of totals       measurements/totals/
 //! 48    mapping(bytes32 => Counts)                              counts.rs
 //! ```
 mod accounts;
@@ -128,6 +129,9 @@ const PRIVATE_STREAM_LIST: U256 = slot(34);
 const UPTIME: U256 = slot(35);
 const MEASUREMENT_COUNT: U256 = slot(38);
 const MEASUREMENTS: U256 = slot(39);
+const TARIFFS: U256 = slot(44);
+const METER_LISTS: U256 = slot(45);
+const TOTALS: U256 = slot(46);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///

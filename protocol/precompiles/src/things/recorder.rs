@@ -222,10 +222,11 @@ impl<'a> Recorder<'a> {
         if let Some(decoded) = decoded {
             decoded.record(frame, name, &thing, provenance)?;
         }
-        if thing.is_measured() {
-            let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);
-            for measurement in cached(&mut self.measurements, name, || Measurement::all_of(frame, &thing))? {
-                measurement.add(frame, Report { sequence, time, mapping, observations })?;
+        let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);
+        let entries = std::iter::once((name, thing)).chain(thing.fleet().map(|fleet| (fleet, thing.settings())));
+        for (entry_name, entry) in entries.filter(|(_, entry)| entry.is_measured()) {
+            for measurement in cached(&mut self.measurements, entry_name, || Measurement::all_of(frame, &entry))? {
+                measurement.add(frame, name, &thing, Report { sequence, time, mapping, observations })?;
             }
         }
         let trust_level = provenance.trust_level;

@@ -92,7 +92,8 @@ impl Tariff {
         }
     }
 
-    fn summarize(&self, series: &Series) -> Series {
+    /// Returns the part of a series that counts for a total.
+    pub fn summarize(&self, series: &Series) -> Series {
         let mut all: Vec<(usize, Reading)> =
             series.readings.iter().filter_map(|reading| Some((self.window_of(reading.time)?, *reading))).collect();
         all.sort_unstable();

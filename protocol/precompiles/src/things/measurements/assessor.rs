@@ -1,8 +1,9 @@
-//! [`Assessor`]: computes the statement for a private device off chain, with the tally that the chain uses.
+//! [`Assessor`]: computes the statement for private devices off chain, with the tally that the chain uses.
 use super::{
     record::Measurement,
     tally::{Cells, Report, Tally},
     terms,
+    totals::Metering,
 };
 use crate::{
     Frame,
@@ -13,6 +14,7 @@ use pervade_attestation::{AttestationLimits, Exhausted, Meter, PublicKey, Work};
 use pervade_contracts::{
     DeviceMessage,
     IMeasurements::{MeasurementTerms, Outcome},
+    ITotals::{self, Total},
     Rules, SigningDomain, digest,
     private::{BatchHeader, MessageRef},
 };
@@ -47,13 +49,22 @@ impl Meter for Unmetered {
     }
 }
 
+/// A key under which the messages of a device count. A meter that was exchanged can have several.
+#[derive(Debug)]
+struct Source {
+    number: usize,
+    key: Option<PublicKey>,
+}
+
 /// The tally of the private messages seen so far. They may be added in any order, and more than once.
 #[derive(Debug)]
 pub struct Assessor {
     terms: MeasurementTerms,
     times: Range<u64>,
     last_batch: u64,
-    key: Option<PublicKey>,
+    /// The sources of each device.
+    sources: BTreeMap<B256, Vec<Source>>,
+    metering: Option<Metering>,
     decoder: Decoder,
     domain: SigningDomain,
     rules: &'static Rules,
@@ -68,10 +79,19 @@ impl Assessor {
     pub fn load(frame: &mut Frame<'_>, id: u64) -> Result<Self> {
         let measurement = Measurement::load(frame, id)?;
         measurement.require_stage(measurement.closed_at != 0)?;
+        let terms = &measurement.terms;
+        let metering = terms.is_total().then(|| Metering::load(frame, id)).transpose()?;
+        let sole = ITotals::Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
+        let mut sources = BTreeMap::<_, Vec<_>>::new();
+        for (number, meter) in metering.as_ref().map_or_else(|| vec![(0, &sole)], |it| it.sources_of(|_| true)) {
+            let key = terms::key(frame, meter.keyType, &meter.key)?;
+            sources.entry(meter.device).or_default().push(Source { number, key });
+        }
         Ok(Self {
             times: measurement.terms.evidence(),
             last_batch: measurement.last_batch,
-            key: terms::key(frame, &measurement.terms)?,
+            sources,
+            metering,
             decoder: Decoder::load(frame, measurement.terms.mappingId)?,
             terms: measurement.terms,
             domain: frame.call().domain,
@@ -90,41 +110,53 @@ impl Assessor {
         self.times.clone()
     }
 
-    /// Adds a message of the device. It is ignored if it is late, forged or undecodable.
-    pub fn add(&mut self, batch: &BatchHeader, message: MessageRef<'_>) {
+    /// Returns the devices whose messages count.
+    pub fn devices(&self) -> impl Iterator<Item = B256> + '_ {
+        self.sources.keys().copied()
+    }
+
+    /// Adds a message of a device. It is ignored if it is late, forged or undecodable.
+    pub fn add(&mut self, device: B256, batch: &BatchHeader, message: MessageRef<'_>) {
         if batch.number > self.last_batch || !batch.overlaps(self.times.start, self.times.end) {
             return;
         }
-        // The gateway chooses the time and the mapping of a message, so only the signed ones count if a key is pinned.
-        let (sequence, time_ms, mapping) = match self.key.as_ref().map(|key| self.verify(key, message)) {
-            None => (None, message.time_ms, message.mapping),
-            Some(Some(signed)) => (Some(signed.sequence), signed.observedAtMs, signed.mappingId),
-            Some(None) => return,
-        };
-        let decode = || self.decoder.decode(self.terms.source(), time_ms, message.payload, batch.blockTime);
-        let Ok(decoded) = (mapping == self.terms.mappingId).then(decode).transpose() else { return };
-        let observations = decoded.as_ref().map_or(&[][..], |decoded| &decoded.observations);
-        let time = EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
-        // Cells in memory cannot fail.
-        let _ = self.tally().add(Report { sequence, time, mapping, observations });
+        for source in self.sources.get(&device).into_iter().flatten() {
+            // The gateway chooses the time and the mapping of a message, so only the signed ones count if a key is pinned.
+            let (sequence, time_ms, mapping) = match source.key.as_ref().map(|key| self.verify(device, key, message)) {
+                None => (None, message.time_ms, message.mapping),
+                Some(Some(signed)) => (Some(signed.sequence), signed.observedAtMs, signed.mappingId),
+                Some(None) => continue,
+            };
+            let decode = || self.decoder.decode(device, time_ms, message.payload, batch.blockTime);
+            let Ok(decoded) = (mapping == self.terms.mappingId).then(decode).transpose() else { continue };
+            let observations = decoded.as_ref().map_or(&[][..], |decoded| &decoded.observations);
+            let time = EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
+            let (report, mut cells) = (Report { sequence, time, mapping, observations }, &mut self.cells);
+            // Cells in memory cannot fail.
+            let _ = match &self.metering {
+                Some(metering) => metering.add(&mut cells, source.number, report),
+                None => Tally { terms: &self.terms, rules: self.rules, cells }.add(report).map(drop),
+            };
+        }
     }
 
-    /// Returns the outcome of the messages so far.
+    /// Returns the outcome of the messages so far, for a measurement that is not a total.
     pub fn statement(&mut self) -> Outcome {
-        self.tally().outcome(u64::MAX).unwrap_or_default()
+        Tally { terms: &self.terms, rules: self.rules, cells: &mut self.cells }.outcome(u64::MAX).unwrap_or_default()
     }
 
-    fn tally(&mut self) -> Tally<'_, &mut BTreeMap<u64, U256>> {
-        Tally { terms: &self.terms, rules: self.rules, cells: &mut self.cells }
+    /// Returns the total of each meter from the messages so far, or `None` if the measurement is not a total.
+    pub fn totals(&mut self) -> Option<Vec<Total>> {
+        self.metering.as_ref()?.totals(&mut &mut self.cells, 0, usize::MAX).ok()
     }
 
     /// Returns what the device has signed, if the message has its signature.
-    fn verify(&self, key: &PublicKey, message: MessageRef<'_>) -> Option<DeviceMessage> {
+    fn verify(&self, device: B256, key: &PublicKey, message: MessageRef<'_>) -> Option<DeviceMessage> {
         let (sequence, rest) = message.signature.get(B256::len_bytes()..)?.split_first_chunk()?;
         let (time_ms, rest) = rest.split_first_chunk()?;
         let (mapping, signature) = rest.split_first_chunk()?;
         let signed = DeviceMessage {
-            thing: self.terms.source(),
+            thing: device,
             generation: 1,
             sequence: u64::from_be_bytes(*sequence),
             observedAtMs: u64::from_be_bytes(*time_ms),

@@ -2,22 +2,26 @@
 use super::{
     record::{Measurement, Role},
     terms,
+    totals::{self, Metering},
 };
 use crate::{
     Access, Frame,
     error::{no_value, not_authorized},
     things::{
-        Result, counts, custom,
+        Result, counts,
         entry::Thing,
-        private::{self, Holder, StreamRecord, calling_member, rule},
+        private::{Holder, StreamRecord, rule},
     },
 };
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IMeasurements::{self as abi, MeasurementFault, Outcome, Participant, Progress, Stage};
+use pervade_contracts::{
+    IMeasurements::{self as abi, MeasurementFault, Outcome, Participant, Progress, Stage},
+    ITotals::{TotalApproved, TotalFault},
+};
 
-/// Executes a function of `IMeasurements`, or else of `IPrivateStreams`.
+/// Executes a function of `IMeasurements`, or else of `ITotals`.
 pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
     use Access::{View, Write};
     match selector {
@@ -33,34 +37,39 @@ pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Resul
             frame.dispatch(View, |frame, call: abi::progressOfCall| progress(frame, call.measurement))
         }
         abi::outcomeOfCall::SELECTOR => frame.dispatch(View, outcome_of),
-        _ => private::call(frame, selector),
+        _ => totals::call(frame, selector),
     }
 }
 
 fn create(frame: &mut Frame<'_>, call: abi::createMeasurementCall) -> Result<u64> {
-    let (thing, creator, members) = (call.terms.thing, frame.call().caller, terms::check(frame, &call.terms)?);
-    let measurement = Measurement::create(frame, call.terms, members)?;
-    frame.emit(THINGS_ADDRESS, &abi::MeasurementCreated { measurement, thing, creator })?;
-    Ok(measurement)
+    let members = terms::check(frame, &call.terms)?;
+    Measurement::create(frame, call.terms, members)
 }
 
 fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<abi::approveMeasurementReturn> {
     let (mut measurement, caller) = (Measurement::load(frame, call.measurement)?, frame.call().caller);
-    let thing = Thing::load(frame, measurement.terms.thing)?;
+    let thing = Thing::load_any(frame, measurement.terms.thing)?;
     if caller != measurement.terms.supplier || caller != thing.owner() {
         return Err(not_authorized(caller));
     }
     measurement.require_stage(measurement.stage == Stage::Proposed)?;
     // The thing's key may have changed since the proposal. An account never changes its member.
-    let [_, customer, arbiter] = terms::check(frame, &measurement.terms)?;
+    let [_, customer, arbiter] = match measurement.terms.is_total() {
+        true => Metering::load(frame, measurement.id)?.check(frame)?,
+        false => terms::check(frame, &measurement.terms)?,
+    };
     frame.charge(rule(frame.rules().gas.measurement_timers)?)?;
     measurement.enter(frame, Stage::Measuring)?;
-    if !thing.is_private() {
+    // A total uses few of its readings, and counting them all would add about a quarter to the gas of each message.
+    if !thing.is_private() && !measurement.terms.is_total() {
         counts::start(frame, measurement.terms.thing)?;
     }
     let event =
         abi::MeasurementApproved { measurement: measurement.id, customerMember: customer, arbiterMember: arbiter };
     frame.emit(THINGS_ADDRESS, &event)?;
+    if measurement.terms.is_total() {
+        frame.emit(THINGS_ADDRESS, &TotalApproved { measurement: measurement.id, thing: measurement.terms.thing })?;
+    }
     Ok(abi::approveMeasurementReturn {})
 }
 
@@ -76,32 +85,23 @@ fn cancel(frame: &mut Frame<'_>, call: abi::cancelMeasurementCall) -> Result<abi
 }
 
 fn submit_statement(frame: &mut Frame<'_>, call: abi::submitStatementCall) -> Result<abi::submitStatementReturn> {
-    let (mut measurement, member) = (Measurement::load(frame, call.measurement)?, calling_member(frame)?);
-    let role = [Role::Supplier, Role::Customer, Role::Arbiter].into_iter().find(|it| measurement.member(*it) == member);
-    let role = role.ok_or_else(|| not_authorized(frame.call().caller))?;
-    let is_stating = measurement.stage == Stage::Stating;
-    measurement.require_stage(measurement.is_in_arbitration() || (is_stating && role != Role::Arbiter))?;
-    if measurement.statement(frame, role)?.is_some() {
-        return Err(custom(&abi::AlreadyStated { member }));
-    }
+    let mut measurement = Measurement::load(frame, call.measurement)?;
+    totals::require(!measurement.terms.is_total(), TotalFault::Kind)?;
+    let role = measurement.stating_role(frame)?;
     // A contract computes with both parties' statements, so an absurd one must not be able to make it revert.
     let (statement, period) = (call.statement, measurement.terms.startTime..measurement.terms.endTime);
     let fits = statement.exposedSeconds.saturating_add(statement.gapSeconds) <= period.end.saturating_sub(period.start)
         && (statement.arrivalTime == 0 || period.contains(&statement.arrivalTime));
     terms::require(fits, MeasurementFault::Statement)?;
-    measurement.set_statement(frame, role, &statement)?;
+    measurement.state_outcome(frame, role, &statement)?;
+    let member = measurement.member(role);
     frame.emit(THINGS_ADDRESS, &abi::StatementSubmitted { measurement: measurement.id, member, statement })?;
-    let both = measurement.statement(frame, Role::Supplier)?.zip(measurement.statement(frame, Role::Customer)?);
-    if role == Role::Arbiter || both.as_ref().is_some_and(|(supplier, customer)| supplier == customer) {
-        measurement.enter(frame, Stage::Final)?;
-    } else if is_stating && both.is_some() {
-        measurement.enter(frame, Stage::Collecting)?;
-    }
     Ok(abi::submitStatementReturn {})
 }
 
 fn outcome_of(frame: &mut Frame<'_>, call: abi::outcomeOfCall) -> Result<Outcome> {
     let measurement = Measurement::load(frame, call.measurement)?;
+    totals::require(!measurement.terms.is_total(), TotalFault::Kind)?;
     let is_final = measurement.stage == Stage::Final;
     if measurement.is_private() {
         measurement.require_stage(is_final)?;

@@ -14,6 +14,7 @@ mod record;
 mod risk;
 mod tally;
 mod terms;
+mod totals;
 
 pub use assessor::Assessor;
 pub(super) use functions::call;

@@ -5,15 +5,18 @@
 //!   +0 hash of the blob with the creator and the terms, +1 stage and times, +2 members
 //!   +3 to +5 the statements of the supplier, the customer and the arbiter, +6 onward the tally of a public device
 //! ```
-use super::tally::{Cells, Report, Tally};
+use super::{
+    tally::{Cells, Report, Tally},
+    totals::Metering,
+};
 use crate::{
     Frame, PrecompileError,
-    error::check_limit,
+    error::{check_limit, not_authorized},
     slots::{offset, word},
     things::{
         MEASUREMENT_COUNT, MEASUREMENTS, Result, custom,
         entry::{EntryKind, MEASURED_BY, Thing},
-        private::{self, Hold, Holder, Key, Row, StreamRecord, Table, rule},
+        private::{self, Hold, Holder, Key, Row, StreamRecord, Table, calling_member, rule},
         queue::QueueEntry,
         uptime::Clock,
         wheel,
@@ -23,7 +26,10 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IMeasurements::{MeasurementTerms, Outcome, Stage, UnderMeasurement, UnknownMeasurement, WrongStage},
+    IMeasurements::{
+        AlreadyStated, MeasurementCreated, MeasurementTerms, Outcome, Stage, UnderMeasurement, UnknownMeasurement,
+        WrongStage,
+    },
     IPrecompile::Limit,
     private::layout::{narrow, pack, unpack},
 };
@@ -60,6 +66,8 @@ pub(in crate::things) struct Measurement {
     deadline: u64,
     members: [u32; 3],
     slot: U256,
+    /// The meters and the tariff of a total, once a message has needed them.
+    metering: Option<Metering>,
 }
 
 /// The ID of a measurement in the table of a public thing.
@@ -88,13 +96,14 @@ fn instances_table_of(fleet: &Thing) -> Table<Listed> {
 }
 
 impl Thing {
-    /// Reverts if a running measurement depends on the settings of this public thing or fleet.
+    /// Reverts if a running measurement depends on the settings of this public thing or fleet. The total of a fleet
+    /// leaves its instances free, so that meters can be installed and exchanged.
     pub(in crate::things) fn check_unmeasured(&self, frame: &mut Frame<'_>) -> Result<()> {
         let has_instances = self.kind() == EntryKind::Fleet && frame.rules().limits.thing_measurements_max.is_some();
-        let table = match [*self, self.settings()].into_iter().find(Self::is_measured) {
-            Some(measured) => table_of(&measured),
-            None if has_instances => instances_table_of(self),
-            None => return Ok(()),
+        let table = match self.is_measured() {
+            true => table_of(self),
+            false if has_instances => instances_table_of(self),
+            false => return Ok(()),
         };
         table.first(frame)?.map_or(Ok(()), |Listed(measurement)| Err(custom(&UnderMeasurement { measurement })))
     }
@@ -126,10 +135,12 @@ impl Measurement {
         let id = frame.load(THINGS_ADDRESS, MEASUREMENT_COUNT)?.saturating_add(U256::ONE);
         frame.store(THINGS_ADDRESS, MEASUREMENT_COUNT, id)?;
         let slot = frame.mapping_of(MEASUREMENTS, id)?;
-        let hash = frame.keep_content((frame.call().caller, terms).abi_encode_params())?;
+        let event =
+            MeasurementCreated { measurement: id.saturating_to(), thing: terms.thing, creator: frame.call().caller };
+        let hash = frame.keep_content((event.creator, terms).abi_encode_params())?;
         frame.store(THINGS_ADDRESS, slot, word(hash))?;
         frame.store(THINGS_ADDRESS, offset(slot, MEMBERS), pack(MEMBER_BITS, members.map(u64::from)))?;
-        Ok(id.saturating_to())
+        frame.emit(THINGS_ADDRESS, &event).map(|()| event.measurement)
     }
 
     /// Loads a measurement, or reverts.
@@ -147,7 +158,7 @@ impl Measurement {
         let [_, timer, deadline, closed_at, last_batch] = unpack(HEAD_BITS, head);
         let stage = Stage::try_from(head.byte(0)).map_err(PrecompileError::internal)?;
         let members = unpack(MEMBER_BITS, frame.load(THINGS_ADDRESS, offset(slot, MEMBERS))?).map(narrow);
-        Ok(Self { id, creator, terms, stage, timer, closed_at, last_batch, deadline, members, slot })
+        Ok(Self { id, creator, terms, stage, timer, closed_at, last_batch, deadline, members, slot, metering: None })
     }
 
     /// Loads the measurements that count the messages of a public thing.
@@ -156,18 +167,42 @@ impl Measurement {
     }
 
     /// Counts a message of a public thing.
-    pub(in crate::things) fn add(&mut self, frame: &mut Frame<'_>, report: Report<'_>) -> Result<()> {
+    pub(in crate::things) fn add(
+        &mut self,
+        frame: &mut Frame<'_>,
+        name: B256,
+        thing: &Thing,
+        report: Report<'_>,
+    ) -> Result<()> {
         frame.charge(frame.rules().gas.trigger_step)?;
+        if self.terms.is_total() {
+            return self.add_to_total(frame, name, thing, report);
+        }
         let has_arrived = self.tally(frame).add(report)?;
         if has_arrived && self.stage == Stage::Measuring { self.enter(frame, Stage::Grace) } else { Ok(()) }
     }
 
-    pub(super) fn tally<'f, 'a>(&self, frame: &'f mut Frame<'a>) -> Tally<'_, StoredCells<'f, 'a>> {
-        Tally {
-            terms: &self.terms,
-            rules: frame.rules(),
-            cells: StoredCells { frame, first: offset(self.slot, TALLY) },
+    fn add_to_total(&mut self, frame: &mut Frame<'_>, name: B256, thing: &Thing, report: Report<'_>) -> Result<()> {
+        frame.charge(frame.rules().gas.trigger_match.saturating_mul(report.observations.len() as u64))?;
+        if !report.observations.iter().any(|it| self.terms.evidence().contains(&(it.time_ms / 1_000))) {
+            return Ok(());
         }
+        let metering = self.metering.take().map_or_else(|| Metering::load(frame, self.id), Ok)?;
+        for (number, source) in metering.sources_of(|device| device == name) {
+            if thing.has_key_of(frame, source)? {
+                metering.add(&mut self.cells(frame), number, report)?;
+            }
+        }
+        self.metering = Some(metering);
+        Ok(())
+    }
+
+    pub(super) fn cells<'f, 'a>(&self, frame: &'f mut Frame<'a>) -> StoredCells<'f, 'a> {
+        StoredCells { frame, first: offset(self.slot, TALLY) }
+    }
+
+    pub(super) fn tally<'f, 'a>(&self, frame: &'f mut Frame<'a>) -> Tally<'_, StoredCells<'f, 'a>> {
+        Tally { terms: &self.terms, rules: frame.rules(), cells: self.cells(frame) }
     }
 
     pub(super) const fn member(&self, role: Role) -> u32 {
@@ -190,19 +225,43 @@ impl Measurement {
         if is_right { Ok(()) } else { Err(custom(&WrongStage { stage: self.stage })) }
     }
 
-    fn statement_slot(&self, role: Role) -> U256 {
+    pub(super) fn statement_slot(&self, role: Role) -> U256 {
         offset(self.slot, STATEMENTS.saturating_add(role as u64))
     }
 
+    /// Returns a member's statement. That of a total is in a blob, and has an empty outcome here.
     pub(super) fn statement(&self, frame: &mut Frame<'_>, role: Role) -> Result<Option<Outcome>> {
-        let [exists, exposed, gap, arrival] =
-            unpack(STATEMENT_BITS, frame.load(THINGS_ADDRESS, self.statement_slot(role))?);
-        Ok((exists != 0).then_some(Outcome { exposedSeconds: exposed, gapSeconds: gap, arrivalTime: arrival }))
+        let word = frame.load(THINGS_ADDRESS, self.statement_slot(role))?;
+        let [_, exposed, gap, arrival] = if self.terms.is_total() { [0; 4] } else { unpack(STATEMENT_BITS, word) };
+        Ok((!word.is_zero()).then_some(Outcome { exposedSeconds: exposed, gapSeconds: gap, arrivalTime: arrival }))
     }
 
-    pub(super) fn set_statement(&self, frame: &mut Frame<'_>, role: Role, outcome: &Outcome) -> Result<()> {
+    /// Returns the role of the caller's member, or reverts if it may not state the outcome now.
+    pub(super) fn stating_role(&self, frame: &mut Frame<'_>) -> Result<Role> {
+        let member = calling_member(frame)?;
+        let role = [Role::Supplier, Role::Customer, Role::Arbiter].into_iter().find(|it| self.member(*it) == member);
+        let role = role.ok_or_else(|| not_authorized(frame.call().caller))?;
+        self.require_stage(self.is_in_arbitration() || (self.stage == Stage::Stating && role != Role::Arbiter))?;
+        if self.statement(frame, role)?.is_some() { Err(custom(&AlreadyStated { member })) } else { Ok(role) }
+    }
+
+    pub(super) fn state_outcome(&mut self, frame: &mut Frame<'_>, role: Role, outcome: &Outcome) -> Result<()> {
         let fields = [1, outcome.exposedSeconds, outcome.gapSeconds, outcome.arrivalTime];
-        frame.store(THINGS_ADDRESS, self.statement_slot(role), pack(STATEMENT_BITS, fields))
+        self.state(frame, role, pack(STATEMENT_BITS, fields))
+    }
+
+    /// Stores a statement, which is a word other than zero, and moves on if it decides the outcome or is contested.
+    pub(super) fn state(&mut self, frame: &mut Frame<'_>, role: Role, statement: U256) -> Result<()> {
+        frame.store(THINGS_ADDRESS, self.statement_slot(role), statement)?;
+        let other = if role == Role::Supplier { Role::Customer } else { Role::Supplier };
+        let other = frame.load(THINGS_ADDRESS, self.statement_slot(other))?;
+        if role == Role::Arbiter || other == statement {
+            self.enter(frame, Stage::Final)
+        } else if self.stage == Stage::Stating && !other.is_zero() {
+            self.enter(frame, Stage::Collecting)
+        } else {
+            Ok(())
+        }
     }
 
     /// Moves to a later stage. This also runs while a block is planned, so it emits no logs.
@@ -270,7 +329,7 @@ impl Measurement {
         }
         let hold = Hold {
             holder,
-            device: self.terms.source(),
+            device: if self.terms.is_total() { self.terms.device } else { self.terms.source() },
             counterparty: self.member(Role::Customer),
             start_time: self.terms.evidence().start,
             expiry: self.terms.evidence().end,

@@ -61,7 +61,7 @@ fn lacks_readings(frame: &mut Frame<'_>, measurement: &Measurement) -> Result<bo
     let (terms, interval) = (&measurement.terms, u64::from(measurement.terms.interval));
     let due = frame.call().block_timestamp.saturating_sub(interval.saturating_mul(2));
     if !measurement.is_private() {
-        return Ok(measurement.tally(frame).outcome(due)?.gapSeconds != 0);
+        return Ok(!terms.is_total() && measurement.tally(frame).outcome(due)?.gapSeconds != 0);
     }
     let latest = match private::stream(frame, terms.thing)?.batches {
         0 => 0,

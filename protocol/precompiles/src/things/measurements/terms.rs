@@ -4,7 +4,7 @@ use crate::{
     error::limit_exceeded,
     governance,
     things::{
-        IThings::{Trigger, TriggerKind},
+        IThings::{self, Trigger, TriggerKind},
         Result, custom,
         entry::Thing,
         observations::load_decoder,
@@ -36,23 +36,22 @@ pub(super) fn condition(terms: &MeasurementTerms) -> Trigger {
     }
 }
 
-/// Returns the pinned key, if the terms have one.
-pub(super) fn key(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<Option<PublicKey>> {
-    let key = match KeyType::from_index(terms.keyType as u8) {
-        Some(key_type) if !terms.key.is_empty() => parse_key(frame, key_type, &terms.key)?,
+/// Returns the pinned key, unless it is empty.
+pub(super) fn key(frame: &mut Frame<'_>, key_type: IThings::KeyType, bytes: &[u8]) -> Result<Option<PublicKey>> {
+    let key = match KeyType::from_index(key_type as u8) {
+        Some(key_type) if !bytes.is_empty() => parse_key(frame, key_type, bytes)?,
         _ => None,
     };
-    require(key.is_some() || terms.key.is_empty(), MeasurementFault::Key).map(|()| key)
+    require(key.is_some() || bytes.is_empty(), MeasurementFault::Key).map(|()| key)
 }
 
 /// Checks the terms against the current state. Returns the members of the supplier, the customer and the arbiter, which
 /// are zero for a public thing.
 pub(super) fn check(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[u32; 3]> {
-    let MeasurementTerms { supplier, customer, arbiter, .. } = *terms;
-    require(!supplier.is_zero() && !customer.is_zero() && supplier != customer, MeasurementFault::Parties)?;
+    check_common(frame, terms)?;
     check_numbers(frame, terms)?;
     check_readings(frame, terms)?;
-    let (thing, key) = (Thing::load(frame, terms.thing)?, key(frame, terms)?);
+    let (thing, key) = (Thing::load(frame, terms.thing)?, key(frame, terms.keyType, &terms.key)?);
     if !thing.is_private() {
         require(terms.device.is_zero(), MeasurementFault::Device)?;
         require(key.is_none() || key == thing.key(frame)?, MeasurementFault::Key)?;
@@ -60,10 +59,27 @@ pub(super) fn check(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[
     }
     let settings = StreamRecord::load(frame, terms.thing)?.settings(frame)?;
     require(settings.is_fleet != terms.device.is_zero() && terms.device != terms.thing, MeasurementFault::Device)?;
+    members(frame, terms)
+}
+
+/// Checks the parties and the deadlines, which totals have too.
+pub(super) fn check_common(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
+    let MeasurementTerms { supplier, customer, .. } = *terms;
+    require(!supplier.is_zero() && !customer.is_zero() && supplier != customer, MeasurementFault::Parties)?;
+    let maximum = rule(frame.rules().limits.response_seconds_max)?;
+    if terms.graceSeconds.max(terms.responseSeconds) > maximum {
+        return Err(limit_exceeded(Limit::ResponseSeconds, maximum));
+    }
+    require(terms.endTime > frame.call().block_timestamp, MeasurementFault::Period)?;
+    require(terms.graceSeconds != 0, MeasurementFault::Deadlines)
+}
+
+/// Returns the members of the supplier, the customer and the arbiter for a private stream.
+pub(super) fn members(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[u32; 3]> {
     require(terms.responseSeconds != 0, MeasurementFault::Deadlines)?;
     // The members follow from the accounts that are paid, so the terms cannot let one party speak for the other.
-    let mut members = [settings.member, 0, 0];
-    for (index, account) in [(1, customer), (2, arbiter)] {
+    let mut members = [StreamRecord::load(frame, terms.thing)?.settings(frame)?.member, 0, 0];
+    for (index, account) in [(1, terms.customer), (2, terms.arbiter)] {
         let member = governance::acting_member(frame, account)?.unwrap_or_default();
         require(!members.contains(&member), MeasurementFault::Members)?;
         members[index] = member;
@@ -73,10 +89,8 @@ pub(super) fn check(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[
 
 fn check_numbers(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
     let (limits, interval) = (&frame.rules().limits, u64::from(terms.interval));
-    let longest = terms.graceSeconds.max(terms.responseSeconds);
-    let sizes: [(Limit, u64, u64); 3] = [
+    let sizes: [(Limit, u64, u64); 2] = [
         (Limit::MeasuredSlots, terms.slots(), rule(limits.measured_slots_max)?),
-        (Limit::ResponseSeconds, longest.into(), rule(limits.response_seconds_max)?.into()),
         (Limit::RadiusMeters, terms.radiusMeters.into(), limits.radius_meters_max.into()),
     ];
     if let Some((limit, _, maximum)) = sizes.into_iter().find(|(_, value, maximum)| value > maximum) {
@@ -85,12 +99,11 @@ fn check_numbers(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
     let is_period = terms.slots() > 0
         && terms.startTime >= interval
         && terms.endTime.saturating_sub(terms.startTime).is_multiple_of(interval)
-        && terms.endTime > frame.call().block_timestamp
         && terms.endTime <= limits.trigger_seconds_max;
     require(is_period, MeasurementFault::Period)?;
     // The last slot is then complete only with a reading after the period.
     let needs_next_reading = !terms.key.is_empty() && terms.destination.is_empty();
-    require(terms.graceSeconds >= if needs_next_reading { terms.interval } else { 1 }, MeasurementFault::Deadlines)
+    require(!needs_next_reading || terms.graceSeconds >= terms.interval, MeasurementFault::Deadlines)
 }
 
 fn check_readings(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<()> {

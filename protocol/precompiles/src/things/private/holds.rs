@@ -83,9 +83,9 @@ impl Hold {
         }
     }
 
-    /// Returns whether the held device is `device`, or `device` stands for the whole stream.
+    /// Returns whether the held device is `device`, or either stands for the whole stream.
     pub(super) fn is_on(&self, device: B256) -> bool {
-        device.is_zero() || device == self.device
+        device.is_zero() || self.device.is_zero() || device == self.device
     }
 
     /// Returns whether the holder can count a batch from one of these days.

@@ -223,7 +223,7 @@ impl Trip {
     fn state_from(&mut self, account: Address, has: impl Fn(u64) -> bool) {
         let mut assessor = self.harness.as_protocol(THINGS_ADDRESS, |frame| Assessor::load(frame, 1)).unwrap();
         for (header, messages) in self.batches.iter().filter(|(header, _)| has(header.number)) {
-            messages.iter().for_each(|message| assessor.add(header, message.into()));
+            messages.iter().for_each(|message| assessor.add(self.terms.source(), header, message.into()));
         }
         self.things(account, &abi::submitStatementCall { measurement: 1, statement: assessor.statement() }).unwrap();
     }
