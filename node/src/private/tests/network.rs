@@ -132,7 +132,7 @@ impl Network {
         let property = ISemantics::Property {
             property: keccak256(PROPERTY),
             iri: PROPERTY.into(),
-            kind: ISemantics::ValueKind::Number,
+            kind: ISemantics::ValueKind::Counter,
             unit: "Cel".into(),
             exponent: 0,
             minimum: I256::MIN,

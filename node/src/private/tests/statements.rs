@@ -5,7 +5,11 @@ use super::{
 };
 use crate::config::PrivateSettings;
 use alloy_primitives::{I256, keccak256};
-use pervade_contracts::IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage};
+use alloy_sol_types::SolValue;
+use pervade_contracts::{
+    IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
+    ITotals,
+};
 use pervade_evm_ext::private::Risk;
 
 const SLOT: u64 = 60;
@@ -196,4 +200,52 @@ fn honest_nodes_reach_an_outcome_that_never_favors_the_hostile_party() {
             assert_eq!(ruling(&arbiter, 1), Some(expected), "{hostile} {serves_party} {serves_arbiter} {lies_at:?}");
         }
     }
+}
+
+#[test]
+fn nodes_state_the_totals_of_a_fleet_and_the_arbiter_corrects_a_false_one() {
+    let network = Network::new();
+    let mut parties = [network.owner(), network.node(READER, 0), network.node(AUDITOR, 0)].map(Party::new);
+    let register = ITotals::Register {
+        property: keccak256(PROPERTY),
+        maxPerHour: 3_600,
+        weights: vec![3, -1],
+        ..Default::default()
+    };
+    let boundaries = vec![START, START + SLOT, START + 2 * SLOT];
+    let tariff = ITotals::Tariff { boundaries, maxGapSeconds: SLOT as u32, registers: vec![register] };
+    let meters = ["b", "a"].map(|device| ITotals::Meter::unsigned(network.tag(device))).to_vec();
+    let terms = ITotals::TotalTerms {
+        supplier: key(OWNER).address(),
+        customer: key(READER).address(),
+        arbiter: key(AUDITOR).address(),
+        thing: network.stream,
+        mappingId: network.mapping,
+        tariff: keccak256(tariff.abi_encode()),
+        meters: keccak256(meters.abi_encode()),
+        graceSeconds: SLOT as u32,
+        responseSeconds: RESPONSE as u32,
+    };
+    network.send(READER, &ITotals::defineTariffCall { tariff });
+    network.send(READER, &ITotals::defineMetersCall { meters });
+    for measurement in [1, 2] {
+        network.send(READER, &ITotals::createTotalCall { terms: terms.clone() });
+        network.send(OWNER, &abi::approveMeasurementCall { measurement });
+    }
+    let [supplier, customer, arbiter] = &mut parties;
+    for [a, b] in [[10, 500], [30, 501], [35, 540]] {
+        network.commit(&supplier.node, &[("a", a), ("b", b), ("c", 7)]);
+        run(&network, SLOT);
+    }
+    network.wait(5);
+    for (measurement, amounts) in [(1, [3 - 39, 60 - 5]), (2, [3 - 39, 60])] {
+        let totals = amounts.map(|amount| ITotals::Total { amount, quality: ITotals::Quality::Measured }).to_vec();
+        network.send(OWNER, &ITotals::submitTotalsCall { measurement, totals });
+    }
+    assert!(customer.act(&network, &[]).is_empty(), "it lacks the readings");
+    run(&network, 20);
+    assert_eq!(customer.act(&network, &[&supplier.node]), ["submitTotals"; 2]);
+    assert_eq!([1, 2].map(|id| progress(customer, id).stage), [Stage::Final, Stage::Collecting]);
+    assert_eq!(arbiter.act(&network, &[&customer.node]), ["submitTotals"]);
+    assert_eq!(progress(arbiter, 2).stage, Stage::Final);
 }

@@ -63,6 +63,7 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "03-private-triggers", script: private::record_facts },
         Segment { name: "04-measurements", script: private::record_measurements },
         Segment { name: "05-fleet-commands", script: private::record_commands },
+        Segment { name: "06-totals", script: private::record_totals },
     ],
 };
 

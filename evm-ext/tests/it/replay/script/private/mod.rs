@@ -3,11 +3,13 @@ mod commands;
 mod facts;
 mod measurements;
 mod streams;
+mod totals;
 
 pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
 pub(super) use measurements::record as record_measurements;
 pub(super) use streams::record as record_streams;
+pub(super) use totals::record as record_totals;
 
 use super::{devices::*, governance::schedule_upgrade, triggers, *};
 use crate::replay::recorder::Recorder;
@@ -17,7 +19,9 @@ use pervade_contracts::{
     IGovernance::{Readiness, protocolVersionCall},
     IMeasurements::IMeasurementsCalls,
     IPrivateStreams::*,
-    IThings, private as hashes,
+    IThings,
+    ITotals::ITotalsCalls,
+    private as hashes,
 };
 
 /// The members: that of [`OWNER`], that of [`OTHER`], and that of [`ADMIN`], which is a party to nothing.
@@ -54,8 +58,13 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
     chain.announced = ProtocolVersion::V2;
     chain.send(VALIDATORS[0], schedule_upgrade(2, chain.now + 3_600, Readiness::AllValidators).proposal(chain));
     chain.wait(3_600);
-    for selector in
-        [IPrivateStreamsCalls::SELECTORS, IMeasurementsCalls::SELECTORS, IFleetCommandsCalls::SELECTORS].concat()
+    for selector in [
+        IPrivateStreamsCalls::SELECTORS,
+        IMeasurementsCalls::SELECTORS,
+        IFleetCommandsCalls::SELECTORS,
+        ITotalsCalls::SELECTORS,
+    ]
+    .concat()
     {
         chain.transact(OWNER, THINGS_ADDRESS.into(), selector.to_vec()).gives("UnknownFunction");
     }

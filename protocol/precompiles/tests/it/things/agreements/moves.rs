@@ -1,13 +1,14 @@
 //! Random calls of every function that changes the state, with arguments that are derived from its signature.
 use super::*;
-use pervade_contracts::IGovernance;
+use pervade_contracts::{IGovernance, ITotals};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use std::sync::LazyLock;
 
 /// The signatures with their precompile, or with `None` for the agreement. Measurements use nothing of the Contract
 /// Database, and only mappings and models of Semantics, which never change.
 static FUNCTIONS: LazyLock<Vec<(Option<Address>, String)>> = LazyLock::new(|| {
-    let things = [IThings::abi::contract(), IPrivateStreams::abi::contract(), abi::abi::contract()];
+    let things =
+        [IThings::abi::contract(), IPrivateStreams::abi::contract(), abi::abi::contract(), ITotals::abi::contract()];
     let mut all = Vec::new();
     for (to, abi) in
         things.map(|abi| (THINGS_ADDRESS, abi)).into_iter().chain([(GOVERNANCE_ADDRESS, IGovernance::abi::contract())])

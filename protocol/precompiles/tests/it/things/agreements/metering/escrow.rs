@@ -1,0 +1,137 @@
+//! Corrections, disputes, keys and holds. The replay chain has each invalid term and limit.
+use super::*;
+
+const FLAT: [[i64; 2]; 3] = [[10, 0]; 3];
+
+/// Returns a community in its grace period. Meter 0 has used 120. Meter 1 has too, but was reset halfway.
+fn with_reset(visibility: Visibility) -> Community {
+    let mut community = Community::new(visibility, 2).funded(short_tariff(FLAT));
+    community.run_to(Stage::Grace);
+    for second in (0..=120).step_by(10) {
+        let values = [5_000 + second, if second < 60 { 5_000 + second } else { second - 55 }];
+        community.submit(&[0, 1].map(|device| Sample { device, time: BEGIN + second, values: [values[device], 0] }));
+    }
+    community
+}
+
+fn correct(community: &mut Community, party: Address, meter: u32, amount: i128) -> bool {
+    community.escrow(party, &Metered::proposeCorrectionCall { meter, amount }).is_ok()
+}
+
+#[test]
+fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
+    for (visibility, seconds) in [(Public, 59), (Public, 60), (Private, 59), (Private, 60)] {
+        let community = &mut with_reset(visibility);
+        assert_eq!(community.close(), [bill(1_200, Quality::Measured), bill(1_100, Quality::Doubtful)]);
+        assert_eq!([SUPPLIER, CUSTOMER].map(|party| community.gain(party)), [1_300, -3_300]);
+        for (party, meter, amount) in
+            [(SUPPLIER, 0, 1_201), (ARBITER, 1, 1_200), (SUPPLIER, 1, 2_101), (CUSTOMER, 1, 99)]
+        {
+            assert!(!correct(community, party, meter, amount));
+        }
+        for (party, amount) in [(SUPPLIER, 2_100), (SUPPLIER, 2_100), (CUSTOMER, 100), (SUPPLIER, 1_200)] {
+            assert!(correct(community, party, 1, amount));
+        }
+        community.trip.block(seconds);
+        assert_eq!(correct(community, CUSTOMER, 1, 1_200), seconds < 60);
+        assert_eq!(community.trip.withdraw_all(), if seconds < 60 { [1_100, 900, 0] } else { [1_000, 1_000, 0] });
+        assert!(!correct(community, SUPPLIER, 1, 1_300));
+    }
+}
+
+#[test]
+fn a_reset_counts_once_both_parties_declare_it() {
+    for (second, expected) in [(SUPPLIER, bill(1_100, Quality::Doubtful)), (CUSTOMER, bill(1_200, Quality::Measured))] {
+        let mut community = with_reset(Public);
+        let successor = community.meters[1].clone();
+        let exchange = Exchange { meter: 1, time: BEGIN + 55, successor, last: vec![5_055, 0], first: vec![0, 0] };
+        for party in [SUPPLIER, second] {
+            community.escrow(party, &Metered::proposeExchangeCall::from(exchange.clone())).unwrap();
+        }
+        assert_eq!(community.close()[1], expected);
+    }
+}
+
+#[test]
+fn only_the_key_that_is_pinned_for_the_time_counts() {
+    for visibility in [Public, Private] {
+        let (mut community, [old, new]) = (Community::new(visibility, 1), [7, 8].map(Device::new));
+        community.pin(0, &old);
+        let mut community = community.funded(short_tariff([[10, 0], [20, 0], [30, 0]]));
+        community.run_to(Stage::Grace);
+        let sample = |second, value| Sample { device: 0, time: BEGIN + second, values: [value, 0] };
+        let submit = |community: &mut Community, signer, second, value| {
+            community.submit_signed(&[community.sign(&sample(second, value), signer)]).unwrap();
+        };
+        submit(&mut community, &old, 0, 100);
+        // Each of the readings at 39 and 40 seconds would move consumption to the second window.
+        community.submit(&[sample(40, 100)]);
+        community.pin(0, &new);
+        submit(&mut community, &new, 39, 100);
+        let successor = community.meters[0].clone();
+        community.exchange(Exchange { meter: 0, time: BEGIN + 80, successor, last: vec![150, 0], first: vec![3, 0] });
+        submit(&mut community, &new, 40, 100);
+        submit(&mut community, &new, 120, 10);
+        assert_eq!(community.close(), [bill(50 * 10 + 7 * 30, Quality::Estimated)], "{visibility:?}");
+    }
+}
+
+#[test]
+fn the_undisputed_part_is_paid_before_the_arbiter_decides() {
+    let mut community = with_reset(Private);
+    community.run_to(Stage::Stating);
+    let truth = community.assess(|_| true);
+    let mut lie = truth.clone();
+    lie.totals[0].amount += 500;
+    community.trip.things(SUPPLIER, &lie).unwrap();
+    community.trip.things(CUSTOMER, &truth).unwrap();
+    assert_eq!(community.trip.withdraw_all(), [DEPOSIT + 1_300, DEPOSIT - 3_800, 0]);
+    community.trip.things(ARBITER, &truth).unwrap();
+    community.escrow(RELAYER, &Metered::billCall { count: 2 }).unwrap();
+    community.trip.block(CORRECTION_SECONDS.into());
+    assert_eq!(community.trip.withdraw_all(), [1_000, 1_500 + FEE, FEE]);
+}
+
+#[test]
+fn the_collateral_returns_if_the_customer_never_funds() {
+    let mut community = Community::new(Public, 1);
+    community.offer(short_tariff([[-10, -10]; 3]), 0..1);
+    community.accept();
+    assert_eq!(community.trip.withdraw(SUPPLIER), 0);
+    community.run_to(Stage::Final);
+    assert!(community.escrow(RELAYER, &Metered::billCall { count: 1 }).is_err());
+    assert_eq!(community.gain(SUPPLIER), 0);
+}
+
+#[test]
+fn no_meter_of_a_private_fleet_is_erased_before_the_totals_are_final() {
+    let mut community = with_reset(Private);
+    let (stream, day) = (community.trip.terms.thing, pervade_contracts::private::day_of(BEGIN));
+    let erase = IPrivateStreams::eraseCall::new((stream, community.meters[1].device, day, day));
+    community.trip.things(SUPPLIER, &erase).unwrap();
+    let complete = IPrivateStreams::completeErasureCall { stream, erasure: 1 };
+    assert!(community.trip.things(SUPPLIER, &complete).unwrap_err().is(&abi::UnderMeasurement { measurement: 1 }));
+    community.close();
+    community.trip.things(SUPPLIER, &complete).unwrap();
+}
+
+#[test]
+fn one_transaction_bills_a_meter_under_the_largest_tariff() {
+    let tariff = tariff((0..=768).map(|window| BEGIN + 4 * window).collect(), 15, 10_800, 0, &[[2, -1]; 768]);
+    let mut community = Community::new(Public, 1).funded(tariff);
+    community.trip.block(4_000);
+    let samples: Vec<_> = (0..=3_072).map(|at| Sample { device: 0, time: BEGIN + at, values: [at; 2] }).collect();
+    samples.chunks(256).for_each(|batch| community.submit(batch));
+    assert_eq!(community.close(), [bill(3_072, Quality::Measured)]);
+}
+
+#[test]
+fn version_1_rejects_a_counter_like_any_unknown_kind() {
+    let chain = PervadeConfig { protocol_version: ProtocolVersion::V1, ..PervadeConfig::new(Vec::new(), 200_000_000) };
+    let (mut harness, counter) = (Harness::with_code(chain, &[SUPPLIER], &[]), counter_model());
+    let mut unknown = counter.clone();
+    unknown.properties[0].kind = ValueKind::__Invalid;
+    let [counter, unknown] = [counter, unknown]
+        .map(|call| (harness.send(SUPPLIER, SEMANTICS_ADDRESS, U256::ZERO, &call).unwrap_err(), harness.gas_used));
+    assert_eq!(counter, unknown);
+}
