@@ -1,9 +1,11 @@
 //! `pervade agreement`: describes an escrow that is built on `Agreement.sol`, and takes a party's steps.
+mod metered;
+
 use super::{
     governance::format_duration,
     names, print_field,
     private::{
-        Members, check_pinned_key, confirm, format_time, now,
+        Members, check_pinned_keys, confirm, format_time, now,
         terms::{comparison, decimal, position, printable},
     },
 };
@@ -20,12 +22,13 @@ use pervade_contracts::{
     ColdChain,
     IMeasurements::{self, MeasurementTerms, Outcome, Progress, Stage},
     ISemantics, IThings,
+    ITotals::Meter,
 };
 use pervade_node::NodeError;
 use serde_json::{Value, json};
 
 /// The creation code of the template in hex, without the compiler's metadata.
-const TEMPLATE: &str = include_str!("../../../tests/contracts/ColdChain.hex");
+const TEMPLATE: &str = include_str!("../../../../tests/contracts/ColdChain.hex");
 
 alloy_sol_types::sol! {
     /// The function of ERC-20. Some tokens return nothing.
@@ -37,11 +40,11 @@ alloy_sol_types::sol! {
 pub enum AgreementCommand {
     /// Show the parties, the terms, whom each side must trust, the amount so far and the next deadline
     Show(ShowArgs),
-    /// As the supplier, review the agreement, start its measurement and deposit the arbitration fee
+    /// As the supplier, review the agreement, start its measurement and deposit any collateral and the arbitration fee
     Accept(StepArgs),
     /// As the customer, review the agreement and deposit the price and the arbitration fee
     Fund(StepArgs),
-    /// Collect the account's share
+    /// Collect the account's share, after billing any meters
     Withdraw(PartyArgs),
 }
 
@@ -102,15 +105,20 @@ async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), 
     escrow.print().await?;
     let (fee, price) = (U256::from(escrow.payment.arbitrationFee), U256::from(escrow.payment.price));
     let (expected, amount, input, done) = match from {
-        Phase::Offered => (escrow.terms.supplier, fee, Agreement::acceptCall {}.abi_encode(), "accepted"),
+        Phase::Offered => {
+            (escrow.terms.supplier, escrow.collateral + fee, Agreement::acceptCall {}.abi_encode(), "accepted")
+        }
         _ => (escrow.terms.customer, price + fee, Agreement::fundCall {}.abi_encode(), "funded"),
     };
     if (escrow.phase, account.address()) != (from, expected) {
         let reason = format!("this step needs the phase {from:?}, and the key of {expected} as --key");
         return Err(NodeError::Call { reason });
     }
-    if from == Phase::Offered && escrow.is_private() && !escrow.terms.key.is_empty() {
-        check_pinned_key(&account.node, &escrow.terms).await?;
+    if from == Phase::Offered && escrow.is_private() {
+        let terms = &escrow.terms;
+        let sole = Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
+        let devices = if terms.is_total() { escrow.metering().await?.meters } else { vec![sole] };
+        check_pinned_keys(&account.node, terms.thing, &devices).await?;
     }
     confirm(&format!("Agree, and deposit {}?", escrow.amount(amount)), *yes)?;
     if escrow.progress.stage == Stage::Proposed {
@@ -131,6 +139,7 @@ async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), 
 async fn withdraw(args: &PartyArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let escrow = Escrow::read(&account.node, args.address).await?;
+    escrow.bill(&account).await?;
     let credit = escrow.view(&Agreement::creditCall { account: account.address() }).await?;
     if !credit.is_zero() {
         account.send(args.address, &Agreement::withdrawCall { to: account.address() }).await?;
@@ -145,6 +154,7 @@ struct Escrow<'a> {
     address: Address,
     phase: Phase,
     payment: Payment,
+    collateral: U256,
     measurement: u64,
     terms: MeasurementTerms,
     progress: Progress,
@@ -165,7 +175,8 @@ impl<'a> Escrow<'a> {
         let terms = node.view(None, THINGS_ADDRESS, &IMeasurements::termsOfCall { measurement }).await?;
         let phase = node.view(None, address, &Agreement::phaseCall {}).await?;
         let payment = node.view(None, address, &Agreement::paymentCall {}).await?;
-        Ok(Self { node, address, phase, payment, measurement, terms, progress })
+        let collateral = U256::from(node.view(None, address, &Agreement::collateralCall {}).await?);
+        Ok(Self { node, address, phase, payment, collateral, measurement, terms, progress })
     }
 
     async fn view<C: SolCall>(&self, call: &C) -> Result<C::Return, NodeError> {
@@ -196,7 +207,9 @@ impl<'a> Escrow<'a> {
             let credit = self.view(&Agreement::creditCall { account }).await?;
             print_field(role, &format!("{account}{member}, can withdraw {}", self.amount(credit)));
             if part.hasStated && progress.stage != Stage::Final {
-                print_field("  states", &self.describe(&part.statement).await?);
+                let statement =
+                    if terms.is_total() { "the totals".to_owned() } else { self.describe(&part.statement).await? };
+                print_field("  states", &statement);
             }
         }
         self.print_terms().await?;
@@ -232,7 +245,9 @@ impl<'a> Escrow<'a> {
             print_field("subject", &terms.subject.to_string());
         }
         print_field("mapping", &terms.mappingId.to_string());
-        if let Some(property) = model.properties.iter().find(|property| property.property == terms.property) {
+        if terms.is_total() {
+            self.print_metering(&model.properties).await?;
+        } else if let Some(property) = model.properties.iter().find(|property| property.property == terms.property) {
             let (side, limit) = (comparison(terms.comparison), decimal(terms.threshold, terms.exponent));
             let text = format!("{} is {side} {limit} {}", property.iri, property.unit);
             let slot = format_duration(terms.interval.into());
@@ -257,6 +272,9 @@ impl<'a> Escrow<'a> {
             );
             return Ok(());
         }
+        if terms.is_total() {
+            return self.print_bills().await;
+        }
         let free = self.view(&ColdChain::allowedSecondsCall {}).await?;
         let penalty = self.amount(U256::from(self.view(&ColdChain::penaltyPerSecondCall {}).await?) * U256::from(60));
         print_field("penalty", &format!("{penalty} per minute of breach beyond {free} s"));
@@ -277,12 +295,15 @@ impl<'a> Escrow<'a> {
         let transaction: Value = self.node.call("eth_getTransactionByHash", json!([log.transaction_hash])).await?;
         let created = receipt["contractAddress"].as_str().and_then(|address| address.parse().ok());
         let code = transaction["input"].as_str().and_then(|input| input.strip_prefix("0x"));
-        Ok(created == Some(self.address) && code.is_some_and(|code| code.starts_with(TEMPLATE.trim())))
+        let template = if self.terms.is_total() { metered::TEMPLATE } else { TEMPLATE };
+        Ok(created == Some(self.address) && code.is_some_and(|code| code.starts_with(template.trim())))
     }
 
     async fn print_trust(&self) -> Result<(), NodeError> {
         let terms = &self.terms;
-        if !terms.key.is_empty() {
+        if terms.is_total() {
+            print_field("trust", "that only the meters can use their keys");
+        } else if !terms.key.is_empty() {
             print_field("trust", &format!("that only the device can use the {:?} key {}", terms.keyType, terms.key));
         } else if self.is_private() {
             print_field("warning", "no key is pinned, so the supplier can invent or omit readings");
