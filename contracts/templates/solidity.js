@@ -1,14 +1,16 @@
 // Compiles and deploys the contracts of this project.
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { ContractFactory } from 'ethers';
-import solc from 'solc';
 
 const compiled = new Map();
 
 /// Compiles a Solidity file of this project.
 export function compile(file) {
   if (compiled.has(file)) return compiled.get(file);
+  // Loading the compiler takes seconds, which a script that compiles nothing need not spend.
+  const solc = createRequire(import.meta.url)('solc');
   const read = (name) => ({ contents: readFileSync(name, 'utf8') });
   // Without metadata, the same source gives the same code in any project, so another party can recognize it.
   const metadata = { bytecodeHash: 'none', appendCBOR: false };

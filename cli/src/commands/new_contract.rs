@@ -91,12 +91,36 @@ const COLD_CHAIN: Files = embed![
     "scripts/agree.js" = "templates/cold-chain/scripts/agree.js",
     "scripts/cooler.js" = "templates/cold-chain/scripts/cooler.js",
     "scripts/drive.js" = "templates/cold-chain/scripts/drive.js",
+    "scripts/parties.js" = "templates/parties.js",
     "scripts/settle.js" = "templates/cold-chain/scripts/settle.js",
     "scripts/shipment.js" = "templates/cold-chain/scripts/shipment.js",
     "mappings/truck.json" = "models/cold-chain/json-tracker.mapping.json",
     "mappings/logger.json" = "models/climate/milesight-em300.mapping.json",
     "src/ColdChain.sol" = "examples/ColdChain.sol",
     "test/ColdChain.t.sol" = "../tests/clients/forge/test/ColdChain.t.sol",
+];
+
+const METERED: Files = embed![
+    "README.md" = "templates/metered/README.md",
+    "mappings/meter.json" = "templates/metered/mappings/meter.json",
+    "mappings/model.json" = "templates/metered/mappings/model.json",
+    "package.json" = "templates/metered/package.json",
+    "scripts/agree.js" = "templates/metered/scripts/agree.js",
+    "scripts/bill.js" = "templates/metered/scripts/bill.js",
+    "scripts/billing.js" = "templates/metered/scripts/billing.js",
+    "scripts/correct.js" = "templates/metered/scripts/correct.js",
+    "scripts/devices.js" = "templates/metered/scripts/devices.js",
+    "scripts/exchange.js" = "templates/metered/scripts/exchange.js",
+    "scripts/households.js" = "templates/metered/scripts/households.js",
+    "scripts/prepay.js" = "templates/metered/scripts/prepay.js",
+    "scripts/simulate.js" = "templates/metered/scripts/simulate.js",
+    "scripts/tariff.js" = "templates/metered/scripts/tariff.js",
+    "terms.json" = "templates/metered/terms.json",
+    "test/tariff.test.js" = "templates/metered/test/tariff.test.js",
+    "scripts/parties.js" = "templates/parties.js",
+    "src/Households.sol" = "examples/Households.sol",
+    "src/Metered.sol" = "examples/Metered.sol",
+    "src/Token.sol" = "../tests/contracts/Token.sol",
 ];
 
 /// The imports of the repository's examples, and what they become in a project.
@@ -114,12 +138,14 @@ pub enum Template {
     Sensor,
     /// An escrow that pays a carrier, less a penalty for a warm shipment
     ColdChain,
+    /// Recurring bills for the consumption of meters, under a tariff in local time
+    Metered,
 }
 
 /// Arguments of `pervade new-contract`.
 #[derive(Debug, Args)]
 pub struct NewContractArgs {
-    /// Name of the Solidity contract and of the new project directory [default: Sensor or ColdChain]
+    /// Name of the Solidity contract and of the new project directory [default: Sensor, ColdChain or Metered]
     #[arg(value_name = "NAME", value_parser = contract_name)]
     pub name: Option<String>,
     /// Kind of project
@@ -138,6 +164,7 @@ pub fn run(args: &NewContractArgs) -> Result<(), NodeError> {
     let (files, placeholder, default_name) = match args.template {
         Template::Sensor => (SENSOR, "NAME", "Sensor"),
         Template::ColdChain => (COLD_CHAIN, "ColdChain", "ColdChain"),
+        Template::Metered => (METERED, "Metered", "Metered"),
     };
     let name = args.name.as_deref().unwrap_or(default_name);
     let project = args.dir.join(name);

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { Contract, Interface, ZeroAddress, ZeroHash, id, parseEther, parseUnits, toUtf8String } from 'ethers';
 import { compile, deploy } from '../solidity.js';
-import { SHIPMENT_FILE, accountOf, addressOf, main, measurements, print, provider, readJson, send, terms, things } from './shipment.js';
+import { SHIPMENT_FILE, accountOf, addressOf, main, measurements, print, provider, send, shipment, terms, things } from './shipment.js';
 
 const TEMPERATURE = id('http://qudt.org/vocab/quantitykind/Temperature');
 /// Members of the enums in IThings.sol.
@@ -81,7 +81,7 @@ async function constructorArguments(startTime) {
 
 /// Returns the deployed contract if its code and terms match this project. The other party may have written shipment.json.
 async function verifiedEscrow() {
-  const { address, hash } = readJson(SHIPMENT_FILE);
+  const { address, hash } = shipment();
   const { abi, bytecode } = compile(SOURCE);
   const receipt = hash && (await provider.getTransactionReceipt(hash));
   if (!receipt) throw new Error(`the deployment in ${SHIPMENT_FILE} is not on this chain; check PERVADE_RPC, or run \`npm run agree offer\``);

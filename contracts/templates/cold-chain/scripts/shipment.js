@@ -1,60 +1,17 @@
-// The settings, accounts and contracts that the scripts share.
-import { existsSync, readFileSync } from 'node:fs';
-import { Contract, JsonRpcProvider, Wallet } from 'ethers';
-import { compile } from '../solidity.js';
+// The contracts that the scripts share.
+import { Contract } from 'ethers';
+import { precompile, provider, readJson } from './parties.js';
 
-const URL = process.env.PERVADE_RPC ?? 'http://127.0.0.1:8545';
+export * from './parties.js';
+
 /// The file in which `agree.js` records the contract's address and ABI. The other party needs a copy of it.
 export const SHIPMENT_FILE = 'shipment.json';
-
-export const provider = new JsonRpcProvider(URL, undefined, { cacheTimeout: -1, pollingInterval: 200 });
-export const terms = readJson('terms.json');
-
-export function readJson(file) {
-  if (!existsSync(file)) throw new Error(`${file} does not exist; ${file === SHIPMENT_FILE ? 'run `npm run agree` first' : 'check terms.json'}`);
-  return JSON.parse(readFileSync(file, 'utf8'));
-}
-
-/// Returns the address of the `shipper` or the `carrier`, which terms.json gives directly or as a keystore.
-export const addressOf = (party) => (terms[party].startsWith('0x') ? terms[party] : `0x${readJson(terms[party]).address}`);
-
-/// Opens the keystore of a party with the password in KEYSTORE_PASSWORD. Returns null if only its address is known.
-export async function accountOf(party) {
-  if (terms[party].startsWith('0x')) return null;
-  const wallet = await Wallet.fromEncryptedJson(JSON.stringify(readJson(terms[party])), process.env.KEYSTORE_PASSWORD ?? '');
-  return wallet.connect(provider);
-}
-
-/// Returns a precompile, whose interface is in src/pervade.
-export const precompile = (name, number) =>
-  new Contract(`0x${number.toString(16).padStart(40, '0')}`, compile(`src/pervade/${name}.sol`).abi, provider);
-
 export const things = precompile('IThings', 0x7101);
 export const measurements = precompile('IMeasurements', 0x7101);
+export const shipment = () => readJson(SHIPMENT_FILE, 'run `npm run agree` first');
 
 /// Returns the contract that `agree.js` has deployed.
 export function escrow() {
-  const { address, abi } = readJson(SHIPMENT_FILE);
+  const { address, abi } = shipment();
   return new Contract(address, abi, provider);
-}
-
-/// Sends a transaction and waits for it. Gas can change between the estimate and the block, so it adds a margin.
-export async function send(method, args = [], value = 0n) {
-  const gasLimit = (await method.estimateGas(...args, { value })) + 300_000n;
-  return (await method(...args, { value, gasLimit })).wait();
-}
-
-export const print = (label, text) => console.log(`${label.padEnd(11)}${text}`);
-
-/// Runs a script, and reports a failure in one line.
-export async function main(script) {
-  try {
-    // Without this check, ethers would retry forever.
-    await fetch(URL).catch(() => Promise.reject(new Error(`no node responds at ${URL}; start \`pervade devnet\`, or set PERVADE_RPC`)));
-    await script();
-  } catch (error) {
-    console.error(`error: ${error.info?.error?.message ?? error.shortMessage ?? error.message}`);
-    process.exitCode = 1;
-  }
-  provider.destroy();
 }

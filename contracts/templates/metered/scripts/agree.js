@@ -1,0 +1,92 @@
+// Offers the next billing period, and takes the steps of the parties whose keystores are in terms.json.
+import { ZeroAddress } from 'ethers';
+import { compile, deploy } from '../solidity.js';
+import { allow, describe, money, now, ownParties, save, state, token, units } from './billing.js';
+import { findCounters, findMeter, findThing } from './devices.js';
+import { addressOf, main, precompile, print, send, terms } from './parties.js';
+import { compileTariff, nextPeriod, scaled } from './tariff.js';
+
+const SOURCE = 'src/Metered.sol';
+/// The most meters that one agreement can have.
+const METERS_MAX = 250;
+const [totals, measurements] = ['ITotals', 'IMeasurements'].map((name) => precompile(name, 0x7101));
+const seconds = (name) => scaled(name, terms[name]);
+const amount = (name) => units(name, terms[name]);
+
+/// Stores a tariff or a list of meters, and returns its ID.
+async function define(method, value) {
+  await send(method, [value]);
+  return method.staticCall(value);
+}
+
+async function prepareToken(account) {
+  const isNew = terms.token === 'test' && !state.token;
+  state.token ??= isNew ? (await deploy('src/Token.sol', [0], account)).target : terms.token;
+  if (terms.token !== 'test' && terms.token !== state.token) throw new Error(`agreements.json uses the token ${state.token}; move that file away to start again`);
+  state.decimals = Number(await token().decimals());
+  for (const party of isNew ? ['supplier', 'customer'] : []) await send(token().connect(account).mint, [addressOf(party), units('funds', 1e9)]);
+  save();
+}
+
+/// Returns the groups of meters, each with the ID of its list.
+async function defineGroups(account) {
+  const groups = [];
+  if (new Set(terms.meters.map(({ id }) => String(id))).size !== terms.meters.length) throw new Error('terms.json: a meter is listed twice');
+  for (let first = 0; first < terms.meters.length; first += METERS_MAX) {
+    const [entries, list] = [terms.meters.slice(first, first + METERS_MAX), []];
+    for (const entry of entries) list.push(await findMeter(entry));
+    const meters = entries.map(({ id, household }, index) => ({ id: String(id), household, device: list[index].device }));
+    groups.push({ meters, id: await define(totals.connect(account).defineMeters, list) });
+  }
+  return groups;
+}
+
+async function deposit(contract, { supplier, customer }, { price, arbitrationFee }, collateral) {
+  if (supplier) {
+    await send(measurements.connect(supplier).approveMeasurement, [await contract.measurement()]);
+    await allow(supplier, contract, collateral + arbitrationFee);
+    await send(contract.connect(supplier).accept);
+    print('accepted', `the supplier has deposited ${money(collateral + arbitrationFee)}`);
+  } else {
+    print('next', `the supplier runs \`pervade agreement accept ${contract.target}\``);
+  }
+  if (!supplier || !customer) return print('next', `the customer runs \`pervade agreement fund ${contract.target}\``);
+  await allow(customer, contract, price + arbitrationFee);
+  await send(contract.connect(customer).fund);
+  print('funded', `the customer has deposited ${money(price + arbitrationFee)}`);
+}
+
+await main(async () => {
+  if (terms.private && !terms.arbiter) throw new Error('terms.json: private meters need an "arbiter", which is an account of a third member');
+  const [parties, thing] = [await ownParties(), await findThing()];
+  const [account, { mappingId, properties }] = [parties.customer ?? parties.supplier, await findCounters(thing)];
+  state.abi = compile(SOURCE).abi;
+  await prepareToken(account);
+  const groups = await defineGroups(account);
+  const period = nextPeriod(terms, now(), state.agreedUntil);
+  const { tariff, divisor } = compileTariff(terms, period, properties);
+  const common = {
+    supplier: addressOf('supplier'), customer: addressOf('customer'), arbiter: terms.private ? addressOf('arbiter') : ZeroAddress, thing, mappingId,
+    tariff: await define(totals.connect(account).defineTariff, tariff),
+    graceSeconds: seconds('graceSeconds'), responseSeconds: terms.private ? seconds('responseSeconds') : 0,
+  };
+  for (const { id, meters } of groups) {
+    // A run that has failed may have offered some groups, which must not be billed twice.
+    const earlier = state.agreements.find((it) => it.start === period.start && it.meters.some(({ device }) => device === meters[0].device));
+    if (earlier) {
+      print('exists', `${earlier.address}; check it with \`pervade agreement show\``);
+      continue;
+    }
+    const [price, collateral] = ['pricePerMeter', 'collateralPerMeter'].map((name) => amount(name) * BigInt(meters.length));
+    const payment = { token: state.token, price, arbitrationFee: terms.private ? amount('arbitrationFee') : 0n };
+    const billing = { collateral, correctionLimit: amount('correctionLimit'), billingUnit: amount('roundTo'), divisor, correctionSeconds: seconds('correctionSeconds') };
+    const contract = await deploy(SOURCE, [{ ...common, meters: id }, payment, billing], account);
+    state.agreements.push({ address: contract.target, ...period, meters, exponents: properties.map(({ exponent }) => exponent) });
+    state.agreedUntil = period.start;
+    save();
+    print('offered', describe(state.agreements.at(-1)));
+    await deposit(contract, parties, payment, collateral);
+  }
+  state.agreedUntil = period.end;
+  save();
+});
