@@ -23,9 +23,9 @@ devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 854
 dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev
 
-# One or more of: shipping, tracking, delivery, manufacturing, cold-chain. The default is all of them.
+# One or more of: shipping, tracking, delivery, manufacturing, cold-chain, metering. The default is all of them.
 STORY ?=
-demo: ## Run the paper's use cases and a cold-chain pilot on four validators, with real brokers and simulated devices
+demo: ## Run the paper's use cases and two agreements on four validators, with real brokers and simulated devices
 	scripts/install-deps.sh --tests
 	cargo build --release --package pervade-cli --package pervade-demo
 	$(TARGET_DIR)/release/demo $(STORY)

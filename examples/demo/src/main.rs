@@ -1,4 +1,4 @@
-//! Runs the paper's use cases and a cold-chain pilot on a local network and narrates them as they happen (`make demo`).
+//! Runs the paper's use cases and two agreements on a local network and narrates them as they happen (`make demo`).
 //!
 //! ```text
 //!   terminal ◄── story ──► simulated devices ──► Mosquitto, RabbitMQ, HTTP, CoAP ──► gateways in four validators
@@ -11,6 +11,7 @@ mod cold_chain;
 mod delivery;
 mod interactive;
 mod manufacturing;
+mod metering;
 mod network;
 mod shipping;
 mod story;
@@ -25,7 +26,7 @@ use std::{
 };
 use story::Story;
 
-/// Run the paper's use cases and a cold-chain pilot on four validators with real brokers, and watch them in the explorer
+/// Run the paper's use cases and two agreements on four validators with real brokers, and watch them in the explorer
 #[derive(Debug, Parser)]
 #[command(name = "demo")]
 struct Args {

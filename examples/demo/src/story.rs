@@ -1,5 +1,5 @@
 //! The list of stories. Four of them demonstrate the use cases of the paper.
-use crate::{cold_chain, delivery, manufacturing, network::DemoNetwork, shipping, tracking};
+use crate::{cold_chain, delivery, manufacturing, metering, network::DemoNetwork, shipping, tracking};
 use std::time::Instant;
 
 /// A use case that the demo can run.
@@ -15,12 +15,14 @@ pub(crate) enum Story {
     Manufacturing,
     /// A truck goes offline while it is warm, and its backlog still costs the carrier a penalty
     ColdChain,
+    /// A meter rolls over and reports a false zero, and its bill is still right
+    Metering,
 }
 
 impl Story {
     /// All stories, in the default order.
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Shipping, Self::Tracking, Self::Delivery, Self::Manufacturing, Self::ColdChain];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Shipping, Self::Tracking, Self::Delivery, Self::Manufacturing, Self::ColdChain, Self::Metering];
 
     const fn title(self) -> &'static str {
         match self {
@@ -29,6 +31,7 @@ impl Story {
             Self::Delivery => "Delivery: a confirmation survives a network outage",
             Self::Manufacturing => "Manufacturing: one contract monitors machines from three vendors",
             Self::ColdChain => "Cold chain: a truck goes offline while it is warm",
+            Self::Metering => "Metering: an energy community pays a time-of-use tariff",
         }
     }
 
@@ -45,6 +48,7 @@ impl Story {
             Self::Delivery => delivery::run(network).await?,
             Self::Manufacturing => manufacturing::run(network).await?,
             Self::ColdChain => cold_chain::run(network).await?,
+            Self::Metering => metering::run(network).await?,
         }
         println!("  All checks passed in {:.1} s.", started.elapsed().as_secs_f64());
         Ok(())
