@@ -20,15 +20,15 @@ const DAY: u32 = 86_400;
 const CALLS: u64 = 32;
 
 /// Registers a public thing whose messages the caller attests.
-fn register(bench: &mut GasBench) -> eyre::Result<()> {
+pub(super) fn register(bench: &mut GasBench, id: &str) -> eyre::Result<()> {
     let description = format!(
-        r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "{ID}", "title": "T",
+        r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "{id}", "title": "T",
         "securityDefinitions": {{"n": {{"scheme": "nosec"}}}}, "security": "n"}}"#
     );
-    let (thing, description) = (thing_name(bench.caller, ID), description.into_bytes().into());
+    let (thing, description) = (thing_name(bench.caller, id), description.into_bytes().into());
     let calls = [
         encoded(&IThings::registerCall {
-            id: ID.into(),
+            id: id.into(),
             keyType: IThings::KeyType::None,
             key: Bytes::new(),
             description,
@@ -42,7 +42,7 @@ fn register(bench: &mut GasBench) -> eyre::Result<()> {
 
 /// Returns the cases for a public thing and for the private fleet of `threshold`, whose mapping they use.
 pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
-    register(bench)?;
+    register(bench, ID)?;
     let (limits, members) = (&Rules::LATEST.limits, super::governance::members(bench.caller));
     let (slots, count) = limits.measured_slots_max.zip(limits.thing_measurements_max).ok_or_eyre("no measurements")?;
     let now = bench.chain.storage.head().header().timestamp;

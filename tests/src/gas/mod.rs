@@ -23,6 +23,7 @@ mod semantics;
 mod size;
 mod solidity;
 mod things;
+mod totals;
 mod triggers;
 
 use crate::{journey::worst_case, load::table};
@@ -194,6 +195,7 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
         commands::cases,
         ingest::cases,
         private::cases,
+        totals::cases,
         governance::cases,
     ] {
         for case in cases(&mut bench)? {
