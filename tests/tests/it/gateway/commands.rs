@@ -1,9 +1,16 @@
 //! Commands from a contract to devices that are away, asleep, silent or unwilling, through real gateways and servers.
+use alloy_primitives::{B256, U256};
+use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings, private::stream_name};
 use pervade_tests::gateway::{
+    AccountClient,
     ActuatorProtocol::{self, Amqp, Coap, Http, Modbus, Mqtt, Opcua},
     BrokerProtocol, CliTestbed, CommandOptions, CommandSite,
     ContractOutcome::{Confirmed, HandedOver, Refused, Replaced, Unknown},
     command_faults, mqtt_responder, now_ms, wait_until,
+};
+use pervade_tests::{
+    harness::{NodeOptions, RunningNode, dev_account},
+    journey::request,
 };
 use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
 use serde_json::{Value, json};
@@ -100,6 +107,40 @@ async fn private_devices_are_commanded_by_tag_without_revealing_their_names_or_r
     );
     let status = rpc.call("pervade_gatewayStatus", json!([])).await?.to_string();
     assert!(status.contains("private device failed") && !(status + &testbed.node.log()).contains("marked-"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_of_requests_ends_at_4096_devices_and_skips_none() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let node = RunningNode::start(&NodeOptions::dev(dir.path())).await?;
+    let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
+    let (id, gateway) = (B256::ZERO, dev_account(1).address());
+    let (thing, code) =
+        (stream_name(owner.address(), id), include_str!("../../../../contracts/examples/Commander.hex"));
+    let consumer = owner.deploy(code, Vec::new(), U256::ZERO).await?;
+    let stream = IPrivateStreams::registerPrivateCall {
+        blindedId: id,
+        isFleet: true,
+        definitionHash: id,
+        gateways: vec![gateway],
+    };
+    owner.things(&stream).await?;
+    owner.things(&IThings::grantCall { thing, consumer, operations: 0b100, expiry: u64::MAX }).await?;
+    for count in [1_024_u64, 1_024, 1_024, 1_024, 1_023, 1] {
+        let command = request(thing, IThings::Operation::InvokeAction, "stop", id, now_ms() / 1_000 + 3_600).request_;
+        let devices = (0..count).map(|tag| U256::from(tag).into()).collect();
+        owner
+            .call(consumer, &IFleetCommands::commandFleetCall { command, devices }, U256::from(10_u64.pow(18)))
+            .await?;
+    }
+    for (mut filter, sizes) in [(json!({ "thing": thing }), [4, 2]), (json!({ "gateway": gateway }), [5, 1])] {
+        for size in sizes {
+            let mut page = node.rpc.call("pervade_getRequests", json!([filter])).await?;
+            assert_eq!(page["requests"].as_array().map(Vec::len), Some(size), "{filter}");
+            filter["cursor"] = page["next"].take();
+        }
+    }
     Ok(())
 }
 
