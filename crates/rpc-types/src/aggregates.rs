@@ -102,7 +102,7 @@ impl Aggregate {
 }
 
 /// Formats `magnitude * 10^exponent` with exactly `-exponent` decimal places, or none if the exponent is positive.
-fn decimal(is_negative: bool, magnitude: U512, exponent: i32) -> String {
+pub(crate) fn decimal(is_negative: bool, magnitude: U512, exponent: i32) -> String {
     let sign = if is_negative && !magnitude.is_zero() { "-" } else { "" };
     let (digits, places) = (magnitude.to_string(), exponent.unsigned_abs() as usize);
     if exponent >= 0 {

@@ -32,6 +32,8 @@ mod events;
 #[cfg(feature = "serde")]
 mod gateway;
 #[cfg(feature = "serde")]
+mod metering;
+#[cfg(feature = "serde")]
 mod observations;
 #[cfg(feature = "serde")]
 mod private;
@@ -69,6 +71,7 @@ pub use {
         AttemptFailure, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection, StreamStatus,
         SubscriptionError, TenantStatus, WaitingDevice,
     },
+    metering::{BillPage, BillProof, ConsumptionPage, ConsumptionSeries, CustomerDevice, MeterBill, PeriodConsumption},
     observations::{
         GapReason, HistoryFilter, HistoryGap, HistoryStart, ObservationEntry, ObservationPage, ObservedValue,
         RetainedHistory, SourceLog,

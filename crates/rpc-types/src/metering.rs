@@ -1,0 +1,151 @@
+//! The responses about meters: their consumption, their bills, and the proof of a bill.
+use crate::{BundleRequest, HistoryGap, ProofBundle, aggregates::decimal};
+use alloc::{string::String, vec::Vec};
+use alloy_primitives::{Address, B256, Bytes, U64, U256, U512};
+use serde::{Deserialize, Serialize};
+
+/// The consumption of some meters. Each meter counts on exactly one page, so the pages add up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ConsumptionPage {
+    /// The start of each period in local time, such as `2026-10-25T02:00+01:00`.
+    pub periods: Vec<String>,
+    /// One series for each property, unit and scale.
+    pub series: Vec<ConsumptionSeries>,
+    /// The times for which the node cannot serve private readings.
+    pub gaps: Vec<HistoryGap>,
+    /// The cursor of a fleet's next page, or `None` on the last page.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub next: Option<B256>,
+}
+
+/// The increases of one counter, summed over meters.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ConsumptionSeries {
+    /// The property's ID.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub property: B256,
+    /// The property's IRI, or `None` if its model is not available.
+    pub iri: Option<String>,
+    /// The unit of the quantities.
+    pub unit: String,
+    /// The decimal scale of the quantities.
+    pub exponent: i8,
+    /// The number of meters.
+    pub meters: u64,
+    /// The number of readings that do not count, such as dips and spikes.
+    pub rejected: u64,
+    /// The consumption in each period.
+    pub values: Vec<PeriodConsumption>,
+}
+
+/// The consumption in one period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct PeriodConsumption {
+    /// The known increase, in units of `10^exponent`.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub quantity: U256,
+    /// The number of meters for which a gap across an end of the period was interpolated.
+    pub estimated: u64,
+    /// The number of meters whose increase is unknown for a part of the period.
+    pub doubtful: u64,
+}
+
+impl ConsumptionPage {
+    /// Adds a series of other meters in the same periods.
+    pub fn add(&mut self, more: ConsumptionSeries) {
+        let is_same = |it: &&mut ConsumptionSeries| {
+            (it.property, &it.unit, it.exponent) == (more.property, &more.unit, more.exponent)
+        };
+        let Some(sum) = self.series.iter_mut().find(is_same) else { return self.series.push(more) };
+        (sum.meters, sum.rejected) =
+            (sum.meters.saturating_add(more.meters), sum.rejected.saturating_add(more.rejected));
+        for (sum, more) in sum.values.iter_mut().zip(more.values) {
+            sum.quantity = sum.quantity.saturating_add(more.quantity);
+            sum.estimated = sum.estimated.saturating_add(more.estimated);
+            sum.doubtful = sum.doubtful.saturating_add(more.doubtful);
+        }
+    }
+}
+
+impl ConsumptionSeries {
+    /// Formats a quantity as an exact decimal number.
+    pub fn decimal(&self, quantity: U256) -> String {
+        decimal(false, U512::from(quantity), self.exponent.into())
+    }
+}
+
+/// A page of bills, newest first. It can be empty even if more follow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct BillPage {
+    /// The bills.
+    pub bills: Vec<MeterBill>,
+    /// The cursor of the next page, or `None` on the last page.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Quantity>"))]
+    pub next: Option<U256>,
+}
+
+/// The bill of one meter for one period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct MeterBill {
+    /// The number of the total, which all bills of one agreement share.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub measurement: U64,
+    /// The agreement.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
+    pub contract: Address,
+    /// The meter's device.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub device: B256,
+    /// The start of the period, in Unix milliseconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub from_time_ms: U64,
+    /// The end of the period.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub to_time_ms: U64,
+    /// The amount as a decimal number of whole tokens. A negative one is a credit.
+    pub amount: String,
+    /// The symbol that the token reports, or else its address.
+    pub currency: String,
+    /// The basis of the amount: `measured`, `estimated`, `doubtful` or `corrected`.
+    pub quality: String,
+}
+
+/// A device that a customer's credential may read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct CustomerDevice {
+    /// The on-chain identifier or tag.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub thing: B256,
+    /// The ID, if the node knows it.
+    pub id: Option<String>,
+}
+
+/// The proof of a bill and its terms. In a file, the bundles with the meter's readings follow it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BillProof {
+    /// The number of the total.
+    pub measurement: U64,
+    /// The index of the meter in the total's list.
+    pub meter: u32,
+    /// The ABI encoding of the tariff, whose hash is in the terms.
+    pub tariff: Bytes,
+    /// The ABI encoding of the list of meters, whose hash is in the terms.
+    pub meters: Bytes,
+    /// The receipts with the terms, the meter's exchanges, the bill and its correction.
+    pub receipts: ProofBundle,
+    /// The requests for the bundles that must follow. The verifier ignores them.
+    pub readings: Vec<BundleRequest>,
+}
