@@ -4,7 +4,9 @@ use super::{
     check::{self, CheckArgs},
     definitions::define,
     description::{self, BrokerEndpoint, WillArgs},
-    grant, merge, names,
+    grant, merge,
+    meter_keys::{self, MeterKey},
+    names,
     plant::{self, PlantArgs},
     print_field,
     private::{PrivateArgs, Registration},
@@ -16,6 +18,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
+use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, Rules, thing_name};
 use pervade_gateway::{WebhookSender, limits::NAME_LEVELS_MAX};
@@ -61,6 +64,10 @@ pub struct AddArgs {
     /// mapping, the model to generate mappings for [default: a bundled one]
     #[arg(long, value_name = "FILE", requires = "decoded")]
     pub model: Option<PathBuf>,
+    /// Public key of a meter that signs its own records, as with OCMF: hexadecimal DER, p256:HEX or secp256k1:HEX. For a
+    /// fleet, prefix the device's ID and repeat the option
+    #[arg(long = "meter-key", value_name = "[ID=]KEY", requires = "mapping", conflicts_with_all = ["modbus", "opcua"], value_parser = MeterKey::parse)]
+    pub meter_keys: Vec<MeterKey>,
     /// Name of the property that the topic or queue carries (default: state). With --description, a property or event
     /// that the mapping decodes; can be repeated
     #[arg(long = "property", value_name = "NAME")]
@@ -181,9 +188,10 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     }
     // Validate the description before sending any transaction.
     let draft = describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
+    meter_keys::check(args)?;
     let account = Account::open(&args.account).await?;
     print_field("account", &account.address().to_string());
-    let private = Registration::prepare(&account, args, &draft).await?;
+    let mut private = Registration::prepare(&account, args, &draft).await?;
     let gateways = gateways(&account, args).await?;
     check::probe(&account, &draft, &gateways, &args.check).await?;
     let mapping = match (&args.mapping, args.webhook.server()) {
@@ -193,11 +201,17 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
         (Some(file), None) => Some(define(&account, file, args.model.as_deref()).await?),
         (None, _) => None,
     };
+    if let (Some(private), Some(mapping)) = (&mut private, mapping) {
+        private.add_meter_keys(args, mapping)?;
+    }
     let description = with_earlier(&account, args, private.as_ref(), &describe(args, mapping)?).await?;
     let thing = match args.webhook.webhook {
         Some(_) => register_webhook(&account, args, &description, private, &gateways).await?,
         None => register(&account, &args.id, description, private, &gateways).await?,
     };
+    if let (false, Some(mapping)) = (args.private.private, mapping) {
+        meter_keys::register(&account, args, thing, mapping).await?;
+    }
     Ok((account, thing))
 }
 
@@ -291,7 +305,10 @@ async fn assign_gateways(
     gateways: &[Address],
 ) -> Result<(), NodeError> {
     let current = account.view(THINGS_ADDRESS, &IThings::minTrustLevelOfCall { thing }).await?;
-    let has_key = names::get(&account.node, thing).await?.is_some_and(|known| !known.key.is_empty());
+    // Gateways carry the records of a meter like unsigned messages. The chain still requires their signatures.
+    let has_key = names::get(&account.node, thing)
+        .await?
+        .is_some_and(|known| ![0, PublicKey::METER_KEY_BYTES].contains(&known.key.len()));
     let minimum = match (min_trust, current) {
         (Some(TrustLevel::Gateway), _) => IThings::TrustLevel::Gateway,
         (Some(TrustLevel::Quorum), _) => IThings::TrustLevel::Quorum,

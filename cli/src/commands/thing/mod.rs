@@ -8,6 +8,7 @@ mod enrollment;
 pub mod fleet;
 mod history;
 mod merge;
+mod meter_keys;
 mod plant;
 mod presets;
 mod private;

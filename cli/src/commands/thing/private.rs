@@ -102,7 +102,14 @@ impl Registration {
             let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();
             rule = Some(enrollment::admitting(rule, &enrollment::status(&account.node, stream).await?, count, prefix));
         }
-        Ok(Some(Self { keys: device_keys(args, known.as_ref())?, known, readers, rule }))
+        Ok(Some(Self { keys: device_keys(args, &[], known.as_ref())?, known, readers, rule }))
+    }
+
+    /// Adds the keys of meters, which are bound to their mapping.
+    pub(super) fn add_meter_keys(&mut self, args: &AddArgs, mapping: B256) -> Result<(), NodeError> {
+        let meters = Vec::from_iter(args.meter_keys.iter().map(|key| key.device_key(mapping)));
+        self.keys = device_keys(args, &meters, self.known.as_ref())?;
+        Ok(())
     }
 
     /// Returns the description that is registered now.
@@ -168,10 +175,14 @@ impl Registration {
 }
 
 /// Returns the registered keys together with those of the arguments.
-fn device_keys(args: &AddArgs, known: Option<&Known>) -> Result<BTreeMap<String, DeviceKey>, NodeError> {
+fn device_keys(
+    args: &AddArgs,
+    meters: &[String],
+    known: Option<&Known>,
+) -> Result<BTreeMap<String, DeviceKey>, NodeError> {
     let registered = known.filter(|known| known.on_chain.is_some());
     let mut keys = registered.and_then(|known| known.definition.keys().ok()).unwrap_or_default();
-    for text in &args.private.device_keys {
+    for text in args.private.device_keys.iter().chain(meters) {
         let ((id, key), is_fleet) = (text.rsplit_once('=').unwrap_or((&args.id, text)), names::is_fleet(&args.id));
         if is_fleet == (id == args.id) {
             return Err(invalid("device-key", "write ID=KEY for a device of a fleet, and KEY for a single thing"));
