@@ -1,12 +1,13 @@
 //! Defines models and mappings on chain, and reads them back.
 use super::files::load;
 use crate::{account::Account, commands::print_field, remote::Remote};
-use alloy_primitives::B256;
+use alloy_primitives::{B256, U256, keccak256};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::ISemantics;
+use pervade_contracts::{ISemantics, ProtocolVersion, Rules};
 use pervade_gateway::service::compile_mapping;
 use pervade_node::NodeError;
 use pervade_semantics::{Error, Format, Mapping, SemanticModel};
+use serde_json::json;
 use std::path::Path;
 
 /// Defines the mapping in `file` and its model if they do not exist yet. Returns the mapping ID.
@@ -67,14 +68,35 @@ pub(in crate::commands) async fn define_compiled(
         account.send(SEMANTICS_ADDRESS, &define).await?;
     }
     print_field("mapping", &format!("{id}  {name}"));
+    print_guesses(&account.node, id).await;
     Ok(id)
 }
 
-/// Reads a mapping and its model from the chain and compiles them.
+/// Warns if a mapping on chain follows rules that can record a wrong value.
+pub(in crate::commands) async fn print_guesses(node: &Remote, id: B256) {
+    let guesses = Vec::from_iter(fetch(node, id).await.iter().flat_map(Mapping::guesses).map(ToString::to_string));
+    if !guesses.is_empty() {
+        let fix = "Under version 2, change its description to give it a new ID, and add the thing again";
+        print_field(
+            "unsafe",
+            &format!("protocol version 1 defined this mapping, so {}. {fix}", guesses.join(", and ")),
+        );
+    }
+}
+
+/// Reads a mapping and its model from the chain and compiles them as the version that defined them.
 pub(in crate::commands) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
     let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
     let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
-    compile_mapping(&mapping, model).ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
+    // The specification of the Semantics precompile places the version in bits 64 to 79 of the mapping's first slot.
+    let slot = keccak256([id, B256::with_last_byte(1)].concat());
+    let head: U256 = node.call("eth_getStorageAt", json!([SEMANTICS_ADDRESS, slot, "latest"])).await?;
+    let rules = Rules::for_version(ProtocolVersion::new(head.wrapping_shr(64).wrapping_to()));
+    let compiled = compile_mapping(&mapping, model).zip(rules);
+    let compiled = compiled.and_then(|(latest, rules)| {
+        Mapping::compile_with(latest.model(), latest.format(), &mapping.program, rules).ok()
+    });
+    compiled.ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
 }
 
 fn format(format: Format) -> ISemantics::Format {

@@ -1,5 +1,5 @@
 //! `pervade thing list` and `pervade thing show`.
-use super::{NameArgs, Operation, names, node, print_field, watch};
+use super::{NameArgs, Operation, definitions, names, node, print_field, watch};
 use crate::{commands::private::node_status, remote::Remote};
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
@@ -75,8 +75,11 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     if let Ok(description) = Description::parse(thing.description.as_bytes()) {
         for (operation, affordance) in description.subscribable() {
             let mapping = description.mapping(operation, &affordance);
-            let mapping = mapping.map_or("raw bytes".to_owned(), |mapping| format!("mapping {mapping}"));
-            print_field("subscribed", &format!("{affordance}, {mapping}"));
+            let decoding = mapping.map_or("raw bytes".to_owned(), |mapping| format!("mapping {mapping}"));
+            print_field("subscribed", &format!("{affordance}, {decoding}"));
+            if let Some(mapping) = mapping {
+                definitions::print_guesses(&node, mapping).await;
+            }
         }
     }
     for (consumer, (operations, _)) in names::grants(&node, name, thing.fleet).await? {
