@@ -17,6 +17,7 @@ interface ChartProps {
 }
 
 const HEIGHT = 260;
+const AXIS_FONT = "12px system-ui, sans-serif";
 /** The time that is displayed on either side of a single reading, in seconds. */
 const SINGLE_SECONDS = 300;
 
@@ -68,7 +69,7 @@ function visibleLimits({ limits = [], series: { points } }: ChartProps): Limit[]
   return limits.filter(({ fromMs, toMs }) => fromMs <= (points.at(-1)?.timeMs ?? 0) && toMs > (points[0]?.timeMs ?? 0));
 }
 
-const DIGITS = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 7 });
+const DIGITS = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 7, maximumFractionDigits: 3, roundingPriority: "morePrecision" });
 const CLOCK = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit" });
 const CLOCK_SECONDS = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
 const DAY = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
@@ -109,9 +110,18 @@ function drawLimits(chart: uPlot, props: ChartProps): void {
   ctx.restore();
 }
 
+/** Returns the width that the longest label of the value axis needs. */
+function axisWidth({ ctx }: uPlot, labels: string[] | null): number {
+  ctx.save();
+  ctx.font = AXIS_FONT;
+  const widths = (labels ?? []).map((label) => ctx.measureText(label).width);
+  ctx.restore();
+  return Math.ceil(Math.max(48, ...widths)) + 12;
+}
+
 function options(width: number, props: () => ChartProps): uPlot.Options {
   const [ink, line, accent] = [color("--muted"), color("--line"), color("--accent")];
-  const axis: uPlot.Axis = { stroke: ink, font: "12px system-ui, sans-serif", grid: { stroke: line, width: 1 }, ticks: { show: false } };
+  const axis: uPlot.Axis = { stroke: ink, font: AXIS_FONT, grid: { stroke: line, width: 1 }, ticks: { show: false } };
   const symbol = unitSymbol(props().unit);
   const format = (value: number | null) => (value === null ? "–" : `${DIGITS.format(value)} ${symbol}`);
   const select = (chart: uPlot) => {
@@ -132,7 +142,7 @@ function options(width: number, props: () => ChartProps): uPlot.Options {
     cursor: { y: false, points: { size: 7 }, drag: { setScale: false } },
     hooks: { setSelect: [select], drawAxes: [(chart) => drawLimits(chart, props())] },
     scales: { x: { range: (_, min, max) => (max > min ? [min, max] : [min - SINGLE_SECONDS, max + SINGLE_SECONDS]) }, y: { range: valueRange } },
-    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: 60, values: (_, ticks) => ticks.map(format) }],
+    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: axisWidth, values: (_, ticks) => ticks.map(format) }],
     bands: [{ series: [2, 3], fill: `color-mix(in srgb, ${accent} 22%, transparent)` }],
     series: [
       { label: "Time", value: (_, seconds) => (seconds ? dateTime(seconds * 1000) : "–") },
