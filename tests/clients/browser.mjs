@@ -2,7 +2,7 @@
 // Usage: demo tracking shipping --then node browser.mjs
 // PERVADE_URL is the network, and PERVADE_BIN is the binary used to start further nodes. See pages.mjs for screenshots.
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { JsonRpcProvider, Wallet, id } from 'ethers';
@@ -159,10 +159,10 @@ for (const [size, screen] of Object.entries(SIZES)) {
 class DevNode {
   directory = mkdtempSync(join(tmpdir(), 'pervade-explorer-'));
 
-  async start() {
+  async start(...options) {
     this.port ??= await freePort();
     const ports = ['--http.port', String(this.port), '--ws.port', String(this.port)];
-    this.process = spawn(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports], { stdio: 'ignore' });
+    this.process = spawn(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports, ...options], { stdio: 'ignore' });
     this.url = `http://127.0.0.1:${this.port}`;
     await until('the node', () => fetch(`${this.url}/ready`).then((response) => response.ok, () => false));
   }
@@ -204,6 +204,34 @@ await step('reconnects after the node restarts', async () => {
   await page.getByText('The node stopped responding').waitFor({ state: 'detached' });
   await page.context().close();
 });
+
+await step('displays consumption, and only that of their own meter to a customer', async () => {
+  const devProvider = new JsonRpcProvider(node.url, undefined, { cacheTimeout: -1, pollingInterval: 100 });
+  const world = new World(Wallet.fromPhrase(MNEMONIC, devProvider));
+  const [device, property] = [await world.device('meter'), 'urn:example:energy'];
+  const model = { iri: 'urn:example:meter', properties: [{ iri: property, kind: 'Counter', unit: 'W.h' }] };
+  const { mappingId } = await world.defineDocuments(model, { observations: [{ property, each: '$', value: '@[1]', time: { path: '@[0]', format: 'unix-ms' } }] });
+  const yesterday = new Date().setUTCHours(-24, 0, 0, 0);
+  const readings = [12_340_000, 12_341_000, 0, 12_343_000, 12_343_500].map((value, hour) => [yesterday + hour * 3_600_000, value]);
+  await world.publish(await world.message(device, readings, { mappingId }));
+  devProvider.destroy();
+  const [keys, key] = [join(node.directory, 'keys'), 'key-of-a-customer'];
+  writeFileSync(keys, `${key} device:${device.thing}`, { mode: 0o600 });
+  await node.kill();
+  await node.start('--rpc.keys', keys);
+
+  const page = await open(`${node.url}/#/thing/${device.thing}`, { timezoneId: 'UTC' });
+  await shows(page, '3.5 kWh. This leaves out 1 implausible reading');
+  await page.getByRole('button', { name: 'All', exact: true }).click();
+  const axisWidth = () => page.locator('.chart .u-axis').last().evaluate((axis) => axis.offsetWidth);
+  await until('an axis that fits "12,000,000 Wh"', async () => (await axisWidth()) > 80);
+  await page.evaluate((secret) => sessionStorage.setItem('pervade.key', secret), key);
+  await page.reload();
+  await page.getByRole('button', { name: 'Hours' }).click();
+  await until('the two hours around the zero', async () => (await page.getByTitle(/1\skWh estimated/).count()) === 2);
+  assert.equal(await page.getByRole('navigation').count(), 0);
+  await done(page);
+}, AUDIT_MS_MAX);
 
 await node.kill();
 rmSync(node.directory, { recursive: true });

@@ -68,6 +68,18 @@ export async function saveReadings(name: string, filter: ReadingFilter): Promise
 
 /** Saves a proof bundle, which `pervade verify` checks offline. */
 export async function saveProof(name: string, filter: ReadingFilter): Promise<void> {
+  save(name, "proof.jsonl", await bundleLines(filter), "application/jsonl");
+}
+
+/** Saves a bill with its terms and the readings of its meter. */
+export async function saveBill(source: Hex, measurement: Hex): Promise<void> {
+  const bill = await call<{ readings: ReadingFilter[] }>("pervade_getBillProof", [{ source, measurement }]);
+  const lines = [`${JSON.stringify({ bill })}\n`];
+  for (const request of bill.readings) lines.push(...(await bundleLines(request)));
+  save(`bill ${Number(measurement)}`, "proof.jsonl", lines, "application/jsonl");
+}
+
+async function bundleLines(filter: ReadingFilter): Promise<string[]> {
   const lines: string[] = [];
   let page: { bundle: { version: number }; next: Hex | null; nextBatch?: Hex } | undefined;
   let bytes = 0;
@@ -80,7 +92,7 @@ export async function saveProof(name: string, filter: ReadingFilter): Promise<vo
     bytes += line.length;
     if (bytes > PROOF_BYTES_MAX) throw new Error("The proof is too large for a browser. Choose a shorter range, or use pervade readings prove.");
   } while (page.next || page.nextBatch);
-  save(name, "proof.jsonl", lines, "application/jsonl");
+  return lines;
 }
 
 /** Saves things with their latest values. */

@@ -1,6 +1,6 @@
 /** Live data. Polls the node status twice per second and reruns dependent queries when a new block arrives. */
 import { useEffect, useReducer, useRef, useState } from "preact/hooks";
-import { call, NodeError } from "./rpc";
+import { call, NodeError, ROLE_REQUIRED } from "./rpc";
 import type { NodeStatus } from "./types";
 
 const POLL_INTERVAL_MS = 500;
@@ -46,6 +46,8 @@ async function poll(): Promise<void> {
     } catch (error) {
       if (error instanceof NodeError) publish({ ...live, rpcError: error });
       else publish({ ...live, offlineSince: live.offlineSince ?? Date.now() });
+      // A customer may not read the status.
+      if (live.rpcError?.code === ROLE_REQUIRED) return;
     }
   }
   setTimeout(poll, POLL_INTERVAL_MS);

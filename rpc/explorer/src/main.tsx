@@ -8,6 +8,7 @@ import { count, dateTime, plural } from "./format";
 import { startPolling, useLive } from "./live";
 import { Empty, ErrorMessage, RelativeTime } from "./components/layout";
 import { Account } from "./components/names";
+import { needsKey } from "./components/private";
 import { useRoute } from "./router";
 import { type Units, setUnits, useUnits } from "./settings";
 import type { Hex } from "./types";
@@ -16,6 +17,7 @@ import { AddDevice } from "./views/add-device";
 import { Alarms } from "./views/alarms";
 import { BlockView } from "./views/block";
 import { Chain } from "./views/chain";
+import { CustomerView } from "./views/customer";
 import { Governance } from "./views/governance";
 import { AssetHistory } from "./views/asset-history";
 import { Overview } from "./views/overview";
@@ -73,6 +75,7 @@ function App() {
     }
     isFirst.current = false;
   }, [route.join("/")]);
+  if (needsKey(rpcError)) return <CustomerView />;
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); main.current?.focus(); }}>Skip to content</a>

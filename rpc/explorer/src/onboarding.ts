@@ -30,7 +30,7 @@ export interface Model {
 /** The names of `ISemantics.ValueKind` and `ISemantics.Format`. */
 const KINDS = ["Number", "Text", "Bool", "Bytes", "Position", "Counter"];
 const FORMATS = ["Json", "Cbor", "SenmlJson", "SenmlCbor", "Binary", "Epcis", "AbiEvent", "AbiCall", "Protobuf", "Sparkplug", "Text", "MessagePack", "Xml", "MBus"];
-export const [NUMBER, POSITION] = [0, 4];
+export const [NUMBER, POSITION, COUNTER] = [0, 4, 5];
 /** `IThings.KeyType.None` and `IThings.TrustLevel.Gateway`. */
 const [NO_KEY, GATEWAY_TRUST] = [3, 1];
 const INT256_LIMIT = 2n ** 255n;

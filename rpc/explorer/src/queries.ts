@@ -32,7 +32,7 @@ export async function newestLogs(query: LogQuery, count: number): Promise<LogPag
 }
 
 /** Returns up to `count` observations from the retained blocks, newest first, searching at most `PAGES_MAX` pages. */
-export async function newestObservations(filter: { subject?: Hex; source?: Hex; property?: Hex; fromBlock?: Hex; orderBy?: "time" }, count: number): Promise<ObservationEntry[]> {
+export async function newestObservations(filter: { subject?: Hex; source?: Hex; fleet?: Hex; property?: Hex; fromBlock?: Hex; orderBy?: "time" }, count: number): Promise<ObservationEntry[]> {
   const entries: ObservationEntry[] = [];
   let cursor: Hex | null = null;
   for (let page = 0; page < PAGES_MAX; page++) {

@@ -66,10 +66,12 @@ const post = (body: unknown, key: string | null): Promise<Response> =>
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
 
-/** Returns whether the node accepts a key or token, and gives it the roles `read` and `private`. */
+/** Returns whether the node accepts a key or token, and gives it the roles `read` and `private`, or the devices of a customer. */
 export async function readsPrivate(key: string): Promise<boolean> {
-  const response = await post(["eth_chainId", "pervade_privateStatus"].map((method, id) => ({ jsonrpc: "2.0", id, method })), key);
-  return response.ok && ((await response.json()) as RpcResponse[]).every(({ error }) => error?.code !== ROLE_REQUIRED);
+  const response = await post(["pervade_getCustomerDevices", "pervade_privateStatus"].map((method, id) => ({ jsonrpc: "2.0", id, method })), key);
+  if (!response.ok) return false;
+  const replies = (await response.json()) as RpcResponse[];
+  return replies.some(({ result }) => Array.isArray(result) && result.length > 0) || replies.every(({ error }) => error?.code !== ROLE_REQUIRED);
 }
 
 /** Calls a method. Throws `NodeError` if the node returns an error, or `UnreachableError` if it does not respond. */

@@ -10,7 +10,7 @@ export function ObservationTime({ entry }: { entry: ObservationEntry }) {
   return (
     <>
       <Time ms={observedAt(entry)} />
-      {entry.observation.timeSource === "fallback" && <small title="The device's time is missing or implausible."> (arrival time)</small>}
+      {entry.observation.timeSource === "fallback" && <small title="The device's time is ambiguous, missing or implausible."> (substitute time)</small>}
       {entry.possibleDuplicate && <small title="After a fault, the gateway could not rule out that this message had already been published."> (possible duplicate)</small>}
     </>
   );

@@ -5,7 +5,7 @@ import { useAction } from "../components/action";
 import { Empty, Panel, QueryView } from "../components/layout";
 import { dateTime, observed, propertyName } from "../format";
 import { useQuery } from "../live";
-import { type Choices, type Field, type Model, NUMBER, POSITION, type Preview, type Source, addDevice, describeDevice, draft, fieldsOf, guess, loadModels, preview } from "../onboarding";
+import { type Choices, type Field, type Model, COUNTER, NUMBER, POSITION, type Preview, type Source, addDevice, describeDevice, draft, fieldsOf, guess, loadModels, preview } from "../onboarding";
 import { go, link } from "../router";
 import { call } from "../rpc";
 import type { GatewayStatus, Hex } from "../types";
@@ -121,7 +121,7 @@ function Sources({ model, fields, choices, onChange }: { model: Model; fields: F
           <div class="pair" key={iri}>
             {select(kind === POSITION ? "latitude" : name, source.path, "not in the message", (path) => set({ path }))}
             {kind === POSITION && select("longitude", source.longitude, "not in the message", (longitude) => set({ longitude }))}
-            {kind === NUMBER && unit && source.path && <label>Unit in the message <input aria-label={`Unit in the message of ${name}`} spellcheck={false} value={source.unit ?? unit} onInput={(event) => set({ unit: event.currentTarget.value })} /></label>}
+            {(kind === NUMBER || kind === COUNTER) && unit && source.path && <label>Unit in the message <input aria-label={`Unit in the message of ${name}`} spellcheck={false} value={source.unit ?? unit} onInput={(event) => set({ unit: event.currentTarget.value })} /></label>}
           </div>
         );
       })}

@@ -7,6 +7,8 @@ import { newestLogs, newestObservations } from "../queries";
 import { type QueryResult, useQuery } from "../live";
 import { call } from "../rpc";
 import { AlarmPanel } from "../components/alarms";
+import { Bills } from "../components/bills";
+import { Consumption } from "../components/consumption";
 import { Grants } from "../components/grants";
 import { Badge, Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
 import { Account, BlockNumber, Thing, TransactionHash, loadThing, titleOf } from "../components/names";
@@ -59,6 +61,8 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
         <p class="muted">Owned by <Account address={fleet.owner} /></p>
       </header>
       <Waiting fleet={fleet.thing} />
+      <Consumption meters={{ fleet: fleet.thing }} />
+      <Bills meters={{ fleet: fleet.thing }} />
       {needsKey(error) ? <KeyForm /> : <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />}
       {fleet.private ? <p class="note">Alarms are not counted for private devices. Open a trigger to see its firings.</p> : <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />}
       <div class="columns">
@@ -89,6 +93,8 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
       {text && <p class="lead">{text}</p>}
       {latest.length === 0 && <Gaps gaps={query.value?.gaps} />}
       {needsKey(query.error) ? <KeyForm /> : query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : query.value ? <LatestValues entries={latest} thing={thing} /> : <div class="loading" />}
+      <Consumption meters={{ source: thing.thing }} />
+      <Bills meters={{ source: thing.thing }} />
       <Readings source={thing.thing} name={titleOf(thing)} latest={latest} triggers={triggers.value?.map(({ trigger }) => trigger) ?? []} />
       {!thing.private && <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />}
       <Track latest={latest} source={thing.thing} />
