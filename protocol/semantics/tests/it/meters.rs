@@ -72,6 +72,10 @@ fn only_a_whole_session_without_faults_has_an_energy() {
     ] {
         assert!(series(&edited(from, to).unwrap(), "SessionEnergy").is_empty(), "{to}");
     }
+    assert!(
+        series(&edited(r#""TX":"B""#, r#""TX":"X""#).unwrap(), IMPORT).is_empty(),
+        "an exception spoils what follows"
+    );
     let sequence = |page| edited("T7", page).ok().map(|decoded| decoded.signed.unwrap().sequence);
     assert_eq!(["T8", "F8", "8", "T-1", "T1.5"].map(sequence), [Some(8), Some((1 << 48) + 8), None, None, None]);
 }
