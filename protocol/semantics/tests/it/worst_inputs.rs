@@ -258,6 +258,19 @@ fn cases() -> Vec<Case> {
             let program = r#"{"observations":[{"property":"urn:t","value":"x"}]}"#;
             normalize(Format::MBus, program, [0x01, 0x5a, 5].repeat(4_000))
         }),
+        case("checksums of many lines", {
+            let program = r#"{"observations":[{"property":"urn:t","value":"x{}"}]}"#;
+            normalize(Format::Text, program, [b"$*00\n".repeat(4_900), b"$*01".to_vec()].concat())
+        }),
+        case("inherited members", {
+            let program = r#"{"inherit":"$","observations":[{"property":"urn:t","value":"$.x"}]}"#;
+            normalize(Format::Json, program, format!(r#"[{{"":0}}{}]"#, ",{}".repeat(6_000)).into_bytes())
+        }),
+        case("markers that nearly match", {
+            let program = r#"{"signature":{"signed":{"to":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab"}},"sequence":"$.n",
+                "time":{"path":"$.at","format":"unix-s","fallback":false},"observations":[{"property":"urn:t","value":"$.t"}]}"#;
+            normalize(Format::Json, program, filled("a", "", ""))
+        }),
         case("patterns that nearly match", {
             let rules: Vec<_> =
                 (0..100).map(|n| format!(r#"{{"property":"urn:t","value":"{{*}}a{{:number}}b{n}{{*}}"}}"#)).collect();
