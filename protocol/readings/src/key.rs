@@ -2,6 +2,7 @@
 use alloy_primitives::{B256, hex};
 use pervade_attestation::{KeyType, Meter, PublicKey};
 use pervade_contracts::private::keyed;
+use pervade_semantics::SignedPart;
 use std::{fmt, sync::Arc};
 
 /// A valid public key, which the tag of its device binds. It is cheap to clone.
@@ -11,7 +12,7 @@ pub struct DeviceKey(Arc<(Vec<u8>, PublicKey)>);
 impl DeviceKey {
     /// Parses a key in the encoding of `IThings.register`, or returns `None` if it is invalid.
     pub fn from_raw(key_type: KeyType, bytes: &[u8]) -> Option<Self> {
-        Some(Self(Arc::new((bytes.to_vec(), PublicKey::from_raw(key_type, bytes).ok()?))))
+        Some(Self(Arc::new((bytes.to_vec(), PublicKey::from_registered(key_type, bytes).ok()?))))
     }
 
     /// Parses `secp256k1:HEX`, `p256:HEX` or `ed25519:HEX`, or returns `None` if the key is invalid.
@@ -39,6 +40,15 @@ impl DeviceKey {
     /// Returns the hash that replaces the blinded ID or the tag of a device with this key.
     pub fn bind(&self, unkeyed: B256) -> B256 {
         keyed(unkeyed, self.key_type() as u8, self.as_bytes())
+    }
+
+    /// Returns whether the device is a meter that signs records in its own format, and sends no envelope.
+    pub fn is_meter_key(&self) -> bool {
+        self.0.1.meter_mapping().is_some()
+    }
+
+    pub(crate) fn has_signed_record(&self, mapping: B256, record: &SignedPart, meter: &mut impl Meter) -> bool {
+        self.0.1.verify_record(mapping, &record.bytes, &record.signature, meter).is_ok()
     }
 
     pub(crate) fn has_signed(&self, digest: B256, signature: &[u8], meter: &mut impl Meter) -> bool {

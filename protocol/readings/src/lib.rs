@@ -87,10 +87,24 @@ pub fn read<M: Meter>(
     meter: &mut M,
     decode: impl FnOnce(&mut M, u64) -> Option<DecodedPayload>,
 ) -> Result<Readings, MessageFault> {
-    let signed = authenticate(message, signer, meter)?;
+    let meter_key = signer.map(|signer| signer.key).filter(|key| key.is_meter_key());
+    let signed = authenticate(message, signer.filter(|_| meter_key.is_none()), meter)?;
     let decoded = decode(meter, time_of(message, signed).ms);
     let decoded = decoded.filter(|it| !it.observations.is_empty() || it.rejected.is_empty());
-    Ok(dated(message, signed, rules, decoded.ok_or(MessageFault::Payload)?))
+    let mut decoded = decoded.ok_or(MessageFault::Payload)?;
+    let sequence = match (decoded.signed.take(), meter_key) {
+        (Some(record), Some(key)) if key.has_signed_record(message.mapping, &record, meter) => record.sequence,
+        // Without an envelope, a mapping that demands a signature needs a meter key.
+        (record, None) if record.is_none() || signed.is_some() => return Ok(dated(message, signed, rules, decoded)),
+        _ => return Err(MessageFault::Signature),
+    };
+    let readings = dated(message, None, rules, decoded);
+    // A record counts as a whole, with its own times.
+    if readings.observations.iter().any(|it| it.time_source == TimeSource::Fallback) {
+        return Err(MessageFault::Payload);
+    }
+    let time_ms = readings.observations.iter().map(|it| it.time_ms).max().unwrap_or_default();
+    Ok(Readings { time_ms, signed: Some(SignedId { sequence, time_ms }), possible_duplicate: false, ..readings })
 }
 
 /// Returns the first and the last event time that [`read`] yields if the signature is valid, in Unix milliseconds.

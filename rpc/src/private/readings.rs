@@ -74,7 +74,11 @@ impl PrivateView<'_> {
             DeviceQuery { times_ms, batches: 0..=at.batch, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
         loop {
             let page = self.store().device_messages(stream, &query)?;
-            for earlier in page.messages.iter().filter(|it| it.position < at && it.message.claimed_id() == Some(id)) {
+            for earlier in page
+                .messages
+                .iter()
+                .filter(|it| it.position < at && it.message.claimed_id() == stored.message.claimed_id())
+            {
                 if self.read(earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
                     return Ok(true);
                 }
