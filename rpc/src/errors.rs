@@ -87,6 +87,11 @@ pub enum RpcError {
     /// A query names a private stream, and the client lacks the role `private`.
     #[error("private readings require an API key with the private role")]
     PrivateRoleRequired,
+    /// A customer's call is not about one of that customer's devices.
+    #[error(
+        "a customer's credential can only query the readings, consumption and bills of one of its devices as the source"
+    )]
+    NotOwnDevice,
     /// The node has no access to the private stream or device that a query names.
     #[error(
         "this node's member is not a reader of this private stream or device; ask the owner, or use a reader's node"
@@ -238,7 +243,7 @@ impl RpcError {
             | Self::LogResults { .. }
             | Self::Busy => -32005,
             // "Unauthorized" in EIP-1193.
-            Self::RoleRequired { .. } | Self::PrivateRoleRequired => 4100,
+            Self::RoleRequired { .. } | Self::PrivateRoleRequired | Self::NotOwnDevice => 4100,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
             Self::Storage(

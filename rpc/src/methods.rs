@@ -1,7 +1,8 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
-    admin, api::Module, browse, catalog, database, debug, eth, events, gateway, modules, net, observations, otterscan,
-    pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things, trace, txpool, web3,
+    admin, api::Module, browse, catalog, customer, database, debug, eth, events, gateway, meters, modules, net,
+    observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things, trace,
+    txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
@@ -22,6 +23,8 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     database::register(&mut module)?;
     things::register(&mut module)?;
     observations::register(&mut module)?;
+    meters::register(&mut module)?;
+    customer::register(&mut module)?;
     browse::register(&mut module)?;
     catalog::register(&mut module)?;
     receipt_proof::register(&mut module)?;

@@ -7,6 +7,7 @@ use crate::{
     Role, Roles, RpcError, RpcLimits,
     api::{self, Api, Cost, Inline},
     clients::{Budget, CallGuard, Caller},
+    customer,
     http::Transport,
     limits::{BATCH_CONCURRENCY, BATCH_SLICE_MAX},
 };
@@ -65,7 +66,8 @@ impl MethodTable {
         }
     }
 
-    fn find(&self, name: &str, origin: &Origin<'_>) -> Result<&Method, RpcError> {
+    fn find(&self, request: &Request<'_>, origin: &Origin<'_>) -> Result<&Method, RpcError> {
+        let name = request.method_name();
         match self.by_name.get(name) {
             Some(method) if method.cost == Cost::Subscription && !origin.is_ws => {
                 Err(RpcError::NotificationsUnsupported)
@@ -74,8 +76,11 @@ impl MethodTable {
                 if origin.roles.is_some_and(|roles| roles.contains(method.role)) {
                     return Ok(method);
                 }
-                method.failed.increment(1);
-                Err(RpcError::RoleRequired { role: method.role })
+                let admitted = match origin.roles.filter(|roles| roles.is_customer()) {
+                    Some(roles) => customer::admit(roles, name, &request.params()),
+                    None => Err(RpcError::RoleRequired { role: method.role }),
+                };
+                admitted.map(|()| method).inspect_err(|_| method.failed.increment(1))
             }
             _ => {
                 self.unknown.increment(1);
@@ -174,13 +179,13 @@ impl Dispatcher {
 
     /// Checks a call, and breaks with its response if it is rejected or runs inline.
     fn start<'a>(&self, request: Request<'a>, origin: &Origin<'_>) -> ControlFlow<MethodResponse, Deferred<'a, '_>> {
-        let method = match self.methods.find(request.method_name(), origin) {
+        let method = match self.methods.find(&request, origin) {
             Ok(method) => method,
             Err(error) => return ControlFlow::Break(MethodResponse::error(request.id, ErrorObjectOwned::from(error))),
         };
         let started = Instant::now();
         let span = tracing::debug_span!("rpc_request", method = request.method_name());
-        let has_private_role = origin.roles.is_some_and(|roles| roles.contains(Role::Private));
+        let has_private_role = origin.roles.is_some_and(Roles::reads_private);
         let result = span.in_scope(|| {
             method.inline.run(&self.api, &request.params(), method.arguments_max, origin.caller, has_private_role)
         });

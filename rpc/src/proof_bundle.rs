@@ -186,7 +186,7 @@ pub(crate) fn certified_header(storage: &Storage, number: u64) -> Result<Certifi
     Ok(CertifiedHeader { header: encoded_header(storage, number)?, certificate: storage.certificate(number)? })
 }
 
-fn prove_block(storage: &Storage, number: u64, indexes: &[usize]) -> Result<BundleBlock, StorageError> {
+pub(crate) fn prove_block(storage: &Storage, number: u64, indexes: &[usize]) -> Result<BundleBlock, StorageError> {
     let all = storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?;
     let proofs = prove_each(all.len(), indexes, |position| all.get(position).map(encoded));
     let receipts = indexes.iter().zip(proofs);

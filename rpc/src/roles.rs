@@ -1,4 +1,5 @@
 //! API keys and their roles, which determine the methods that a client may call.
+use alloy_primitives::B256;
 use jsonrpsee::Extensions;
 use std::{fmt, str::FromStr};
 
@@ -46,38 +47,75 @@ impl Role {
     }
 }
 
-/// A set of roles, written as a list such as `read,send`.
+/// The maximum number of devices in a customer's credential.
+const DEVICES_MAX: usize = 16;
+const DEVICE_PREFIX: &str = "device:";
+
+/// A set of roles such as `read,send`, or the devices of a customer such as `device:0x12…,device:0x34…`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Roles(u8);
+pub struct Roles {
+    bits: u8,
+    devices: [Option<B256>; DEVICES_MAX],
+}
 
 impl Roles {
     /// The roles of a client of an open server.
-    pub const IMPLIED: Self = Self(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
+    pub const IMPLIED: Self = Self::new(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
     /// The set of all roles.
-    pub const ALL: Self = Self(Self::IMPLIED.0 | Role::Private.bit());
+    pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Private.bit());
 
-    /// Returns the roles among `names`, or `None` if there is none. Other names are ignored.
-    pub(crate) fn of_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let roles = names.filter_map(|name| Role::ALL.into_iter().find(|role| role.name() == name));
-        roles.map(Role::bit).reduce(|all, bit| all | bit).map(Self)
+    const fn new(bits: u8) -> Self {
+        Self { bits, devices: [None; DEVICES_MAX] }
     }
 
-    pub(crate) const fn contains(self, role: Role) -> bool {
-        self.0 & role.bit() != 0
+    /// Returns the roles or devices among `names`, or `None` if they are not a valid list. Other names are ignored.
+    pub(crate) fn of_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
+        let is_known =
+            |name: &&str| name.starts_with(DEVICE_PREFIX) || Role::ALL.iter().any(|role| role.name() == *name);
+        Vec::from_iter(names.filter(is_known)).join(",").parse().ok()
+    }
+
+    pub(crate) const fn contains(&self, role: Role) -> bool {
+        self.bits & role.bit() != 0
+    }
+
+    pub(crate) fn devices(&self) -> impl Iterator<Item = B256> {
+        self.devices.into_iter().flatten()
+    }
+
+    pub(crate) const fn is_customer(&self) -> bool {
+        self.devices[0].is_some()
+    }
+
+    /// Returns whether the admitted calls may read the private store. A customer's are all about its own devices.
+    pub(crate) const fn reads_private(&self) -> bool {
+        self.contains(Role::Private) || self.is_customer()
     }
 }
 
 impl FromStr for Roles {
     type Err = &'static str;
 
-    /// Parses a list of roles. The error does not quote the input, which may be a misplaced key.
+    /// Parses a list of roles or devices. The error does not quote the input, which may be a misplaced key.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.split(',').try_fold(Self(0), |roles, name| {
-            let role = Role::ALL.into_iter().find(|role| role.name() == name.trim());
-            let role =
-                role.ok_or("list one or more of the roles read, send, debug and private after the key: KEY read,send")?;
-            Ok(Self(roles.0 | role.bit()))
-        })
+        let mut roles = Self::new(0);
+        for name in text.split(',').map(str::trim) {
+            if let Some(device) = name.strip_prefix(DEVICE_PREFIX) {
+                let free =
+                    roles.devices.iter_mut().find(|it| it.is_none()).ok_or("a key may have at most 16 devices")?;
+                *free = Some(
+                    device
+                        .parse()
+                        .map_err(|_| "a device needs its on-chain identifier; run `pervade thing credential`")?,
+                );
+                continue;
+            }
+            let role = Role::ALL.into_iter().find(|role| role.name() == name);
+            roles.bits |= role
+                .ok_or("list one or more of the roles read, send, debug and private after the key: KEY read,send")?
+                .bit();
+        }
+        if roles.is_customer() && roles.bits != 0 { Err("a key has either roles or devices") } else { Ok(roles) }
     }
 }
 
@@ -85,7 +123,7 @@ impl FromStr for Roles {
 ///
 /// Only IPC and in-process calls have no roles among their extensions. The middleware rejects any other such call.
 pub(crate) fn has_private_role(extensions: &Extensions) -> bool {
-    extensions.get::<Roles>().is_none_or(|roles| roles.contains(Role::Private))
+    extensions.get::<Roles>().is_none_or(Roles::reads_private)
 }
 
 /// An API key and its roles. Its `Debug` output omits the secret.
@@ -125,6 +163,18 @@ mod tests {
         ];
         assert_eq!(sending, expected);
         assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Debug);
+    }
+
+    #[test]
+    fn customer_has_a_bounded_list_of_devices_and_no_role() {
+        let device = format!("device:{}", B256::repeat_byte(1));
+        let list = |count| vec![device.as_str(); count].join(",").parse::<Roles>();
+        assert!(list(DEVICES_MAX).is_ok_and(|roles| !Role::ALL.iter().any(|role| roles.contains(*role))));
+        assert!(list(DEVICES_MAX + 1).is_err());
+        assert_eq!(Roles::of_names(["admin", &device].into_iter()), list(1).ok());
+        for names in [["private", &device], ["private", "device:urn:meter"]] {
+            assert_eq!(Roles::of_names(names.into_iter()), None);
+        }
     }
 
     #[test]

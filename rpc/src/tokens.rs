@@ -55,7 +55,9 @@ pub(crate) enum InvalidToken {
     Issuer,
     #[error("its aud claim does not contain --rpc.jwt-audience")]
     Audience,
-    #[error("it has none of the scopes pervade:read, pervade:send, pervade:debug and pervade:private")]
+    #[error(
+        "it has none of the scopes pervade:read, pervade:send, pervade:debug and pervade:private, or they are mixed with pervade:device:ID"
+    )]
     NoRole,
 }
 

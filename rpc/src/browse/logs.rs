@@ -8,8 +8,10 @@ use crate::{
     limits::LOG_BYTES_MAX,
     params::{Arguments, Number, Number64},
 };
-use alloy_primitives::U256;
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolEvent;
 use jsonrpsee::server::RegisterMethodError;
+use pervade_storage::LogFilter;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::time::Instant;
@@ -54,6 +56,35 @@ fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         Ok((logs.len() as u64) < limit && bytes < LOG_BYTES_MAX)
     })?;
     json(&LogPageJson { logs, next: next.map(|cursor| Quantity(cursor.cursor())) })
+}
+
+/// An event and the transaction that emitted it.
+pub(crate) struct Emitted<E> {
+    pub(crate) event: E,
+    pub(crate) block: u64,
+    pub(crate) transaction: usize,
+}
+
+/// Returns all retained events of a contract that have these indexed arguments, newest first.
+pub(crate) fn events<E: SolEvent>(
+    api: &Api,
+    address: Address,
+    indexed: &[Option<B256>],
+) -> Result<Vec<Emitted<E>>, RpcError> {
+    let topics = [Some(E::SIGNATURE_HASH)].iter().chain(indexed).map(|topic| Vec::from_iter(*topic)).collect();
+    let query = LogQuery::over_all(LogFilter { addresses: vec![address], topics });
+    let (mut found, mut cursor, started) = (Vec::new(), None, Instant::now());
+    while started.elapsed() <= api.limits.call_time_max {
+        let next = walk(api, &query, cursor, |block, receipts, (transaction, position, _)| {
+            let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
+            let event = log.and_then(|log| E::decode_log_data(&log.data).ok());
+            found.extend(event.map(|event| Emitted { event, block: block.number(), transaction }));
+            Ok(true)
+        })?;
+        let Some(next) = next else { return Ok(found) };
+        cursor = Some(Number(next.cursor()));
+    }
+    Err(RpcError::InvalidParams { reason: "searching the logs of this thing or fleet takes too long" })
 }
 
 /// Calls `each` for the matching logs, newest first, until it returns `false` or the block limit or the timeout is

@@ -4,7 +4,8 @@
 mod logs;
 mod things;
 
-pub(crate) use things::title;
+pub(crate) use logs::events;
+pub(crate) use things::{instances, title};
 
 use crate::api::Module;
 use alloy_primitives::U256;

@@ -3,7 +3,10 @@
 //!
 //! The list comes from the registration logs. If the node lacks the earliest blocks, the things that were registered in
 //! them are read from the state afterward, ordered by the hash of their description.
-use super::{LogPageCursor, logs::walk};
+use super::{
+    LogPageCursor,
+    logs::{events, walk},
+};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -171,6 +174,29 @@ fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
         },
     };
     Ok(ThingPage { things: page.things, next })
+}
+
+/// Returns the devices of a public fleet. That includes the retired ones whose enrollment the node retains.
+pub(crate) fn instances(api: &Api, fleet: B256) -> Result<BTreeSet<B256>, RpcError> {
+    let (view, started) = (api.storage().latest_view(), Instant::now());
+    let enrolled = events::<IThings::Enrolled>(api, THINGS_ADDRESS, &[None, Some(fleet)])?;
+    let mut found: BTreeSet<_> = enrolled.iter().map(|it| it.event.thing).collect();
+    let mut next = (api.storage().first_block() > 0).then(ContentCursor::default);
+    while let Some(from) = next {
+        if started.elapsed() > api.limits.call_time_max {
+            return Err(RpcError::InvalidParams { reason: "listing the fleet takes too long; query its devices" });
+        }
+        let page = api.storage().content_slots(&THINGS_ADDRESS, &from, SLOTS_MAX)?;
+        for (slot, _) in page.slots {
+            if let Some(thing) = things::thing_described_at(api.spec(), &view, view.number(), slot)?
+                && things::fleet_of(api.spec(), &view, view.number(), thing)? == Some(fleet)
+            {
+                found.insert(thing);
+            }
+        }
+        next = page.next;
+    }
+    Ok(found)
 }
 
 fn private_page(api: &Api, has_private_role: bool, stream: B256, filter: &ThingFilter) -> Result<ThingPage, RpcError> {

@@ -8,13 +8,13 @@ use crate::{
     params::{Arguments, Data, Number64},
     private::{PrivateHistory, ScanCursor, Selection},
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes};
 use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, SearchedBlocks};
 use serde::{
     Deserialize, Deserializer,
     de::{self, IgnoredAny},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 /// The fields that select observations by name.
 pub(super) const NAMES: &[&str] = &["subject", "source", "fleet", "property"];
@@ -26,7 +26,7 @@ pub(super) const PAGE: &[&str] = &["cursor", "limit", "order", "orderBy"];
 /// The fields of all history methods, each of which accepts some of them.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct HistoryArguments {
+pub(crate) struct HistoryArguments {
     /// The position of the object among the arguments.
     #[serde(skip)]
     index: usize,
@@ -117,6 +117,22 @@ impl HistoryArguments {
         })
     }
 
+    /// Selects what a device has reported about itself in a range of event times.
+    pub(crate) fn of_device(has_private_role: bool, device: B256, properties: &[B256], times_ms: Range<u64>) -> Self {
+        let [from_time_ms, to_time_ms] = [times_ms.start, times_ms.end].map(|time_ms| Some(Number64(time_ms)));
+        let (source, property) = (Names(vec![device]), Names(properties.to_vec()));
+        Self { has_private_role, source, property, from_time_ms, to_time_ms, ..Self::default() }.with_subject(device)
+    }
+
+    /// Accepts a history whose start is pruned.
+    pub(crate) fn retained(self) -> Self {
+        Self { from_block: Some(BlockNumber::Earliest), ..self }
+    }
+
+    pub(crate) fn with_cursor(self, cursor: Bytes) -> Self {
+        Self { cursor: Some(Data(cursor)), ..self }
+    }
+
     pub(super) fn with_subject(self, subject: B256) -> Self {
         Self { subject: Names(vec![subject]), ..self }
     }
@@ -143,7 +159,7 @@ impl HistoryArguments {
     }
 
     /// Opens the history in the store that has the named readings.
-    pub(super) fn history<'a>(&self, api: &'a Api) -> Result<Box<dyn History + 'a>, RpcError> {
+    pub(crate) fn history<'a>(&self, api: &'a Api) -> Result<Box<dyn History + 'a>, RpcError> {
         Ok(match self.selection(api)? {
             Some(selection) => {
                 let cursor = self.cursor(ScanCursor::from_bytes)?;

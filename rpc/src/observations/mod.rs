@@ -7,7 +7,7 @@ mod entry;
 mod history;
 mod series;
 
-pub(crate) use arguments::subscription_filter;
+pub(crate) use arguments::{HistoryArguments, subscription_filter};
 pub(crate) use entry::EntryBuilder;
 pub(crate) use history::{Coverage, Found, History, Page, Search};
 
@@ -16,7 +16,7 @@ use crate::{
     api::{Api, Json, Module, heavy, json},
     params::{Arguments, Fixed, Number64},
 };
-use arguments::{HistoryArguments, NAMES, PAGE, RANGE};
+use arguments::{NAMES, PAGE, RANGE};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_rpc_types::{Aggregate, AggregatePage, ObservationPage};
 use pervade_storage::ObservationAggregate;

@@ -1,7 +1,8 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
-    AggregatePage, EventPage, GatewayStreams, ObservationPage, PrivateDefinition, PrivateDisclosures, PrivateStaging,
-    PrivateStatus, RegisteredThing, RelayedMessages, RequestPage, ThingPage, TypedDataDomain,
+    AggregatePage, BillPage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage,
+    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RelayedMessages,
+    RequestPage, ThingPage, TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
@@ -13,6 +14,9 @@ pub(super) fn schemas() -> Map<String, Value> {
     settings.definitions_path = "/components/schemas".into();
     let mut generator = settings.into_generator();
     generator.subschema_for::<AggregatePage>();
+    generator.subschema_for::<BillPage>();
+    generator.subschema_for::<ConsumptionPage>();
+    generator.subschema_for::<CustomerDevice>();
     generator.subschema_for::<EventPage>();
     generator.subschema_for::<GatewayStreams>();
     generator.subschema_for::<ObservationPage>();

@@ -1,0 +1,58 @@
+//! Confines the credential of a customer to that customer's devices.
+//!
+//! Such a credential has no role. It may call only the methods that are listed here, so a new method is closed to it.
+use crate::{
+    Roles, RpcError,
+    api::{Cost, Module, asynchronous, json},
+    params::Arguments,
+    private::PrivateView,
+};
+use alloy_primitives::B256;
+use jsonrpsee::{server::RegisterMethodError, types::Params};
+use pervade_evm_ext::things;
+use pervade_rpc_types::CustomerDevice;
+use serde::{Deserialize, de::IgnoredAny};
+use std::collections::BTreeMap;
+
+/// The methods that return nothing about other devices than the `source` in their only argument.
+const BY_SOURCE: [&str; 8] = [
+    "pervade_getAggregates",
+    "pervade_getBillProof",
+    "pervade_getBills",
+    "pervade_getConsumption",
+    "pervade_getLatestValues",
+    "pervade_getObservations",
+    "pervade_getProofBundle",
+    "pervade_getSeries",
+];
+
+pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    asynchronous(module, "pervade_getCustomerDevices", 0, Cost::Light, |_, api, extensions| async move {
+        let (view, mut devices) = (api.storage().latest_view(), Vec::new());
+        for thing in extensions.get::<Roles>().into_iter().flat_map(Roles::devices) {
+            let private = PrivateView::if_available(&api, true).map(|mut private| private.id_of(thing)).transpose()?;
+            let public = things::thing(api.spec(), &view, view.number(), thing)?.map(|record| record.id);
+            devices.push(CustomerDevice { thing, id: private.flatten().or(public) });
+        }
+        json(&devices)
+    })
+}
+
+/// Checks that a call is about one of a customer's devices.
+pub(crate) fn admit(roles: &Roles, method: &str, params: &Params<'_>) -> Result<(), RpcError> {
+    #[derive(Deserialize)]
+    struct Filter {
+        source: B256,
+    }
+    let source = || {
+        let arguments = Arguments::new(params, 1).ok()?;
+        // A handler would also accept its fields as an array, in an order of its own.
+        arguments.required::<BTreeMap<String, IgnoredAny>>(0).ok()?;
+        arguments.required::<Filter>(0).ok().map(|filter| filter.source)
+    };
+    let is_own = || source().is_some_and(|source| roles.devices().any(|device| device == source));
+    match method == "pervade_getCustomerDevices" || (BY_SOURCE.contains(&method) && is_own()) {
+        true => Ok(()),
+        false => Err(RpcError::NotOwnDevice),
+    }
+}
