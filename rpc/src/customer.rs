@@ -41,14 +41,21 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 /// Checks that a call is about one of a customer's devices.
 pub(crate) fn admit(roles: &Roles, method: &str, params: &Params<'_>) -> Result<(), RpcError> {
     #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Source {
+        Alone(B256),
+        Listed([B256; 1]),
+    }
+    #[derive(Deserialize)]
     struct Filter {
-        source: B256,
+        source: Source,
     }
     let source = || {
         let arguments = Arguments::new(params, 1).ok()?;
         // A handler would also accept its fields as an array, in an order of its own.
         arguments.required::<BTreeMap<String, IgnoredAny>>(0).ok()?;
-        arguments.required::<Filter>(0).ok().map(|filter| filter.source)
+        let (Source::Alone(source) | Source::Listed([source])) = arguments.required::<Filter>(0).ok()?.source;
+        Some(source)
     };
     let is_own = || source().is_some_and(|source| roles.devices().any(|device| device == source));
     match method == "pervade_getCustomerDevices" || (BY_SOURCE.contains(&method) && is_own()) {

@@ -30,6 +30,7 @@ pub mod testnet;
 pub mod thing;
 mod time;
 pub mod verify;
+mod verify_bill;
 mod verify_bundle;
 
 use crate::cli::{Cli, Command, GenesisCommand};

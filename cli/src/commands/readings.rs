@@ -161,7 +161,7 @@ async fn start_counting(args: &CountArgs) -> Result<(), NodeError> {
     Ok(())
 }
 
-fn write_synced<T>(path: &Path, write: impl FnOnce(&File) -> Result<T, NodeError>) -> Result<T, NodeError> {
+pub(super) fn write_synced<T>(path: &Path, write: impl FnOnce(&File) -> Result<T, NodeError>) -> Result<T, NodeError> {
     write_new(path, |unfinished| {
         let file = File::create(unfinished).map_err(NodeError::file("write", path))?;
         let written = write(&file)?;
@@ -259,8 +259,8 @@ fn warn_of(gap: &HistoryGap) {
     eprintln!("warning: readings of {device} from {from} to {to} are {}", gap.reason.describe());
 }
 
-/// Writes the bundles, and returns what they cover.
-async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
+/// Writes the bundles, and returns what they cover, if anything.
+async fn prove(args: &ProveArgs, file: &File) -> Result<String, NodeError> {
     let remote = Remote::new(&args.period.remote.rpc);
     let client = remote.client(PAGE_TIMEOUT)?;
     let extent = Feed::extent(&client).await.map_err(sink_error)?;
@@ -270,7 +270,7 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
     if !filter.fleet.is_empty() {
         return Err(NodeError::Setting { setting: "thing", reason: "is a fleet; name one of its devices".into() });
     }
-    let mut request = BundleRequest {
+    let request = BundleRequest {
         source: filter.source.first().copied(),
         subject: filter.subject.first().copied(),
         from_time_ms: args.period.from.map(U64::from),
@@ -284,11 +284,25 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
     };
     let asset = args.subject.as_deref().map(|asset| pervade_semantics::canonical(asset).into_owned());
     let asset = asset.filter(|asset| Some(keccak256(asset)) == request.subject);
-    let (mut blocks, mut batches, progress) = (0, None, progress_bar(extent.from_block.to(), extent.head.to()));
+    let covered = write_bundles(&remote, request, asset, args.checkpoint, file, &args.file).await?;
+    covered.ok_or_else(|| remote.error("it has no provable readings of this thing or asset in this period".into()))
+}
+
+/// Appends all pages of a request to a file, with the ID of its asset. Returns what they cover.
+pub(super) async fn write_bundles(
+    remote: &Remote,
+    mut request: BundleRequest,
+    asset: Option<String>,
+    checkpoint: Option<Checkpoint>,
+    mut file: &File,
+    path: &Path,
+) -> Result<Option<String>, NodeError> {
+    let [first, last] = [request.from_block, request.to_block].map(Option::unwrap_or_default);
+    let (mut blocks, mut batches, progress) = (0, None, progress_bar(first.to(), last.to()));
     loop {
         let page = remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await?;
         let BundlePage { mut bundle, next, next_batch } = page;
-        check_anchor(&bundle, args.checkpoint)?;
+        check_anchor(&bundle, checkpoint)?;
         request.complete = bundle.version == COUNTED_BUNDLE_VERSION;
         if let Some(proof) = &bundle.private {
             *batches.get_or_insert(0) += proof.batches.len();
@@ -298,7 +312,7 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
         }
         if bundle.private.is_some() || bundle.counts.is_some() || !bundle.blocks.is_empty() {
             let line = serde_json::to_string(&bundle).unwrap_or_default() + "\n";
-            file.write_all(line.as_bytes()).map_err(NodeError::file("write", &args.file))?;
+            file.write_all(line.as_bytes()).map_err(NodeError::file("write", path))?;
         }
         if next_batch.is_some() {
             request.from_batch = next_batch;
@@ -308,20 +322,18 @@ async fn prove(args: &ProveArgs, mut file: &File) -> Result<String, NodeError> {
         let Some(next) = next else { break };
         request.from_block = Some(next);
         progress.set_message(format!("{blocks} blocks with readings"));
-        progress.set_position(next.saturating_sub(extent.from_block).to());
+        progress.set_position(next.saturating_sub(first).to());
     }
     progress.finish_and_clear();
-    match (batches, blocks) {
-        (Some(batches), _) => Ok(format!("{batches} private batches")),
-        (None, 0) if !request.complete => {
-            Err(remote.error("it has no provable readings of this thing or asset in this period".into()))
-        }
-        (None, _) => Ok(format!("{blocks} blocks")),
-    }
+    Ok(match (batches, blocks) {
+        (Some(batches), _) => Some(format!("{batches} private batches")),
+        (None, 0) if !request.complete => None,
+        (None, _) => Some(format!("{blocks} blocks")),
+    })
 }
 
 /// Checks that a verifier will be able to link the blocks of a bundle to what it trusts.
-fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<(), NodeError> {
+pub(super) fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<(), NodeError> {
     let headers = bundle.checkpoint.as_ref().map(|link| &link.headers[..]).unwrap_or_default();
     let is_linked = |block: &CertifiedHeader| block.certificate.is_some() || headers.contains(&block.header);
     let reason = if headers.first().map(keccak256) != checkpoint.map(|checkpoint| checkpoint.hash) {

@@ -1,5 +1,5 @@
 //! `pervade verify FILE`: checks a proof bundle offline, and prints what it proves and what it does not.
-use super::print_field;
+use super::{print_field, verify_bill};
 use alloy_primitives::{Address, B256, U64};
 use pervade_chainspec::ChainSpec;
 use pervade_client::ChainIdentity;
@@ -9,7 +9,7 @@ use pervade_sinks::{BundleVerifier, Completeness, GenesisAnchor, ProvedReading, 
 use std::{
     collections::BTreeMap,
     fs::File,
-    io::{self, BufReader, Write},
+    io::{self, BufRead, BufReader, Write},
     path::Path,
 };
 
@@ -37,7 +37,10 @@ pub(super) fn run(
     let invalid = |reason: String| NodeError::Call {
         reason: format!("{} is NOT VERIFIED: {}", file.display(), printable(&reason)),
     };
-    let input = BufReader::new(File::open(file).map_err(NodeError::file("read", file))?);
+    let mut input = BufReader::new(File::open(file).map_err(NodeError::file("read", file))?);
+    if input.fill_buf().map_err(NodeError::file("read", file))?.starts_with(br#"{"bill":"#) {
+        return verify_bill::run(input, verifier, lists).map_err(invalid);
+    }
     let mut readings = Vec::new();
     for bundle in serde_json::Deserializer::from_reader(input).into_iter::<ProofBundle>() {
         let bundle = bundle.map_err(|error| invalid(format!("it is not a proof bundle: {error}")))?;
@@ -148,14 +151,14 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
 }
 
 /// Escapes control characters, with which a string from the chain could forge lines of the report.
-fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     let escape = |character: char| {
         if character.is_control() { character.escape_default().to_string() } else { character.to_string() }
     };
     text.chars().map(escape).collect()
 }
 
-fn name(verifier: &BundleVerifier, hash: &B256) -> String {
+pub(super) fn name(verifier: &BundleVerifier, hash: &B256) -> String {
     verifier.name(hash).map_or_else(|| hash.to_string(), printable)
 }
 
@@ -205,7 +208,7 @@ fn describe_series(readings: &[&ProvedReading], unit: &str) -> String {
     notes.join(", ")
 }
 
-fn line(verifier: &BundleVerifier, reading: &ProvedReading) -> String {
+pub(super) fn line(verifier: &BundleVerifier, reading: &ProvedReading) -> String {
     let ProvedReading { block, trust_level, .. } = reading;
     let (time, source) = (format_time(reading.time_ms), name(verifier, &reading.source));
     let value = printable(format!("{} {}", reading.text, reading.unit).trim_end());

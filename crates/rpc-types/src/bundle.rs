@@ -56,7 +56,7 @@ pub struct BundlePage {
 }
 
 /// The proofs that a chain contains some readings. A file has one or more bundles, each on a line.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ProofBundle {
     /// The version of the format: [`PROOF_BUNDLE_VERSION`], [`COUNTED_BUNDLE_VERSION`] or [`PRIVATE_BUNDLE_VERSION`].

@@ -146,7 +146,7 @@ fn describe_outcome(outcome: &RuleOutcome) -> String {
         RuleOutcome::ContentDecoded => "opened".to_owned(),
         RuleOutcome::NoValue => "no value".to_owned(),
         RuleOutcome::ConditionFalse => "skipped: its condition is false".to_owned(),
-        RuleOutcome::TimeReplaced(fault) => format!("{fault}, so the message's time is used"),
+        RuleOutcome::TimeReplaced(fault) => format!("{fault}, so a substitute time is used"),
         RuleOutcome::ValueRejected(error) => format!("rejected: {error}"),
     }
 }

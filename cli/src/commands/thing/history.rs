@@ -11,7 +11,7 @@ use pervade_client::{
     rpc::{HistoryOrder, PossibleDuplicates},
 };
 use pervade_node::NodeError;
-use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage};
+use pervade_rpc_types::{Aggregate, CustomerDevice, HistoryFilter, HistoryStart, ObservationPage};
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
@@ -22,7 +22,7 @@ use std::{
 };
 
 /// The timeout for one page.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Arguments of `pervade thing latest`.
 #[derive(Debug, Args)]
@@ -124,18 +124,30 @@ async fn warn_of_gaps(node: &Remote, filter: &HistoryFilter) -> Result<(), NodeE
 }
 
 /// Prints lines, and returns whether the output is still open. A reader such as `head` closes it early.
-fn print(mut lines: impl Iterator<Item = String>) -> bool {
+pub(super) fn print(mut lines: impl Iterator<Item = String>) -> bool {
     let mut output = io::stdout().lock();
     lines.all(|line| writeln!(output, "{line}").is_ok())
 }
 
-async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, NodeError> {
-    let thing = match names::parse_identifier(&args.name.thing) {
+/// Returns the identifier of a thing or fleet, even a retired one, and whether it is a fleet.
+pub(super) async fn resolve(node: &Remote, name: &NameArgs) -> Result<(B256, bool), NodeError> {
+    let identifier = names::parse_identifier(&name.thing);
+    // A customer may not search the registry.
+    let own: Vec<CustomerDevice> = node.call("pervade_getCustomerDevices", json!([])).await.unwrap_or_default();
+    if let Some(device) = own.iter().find(|it| Some(it.thing) == identifier || it.id.as_ref() == Some(&name.thing)) {
+        return Ok((device.thing, false));
+    }
+    let thing = match identifier {
         Some(thing) => thing,
-        None => node.call("pervade_resolveThing", json!([args.name.thing, args.name.owner, true])).await?,
+        None => node.call("pervade_resolveThing", json!([name.thing, name.owner, true])).await?,
     };
-    let is_fleet = names::is_fleet(&args.name.thing)
+    let is_fleet = names::is_fleet(&name.thing)
         || names::get(node, thing).await?.is_some_and(|registered| names::has_devices(&registered));
+    Ok((thing, is_fleet))
+}
+
+async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, NodeError> {
+    let (thing, is_fleet) = resolve(node, &args.name).await?;
     let (source, fleet): (Vec<B256>, _) = if is_fleet { (Vec::new(), vec![thing]) } else { (vec![thing], Vec::new()) };
     let property = args.property.iter().map(keccak256).collect();
     let from_block = if args.retained { HistoryStart::Earliest } else { HistoryStart::default() };

@@ -9,6 +9,7 @@ pub mod fleet;
 mod history;
 mod merge;
 mod meter_keys;
+mod meters;
 mod plant;
 mod presets;
 mod private;
@@ -50,6 +51,12 @@ pub enum ThingCommand {
     Latest(LatestArgs),
     /// List or aggregate the past observations of a thing or fleet
     History(HistoryArgs),
+    /// Show the increase of the counters of a meter or fleet per hour, day or month
+    Consumption(meters::ConsumptionArgs),
+    /// List the bills of a meter or fleet, or write the proof of one
+    Bills(meters::BillsArgs),
+    /// Print a line for the node's --rpc.keys file, with a new key that can read only these devices
+    Credential(meters::CredentialArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
     /// Write a property through the chain and show the outcome. Fails unless the device confirms it
@@ -154,6 +161,9 @@ impl Operation {
 /// # Errors
 /// Returns an error if an argument or file is invalid, or if the chain rejects a transaction.
 pub fn run(command: ThingCommand) -> Result<(), NodeError> {
+    if let ThingCommand::Bills(args @ meters::BillsArgs { prove: Some(path), .. }) = &command {
+        return meters::prove(args, path);
+    }
     super::block_on(async {
         match command {
             ThingCommand::Add(args) => add::run(&args).await,
@@ -162,6 +172,9 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::Watch(args) => watch::run(&args).await,
             ThingCommand::Latest(args) => history::latest(&args).await,
             ThingCommand::History(args) => history::history(&args).await,
+            ThingCommand::Consumption(args) => meters::consumption(&args).await,
+            ThingCommand::Bills(args) => Box::pin(meters::bills(&args)).await,
+            ThingCommand::Credential(args) => meters::credential(&args).await,
             ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
             ThingCommand::Write(args) => Box::pin(command::run(&args, IThings::Operation::WriteProperty)).await,
             ThingCommand::Invoke(args) => Box::pin(command::run(&args, IThings::Operation::InvokeAction)).await,

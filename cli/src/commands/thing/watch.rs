@@ -21,7 +21,8 @@ use std::{
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(250);
 /// The explanation of [`TimeSource::Fallback`].
-pub(super) const FALLBACK_REMARK: &str = "the device's time is missing or implausible, so the arrival time is used";
+pub(super) const FALLBACK_REMARK: &str =
+    "the device's time is ambiguous, missing or implausible, so a substitute is used";
 
 /// The problems that the node's embedded gateway reports for a thing.
 #[derive(Default, PartialEq)]

@@ -8,16 +8,18 @@
 //!
 //! Every reading is decoded from a proved receipt, and every name is checked against its hash. The selection is the only
 //! part of a bundle that is not proved. It decides which of the proved readings are returned.
+mod bill;
 mod completeness;
 mod counts;
 mod private;
 mod state;
 
+pub use bill::ProvedBill;
 pub use completeness::Completeness;
 
 use alloy_consensus::{Header, ReceiptEnvelope};
 use alloy_eips::Decodable2718;
-use alloy_primitives::{B256, keccak256, map::B256Map};
+use alloy_primitives::{B256, I256, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
 use pervade_contracts::{ISemantics::Observed, SigningDomain};
@@ -71,6 +73,16 @@ pub enum BundleError {
         /// The number of those in the file.
         found: u64,
     },
+    /// A bill does not follow from the meter's readings.
+    #[error("the bill states the {what} {billed}, but the readings and the tariff give {computed}")]
+    WrongBill {
+        /// The part of the bill that differs.
+        what: &'static str,
+        /// The value on chain.
+        billed: i128,
+        /// The value that follows from the readings.
+        computed: i128,
+    },
     /// The parts of the bundle do not fit together.
     #[error("{0}")]
     Inconsistent(&'static str),
@@ -104,6 +116,12 @@ pub struct ProvedReading {
     pub kind: ReadingKind,
     /// The value, as [`ReadingKind::format`] returns it.
     pub text: String,
+    /// A numeric value, in units of `10^exponent`.
+    pub number: I256,
+    /// The decimal scale of `number`.
+    pub exponent: i8,
+    /// The mapping that decoded the value.
+    pub mapping_id: B256,
     /// The unit, as a UCUM code.
     pub unit: String,
     /// The event time, in Unix milliseconds.
@@ -321,12 +339,8 @@ fn decode_header(bytes: &[u8]) -> Result<Header, BundleError> {
     alloy_rlp::decode_exact(bytes).map_err(|_| BundleError::Inconsistent("a header is malformed"))
 }
 
-/// Verifies a receipt against a verified header, and returns the selected readings in it.
-fn readings_of(
-    header: &Header,
-    receipt: &BundleReceipt,
-    selection: &BundleSelection,
-) -> Result<Vec<ProvedReading>, BundleError> {
+/// Verifies a receipt against a verified header.
+fn receipt_in(header: &Header, receipt: &BundleReceipt) -> Result<ReceiptEnvelope, BundleError> {
     let invalid = || failed_at(header.number)(ProofError::Receipt);
     // A receipt has a 256-byte bloom filter, so its leaf is never embedded in the parent.
     let Some(Ok(TrieNode::Leaf(leaf))) = receipt.proof.last().map(alloy_rlp::decode_exact) else {
@@ -334,8 +348,16 @@ fn readings_of(
     };
     let key = Nibbles::unpack(alloy_rlp::encode(receipt.transaction_index.to::<u64>()));
     verify_proof(header.receipts_root, key, Some(leaf.value.clone()), &receipt.proof).map_err(|_| invalid())?;
-    let receipt = ReceiptEnvelope::decode_2718_exact(&leaf.value).map_err(|_| invalid())?;
+    ReceiptEnvelope::decode_2718_exact(&leaf.value).map_err(|_| invalid())
+}
 
+/// Verifies a receipt against a verified header, and returns the selected readings in it.
+fn readings_of(
+    header: &Header,
+    receipt: &BundleReceipt,
+    selection: &BundleSelection,
+) -> Result<Vec<ProvedReading>, BundleError> {
+    let receipt = receipt_in(header, receipt)?;
     let unknown = || BundleError::Inconsistent("a reading has a type that this release does not know");
     let mut readings = Vec::new();
     for log in receipt.logs().iter().filter_map(Observed::from_log).filter(|log| is_selected(selection, log)) {
@@ -349,6 +371,9 @@ fn readings_of(
                 property: value.property,
                 kind,
                 text: kind.format(value.number, value.exponent, &value.data),
+                number: value.number,
+                exponent: value.exponent,
+                mapping_id: log.mappingId,
                 unit: value.unit,
                 time_ms: log.timeMs,
                 time_source: TimeSource::from_abi(log.timeSource as u8).ok_or_else(unknown)?,
