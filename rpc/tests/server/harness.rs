@@ -120,10 +120,15 @@ impl TestNode {
 
     /// Mines such a block some seconds after its parent.
     pub fn mine_after(&self, seconds: u64) -> ExecutedBlock {
+        self.mine_as(Address::repeat_byte(0xbb), seconds)
+    }
+
+    /// Deadlines pass only in the blocks that a validator proposes.
+    pub fn mine_as(&self, proposer: Address, seconds: u64) -> ExecutedBlock {
         let parent = self.storage.head();
         let attributes = ProposalAttributes {
             timestamp: parent.header().timestamp + seconds,
-            proposer: Address::repeat_byte(0xbb),
+            proposer,
             supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(10),
         };

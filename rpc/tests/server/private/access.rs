@@ -15,6 +15,10 @@ fn calls(name: B256) -> Vec<(&'static str, Value)> {
         ("pervade_getAggregates", json!([{"source": name, "intervalMs": "0x1"}])),
         ("pervade_getSeries", json!([{"source": name, "subject": name, "property": keccak256("urn:t")}])),
         ("pervade_getProofBundle", json!([{"source": name}])),
+        (
+            "pervade_getConsumption",
+            json!([{"source": name, "property": keccak256("urn:t"), "interval": "day", "fromDate": "2024-10-04"}]),
+        ),
         ("pervade_getThing", json!([name])),
         ("pervade_getThing", json!([name, "0x4"])),
         ("pervade_getEvents", json!([{"kinds": ["reading"], "source": [name], "private": true}])),
@@ -115,4 +119,53 @@ async fn subscription_requires_the_role_and_waits_for_batches_in_order() {
         received.push(next.get("gap").map_or(&next["observation"]["value"], |gap| &gap["reason"]).clone());
     }
     assert_eq!(json!(received), json!([2, 3, "disputed", 5]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn customer_reads_its_own_device_and_nothing_else() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 21), (2, 0, 22), (2, 1, 23)]).await;
+    let (own, other, stream) = (fixture.tag(1), fixture.tag(2), fixture.stream);
+    let cursor =
+        fixture.node.call("pervade_getObservations", json!([{"source": other, "limit": "0x1"}])).await["next"].clone();
+    for (method, params) in calls(own).into_iter().filter(|(_, params)| params[0]["source"].is_string()) {
+        fixture.use_key(PRIVATE_KEY);
+        let expected = fixture.node.call(method, params.clone()).await;
+        fixture.use_key(CUSTOMER_KEY);
+        assert_eq!(fixture.node.call(method, params).await, expected, "{method}");
+    }
+    assert_eq!(
+        fixture.node.call("pervade_getCustomerDevices", json!([])).await,
+        json!([{"thing": own, "id": device_id(1)}])
+    );
+
+    let reference = pervade_rpc::reference::openrpc().unwrap();
+    let methods = reference["methods"].as_array().unwrap().iter().map(|method| method["name"].as_str().unwrap());
+    for method in methods.filter(|method| *method != "pervade_getCustomerDevices") {
+        for filter in [
+            json!({}),
+            json!({"source": other}),
+            json!({"source": [own, other]}),
+            json!({"source": stream}),
+            json!({"fleet": stream}),
+            json!([own]),
+        ] {
+            let (code, message) = fixture.node.error(method, json!([filter])).await;
+            assert!([4_100, -32_601].contains(&code), "{method} {filter}: {message}");
+        }
+        for (name, value) in [("fleet", json!(stream)), ("cursor", cursor.clone()), ("private", json!(true))] {
+            let response = fixture.node.response(method, json!([{"source": own, name: value}])).await.to_string();
+            assert!(!response.contains(&other.to_string()) && !response.contains("meter-2"), "{method}: {response}");
+        }
+    }
+    let socket = WsClientBuilder::default()
+        .build(format!("ws://{}/{CUSTOMER_KEY}", fixture.node.rpc.ws.unwrap()))
+        .await
+        .unwrap();
+    let subscribed = socket.subscribe::<Value, _>(
+        "pervade_subscribe",
+        rpc_params!["observations", json!({"fleet": stream})],
+        "pervade_unsubscribe",
+    );
+    assert!(subscribed.await.unwrap_err().to_string().contains("customer"));
 }

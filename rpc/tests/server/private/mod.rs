@@ -42,6 +42,9 @@ const DAY_MS: u64 = 86_400_000;
 const START_MS: u64 = DAY as u64 * DAY_MS + DAY_MS / 2;
 const OWNER: u32 = 1;
 const READER: u32 = 2;
+const ARBITER: Address = Address::repeat_byte(0xab);
+/// The credential of a customer who has device 1.
+const CUSTOMER_KEY: &str = "key-of-a-customer";
 const PRIVATE_KEY: &str = "key-with-private-role";
 const OTHER_KEY: &str = "key-with-all-other-roles";
 /// A mapping whose two values can have times of their own.
@@ -166,7 +169,11 @@ impl Fixture {
         let network = NetworkParams {
             timestamp: START_MS / 1_000,
             funded: [owner, reader].map(|account| (account, U256::from(10).pow(U256::from(21)))).into(),
-            members: vec![MemberConfig::new("owner", owner), MemberConfig::new("reader", reader)],
+            members: vec![
+                MemberConfig::new("owner", owner),
+                MemberConfig::new("reader", reader),
+                MemberConfig::new("arbiter", ARBITER),
+            ],
             precompiles: PrecompileActivations::all_from_genesis(),
             protocol_version: ProtocolVersion::LATEST,
             // The chain is idle, and not halted, while a test skips time.
@@ -179,19 +186,20 @@ impl Fixture {
         let origin = open("owner");
         let store = if member == OWNER { origin.clone() } else { open("reader") };
         let service = Arc::new(Service { store, progress: watch::Sender::default() });
-        let keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug")];
-        let (config, private) = (RpcConfig { keys, explorer: true, ..config }, service.clone());
-        let mut node =
-            TestNode::start_on(spec, StorageOptions::default(), config, |it| it.private = Some(private)).await;
-        node.url = format!("{}/{PRIVATE_KEY}", node.url);
-        node.storage.start_observation_index(1).unwrap();
-
         let id = if is_fleet { "urn:secret:meter-{{N}}".into() } else { device_id(0) };
         let mut definition =
             Definition { secret: B256::repeat_byte(7), ..Definition::generate(owner, id, "{}".into(), is_fleet) };
         let key = DeviceKey::parse(&format!("secp256k1:{}", hex::encode(device_public_key()))).unwrap();
         definition.set_keys(&[(device_id(SIGNING), key)].into()).unwrap();
         origin.put_definition(&definition).unwrap();
+        let customer = api_key(CUSTOMER_KEY, &format!("device:{}", definition.device(&device_id(1)).tag));
+        let keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug"), customer];
+        let (config, private) = (RpcConfig { keys, explorer: true, ..config }, service.clone());
+        let mut node =
+            TestNode::start_on(spec, StorageOptions::default(), config, |it| it.private = Some(private)).await;
+        node.url = format!("{}/{PRIVATE_KEY}", node.url);
+        node.storage.start_observation_index(1).unwrap();
+
         let property = |iri: &str| ISemantics::Property {
             property: keccak256(iri),
             iri: iri.into(),
@@ -254,14 +262,19 @@ impl Fixture {
     }
 
     async fn send_as(&self, key: &PrivateKeySigner, to: Address, call: &impl SolCall) {
+        self.transact(key, TxKind::Call(to), call.abi_encode()).await;
+    }
+
+    /// Mines a transaction that must succeed, and returns its receipt.
+    async fn transact(&self, key: &PrivateKeySigner, to: TxKind, input: Vec<u8>) -> Value {
         let account = self.node.storage.latest_view().account(&key.address()).unwrap();
         let transaction = TxEip1559 {
             chain_id: CHAIN_ID,
             nonce: account.unwrap().nonce,
             max_fee_per_gas: GAS_PRICE,
-            gas_limit: 5_000_000,
-            to: TxKind::Call(to),
-            input: call.abi_encode().into(),
+            gas_limit: 10_000_000,
+            to,
+            input: input.into(),
             ..Default::default()
         };
         let signature = key.sign_hash_sync(&transaction.signature_hash()).unwrap();
@@ -270,11 +283,12 @@ impl Fixture {
         self.wait(1);
         let receipt = self.node.call("eth_getTransactionReceipt", json!([hash])).await;
         assert_eq!(receipt["status"], "0x1", "{receipt}");
+        receipt
     }
 
     /// Mines a block after some seconds, and lets the node follow it.
     fn wait(&self, seconds: u64) {
-        let number = self.node.mine_after(seconds).block.number();
+        let number = self.node.mine_as(signer().address(), seconds).block.number();
         let storage = &self.node.storage;
         let (block, receipts) = (storage.block(number).unwrap().unwrap(), storage.receipts(number).unwrap().unwrap());
         storage
