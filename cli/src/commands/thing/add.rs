@@ -83,7 +83,7 @@ pub struct AddArgs {
     #[arg(long, value_name = "COUNT", requires = "mqtt", value_parser = clap::value_parser!(u8).range(1..=NAME_LEVELS_MAX as i64))]
     pub name_levels: Option<u8>,
     /// Commands that the device accepts: tasmota, shelly, zigbee2mqtt, chirpstack, the-things-stack, or the file of another preset
-    #[arg(long, value_name = "PRESET", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook", "modbus", "opcua", "private"])]
+    #[arg(long, value_name = "PRESET", requires = "mqtt", conflicts_with_all = ["amqp", "description", "webhook", "modbus", "opcua"])]
     pub commands: Option<String>,
     /// The MQTT last will of the device.
     #[command(flatten)]
