@@ -6,6 +6,7 @@ use super::print_field;
 use crate::account::Account;
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
+use pervade_contracts::fleet;
 use pervade_gateway::{
     Bindings, COMMAND_TERM, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants,
     Thing, limits::ATTEMPT_TIMEOUT,
@@ -67,11 +68,13 @@ pub(super) async fn probe(
     let configured = args.gateway_config.as_deref().map(|file| bindings(Some(file), &[], &[], None)).transpose()?;
     let mut printed = BTreeSet::new();
     let required = affordances.len();
-    affordances.extend(commands.into_iter().filter(|_| !thing.is_model()));
+    let commanded = if thing.is_model() { sample_instance(description) } else { Some(thing.clone()) };
+    affordances.extend(commands.into_iter().filter(|_| commanded.is_some()));
     for (index, (operation, name)) in affordances.into_iter().enumerate() {
+        let thing = commanded.as_ref().filter(|_| index >= required).unwrap_or(&thing);
         let probed = match &configured {
-            Some(bindings) => probe_as(bindings, account.address(), &thing, operation, &name).await,
-            None => Box::pin(Bindings::probe_directly(&thing, operation, &name)).await,
+            Some(bindings) => probe_as(bindings, account.address(), thing, operation, &name).await,
+            None => Box::pin(Bindings::probe_directly(thing, operation, &name)).await,
         };
         match probed {
             Ok(report) => {
@@ -100,6 +103,13 @@ pub(super) async fn probe(
         }
     }
     Ok(())
+}
+
+/// Returns a made-up device of a fleet that describes its commands, to learn what its broker cannot guarantee.
+fn sample_instance(model: &str) -> Option<Thing> {
+    let values: Vec<_> = fleet::variables("", model).into_iter().map(|name| (name, name)).collect();
+    let description = fleet::describe(model, "", "", &values).ok().filter(|_| model.contains(COMMAND_TERM))?;
+    Thing::parse(description.as_bytes()).ok()
 }
 
 async fn probe_as(

@@ -91,7 +91,9 @@ async fn private_devices_are_commanded_by_tag_without_revealing_their_names_or_r
     .await?;
     testbed.run("thing add urn:y:plug --private --mqtt BROKER/tele/marked-a/STATE --commands tasmota")?;
     assert!(!testbed.run("thing write urn:y:plug power ON")?.contains("marked-"));
-    testbed.run("fleet add urn:x:{{NAME}} --private --mqtt BROKER/tele/{{NAME}}/SENSOR --commands tasmota")?;
+    let added =
+        testbed.run("fleet add urn:x:{{NAME}} --private --mqtt BROKER/tele/{{NAME}}/SENSOR --commands tasmota")?;
+    assert!(added.contains("cmnd/NAME/Power"), "the broker is checked for commands too: {added}");
     let rpc = &testbed.node.rpc;
     for name in ["marked-a", "marked-b"] {
         testbed.publish(&format!("tele/{name}/SENSOR"), "{}").await?;
