@@ -5,10 +5,11 @@ use super::{
     gateway_attestation::{attest, message, sensor},
     harness, send, trigger,
 };
-use alloy_primitives::{B256, Bytes, U256};
+use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolEvent;
 use p256::ecdsa::{Signature, SigningKey, signature::Signer};
 use pervade_contracts::{
+    IMeasurements::{self, MeasurementTerms},
     ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
     batch::{self, Batch, Entry, Stream},
@@ -155,4 +156,32 @@ fn meter_keys_and_device_keys_do_not_stand_in_for_each_other() {
     )
     .unwrap();
     assert_eq!(attest(&mut station.harness, OTHER, &device.message(1, 1, END * 1_000, b"")).0, SIGNATURE);
+}
+
+#[test]
+fn a_customer_cannot_keep_a_record_out_of_a_measurement_by_submitting_it_without_a_time() {
+    let mut station = Station::new();
+    station.install(1);
+    let Station { ref mut harness, thing, mapping } = station;
+    let terms = MeasurementTerms {
+        supplier: OWNER,
+        customer: OTHER,
+        thing,
+        keyType: KeyType::P256,
+        key: send(harness, OTHER, &IThings::thingOfCall { thing }).unwrap().key,
+        mappingId: mapping,
+        startTime: END + 1 - 86_400,
+        endTime: END + 1,
+        interval: 86_400,
+        graceSeconds: 86_400,
+        ..MeasurementTerms::at_most(keccak256("http://qudt.org/vocab/quantitykind/ActiveEnergy"), I256::ZERO)
+    };
+    let measurement = send(harness, OTHER, &IMeasurements::createMeasurementCall { terms }).unwrap();
+    send(harness, OWNER, &IMeasurements::approveMeasurementCall { measurement }).unwrap();
+    let [payload, _] = records(1, "T7").map(|record| Bytes::from(record.into_bytes()));
+    let message =
+        IThings::Message { thing, sequence: 0, observedAtMs: 0, mappingId: mapping, payload, signature: Bytes::new() };
+    send(harness, OTHER, &IThings::publishCall { message }).unwrap();
+    harness.next_block(1);
+    assert_eq!(send(harness, OTHER, &IMeasurements::outcomeOfCall { measurement }).unwrap().gapSeconds, 0);
 }
