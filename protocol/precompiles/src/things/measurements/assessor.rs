@@ -9,16 +9,16 @@ use crate::{
     Frame,
     things::{Result, private::Decoder},
 };
-use alloy_primitives::{B256, U256, keccak256};
-use pervade_attestation::{AttestationLimits, Exhausted, Meter, PublicKey, Work};
+use alloy_primitives::{B256, U256};
+use pervade_attestation::{CountingMeter, KeyType};
 use pervade_contracts::{
-    DeviceMessage,
-    IMeasurements::{MeasurementTerms, Outcome},
+    IMeasurements::{MeasurementFault, MeasurementTerms, Outcome},
     ITotals::{self, Total},
-    Rules, SigningDomain, digest,
+    Rules, SigningDomain,
     private::{BatchHeader, MessageRef},
 };
-use pervade_semantics::EventTime;
+use pervade_readings::{DeviceKey, SignedId, Signer};
+use pervade_semantics::{DecodedPayload, EventTime, Observation};
 use std::{collections::BTreeMap, ops::Range};
 
 impl Cells for &mut BTreeMap<u64, U256> {
@@ -36,24 +36,11 @@ impl Cells for &mut BTreeMap<u64, U256> {
     }
 }
 
-/// A meter that charges nothing, and has the limits of the chain's protocol version.
-struct Unmetered(&'static Rules);
-
-impl Meter for Unmetered {
-    fn spend(&mut self, _work: Work) -> std::result::Result<(), Exhausted> {
-        Ok(())
-    }
-
-    fn limits(&self) -> &'static AttestationLimits {
-        &self.0.attestation
-    }
-}
-
 /// A key under which the messages of a device count. A meter that was exchanged can have several.
 #[derive(Debug)]
 struct Source {
     number: usize,
-    key: Option<PublicKey>,
+    key: Option<DeviceKey>,
 }
 
 /// The tally of the private messages seen so far. They may be added in any order, and more than once.
@@ -84,7 +71,8 @@ impl Assessor {
         let sole = ITotals::Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
         let mut sources = BTreeMap::<_, Vec<_>>::new();
         for (number, meter) in metering.as_ref().map_or_else(|| vec![(0, &sole)], |it| it.sources_of(|_| true)) {
-            let key = terms::key(frame, meter.keyType, &meter.key)?;
+            let key = KeyType::from_index(meter.keyType as u8).and_then(|kind| DeviceKey::from_raw(kind, &meter.key));
+            terms::require(key.is_some() || meter.key.is_empty(), MeasurementFault::Key)?;
             sources.entry(meter.device).or_default().push(Source { number, key });
         }
         Ok(Self {
@@ -121,17 +109,11 @@ impl Assessor {
             return;
         }
         for source in self.sources.get(&device).into_iter().flatten() {
-            // The gateway chooses the time and the mapping of a message, so only the signed ones count if a key is pinned.
-            let (sequence, time_ms, mapping) = match source.key.as_ref().map(|key| self.verify(device, key, message)) {
-                None => (None, message.time_ms, message.mapping),
-                Some(Some(signed)) => (Some(signed.sequence), signed.observedAtMs, signed.mappingId),
-                Some(None) => continue,
+            let Some((sequence, time, observations)) = self.read(device, source.key.as_ref(), batch, message) else {
+                continue;
             };
-            let decode = || self.decoder.decode(device, time_ms, message.payload, batch.blockTime);
-            let Ok(decoded) = (mapping == self.terms.mappingId).then(decode).transpose() else { continue };
-            let observations = decoded.as_ref().map_or(&[][..], |decoded| &decoded.observations);
-            let time = EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
-            let (report, mut cells) = (Report { sequence, time, mapping, observations }, &mut self.cells);
+            let report = Report { sequence, time, mapping: message.mapping, observations: &observations };
+            let mut cells = &mut self.cells;
             // Cells in memory cannot fail.
             let _ = match &self.metering {
                 Some(metering) => metering.add(&mut cells, source.number, report),
@@ -150,20 +132,30 @@ impl Assessor {
         self.metering.as_ref()?.totals(&mut &mut self.cells, 0, usize::MAX).ok()
     }
 
-    /// Returns what the device has signed, if the message has its signature.
-    fn verify(&self, device: B256, key: &PublicKey, message: MessageRef<'_>) -> Option<DeviceMessage> {
-        let (sequence, rest) = message.signature.get(B256::len_bytes()..)?.split_first_chunk()?;
-        let (time_ms, rest) = rest.split_first_chunk()?;
-        let (mapping, signature) = rest.split_first_chunk()?;
-        let signed = DeviceMessage {
-            thing: device,
-            generation: 1,
-            sequence: u64::from_be_bytes(*sequence),
-            observedAtMs: u64::from_be_bytes(*time_ms),
-            mappingId: B256::new(*mapping),
-            payloadHash: keccak256(message.payload),
+    /// Returns the signed sequence number, the time and the readings of a message that counts under a key.
+    fn read(
+        &self,
+        tag: B256,
+        key: Option<&DeviceKey>,
+        batch: &BatchHeader,
+        message: MessageRef<'_>,
+    ) -> Option<(Option<u64>, EventTime, Vec<Observation>)> {
+        // A message with another mapping has no readings, but its number closes a gap.
+        let decode = |time_ms| match message.mapping == self.terms.mappingId {
+            true => self.decoder.decode(tag, time_ms, message.payload, batch.blockTime).ok(),
+            false => Some(DecodedPayload::default()),
         };
-        key.verify_device(&digest(&signed, self.domain).0, signature, &mut Unmetered(self.rules)).ok()?;
-        Some(signed)
+        let time = |time_ms| EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
+        let Some(key) = key else {
+            // The terms trust the supplier, so it does not matter whether a signature is valid.
+            let claimed = SignedId::claimed_by(message).map_or(message.time_ms, |claim| claim.time_ms);
+            let time_ms = EventTime::of_message(claimed, message.time_ms).ms;
+            return Some((None, time(time_ms), decode(time_ms)?.observations));
+        };
+        let (signer, meter) = (Signer { tag, key, domain: self.domain }, &mut CountingMeter::default());
+        let readings =
+            pervade_readings::read(message, Some(signer), self.rules, meter, |_, time_ms| decode(time_ms)).ok()?;
+        let signed = readings.signed?;
+        Some((Some(signed.sequence), time(signed.time_ms), readings.observations))
     }
 }

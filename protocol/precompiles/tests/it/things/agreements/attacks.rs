@@ -202,3 +202,13 @@ fn a_measurement_and_a_binding_grant_lock_an_instance_and_its_fleet_independentl
     trip.block(100);
     assert_eq!(retire(&mut trip), [Ok(()), Ok(())]);
 }
+
+#[test]
+fn a_signed_backlog_keeps_its_times_without_a_pinned_key() {
+    for visibility in [Public, Private] {
+        let mut trip = Trip::new(visibility);
+        trip.terms.key.clear();
+        let messages = trip.messages(&[WARM as u64], READINGS);
+        assert_eq!(trip.funded().settle(&messages), OWED, "{visibility:?}");
+    }
+}
