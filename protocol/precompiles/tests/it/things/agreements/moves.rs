@@ -1,20 +1,30 @@
 //! Random calls of every function that changes the state, with arguments that are derived from its signature.
 use super::*;
-use pervade_contracts::{IGovernance, ITotals};
+use pervade_contracts::{IGovernance, ITotals, Rules};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use std::sync::LazyLock;
 
 /// The signatures with their precompile, or with `None` for the agreement. Measurements use nothing of the Contract
 /// Database, and only mappings and models of Semantics, which never change.
 static FUNCTIONS: LazyLock<Vec<(Option<Address>, String)>> = LazyLock::new(|| {
-    let things =
-        [IThings::abi::contract(), IPrivateStreams::abi::contract(), abi::abi::contract(), ITotals::abi::contract()];
+    let interfaces = [
+        IThings::abi::contract(),
+        IPrivateStreams::abi::contract(),
+        abi::abi::contract(),
+        ITotals::abi::contract(),
+        IGovernance::abi::contract(),
+    ];
+    let declared = interfaces.iter().flat_map(|interface| interface.functions.values().flatten());
+    let views: Vec<_> = declared
+        .filter_map(|it| (!it.state_mutability.as_json_str().ends_with("payable")).then_some(it.selector()))
+        .collect();
+    // The rules list every function, so those of a new interface are played too.
     let mut all = Vec::new();
-    for (to, abi) in
-        things.map(|abi| (THINGS_ADDRESS, abi)).into_iter().chain([(GOVERNANCE_ADDRESS, IGovernance::abi::contract())])
+    for changes in
+        Rules::LATEST.functions.iter().filter(|it| [THINGS_ADDRESS, GOVERNANCE_ADDRESS].contains(&it.precompile))
     {
-        let writing = abi.functions().filter(|function| function.state_mutability.as_json_str().ends_with("payable"));
-        all.extend(writing.map(|function| (Some(to), function.signature())));
+        let writing = changes.added.iter().filter(|(selector, _)| !views.contains(&selector.to_be_bytes().into()));
+        all.extend(writing.map(|(_, signature)| (Some(changes.precompile), (*signature).to_owned())));
     }
     let sources = concat!(
         include_str!("../../../../../../contracts/Agreement.sol"),
