@@ -119,7 +119,11 @@ impl Agent {
                 Err(error) => problem = Some(error),
             }
         }
-        round.actions.sort_by_key(|action| action.priority);
+        // Older measurements come first, so that a supplier cannot keep spending the budget on new ones.
+        round.actions.sort_by_key(|action| match action.subject {
+            Subject::Statement { measurement } => (action.priority, measurement),
+            _ => (action.priority, u64::MAX),
+        });
         (round.actions, problem)
     }
 }

@@ -14,7 +14,7 @@ use pervade_rpc::LocalCalls;
 use pervade_txpool::TxPool;
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -42,6 +42,8 @@ struct Attempts {
     input: alloy_primitives::Bytes,
     count: u32,
     next: Instant,
+    /// Whether the last attempt has found the budget used up.
+    lacks_budget: bool,
     /// The reason for the last failure, unless it was a revert.
     problem: Option<String>,
 }
@@ -90,16 +92,25 @@ impl Sender {
         let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
         self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
         let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
+        // The parties for which a statement waits for the budget. Later statements must not take what it refills.
+        let mut exhausted = BTreeSet::new();
         for action in actions {
             let now = Instant::now();
             let attempts = self.attempts.get(&action.subject);
+            let is_statement = matches!(action.subject, Subject::Statement { .. });
+            if is_statement && exhausted.contains(&action.party) {
+                continue;
+            }
+            exhausted.extend((is_statement && attempts.is_some_and(|last| last.lacks_budget)).then_some(action.party));
             if self.pending.len() >= PENDING_MAX {
                 break;
             } else if self.pending.contains_key(&action.subject) || attempts.is_some_and(|last| now < last.next) {
                 continue;
             }
             let count = attempts.map_or(0, |last| last.count);
-            let problem = match self.submit(&action, head_time.max(unix_seconds())).await {
+            let result = self.submit(&action, head_time.max(unix_seconds())).await;
+            let lacks_budget = matches!(result, Ok(false));
+            let problem = match result {
                 Ok(true) => None,
                 Ok(false) => {
                     Some(format!("the gas budget for member {} is used up; raise --private.gas-budget", action.party))
@@ -113,7 +124,8 @@ impl Sender {
             };
             // A transaction that is included but reverts leaves its action due, so success also starts a pause.
             let next = now + FIRST_PAUSE.saturating_mul(2u32.saturating_pow(count)).min(self.pause_max);
-            let attempts = Attempts { input: action.input, count: count.saturating_add(1), next, problem };
+            let attempts =
+                Attempts { input: action.input, count: count.saturating_add(1), next, lacks_budget, problem };
             self.attempts.insert(action.subject, attempts);
         }
         self.attempts.values().find_map(|attempts| attempts.problem.clone()).or(stuck)
