@@ -16,6 +16,8 @@ pub(crate) enum EntryKind {
     Unsigned = 0,
     /// The device signed the message. The entry's payload is the envelope as it was received.
     Signed = 1,
+    /// Only a commitment reaches the chain. The source is a private stream, in whose encrypted queue the entry is kept.
+    Private = 2,
 }
 
 /// The device of a fleet that a message's topic identifies.
@@ -50,10 +52,12 @@ pub(crate) struct JournaledMessage {
     pub(crate) feed: u32,
     /// The thing that the topic belongs to: the source, or an instance of it.
     pub(crate) thing: B256,
-    /// The device, if the source is a fleet.
+    /// The device, if the source is a fleet or a private stream.
     pub(crate) device: Option<FleetDevice>,
     pub(crate) mapping: B256,
     pub(crate) payload: Bytes,
+    /// The rest of the signed envelope of a private message, if it had one.
+    pub(crate) signature: Bytes,
     /// The arrival time in Unix milliseconds.
     pub(crate) arrived_at_ms: u64,
     /// The earliest time at which the source can have had the message, in Unix milliseconds. It is the start of the
@@ -107,6 +111,22 @@ struct EntryRecord {
 pub(super) type Origin = alloy_primitives::FixedBytes<36>;
 
 impl JournaledMessage {
+    /// Returns the entry for a message of a private stream.
+    pub(crate) fn private(tenant: Tenant, source: B256, id: String, message: pervade_private_streams::Message) -> Self {
+        Self {
+            kind: EntryKind::Private,
+            tenant,
+            source,
+            device: Some(FleetDevice { id, variables: Vec::new() }),
+            mapping: message.mapping,
+            payload: message.payload,
+            signature: message.signature,
+            arrived_at_ms: message.time_ms,
+            is_possible_duplicate: message.possible_duplicate,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn origin(&self) -> Origin {
         self.source.concat_const(self.feed.to_be_bytes().into())
     }
@@ -153,6 +173,7 @@ impl JournaledMessage {
                 device: record.device_id.map(|id| FleetDevice { id, variables }),
                 mapping: hash_or(&record.mapping, B256::ZERO)?,
                 payload: record.payload.into(),
+                signature: Bytes::new(),
                 arrived_at_ms: record.arrived_at_ms,
                 earliest_ms: record.earliest_ms,
                 is_retained: record.is_retained,

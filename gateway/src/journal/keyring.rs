@@ -1,6 +1,6 @@
 //! The keys that encrypt private data in the journal.
 //!
-//! The database copies pages on write, so deleted rows stay in its file. The keys are therefore kept in a file of their
+//! Deleted rows stay in the files of the log and the database for a while. The keys are therefore kept in a file of their
 //! own, in slots of 32 bytes that are overwritten in place. A slot of zeros is free.
 //!
 //! A key is durable before the first row that it encrypts, and is destroyed after the removal of the last one is.
@@ -45,6 +45,10 @@ impl Keyring {
         let slots = (0..).zip(&self.slots);
         self.released =
             slots.filter(|(slot, key)| **key != FREE && !used.contains(slot)).map(|(slot, _)| slot).collect();
+    }
+
+    pub(super) fn is_changed(&self) -> bool {
+        !self.created.is_empty() || !self.released.is_empty()
     }
 
     /// Forgets the changes of a transaction that was not committed.

@@ -16,11 +16,12 @@ use std::{
 };
 
 /// The size of the database's page cache.
-const CACHE_BYTES: usize = 16 << 20;
+const CACHE_BYTES: usize = 8 << 20;
 /// The disk space that is set aside for removing entries from a full disk.
 const RESERVE_BYTES: u64 = 8 << 20;
 
 const DATABASE_FILE: &str = "journal.redb";
+const LOG_FILE: &str = "journal.log";
 const KEYS_FILE: &str = "keys";
 const RESERVE_FILE: &str = "reserve";
 const LOCK_FILE: &str = "lock";
@@ -35,6 +36,12 @@ pub(super) trait Medium: Send {
 
     /// Frees the space that was set aside.
     fn release(&mut self);
+
+    /// Returns the log in the state that is on the medium.
+    fn read_log(&mut self) -> Result<Vec<u8>, JournalError>;
+
+    /// Writes to the log, and makes that durable.
+    fn write_log(&mut self, offset: u64, bytes: &[u8]) -> Result<(), JournalError>;
 
     /// Returns the slots of the keyring in the state that is on the medium.
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError>;
@@ -68,6 +75,23 @@ impl Directory {
             Err(TryLockError::Error(error)) => Err(failed(error)),
         }
     }
+
+    /// Reads a file from the disk, and creates it if it is missing.
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        let mut file = File::options().read(true).append(true).create(true).mode(0o600).open(self.path.join(name))?;
+        File::open(&self.path)?.sync_all()?;
+        evict(&file)?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        evict(&file).map(|()| bytes)
+    }
+}
+
+/// Removes a file from the page cache. After a failed fsync, Linux keeps pages there that never reached the disk. It
+/// also caches large reads and writes in large units, which a later small write would dirty as a whole.
+fn evict(file: &File) -> io::Result<()> {
+    file.sync_data()?;
+    Ok(fadvise(file, 0, None, Advice::DontNeed)?)
 }
 
 impl Medium for Directory {
@@ -83,11 +107,7 @@ impl Medium for Directory {
             pervade_fs::persist(&new, &path)?;
             pervade_fs::sync_parent(&self.path)?;
         }
-        // After a failed fsync, Linux keeps pages in its cache that never reached the disk. Evict them, so that
-        // recovery sees what is really stored.
-        let file = File::open(&path)?;
-        file.sync_data()?;
-        fadvise(&file, 0, None, Advice::DontNeed).map_err(io::Error::from)?;
+        evict(&File::open(&path)?)?;
         Ok(builder.open(path)?)
     }
 
@@ -113,15 +133,21 @@ impl Medium for Directory {
         let _ = fs::remove_file(self.path.join(RESERVE_FILE));
     }
 
+    fn read_log(&mut self) -> Result<Vec<u8>, JournalError> {
+        Ok(self.read(LOG_FILE)?)
+    }
+
+    fn write_log(&mut self, offset: u64, bytes: &[u8]) -> Result<(), JournalError> {
+        let file = File::options().write(true).open(self.path.join(LOG_FILE))?;
+        if offset == 0 {
+            evict(&file)?;
+        }
+        file.write_all_at(bytes, offset)?;
+        Ok(file.sync_data()?)
+    }
+
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {
-        let mut options = File::options();
-        let mut file = options.read(true).append(true).create(true).mode(0o600).open(self.path.join(KEYS_FILE))?;
-        file.sync_data()?;
-        File::open(&self.path)?.sync_all()?;
-        fadvise(&file, 0, None, Advice::DontNeed).map_err(io::Error::from)?;
-        let mut slots = Vec::new();
-        file.read_to_end(&mut slots)?;
-        Ok(slots)
+        Ok(self.read(KEYS_FILE)?)
     }
 
     fn write_keys(&mut self, keys: &[(u32, KeyBytes)]) -> Result<(), JournalError> {

@@ -3,32 +3,38 @@
 //! ```text
 //!  subscriptions ── append ──► queue ──► group commit, fsync ──► acknowledgment to the source
 //!                                              │
-//!  service loop ─── transact ──► journal thread ──► journal.redb
+//!  service loop ─── transact ──► journal thread ──► journal.log ── checkpoint ──► journal.redb
 //! ```
 //!
+//! A commit appends one chunk to the log. The rows that have changed since the last checkpoint are also kept in memory,
+//! so a message that is published before the next one never reaches the database.
+//!
 //! # Invariants
-//! - One thread owns the database, so the async runtime never waits for the disk.
+//! - One thread owns the files, so the async runtime never waits for the disk.
 //! - An appended message is committed exactly once and in order, or not at all if the process ends first. A failed
 //!   commit is retried until it succeeds, and nothing is acknowledged in the meantime.
 //! - An entry and the record by which its redelivery is recognized are committed together.
 //! - A tenant's entries exceed its share, or the spare space beyond it, by at most one message. Memory use does not
 //!   depend on the backlog.
-//! - The database holds private messages and their hashes only in encrypted form, and each key is destroyed when its
+//! - The files hold private messages and their hashes only in encrypted form, and each key is destroyed when its
 //!   last message leaves.
+mod checkpoint;
 mod clock;
 mod entry;
 mod feeds;
 mod keyring;
+mod log;
 mod medium;
 mod private;
 mod sealed;
+mod table;
 mod transaction;
 mod writer;
 
 pub(crate) use crate::error::JournalError;
 pub(crate) use entry::{EntryKind, FleetDevice, JournaledMessage};
 pub(crate) use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
-pub(crate) use private::{PrivateBacklog, PrivateEntry};
+pub(crate) use private::PrivateBacklog;
 pub(crate) use transaction::{Backlog, Page, Row, Table, Transaction};
 
 use crate::Tenant;
@@ -43,6 +49,7 @@ use std::{
     path::Path,
     sync::{Arc, mpsc},
     thread::JoinHandle,
+    time::Instant,
 };
 use tokio::sync::{Notify, oneshot};
 use writer::{Command, QueuedAppend, Writer};
@@ -132,9 +139,17 @@ struct WriterThread {
     thread: Option<JoinHandle<()>>,
 }
 
+impl WriterThread {
+    /// Sends a command that must not wait for the current group of appends.
+    fn interrupt(&self, command: Command) {
+        let _ = self.commands.send(command);
+        self.thread.iter().for_each(|thread| thread.thread().unpark());
+    }
+}
+
 impl Drop for WriterThread {
     fn drop(&mut self) {
-        let _ = self.commands.send(Command::Stop);
+        self.interrupt(Command::Stop);
         let is_other = |thread: &JoinHandle<()>| thread.thread().id() != std::thread::current().id();
         if let Some(thread) = self.thread.take().filter(is_other) {
             let _ = thread.join();
@@ -161,8 +176,8 @@ impl Journal {
         Ok(Self { directory: Some(directory.into()), ..journal })
     }
 
-    /// Returns the directory, unless the journal is in memory.
-    pub(crate) fn directory(&self) -> Option<&Path> {
+    /// Returns the journal's directory, if it has one. The journal ignores other files in it.
+    pub fn directory(&self) -> Option<&Path> {
         self.directory.as_deref()
     }
 
@@ -184,8 +199,8 @@ impl Journal {
     /// transaction sees all acknowledged messages.
     ///
     /// # Errors
-    /// Returns the error of `work`, whose changes are then rolled back. After a storage error, the changes may or may
-    /// not have been committed.
+    /// Returns the error of `work`, whose changes are then rolled back. After a storage error, they reappear if the
+    /// process ends before its next commit and they have reached the disk anyway.
     pub(crate) async fn transact<T, F>(&self, work: F) -> Result<T, JournalError>
     where
         T: Send + 'static,
@@ -193,7 +208,7 @@ impl Journal {
     {
         let (sender, result) = oneshot::channel();
         let job = move |writer: &mut Writer| drop(sender.send(writer.transact(work)));
-        let _ = self.writer.commands.send(Command::Run(Box::new(job)));
+        self.writer.interrupt(Command::Run(Box::new(job)));
         result.await.unwrap_or_else(|_| Err(JournalError::Storage("its thread has stopped".to_owned())))
     }
 
@@ -210,8 +225,7 @@ impl Journal {
     ///
     /// If the future is dropped, the message has not been queued.
     pub(crate) async fn append(&self, tenant: Tenant, append: Append) {
-        let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
-        self.enqueue(QueuedAppend { append, private: None, tenant, bytes, origin: None }).await;
+        self.enqueue(tenant, append, None).await;
     }
 
     /// Queues a message that a quorum of gateways must confirm. Unlike [`Self::append`], it does not wait for a full
@@ -220,21 +234,19 @@ impl Journal {
     /// Gateways read their subscriptions at different speeds. Their shares could otherwise fill with the messages of
     /// different subscriptions, and each gateway would wait for confirmations that the others have no space to give.
     pub(crate) async fn append_for_quorum(&self, tenant: Tenant, append: Append) {
-        let bytes = append.entry.as_ref().map_or(EMPTY_APPEND_BYTES, |entry| entry::charged_bytes(&entry.encode()));
         let origin = append.entry.as_ref().map(JournaledMessage::origin);
-        self.enqueue(QueuedAppend { append, private: None, tenant, bytes, origin }).await;
+        self.enqueue(tenant, append, origin).await;
     }
 
-    /// Queues a message of a private stream like [`Self::append`]. `append` has no entry of its own.
-    pub(crate) async fn append_private(&self, tenant: Tenant, entry: PrivateEntry, append: Append) {
-        let bytes = EMPTY_APPEND_BYTES.saturating_add(entry.message.size() as u64);
-        self.enqueue(QueuedAppend { append, private: Some(entry), tenant, bytes, origin: None }).await;
-    }
-
-    async fn enqueue(&self, mut queued: QueuedAppend) {
-        queued.bytes = queued.bytes.saturating_add(queued.append.parts.iter().map(|part| part.len() as u64).sum());
-        let QueuedAppend { tenant, bytes, origin, .. } = queued;
-        let has_message = queued.append.entry.is_some() || queued.private.is_some();
+    async fn enqueue(&self, tenant: Tenant, append: Append, origin: Option<Origin>) {
+        let bytes = match &append.entry {
+            Some(entry) if entry.kind != EntryKind::Private => entry::charged_bytes(&entry.encode()),
+            entry => {
+                EMPTY_APPEND_BYTES + entry.as_ref().map_or(0, |one| one.payload.len() + one.signature.len()) as u64
+            }
+        };
+        let bytes = bytes.saturating_add(append.parts.iter().map(|part| part.len() as u64).sum());
+        let has_message = append.entry.is_some();
         loop {
             let committed = self.shared.committed.notified();
             {
@@ -254,6 +266,7 @@ impl Journal {
             }
             committed.await;
         }
+        let queued = QueuedAppend { append, queued_at: Instant::now(), tenant, bytes, origin };
         let _ = self.writer.commands.send(Command::Append(queued));
     }
 

@@ -1,13 +1,13 @@
 //! The messages of private streams, and the receipts of their subscriptions. Both are kept in encrypted queues, so a
 //! commit writes one row for each stream and one for each subscription, whatever the number of messages.
 use super::{
-    FeedId, JournalError, Transaction,
+    FeedId, JournalError, JournaledMessage, Transaction,
     entry::{INDEX_BYTES, decode_tenant, encode_tenant},
     sealed::{Chunk, Queue},
 };
 use crate::Tenant;
 use alloy_primitives::B256;
-use pervade_private_streams::{DeviceMessage, decode_messages, encode_messages};
+use pervade_private_streams::{DeviceMessage, Message, decode_messages, encode_messages};
 use std::{
     collections::BTreeMap,
     ops::{ControlFlow, Range},
@@ -18,13 +18,6 @@ const MESSAGES: u8 = 0;
 const RECEIPTS: u8 = 1;
 /// The size of an encoded receipt.
 pub(super) const RECEIPT_BYTES: usize = 16;
-
-/// A message of a private stream that is not committed yet.
-#[derive(Clone)]
-pub(crate) struct PrivateEntry {
-    pub(crate) stream: B256,
-    pub(crate) message: DeviceMessage,
-}
 
 /// The messages of a private stream that are in the journal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -92,23 +85,31 @@ impl Transaction<'_> {
         self.put_queue(&name, &queue)
     }
 
-    /// Appends the messages of one commit. Their times never decrease, unless the clock was set back.
-    pub(super) fn insert_private<'e>(
+    /// Appends the messages of one commit, each with whether it has just arrived. The times of those never decrease,
+    /// unless the clock was set back.
+    pub(super) fn insert_private(
         &mut self,
-        entries: impl Iterator<Item = (Tenant, &'e PrivateEntry)>,
+        entries: Vec<(JournaledMessage, bool)>,
         now_ms: u64,
     ) -> Result<(), JournalError> {
-        let mut chunks = BTreeMap::<(B256, Tenant), Vec<DeviceMessage>>::new();
-        for (tenant, PrivateEntry { stream, message }) in entries {
-            chunks.entry((*stream, tenant)).or_default().push(message.clone());
+        let mut chunks = BTreeMap::<(B256, Tenant), Vec<_>>::new();
+        for (entry, is_live) in entries {
+            chunks.entry((entry.source, entry.tenant)).or_default().push((entry, is_live));
         }
-        for ((stream, tenant), mut messages) in chunks {
+        for ((stream, tenant), entries) in chunks {
             let name = messages_of(stream);
-            let mut queue = self.queue(&name)?;
+            let (mut queue, mut messages) = (self.queue(&name)?, Vec::with_capacity(entries.len()));
             queue.last_ms = queue.last_ms.min(now_ms);
-            for DeviceMessage { message, .. } in &mut messages {
-                message.time_ms = message.time_ms.max(queue.last_ms);
-                queue.last_ms = message.time_ms;
+            for (entry, is_live) in entries {
+                queue.last_ms = queue.last_ms.max(entry.arrived_at_ms);
+                let message = Message {
+                    time_ms: if is_live { queue.last_ms } else { entry.arrived_at_ms },
+                    mapping: entry.mapping,
+                    payload: entry.payload,
+                    signature: entry.signature,
+                    possible_duplicate: entry.is_possible_duplicate,
+                };
+                messages.push(DeviceMessage { device_id: entry.device.unwrap_or_default().id, message });
             }
             let (count, first_ms) = (messages.len() as u64, messages.first().map_or(0, |first| first.message.time_ms));
             let chunk = Chunk { count, first_ms, tenant: encode_tenant(tenant), items: encode_messages(&messages) };

@@ -1,24 +1,14 @@
 //! The journal's tables, and the operations of one atomic transaction.
 use super::{
     EntryKind, JournalError, JournaledMessage, PrivateBacklog,
+    checkpoint::Tables,
     entry::{Origin, charged_bytes, decode_tenant, encode_tenant},
     keyring::Keyring,
+    log::Change,
 };
 use crate::Tenant;
 use alloy_primitives::B256;
-use redb::{ReadableTable, TableDefinition, WriteTransaction};
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, btree_map},
-    ops::Bound,
-};
-
-/// The entries by number.
-const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
-/// The entries' kinds, sources and numbers.
-const BY_SOURCE: TableDefinition<(u8, &[u8; 32], u64), ()> = TableDefinition::new("entries_by_source");
-/// The things and numbers of the unsigned entries.
-const BY_THING: TableDefinition<(&[u8; 32], u64), ()> = TableDefinition::new("entries_by_thing");
+use std::{collections::BTreeMap, ops::Bound};
 
 /// A table with keys and values that its user encodes. Keys are ordered bytewise. The user also limits its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,13 +17,25 @@ pub(crate) struct Table(pub(crate) &'static str);
 impl Table {
     /// The format version, the identity of the gateway and the counters.
     pub(super) const META: Self = Self("meta");
+    /// The public entries by number.
+    pub(super) const MESSAGES: Self = Self("messages");
+    /// Their kinds, sources and numbers.
+    const BY_SOURCE: Self = Self("by_source");
+    /// The things and numbers of the unsigned ones.
+    const BY_THING: Self = Self("by_thing");
     /// The number and size of each tenant's entries.
     const USAGE: Self = Self("usage");
     /// The number of each subscription's entries.
     const ORIGINS: Self = Self("origins");
 }
 
-type OpenTable<'a> = redb::Table<'a, &'static [u8], &'static [u8]>;
+/// Returns the keys under which an entry is indexed.
+pub(super) fn index_rows(entry: &JournaledMessage) -> impl Iterator<Item = (Table, Vec<u8>)> + use<> {
+    let number = entry.number.to_be_bytes();
+    let by_source = (Table::BY_SOURCE, [&[entry.kind as u8], entry.source.as_slice(), &number].concat());
+    let by_thing = || (Table::BY_THING, [entry.thing.as_slice(), &number].concat());
+    [by_source].into_iter().chain((entry.kind == EntryKind::Unsigned).then(by_thing))
+}
 
 /// A row of a [`Table`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,12 +68,9 @@ pub(crate) struct Backlog {
 
 /// An atomic transaction on the journal. It sees its own changes.
 pub(crate) struct Transaction<'a> {
-    inner: &'a WriteTransaction,
-    entries: redb::Table<'a, u64, &'static [u8]>,
-    by_source: redb::Table<'a, (u8, &'static [u8; 32], u64), ()>,
-    by_thing: redb::Table<'a, (&'static [u8; 32], u64), ()>,
-    /// The other tables that have been used, by name. They stay open, because opening one costs as much as a lookup.
-    tables: RefCell<BTreeMap<&'static str, OpenTable<'a>>>,
+    tables: &'a mut Tables,
+    /// The encoded changes for the log.
+    changes: &'a mut Vec<u8>,
     /// The new backlogs of the tenants whose entries have changed.
     backlogs: BTreeMap<Tenant, Backlog>,
     /// The new numbers of entries of the subscriptions whose entries have changed.
@@ -79,34 +78,33 @@ pub(crate) struct Transaction<'a> {
     /// The new backlogs of the private streams whose messages have changed.
     pub(super) private_backlogs: BTreeMap<B256, PrivateBacklog>,
     pub(super) keyring: &'a mut Keyring,
-    is_changed: bool,
+    pub(super) is_deferred: bool,
 }
 
 impl<'a> Transaction<'a> {
-    pub(super) fn new(inner: &'a WriteTransaction, keyring: &'a mut Keyring) -> Result<Self, JournalError> {
-        Ok(Self {
-            inner,
-            entries: inner.open_table(ENTRIES)?,
-            by_source: inner.open_table(BY_SOURCE)?,
-            by_thing: inner.open_table(BY_THING)?,
-            tables: RefCell::default(),
-            backlogs: BTreeMap::new(),
-            origins: BTreeMap::new(),
-            private_backlogs: BTreeMap::new(),
-            keyring,
-            is_changed: false,
-        })
+    pub(super) fn new(tables: &'a mut Tables, changes: &'a mut Vec<u8>, keyring: &'a mut Keyring) -> Self {
+        let (backlogs, origins, private_backlogs) = Default::default();
+        Self { tables, changes, backlogs, origins, private_backlogs, keyring, is_deferred: false }
+    }
+
+    /// Lets the changes become durable with the next commit. A crash before that undoes them, so nothing outside of
+    /// the process may depend on them.
+    pub(crate) fn defer(&mut self) {
+        self.is_deferred = true;
     }
 
     /// Returns an entry, unless it has been removed.
     pub(crate) fn entry(&self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        self.entries.get(number)?.map(|bytes| JournaledMessage::decode(number, bytes.value())).transpose()
+        self.get(Table::MESSAGES, &number.to_be_bytes())?.map(|bytes| self.decode(number, &bytes)).transpose()
     }
 
-    /// Returns a page of the entries of all kinds and sources.
+    fn decode(&self, number: u64, bytes: &[u8]) -> Result<JournaledMessage, JournalError> {
+        JournaledMessage::decode(number, bytes)
+    }
+
+    /// Returns a page of the public entries of all sources.
     pub(crate) fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        let rows = self.entries.range(page.after.saturating_add(1)..)?;
-        self.load(page, rows.map(|row| Ok(row?.0.value())))
+        self.load(Table::MESSAGES, &[], page)
     }
 
     /// Returns a page of the entries of one kind that the subscriptions of a thing or fleet delivered.
@@ -116,42 +114,36 @@ impl<'a> Transaction<'a> {
         source: B256,
         page: Page,
     ) -> Result<Vec<JournaledMessage>, JournalError> {
-        let key = |number| (kind as u8, &source.0, number);
-        let rows = self.by_source.range(key(page.after.saturating_add(1))..=key(u64::MAX))?;
-        self.load(page, rows.map(|row| Ok(row?.0.value().2)))
+        self.load(Table::BY_SOURCE, &[&[kind as u8], source.as_slice()].concat(), page)
     }
 
     /// Returns a page of a thing's unsigned entries.
     pub(crate) fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        let rows = self.by_thing.range((&thing.0, page.after.saturating_add(1))..=(&thing.0, u64::MAX))?;
-        self.load(page, rows.map(|row| Ok(row?.0.value().1)))
+        self.load(Table::BY_THING, thing.as_slice(), page)
     }
 
-    fn load(
-        &self,
-        page: Page,
-        numbers: impl Iterator<Item = Result<u64, JournalError>>,
-    ) -> Result<Vec<JournaledMessage>, JournalError> {
-        let (mut entries, mut bytes) = (Vec::new(), 0_usize);
-        for number in numbers.take(page.limit) {
-            let entry = self.entry(number?)?.ok_or(JournalError::Corrupt("index"))?;
-            bytes = bytes.saturating_add(entry.payload.len());
+    /// Returns the entries whose numbers follow `prefix` in the keys of a table.
+    fn load(&self, table: Table, prefix: &[u8], page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
+        let (mut entries, mut bytes, after) = (Vec::new(), 0, [prefix, &page.after.to_be_bytes()].concat());
+        self.scan(table, prefix, Some(&after), page.limit, |key, value| {
+            let number = u64::from_be_bytes(*key.last_chunk().ok_or(JournalError::Corrupt("index"))?);
+            let entry = match table == Table::MESSAGES {
+                true => self.decode(number, value)?,
+                false => self.entry(number)?.ok_or(JournalError::Corrupt("index"))?,
+            };
+            bytes += entry.payload.len();
             entries.push(entry);
-            if bytes >= Page::BYTES_MAX {
-                break;
-            }
-        }
+            Ok(bytes < Page::BYTES_MAX)
+        })?;
         Ok(entries)
     }
 
     /// Removes an entry that is on chain or permanently rejected. Returns it, unless it was removed before.
     pub(crate) fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        let (entry, bytes) = match self.entries.remove(number)? {
-            Some(encoded) => (JournaledMessage::decode(number, encoded.value())?, charged_bytes(encoded.value())),
-            None => return Ok(None),
-        };
-        self.by_source.remove((entry.kind as u8, &entry.source.0, number))?;
-        self.by_thing.remove((&entry.thing.0, number))?;
+        let Some(encoded) = self.get(Table::MESSAGES, &number.to_be_bytes())? else { return Ok(None) };
+        let (entry, bytes) = (self.decode(number, &encoded)?, charged_bytes(&encoded));
+        self.delete(Table::MESSAGES, &number.to_be_bytes())?;
+        index_rows(&entry).try_for_each(|(table, key)| self.delete(table, &key))?;
         self.count_entry(entry.origin(), -1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         *backlog = Backlog { entries: backlog.entries.saturating_sub(1), bytes: backlog.bytes.saturating_sub(bytes) };
@@ -161,11 +153,8 @@ impl<'a> Transaction<'a> {
     /// Inserts an entry under a number that is not in use.
     pub(super) fn insert(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
         let encoded = entry.encode();
-        self.entries.insert(entry.number, encoded.as_slice())?;
-        self.by_source.insert((entry.kind as u8, &entry.source.0, entry.number), ())?;
-        if entry.kind == EntryKind::Unsigned {
-            self.by_thing.insert((&entry.thing.0, entry.number), ())?;
-        }
+        self.put(Table::MESSAGES, &entry.number.to_be_bytes(), &encoded)?;
+        index_rows(entry).try_for_each(|(table, key)| self.put(table, &key, &[]))?;
         self.count_entry(entry.origin(), 1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         backlog.entries = backlog.entries.saturating_add(1);
@@ -173,23 +162,9 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Runs an operation on a table, which is opened on first use.
-    fn with_table<T>(
-        &self,
-        table: Table,
-        operation: impl FnOnce(&mut OpenTable<'a>) -> redb::Result<T>,
-    ) -> Result<T, JournalError> {
-        Ok(match self.tables.borrow_mut().entry(table.0) {
-            btree_map::Entry::Occupied(open) => operation(open.into_mut())?,
-            btree_map::Entry::Vacant(free) => {
-                operation(free.insert(self.inner.open_table(TableDefinition::new(table.0))?))?
-            }
-        })
-    }
-
     /// Returns the value of a row.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, JournalError> {
-        self.with_table(table, |table| Ok(table.get(key)?.map(|value| value.value().to_vec())))
+        self.tables.by_name.get(table.0).map_or(Ok(None), |table| table.get(key))
     }
 
     /// Returns the first `limit` rows whose keys start with `prefix` and, if `after` is given, are greater than it.
@@ -200,35 +175,50 @@ impl<'a> Transaction<'a> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Row>, JournalError> {
+        let mut rows = Vec::new();
+        self.scan(table, prefix, after, limit, |key, value| {
+            rows.push(Row { key: key.to_vec(), value: value.to_vec() });
+            Ok(true)
+        })?;
+        Ok(rows)
+    }
+
+    /// Passes the rows of [`Self::rows`] to `visit`, for as long as it returns `true`.
+    fn scan(
+        &self,
+        table: Table,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        mut limit: usize,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<bool, JournalError>,
+    ) -> Result<(), JournalError> {
+        let Some(table) = self.tables.by_name.get(table.0).filter(|_| limit > 0) else { return Ok(()) };
         let start = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        self.with_table(table, |table| {
-            let mut rows = Vec::new();
-            for row in table.range((start, Bound::Unbounded))?.take(limit) {
-                let (key, value) = row?;
-                if !key.value().starts_with(prefix) {
-                    break;
-                }
-                rows.push(Row { key: key.value().to_vec(), value: value.value().to_vec() });
-            }
-            Ok(rows)
+        table.scan(start, &mut |key, value| {
+            limit -= 1;
+            Ok(key.starts_with(prefix) && visit(key, value)? && limit > 0)
         })
     }
 
     /// Returns the number of rows in a table, without scanning it.
     pub(crate) fn count(&self, table: Table) -> Result<u64, JournalError> {
-        self.with_table(table, |table| redb::ReadableTableMetadata::len(table))
+        Ok(self.tables.by_name.get(table.0).map_or(0, |table| table.count()))
     }
 
     /// Inserts or replaces a row.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), JournalError> {
-        self.with_table(table, |table| table.insert(key, value).map(drop))?;
-        self.is_changed = true;
-        Ok(())
+        self.change(Change { table: table.0, key, value: Some(value) })
     }
 
     /// Deletes a row if it exists.
     pub(crate) fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), JournalError> {
-        self.is_changed |= self.with_table(table, |table| Ok(table.remove(key)?.is_some()))?;
+        self.change(Change { table: table.0, key, value: None })
+    }
+
+    fn change(&mut self, change: Change<'_>) -> Result<(), JournalError> {
+        if self.tables.apply(change)? || change.value.is_some() {
+            change.encode(self.changes);
+        }
         Ok(())
     }
 
@@ -267,8 +257,8 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Stores the changed backlogs. Returns whether the transaction has anything to commit.
-    pub(super) fn finish(&mut self) -> Result<bool, JournalError> {
+    /// Stores the changed backlogs. Returns the size of the unsynced changes, including earlier ones.
+    pub(super) fn finish(&mut self) -> Result<usize, JournalError> {
         for (origin, entries) in self.origins.clone() {
             match entries {
                 0 => self.delete(Table::ORIGINS, origin.as_slice())?,
@@ -282,7 +272,7 @@ impl<'a> Transaction<'a> {
                 _ => self.put(Table::USAGE, &key, [entries.to_be_bytes(), bytes.to_be_bytes()].as_flattened())?,
             }
         }
-        Ok(self.is_changed)
+        Ok(self.changes.len())
     }
 }
 

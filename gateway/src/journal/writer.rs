@@ -1,14 +1,18 @@
-//! The thread that owns the database. It groups appends into commits and recovers from storage failures.
+//! The thread that owns the files. It groups appends into commits and recovers from storage failures.
 use super::{
-    Append, JournalError, JournaledMessage, Page, PrivateEntry, Shared, Table, Transaction, entry::Origin,
-    feeds::Novelty, keyring::Keyring, medium::Medium,
+    Append, EntryKind, JournalError, JournaledMessage, Page, Shared, Table, Transaction,
+    checkpoint::Tables,
+    entry::Origin,
+    feeds::Novelty,
+    keyring::Keyring,
+    log::{Change, Log},
+    medium::Medium,
 };
 use crate::Tenant;
 use alloy_primitives::{Address, hex};
 use metrics::counter;
-use redb::{CompactionMode, Database, WriteTransaction};
+use redb::CompactionMode;
 use std::{
-    borrow::Cow,
     sync::{
         Arc,
         mpsc::{Receiver, RecvTimeoutError},
@@ -16,12 +20,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The version of the tables and their encodings.
-pub(super) const FORMAT_VERSION: u64 = 1;
+/// The size of the log, and that of the changed rows in memory, at which a checkpoint is made.
+pub(super) const CHECKPOINT_BYTES: usize = 8 << 20;
+/// The size and the age at which deferred changes are synced even without another commit.
+pub(super) const DEFERRED_BYTES_MAX: usize = 256 << 10;
+const DEFERRED_TIME_MAX: Duration = Duration::from_secs(120);
 /// The pause in arrivals after which a group is committed. A broker that waits for acknowledgments causes such a
 /// pause, so a small in-flight window costs only this much per round trip.
 const GROUP_PAUSE: Duration = Duration::from_millis(3);
-/// The longest time for which a message waits for its group. Every commit writes about ten pages, whatever its size.
+/// The longest time for which a message waits for its group. Every commit writes at least one page.
 const GROUP_TIME_MAX: Duration = Duration::from_millis(50);
 /// The maximum number of messages in one commit.
 const GROUP_MESSAGES_MAX: usize = 4_096;
@@ -33,9 +40,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 2
 const FEED_EXPIRY_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 
 /// The keys of the counters in [`Table::META`].
-const VERSION: &str = "version";
 const LAST_NUMBER: &str = "last_number";
-const LAST_GROUP: &str = "last_group";
 const CLOCK: &str = "clock_ms";
 
 pub(super) enum Command {
@@ -47,7 +52,7 @@ pub(super) enum Command {
 /// An append, and the bytes that are reserved for it until it is committed.
 pub(super) struct QueuedAppend {
     pub(super) append: Append,
-    pub(super) private: Option<PrivateEntry>,
+    pub(super) queued_at: Instant,
     pub(super) tenant: Tenant,
     pub(super) bytes: u64,
     /// The subscription, if the entry may use the spare space of a full share.
@@ -55,18 +60,18 @@ pub(super) struct QueuedAppend {
 }
 
 pub(super) struct Writer {
-    /// The database, or `None` after a failure.
-    database: Option<Database>,
+    /// The tables, or `None` after a failure.
+    tables: Option<Tables>,
+    log: Log,
+    synced_at: Instant,
+    /// The size that the log must reach before a transaction is followed by another attempt at a failed checkpoint.
+    retry_checkpoint_at: usize,
     medium: Box<dyn Medium>,
     /// The keys, which are loaded with the database.
     keyring: Keyring,
     shared: Arc<Shared>,
     /// The appends that are not known to be durable, in order.
     waiting: Vec<QueuedAppend>,
-    /// The number of appends in the commit that is being attempted. A retry must cover the same ones.
-    group_size: Option<usize>,
-    /// The number of the last group that is known to be durable.
-    last_group: u64,
     /// Whether the medium has space set aside. Messages are only committed while it has.
     has_reserve: bool,
     /// Whether no transaction has been committed since the database was opened.
@@ -78,31 +83,26 @@ pub(super) struct Writer {
 impl Writer {
     pub(super) fn open(medium: Box<dyn Medium>, account: Address, shared: Arc<Shared>) -> Result<Self, JournalError> {
         let mut writer = Self {
-            database: None,
+            tables: None,
+            log: Log::default(),
+            synced_at: Instant::now(),
+            retry_checkpoint_at: 0,
             medium,
             keyring: Keyring::default(),
             shared: shared.clone(),
             waiting: Vec::new(),
-            group_size: None,
-            last_group: 0,
             has_reserve: false,
             is_reopened: false,
             reopen_at: Instant::now(),
         };
         let start = |transaction: &mut Transaction<'_>| {
-            match counter(transaction, VERSION)? {
-                0 => set_counter(transaction, VERSION, FORMAT_VERSION)?,
-                FORMAT_VERSION => {}
-                other => return Err(JournalError::Version(other)),
-            }
             claim(transaction, "account", account.as_slice())?;
             let clock_ms = counter(transaction, CLOCK)?;
             shared.clock.lock().advance_to(clock_ms);
-            transaction.forget_feeds_before(clock_ms.saturating_sub(FEED_EXPIRY_MS))?;
-            counter(transaction, LAST_GROUP)
+            transaction.forget_feeds_before(clock_ms.saturating_sub(FEED_EXPIRY_MS))
         };
         // A failure frees the reserve, so a second attempt can succeed on a full disk.
-        writer.last_group = writer.transact(start).or_else(|_| {
+        writer.transact(start).or_else(|_| {
             writer.reopen_at = Instant::now();
             writer.transact(start)
         })?;
@@ -118,7 +118,7 @@ impl Writer {
             let is_overdue = Instant::now() >= deadline || !is_failing && self.waiting.len() >= GROUP_MESSAGES_MAX;
             let command = match has_work {
                 true if is_overdue => Err(RecvTimeoutError::Timeout),
-                true => commands.recv_timeout(due.saturating_duration_since(Instant::now())),
+                true => poll(commands, due),
                 false => commands.recv().map_err(RecvTimeoutError::from),
             };
             let now = Instant::now();
@@ -127,10 +127,16 @@ impl Writer {
                     if !has_work {
                         deadline = now + GROUP_TIME_MAX;
                     }
-                    due = if is_failing { deadline } else { deadline.min(now + GROUP_PAUSE) };
+                    due = if is_failing { deadline } else { deadline.min(append.queued_at + GROUP_PAUSE) };
                     self.waiting.push(append);
                 }
-                Ok(Command::Run(job)) => job(&mut self),
+                Ok(Command::Run(job)) => {
+                    job(&mut self);
+                    if self.log.bytes >= self.retry_checkpoint_at {
+                        // The failure is in the summary.
+                        let _ = self.checkpoint_if_due();
+                    }
+                }
                 Err(RecvTimeoutError::Timeout) => {
                     let failure = self.commit_group().err();
                     deadline = if failure.is_some() { Instant::now() + RETRY_DELAY } else { now };
@@ -140,6 +146,7 @@ impl Writer {
                 Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => {
                     // A source without redelivery, such as a long poll, would lose these messages.
                     while !self.waiting.is_empty() && self.commit_group().is_ok() {}
+                    let _ = self.sync_deferred();
                     return;
                 }
             }
@@ -149,20 +156,12 @@ impl Writer {
     /// Commits the oldest waiting appends and acknowledges them. Without any, it tests whether the disk works again.
     fn commit_group(&mut self) -> Result<(), JournalError> {
         self.restore_reserve()?;
-        let size = *self.group_size.get_or_insert(self.waiting.len().min(GROUP_MESSAGES_MAX));
-        let (group, now_ms) = (self.last_group.saturating_add(1), self.shared.clock.lock().now_ms());
+        self.checkpoint_if_due()?;
+        let (size, now_ms) = (self.waiting.len().min(GROUP_MESSAGES_MAX), self.shared.clock.lock().now_ms());
         let mut waiting = std::mem::take(&mut self.waiting);
         let appends = waiting.get(..size).unwrap_or_default();
-        let result = self.transact(|transaction| {
-            // A commit that reported an error may have reached the disk anyway.
-            if counter(transaction, LAST_GROUP)? != group {
-                store(transaction, appends, now_ms)?;
-            }
-            set_counter(transaction, LAST_GROUP, group)?;
-            set_counter(transaction, CLOCK, now_ms)
-        });
+        let result = self.transact(|transaction| store(transaction, appends, now_ms));
         if result.is_ok() {
-            (self.last_group, self.group_size) = (group, None);
             self.acknowledge(waiting.drain(..size).collect());
         }
         self.waiting = waiting;
@@ -192,8 +191,7 @@ impl Writer {
         }
         if self.medium.reserve().is_err() {
             if self.shared.progress.lock().summary.backlogs.is_empty() {
-                let compacted = self.database()?.compact(CompactionMode::Balanced);
-                compacted.map_err(|error| self.fail(error.into()))?;
+                self.checkpoint(Some(CompactionMode::Balanced))?;
             }
             self.medium.reserve()?;
         }
@@ -201,21 +199,53 @@ impl Writer {
         Ok(())
     }
 
-    fn database(&mut self) -> Result<&mut Database, JournalError> {
-        let database = match self.database.take() {
-            Some(database) => database,
-            None => {
-                let failure = self.shared.progress.lock().summary.failure.clone();
-                if let Some(failure) = failure.filter(|_| Instant::now() < self.reopen_at) {
-                    return Err(failure);
-                }
-                let database = self.medium.open().map_err(|error| self.fail(error))?;
-                self.keyring = Keyring::load(&mut *self.medium).map_err(|error| self.fail(error))?;
-                self.is_reopened = true;
-                database
+    fn sync_deferred(&mut self) -> Result<(), JournalError> {
+        if self.log.unsynced.is_empty() { Ok(()) } else { self.log.sync(&mut *self.medium) }
+    }
+
+    fn checkpoint_if_due(&mut self) -> Result<(), JournalError> {
+        let tables = self.take_tables()?;
+        let bytes = self.tables.insert(tables).changed_bytes().max(self.log.bytes);
+        if bytes < CHECKPOINT_BYTES { Ok(()) } else { self.checkpoint(None) }
+    }
+
+    /// Moves the changed rows to the database, and empties the log.
+    pub(super) fn checkpoint(&mut self, compaction: Option<CompactionMode>) -> Result<(), JournalError> {
+        let tables = self.take_tables()?;
+        // On a full disk, entries must be able to leave between two attempts.
+        self.retry_checkpoint_at = self.log.bytes + CHECKPOINT_BYTES / 8;
+        let reopened = self.sync_deferred().and_then(|()| {
+            let mut database = tables.checkpoint()?;
+            compaction.map(|mode| database.compact(mode)).transpose()?;
+            Tables::open(database)
+        });
+        let (tables, salt) = reopened.map_err(|error| self.fail(error))?;
+        (self.tables, self.log, self.retry_checkpoint_at) = (Some(tables), Log { salt, ..Log::default() }, 0);
+        Ok(())
+    }
+
+    /// Takes the tables, which are recovered from the medium unless they were put back.
+    fn take_tables(&mut self) -> Result<Tables, JournalError> {
+        if let Some(tables) = self.tables.take() {
+            return Ok(tables);
+        }
+        let failure = self.shared.progress.lock().summary.failure.clone();
+        match failure.filter(|_| Instant::now() < self.reopen_at) {
+            Some(failure) => Err(failure),
+            None => self.recover().map_err(|error| self.fail(error)),
+        }
+    }
+
+    fn recover(&mut self) -> Result<Tables, JournalError> {
+        let (mut tables, salt) = Tables::open(self.medium.open()?)?;
+        self.log.replay(&self.medium.read_log()?, salt, |mut changes| {
+            while !changes.is_empty() {
+                tables.apply(Change::decode(&mut changes)?)?;
             }
-        };
-        Ok(self.database.insert(database))
+            Ok(())
+        })?;
+        (self.keyring, self.is_reopened) = (Keyring::load(&mut *self.medium)?, true);
+        Ok(tables)
     }
 
     /// Closes the database after a storage error, because it accepts no further writes.
@@ -223,7 +253,7 @@ impl Writer {
         if matches!(error, JournalError::Storage(_)) {
             counter!("pervade_gateway_journal_errors_total").increment(1);
             self.medium.release();
-            (self.database, self.has_reserve, self.reopen_at) = (None, false, Instant::now() + REOPEN_DELAY);
+            (self.tables, self.has_reserve, self.reopen_at) = (None, false, Instant::now() + REOPEN_DELAY);
             self.shared.progress.lock().summary.failure = Some(error.clone());
         }
         error
@@ -234,20 +264,33 @@ impl Writer {
         &mut self,
         work: impl FnOnce(&mut Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
-        let inner = self.database()?.begin_write();
-        let result = inner.map_err(JournalError::from).and_then(|inner| self.run_transaction(inner, work));
+        let (mut tables, deferred) = (self.take_tables()?, self.log.unsynced.len());
+        let result = self.run_transaction(&mut tables, work);
+        if result.is_ok() || self.log.unsynced.len() == deferred {
+            self.tables = Some(tables);
+        } else {
+            // Recovery undoes the changes.
+            self.log.unsynced.truncate(deferred);
+        }
+        if result.is_ok()
+            && let Err(error) = self.keyring.destroy_released(&mut *self.medium)
+        {
+            // The commit stands, and recovery destroys the keys.
+            self.fail(error);
+        }
         self.keyring.roll_back();
         result.map_err(|error| self.fail(error))
     }
 
     fn run_transaction<T>(
         &mut self,
-        inner: WriteTransaction,
+        tables: &mut Tables,
         work: impl FnOnce(&mut Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
-        let mut transaction = Transaction::new(&inner, &mut self.keyring)?;
+        let deferred = self.log.unsynced.len();
+        let mut transaction = Transaction::new(tables, &mut self.log.unsynced, &mut self.keyring);
         let value = work(&mut transaction)?;
-        if !transaction.finish()? && !self.is_reopened {
+        if transaction.finish()? == deferred && !self.is_reopened {
             return Ok(value);
         }
         if self.is_reopened {
@@ -259,12 +302,13 @@ impl Writer {
         let oldest = transaction.entries(Page { after: 0, limit: 1 })?.pop();
         let private_backlogs = std::mem::take(&mut transaction.private_backlogs);
         let (origins, has_all_origins) = (std::mem::take(&mut transaction.origins), self.is_reopened);
-        drop(transaction);
-        self.keyring.store_created(&mut *self.medium)?;
-        // A reopened database is committed too, so that the tables exist and the state that was read is durable.
-        inner.commit()?;
-        self.is_reopened = false;
-        self.keyring.destroy_released(&mut *self.medium)?;
+        let may_wait = transaction.is_deferred && self.synced_at.elapsed() < DEFERRED_TIME_MAX;
+        // After a recovery, the chunk replaces one that has failed and may have reached the disk anyway.
+        if !may_wait || self.is_reopened || self.keyring.is_changed() || self.log.unsynced.len() >= DEFERRED_BYTES_MAX {
+            self.keyring.store_created(&mut *self.medium)?;
+            self.log.sync(&mut *self.medium)?;
+            (self.is_reopened, self.synced_at) = (false, Instant::now());
+        }
         let mut progress = self.shared.progress.lock();
         (progress.summary.backlogs, progress.last_number) = (backlogs, last_number);
         progress.origins.retain(|origin, _| !has_all_origins && !origins.contains_key(origin));
@@ -278,9 +322,25 @@ impl Writer {
     }
 }
 
+/// Returns the next command unless `due` passes first. Waking the thread for each message would cost more than storing
+/// it, so only the senders of other commands unpark it.
+fn poll(commands: &Receiver<Command>, due: Instant) -> Result<Command, RecvTimeoutError> {
+    loop {
+        match (commands.try_recv(), due.checked_duration_since(Instant::now())) {
+            (Ok(command), _) => return Ok(command),
+            (Err(_), Some(left)) => std::thread::park_timeout(left),
+            (Err(_), None) => return Err(RecvTimeoutError::Timeout),
+        }
+    }
+}
+
 /// Numbers and inserts the entries of a group, and updates their subscriptions.
-fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend], now_ms: u64) -> Result<(), JournalError> {
-    let mut number = counter(transaction, LAST_NUMBER)?;
+pub(super) fn store(
+    transaction: &mut Transaction<'_>,
+    appends: &[QueuedAppend],
+    now_ms: u64,
+) -> Result<(), JournalError> {
+    let (mut number, mut private) = (counter(transaction, LAST_NUMBER)?, Vec::new());
     for Append { entry, parts, feed, .. } in appends.iter().map(|queued| &queued.append) {
         let novelty = match feed.and_then(|feed| Some((feed.id, feed.latest?))) {
             Some((id, latest)) => transaction.replace_latest(id, latest)?,
@@ -289,21 +349,18 @@ fn store(transaction: &mut Transaction<'_>, appends: &[QueuedAppend], now_ms: u6
         if let Some(entry) = entry.as_ref().filter(|_| novelty != Novelty::Known) {
             let is_possible_duplicate = entry.is_possible_duplicate || novelty == Novelty::Uncertain;
             for payload in parts.iter().chain(parts.is_empty().then_some(&entry.payload)).cloned() {
-                number = number.saturating_add(1);
-                transaction.insert(&JournaledMessage { number, is_possible_duplicate, payload, ..entry.clone() })?;
+                let entry = JournaledMessage { is_possible_duplicate, payload, ..entry.clone() };
+                if entry.kind == EntryKind::Private {
+                    private.push((entry, feed.is_some()));
+                } else {
+                    number = number.saturating_add(1);
+                    transaction.insert(&JournaledMessage { number, ..entry })?;
+                }
             }
         }
     }
-    let mut private = Vec::new();
-    for (queued, entry) in appends.iter().filter_map(|queued| Some((queued, queued.private.as_ref()?))) {
-        private.extend(queued.append.parts.is_empty().then_some((queued.tenant, Cow::Borrowed(entry))));
-        for payload in &queued.append.parts {
-            let mut part = entry.clone();
-            part.message.message.payload = payload.clone();
-            private.push((queued.tenant, Cow::Owned(part)));
-        }
-    }
-    transaction.insert_private(private.iter().map(|(tenant, entry)| (*tenant, &**entry)), now_ms)?;
+    transaction.insert_private(private, now_ms)?;
+    set_counter(transaction, CLOCK, now_ms)?;
     transaction.update_feeds(appends.iter().filter_map(|queued| queued.append.feed), now_ms)?;
     set_counter(transaction, LAST_NUMBER, number)
 }

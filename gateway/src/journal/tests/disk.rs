@@ -21,6 +21,9 @@ pub(super) struct DiskState {
     /// Whether there is no space for the reserve.
     pub(super) is_full: bool,
     pub(super) syncs: u64,
+    /// The bytes of the pages that were written.
+    pub(super) written: usize,
+    pub(super) log: Vec<u8>,
     /// The slots of the keyring.
     pub(super) keys: Vec<KeyBytes>,
     rng: StdRng,
@@ -53,8 +56,18 @@ impl Disk {
     pub(super) fn new(seed: u64) -> Self {
         let (cached, unsynced, rng) = (Vec::new(), Vec::new(), StdRng::seed_from_u64(seed));
         let keys = Vec::new();
-        let state =
-            DiskState { cached, unsynced, fails_in: None, is_broken: false, is_full: false, syncs: 0, keys, rng };
+        let state = DiskState {
+            cached,
+            unsynced,
+            fails_in: None,
+            is_broken: false,
+            is_full: false,
+            syncs: 0,
+            written: 0,
+            log: Vec::new(),
+            keys,
+            rng,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 }
@@ -91,6 +104,7 @@ impl StorageBackend for Disk {
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let state = &mut *self.0.lock();
         let result = state.operate();
+        state.written += data.len().next_multiple_of(4_096);
         let written = if result.is_ok() { usize::MAX } else { usize::from(!state.is_broken) };
         for (index, sector) in data.chunks(SECTOR_BYTES).take(written).enumerate() {
             let start = offset as usize + index * SECTOR_BYTES;
@@ -113,6 +127,25 @@ impl Medium for Disk {
     }
 
     fn release(&mut self) {}
+
+    fn read_log(&mut self) -> Result<Vec<u8>, JournalError> {
+        Ok(self.0.lock().log.clone())
+    }
+
+    fn write_log(&mut self, offset: u64, bytes: &[u8]) -> Result<(), JournalError> {
+        let (state, offset) = (&mut *self.0.lock(), offset as usize);
+        let result = state.operate();
+        // None, some or all sectors of a failed write reach the disk.
+        let kept = if result.is_ok() { 1.0 } else { [0.0, 0.7, 1.0][state.rng.random_range(0..3)] };
+        state.log.resize(state.log.len().max(offset + bytes.len()), 0);
+        for (place, sector) in state.log[offset..].chunks_mut(SECTOR_BYTES).zip(bytes.chunks(SECTOR_BYTES)) {
+            if state.rng.random_bool(kept) {
+                place.copy_from_slice(sector);
+            }
+        }
+        (state.syncs, state.written) = (state.syncs + 1, state.written + bytes.len());
+        Ok(result?)
+    }
 
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {
         Ok(self.0.lock().keys.concat())

@@ -1,5 +1,6 @@
 //! Tests of the journal, and helpers for the tests of its users.
 mod disk;
+mod log;
 mod private;
 
 use super::{feeds::LATEST_VALUES_MAX, *};
@@ -22,6 +23,21 @@ impl Journal {
         open(&Disk::new(0), u64::MAX)
     }
 
+    /// Attempts a checkpoint.
+    pub(crate) async fn checkpoint(&self) {
+        let (sender, done) = oneshot::channel();
+        self.writer.interrupt(Command::Run(Box::new(|writer| drop(sender.send(writer.checkpoint(None))))));
+        let _ = done.await.unwrap();
+    }
+
+    /// Commits appends as one group, however the threads are scheduled.
+    pub(crate) async fn commit(&self, appends: Vec<Append>) {
+        let queued_at = Instant::now();
+        let queue = |append| QueuedAppend { append, queued_at, tenant: Tenant::Anyone, bytes: 0, origin: None };
+        let (queued, now_ms) = (Vec::from_iter(appends.into_iter().map(queue)), self.now_ms());
+        self.transact(move |transaction| writer::store(transaction, &queued, now_ms)).await.unwrap();
+    }
+
     /// Appends an entry and returns its number once it is durable.
     pub(crate) async fn push(&self, entry: JournaledMessage) -> u64 {
         self.append(
@@ -35,9 +51,11 @@ impl Journal {
 
     /// Appends messages of a private stream, and waits until they are durable.
     pub(crate) async fn push_private(&self, stream: B256, messages: impl IntoIterator<Item = DeviceMessage>) {
-        for message in messages {
-            let append = Append { parts: Vec::new(), entry: None, feed: None, on_synced: Box::new(|| {}) };
-            self.append_private(Tenant::Anyone, PrivateEntry { stream, message }, append).await;
+        for DeviceMessage { device_id, message } in messages {
+            let entry = Some(JournaledMessage::private(Tenant::Anyone, stream, device_id, message));
+            let feed =
+                Some(FeedUpdate { id: FeedId([9; 16]), state: FeedState::default(), receipt: None, latest: None });
+            self.append(Tenant::Anyone, Append { parts: Vec::new(), entry, feed, on_synced: Box::new(|| {}) }).await;
         }
         self.flush().await;
     }
@@ -85,6 +103,12 @@ impl CrashingDisk {
         self.0.0.lock().fails_in = operations;
     }
 
+    /// Returns the number of syncs and of written bytes since the last call.
+    pub(crate) fn take_writes(&self) -> (u64, usize) {
+        let state = &mut *self.0.0.lock();
+        (std::mem::take(&mut state.syncs), std::mem::take(&mut state.written))
+    }
+
     /// Returns the keys that have not been destroyed.
     pub(crate) fn keys(&self) -> Vec<[u8; 32]> {
         self.0.0.lock().keys.iter().copied().filter(|key| *key != [0; 32]).collect()
@@ -129,7 +153,9 @@ async fn matches_model_despite_crashes_and_failed_or_torn_writes() {
     let (mut rng, disk, acknowledged) = (StdRng::seed_from_u64(seed), Disk::new(seed), Arc::<AtomicU64>::default());
     let (mut journal, mut model, mut sent) = (open(&disk, u64::MAX), BTreeSet::new(), 0);
     for _ in 0..120 {
-        disk.0.lock().fails_in = rng.random_bool(0.7).then(|| rng.random_range(0..30));
+        let has_checkpoint = rng.random_bool(0.4);
+        let operations = if has_checkpoint { 40 } else { 3 };
+        disk.0.lock().fails_in = rng.random_bool(0.7).then(|| rng.random_range(0..operations));
         for _ in 0..rng.random_range(0..20) {
             sent += 1;
             model.insert(sent);
@@ -138,6 +164,9 @@ async fn matches_model_despite_crashes_and_failed_or_torn_writes() {
         let durable = acknowledged.load(Ordering::SeqCst);
         let removed: Vec<u64> = model.range(..=durable).copied().filter(|_| rng.random_bool(0.3)).collect();
         let is_removed = journal.remove(removed.clone()).await.is_ok();
+        if has_checkpoint {
+            journal.checkpoint().await;
+        }
         if rng.random_bool(0.4) {
             if rng.random() {
                 until(|| disk.0.lock().fails_in.is_none() || acknowledged.load(Ordering::SeqCst) == sent).await;
@@ -304,8 +333,9 @@ async fn directory_belongs_to_one_process_account_chain_and_format() {
     assert!(matches!(journal.bind(B256::ZERO).await, Err(JournalError::Mismatch { field: "genesis", .. })));
     assert!(journal.now_ms() >= tomorrow * 1_000, "the clock ran backward");
     assert_eq!(journal.push(JournaledMessage::default()).await, 2);
-    let next = writer::FORMAT_VERSION + 1;
+    let next = checkpoint::FORMAT_VERSION + 1;
     journal.transact(move |transaction| transaction.put(Table::META, b"version", &next.to_be_bytes())).await.unwrap();
+    journal.checkpoint().await;
     drop(journal);
     assert_eq!(open(ACCOUNT).err(), Some(JournalError::Version(next)));
 }
@@ -333,7 +363,7 @@ async fn flags_retained_messages_of_topics_beyond_the_limit() {
 }
 
 #[tokio::test]
-async fn format_version_1_is_stable() {
+async fn format_is_stable() {
     let entry = JournaledMessage {
         number: 1,
         kind: EntryKind::Signed,
@@ -345,6 +375,7 @@ async fn format_version_1_is_stable() {
         device: Some(FleetDevice { id: "d".to_owned(), variables: vec![("n".to_owned(), "v".to_owned())] }),
         mapping: B256::repeat_byte(0x66),
         payload: b"on".into(),
+        signature: Default::default(),
         arrived_at_ms: 8,
         earliest_ms: 7,
         is_retained: true,
@@ -356,7 +387,7 @@ async fn format_version_1_is_stable() {
         "08011214{tenant}1a14{owner}2220{source}2a20{thing}3201643a016e3a01764220{mapping}4a026f6e\
          510800000000000000590700000000000000600168017504000000"
     );
-    assert_eq!((writer::FORMAT_VERSION, hex::encode(entry.encode())), (1, golden));
+    assert_eq!((checkpoint::FORMAT_VERSION, hex::encode(entry.encode())), (2, golden));
     let state = FeedState {
         endpoint: 1,
         first_receipt: 2,

@@ -22,8 +22,7 @@ use crate::{
     Delivery, InboundMessage, MessageId, Presence, StreamPosition,
     identity::fingerprint,
     journal::{
-        Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, PrivateEntry,
-        Transaction,
+        Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, Transaction,
     },
 };
 use alloy_primitives::{B256, Bytes};
@@ -31,7 +30,7 @@ use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
-use pervade_private_streams::{DeviceMessage, Message};
+use pervade_private_streams::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
 use split::Fit;
 use std::sync::{Arc, atomic::Ordering};
@@ -47,13 +46,6 @@ const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
 
 /// The rejection reason for a message of which the chain would read only a part.
 const INDIVISIBLE: &str = "the message exceeds the chain's limits and cannot be split; send fewer readings at a time";
-
-/// A message in the form in which the journal keeps it.
-#[allow(clippy::large_enum_variant, reason = "it only passes through the stack")]
-enum Converted {
-    Public(JournaledMessage),
-    Private(DeviceMessage),
-}
 
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
@@ -144,7 +136,7 @@ impl Intake {
         let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
         let converted = match &self.feed.private {
             Some(private) => self.private_entry(private, &message, arrived_ms),
-            None => self.entry(&message, arrived_ms).map(|entry| Some(Converted::Public(entry))),
+            None => self.entry(&message, arrived_ms).map(Some),
         };
         let converted = match converted {
             Ok(Some(converted)) => converted,
@@ -202,28 +194,18 @@ impl Intake {
             feed.complete_until_ms.store(update.state.complete_until_ms, Ordering::Relaxed);
             drop(unsynced);
         });
-        let (append, tenant) = (Append { parts, entry: None, feed: Some(update), on_synced }, self.feed.tenant);
-        let is_possible_duplicate = verdict == DeliveryStatus::Uncertain;
-        match converted {
-            _ if verdict == DeliveryStatus::Duplicate => self.to.journal.append(tenant, append).await,
-            Converted::Public(entry) => {
-                let earliest_ms = if is_retained { 0 } else { earliest_ms };
-                let entry = Some(JournaledMessage { earliest_ms, is_possible_duplicate, ..entry });
-                let append = Append { entry, ..append };
-                match self.feed.needs_quorum.load(Ordering::Relaxed) {
-                    true => {
-                        self.feed.is_waiting.store(true, Ordering::Relaxed);
-                        self.to.journal.append_for_quorum(tenant, append).await;
-                        self.feed.is_waiting.store(false, Ordering::Relaxed);
-                    }
-                    false => self.to.journal.append(tenant, append).await,
-                }
-            }
-            Converted::Private(mut message) => {
-                message.message.possible_duplicate = is_possible_duplicate;
-                let entry = PrivateEntry { stream: self.feed.source, message };
-                self.to.journal.append_private(tenant, entry, append).await;
-            }
+        let entry = (verdict != DeliveryStatus::Duplicate).then_some(JournaledMessage {
+            earliest_ms: if is_retained { 0 } else { earliest_ms },
+            is_possible_duplicate: verdict == DeliveryStatus::Uncertain,
+            ..converted
+        });
+        let (append, tenant) = (Append { parts, entry, feed: Some(update), on_synced }, self.feed.tenant);
+        if self.feed.needs_quorum.load(Ordering::Relaxed) {
+            self.feed.is_waiting.store(true, Ordering::Relaxed);
+            self.to.journal.append_for_quorum(tenant, append).await;
+            self.feed.is_waiting.store(false, Ordering::Relaxed);
+        } else {
+            self.to.journal.append(tenant, append).await;
         }
     }
 
@@ -260,7 +242,7 @@ impl Intake {
         private: &PrivateFeed,
         message: &InboundMessage,
         time_ms: u64,
-    ) -> Result<Option<Converted>, String> {
+    ) -> Result<Option<JournaledMessage>, String> {
         let feed = &self.feed;
         let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
         let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
@@ -273,7 +255,7 @@ impl Intake {
         let (payload, mapping) = self.content(message);
         let message = Message { time_ms, mapping, payload: Bytes::copy_from_slice(payload), ..Message::default() };
         let message = unwrap_envelope(message).map_err(|reason| rejected("rejected", reason))?;
-        Ok(Some(Converted::Private(DeviceMessage { device_id, message })))
+        Ok(Some(JournaledMessage::private(feed.tenant, feed.source, device_id, message)))
     }
 
     /// Converts a message into an entry and caches it for reads.

@@ -134,6 +134,7 @@ struct Limits {
     messages: usize,
     bytes: usize,
     hour: Option<u64>,
+    last_ms: u64,
     devices: HashMap<String, usize>,
 }
 
@@ -149,5 +150,6 @@ impl Limits {
             && self.messages <= BATCH_MESSAGES_MAX
             && self.bytes <= PRIVATE_BATCH_BYTES_MAX
             && *self.hour.get_or_insert(hour) == hour
+            && std::mem::replace(&mut self.last_ms, next.message.time_ms) <= next.message.time_ms
     }
 }

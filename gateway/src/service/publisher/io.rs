@@ -128,6 +128,13 @@ pub(crate) struct Output {
     pub(crate) has_more: bool,
 }
 
+impl Output {
+    /// Returns whether the step is visible outside of the process. Any other step can be repeated after a crash.
+    pub(crate) fn has_effects(&self) -> bool {
+        !(self.submissions.is_empty() && self.messages.is_empty() && self.dropped.is_empty())
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Submission {
     pub(crate) id: BatchId,

@@ -63,7 +63,7 @@ async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_tra
         assert_eq!(readings(&testbed, tag).await?, expected);
     }
     let mut visible = [status(&testbed).await?.to_string(), testbed.node.log()].concat().into_bytes();
-    for name in ["journal.redb", "keys"] {
+    for name in ["journal.redb", "journal.log", "keys"] {
         visible.extend(fs::read(dir.path().join("node/gateway").join(name))?);
     }
     for marker in ["marked-".to_owned(), hex::encode("marked-")] {

@@ -2,6 +2,7 @@
 use super::*;
 use crate::{config::Split, service::limits::PRIVATE_TOPICS_MAX};
 use alloy_primitives::{hex, keccak256};
+use pervade_private_streams::DeviceMessage;
 use pervade_private_streams::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
 
 const STREAM: B256 = B256::repeat_byte(5);
@@ -50,6 +51,8 @@ async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
     journal.push(JournaledMessage { payload: b"public-payload".into(), ..JournaledMessage::default() }).await;
     assert_eq!(private_payloads(&journal).await, "marked-payload marked-payload");
 
+    // The log is compressed, but the database shows its rows as they are.
+    journal.checkpoint().await;
     let files = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
     let files: Vec<u8> =
         files.filter(|file| !file.ends_with("reserve")).flat_map(|file| std::fs::read(file).unwrap()).collect();

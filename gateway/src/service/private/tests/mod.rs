@@ -86,8 +86,11 @@ async fn matches_checker_despite_crashes_disk_failures_lost_transactions_and_lag
             let device = usize::from(world.rng.random_bool(0.05));
             sent.push(message(device, time_ms, sent.len().to_be_bytes().to_vec()));
         }
-        disk.fail_in(world.rng.random_bool(0.3).then(|| world.rng.random_range(0..60)));
+        disk.fail_in(world.rng.random_bool(0.3).then(|| world.rng.random_range(0..8)));
         journal.push_private(STREAM, sent[first..].to_vec()).await;
+        if world.rng.random_bool(0.2) {
+            journal.checkpoint().await;
+        }
         world.crash_in = world.rng.random_bool(0.4).then(|| world.rng.random_range(0..20));
         if round(&journal, &mut world).await.is_none() {
             journal = disk.restart(Some(journal));

@@ -141,6 +141,9 @@ impl Session {
             .journal
             .transact(move |transaction| {
                 let output = publisher.step(transaction, &input)?;
+                if !output.has_effects() {
+                    transaction.defer();
+                }
                 Ok((publisher, input, output))
             })
             .await?;

@@ -1,0 +1,151 @@
+//! The database, which holds the rows that have outlived a pass through the log.
+//!
+//! A checkpoint takes several commits, so that it needs little free space. It can be interrupted after any of them,
+//! because replaying the log sets every changed row again. Its last commit invalidates the log.
+use super::{
+    JournalError, JournaledMessage, Table,
+    log::Change,
+    table::{Difference, LayeredTable},
+    transaction::index_rows,
+};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction};
+use std::{collections::BTreeMap, ops::Bound};
+
+/// The version of the files and their encodings.
+pub(super) const FORMAT_VERSION: u64 = 2;
+/// The number of changes after which a checkpoint commits. Each can copy a page.
+const COMMIT_CHANGES_MAX: usize = if cfg!(test) { 64 } else { 1_024 };
+/// The keys in [`Table::META`] that are never changed through the log.
+const VERSION: &[u8] = b"version";
+const SALT: &[u8] = b"log_salt";
+
+pub(super) fn definition(name: &str) -> TableDefinition<'_, &'static [u8], &'static [u8]> {
+    TableDefinition::new(name)
+}
+
+/// The current contents of all tables.
+pub(super) struct Tables {
+    pub(super) by_name: BTreeMap<String, LayeredTable>,
+    database: Database,
+}
+
+impl Tables {
+    /// Returns the tables as of the checkpoint, and the salt of the chunks that follow it.
+    pub(super) fn open(database: Database) -> Result<(Self, u64), JournalError> {
+        let transaction = database.begin_write()?;
+        let (version, salt) = (number(&transaction, VERSION)?, number(&transaction, SALT)?);
+        drop(transaction);
+        let salt = match (version, salt) {
+            (0..=FORMAT_VERSION, 0) => convert(&database)?,
+            (FORMAT_VERSION, salt) => salt,
+            (version, _) => return Err(JournalError::Version(version)),
+        };
+        let (snapshot, mut by_name) = (database.begin_read()?, BTreeMap::new());
+        for table in snapshot.list_tables()? {
+            by_name.insert(table.name().to_owned(), LayeredTable::new(snapshot.open_table(definition(table.name()))?)?);
+        }
+        Ok((Self { by_name, database }, salt))
+    }
+
+    /// Applies a change. Returns whether the row existed.
+    pub(super) fn apply(&mut self, Change { table, key, value }: Change<'_>) -> Result<bool, JournalError> {
+        match self.by_name.get_mut(table) {
+            Some(table) => table.set(key, value),
+            None => self.by_name.entry(table.to_owned()).or_default().set(key, value),
+        }
+    }
+
+    /// Returns the memory of the changes since the checkpoint.
+    pub(super) fn changed_bytes(&self) -> usize {
+        self.by_name.values().map(|table| table.bytes).sum()
+    }
+
+    /// Writes the changes to the database. All of them must be durable in the log.
+    pub(super) fn checkpoint(self) -> Result<Database, JournalError> {
+        let Self { by_name, database } = self;
+        // This ends the snapshot, which would keep freed pages from being reused.
+        let differences: Vec<(String, Difference)> =
+            by_name.into_iter().map(|(name, table)| (name, table.difference)).collect();
+        // Deletions come first, because they make room on a full disk.
+        let deletions = differences.iter().flat_map(|(name, one)| {
+            one.hidden.iter().map(move |(start, end)| (name, start.as_slice(), Edit::DeleteUntil(end.as_deref())))
+        });
+        let insertions = differences.iter().flat_map(|(name, one)| {
+            one.added.iter().map(move |(key, value)| (name, key.as_slice(), Edit::Insert(value)))
+        });
+        let mut edits = deletions.chain(insertions).peekable();
+        loop {
+            let (transaction, part) =
+                (database.begin_write()?, Vec::from_iter(edits.by_ref().take(COMMIT_CHANGES_MAX)));
+            for of_table in part.chunk_by(|first, second| first.0 == second.0) {
+                let Some((name, ..)) = of_table.first() else { continue };
+                let mut table = transaction.open_table(definition(name))?;
+                for (_, key, edit) in of_table {
+                    match *edit {
+                        Edit::Insert(value) => drop(table.insert(*key, value)?),
+                        Edit::DeleteUntil(end) => {
+                            let run = (Bound::Included(*key), end.map_or(Bound::Unbounded, Bound::Excluded));
+                            table.retain_in(run, |_, _| false)?;
+                        }
+                    }
+                }
+            }
+            if edits.peek().is_none() {
+                return restart_log(transaction).map(|_| database);
+            }
+            transaction.commit()?;
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Edit<'a> {
+    Insert(&'a [u8]),
+    DeleteUntil(Option<&'a [u8]>),
+}
+
+/// Commits a transaction with a new salt, and returns that.
+fn restart_log(transaction: WriteTransaction) -> Result<u64, JournalError> {
+    let salt = rand::random::<u64>().max(1);
+    set_number(&transaction, SALT, salt)?;
+    transaction.commit()?;
+    Ok(salt)
+}
+
+/// Prepares a new database, or converts one of version 1, whose entries had typed keys. It resumes after a crash.
+fn convert(database: &Database) -> Result<u64, JournalError> {
+    loop {
+        let transaction = database.begin_write()?;
+        set_number(&transaction, VERSION, FORMAT_VERSION)?;
+        for index in ["entries_by_source", "entries_by_thing"] {
+            transaction.delete_table(definition(index))?;
+        }
+        let mut old = transaction.open_table(TableDefinition::<u64, &[u8]>::new("entries"))?;
+        for _ in 0..COMMIT_CHANGES_MAX {
+            let Some((number, encoded)) = old.pop_first()? else { break };
+            let (number, encoded) = (number.value(), encoded.value());
+            transaction.open_table(definition(Table::MESSAGES.0))?.insert(number.to_be_bytes().as_slice(), encoded)?;
+            for (table, key) in index_rows(&JournaledMessage::decode(number, encoded)?) {
+                transaction.open_table(definition(table.0))?.insert(key.as_slice(), [].as_slice())?;
+            }
+        }
+        let is_done = old.first()?.is_none();
+        drop(old);
+        if is_done {
+            transaction.delete_table(definition("entries"))?;
+            return restart_log(transaction);
+        }
+        transaction.commit()?;
+    }
+}
+
+fn number(transaction: &WriteTransaction, key: &[u8]) -> Result<u64, JournalError> {
+    let table = transaction.open_table(definition(Table::META.0))?;
+    let Some(bytes) = table.get(key)? else { return Ok(0) };
+    bytes.value().try_into().map(u64::from_be_bytes).map_err(|_| JournalError::Corrupt("counter"))
+}
+
+fn set_number(transaction: &WriteTransaction, key: &[u8], value: u64) -> Result<(), JournalError> {
+    transaction.open_table(definition(Table::META.0))?.insert(key, value.to_be_bytes().as_slice())?;
+    Ok(())
+}

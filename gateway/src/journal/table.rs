@@ -1,0 +1,119 @@
+//! A table as of the last commit: the rows of the checkpoint, and in memory the changes since then.
+use super::JournalError;
+use redb::{ReadOnlyTable, ReadableTable, ReadableTableMetadata};
+use std::{collections::BTreeMap, ops::Bound};
+
+/// The memory that a changed row takes in addition to its bytes.
+const ROW_BYTES: usize = 96;
+
+pub(super) type StoredTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
+
+/// The difference between a table and its checkpoint. A row that is added and deleted in between leaves no trace.
+#[derive(Default)]
+pub(super) struct Difference {
+    pub(super) added: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The runs of stored rows that were deleted or replaced, from the first key to that of the next stored row. A
+    /// queue that is consumed from its front has one run, whose end is its cursor.
+    pub(super) hidden: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+}
+
+#[derive(Default)]
+pub(super) struct LayeredTable {
+    stored: Option<StoredTable>,
+    /// The number of stored rows that are not hidden.
+    visible: u64,
+    pub(super) difference: Difference,
+    /// An upper bound on the memory of the difference.
+    pub(super) bytes: usize,
+}
+
+impl LayeredTable {
+    pub(super) fn new(stored: StoredTable) -> Result<Self, JournalError> {
+        Ok(Self { visible: stored.len()?, stored: Some(stored), ..Self::default() })
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.visible + self.difference.added.len() as u64
+    }
+
+    fn stored(&self) -> Option<&StoredTable> {
+        self.stored.as_ref().filter(|_| self.visible > 0)
+    }
+
+    /// Returns the end of the hidden run that includes a key.
+    fn run_around(&self, key: &[u8]) -> Option<&Option<Vec<u8>>> {
+        let (_, end) = self.difference.hidden.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
+        end.as_deref().is_none_or(|end| key < end).then_some(end)
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, JournalError> {
+        match (self.difference.added.get(key), self.stored()) {
+            (None, Some(stored)) if self.run_around(key).is_none() => {
+                Ok(stored.get(key)?.map(|value| value.value().to_vec()))
+            }
+            (added, _) => Ok(added.cloned()),
+        }
+    }
+
+    /// Inserts, replaces or deletes a row. Returns whether it existed.
+    pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<bool, JournalError> {
+        let size = |value: Option<&[u8]>| value.map_or(0, |value| ROW_BYTES + key.len() + value.len());
+        let previous = match value {
+            Some(value) => self.difference.added.insert(key.to_vec(), value.to_vec()),
+            None => self.difference.added.remove(key),
+        };
+        self.bytes = self.bytes + size(value) - size(previous.as_deref());
+        Ok(previous.is_some() || self.hide(key)?)
+    }
+
+    /// Hides a stored row. Returns whether it was visible.
+    fn hide(&mut self, key: &[u8]) -> Result<bool, JournalError> {
+        let Some(stored) = self.stored().filter(|_| self.run_around(key).is_none()) else { return Ok(false) };
+        if stored.get(key)?.is_none() {
+            return Ok(false);
+        }
+        let next = stored.range((Bound::Excluded(key), Bound::Unbounded))?.next().transpose()?;
+        let next = next.map(|(key, _)| key.value().to_vec());
+        let hidden = &mut self.difference.hidden;
+        let end = next.as_ref().and_then(|next| hidden.remove(next)).unwrap_or(next);
+        match hidden.range_mut::<[u8], _>((Bound::Unbounded, Bound::Excluded(key))).next_back() {
+            Some((_, previous_end)) if previous_end.as_deref() == Some(key) => *previous_end = end,
+            _ => drop(hidden.insert(key.to_vec(), end)),
+        }
+        (self.visible, self.bytes) = (self.visible - 1, self.bytes + ROW_BYTES + 2 * key.len());
+        Ok(true)
+    }
+
+    /// Passes the rows from `start` on to `visit` in order, for as long as it returns `true`.
+    pub(super) fn scan(
+        &self,
+        start: Bound<&[u8]>,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> Result<bool, JournalError>,
+    ) -> Result<(), JournalError> {
+        let mut added = self.difference.added.range::<[u8], _>((start, Bound::Unbounded)).peekable();
+        let mut resume = Some(start);
+        while let (Some(stored), Some(start)) = (self.stored(), resume.take()) {
+            for row in stored.range((start, Bound::Unbounded))? {
+                let (key, value) = row?;
+                while let Some((key, value)) = added.next_if(|(added, _)| added.as_slice() <= key.value()) {
+                    if !visit(key, value)? {
+                        return Ok(());
+                    }
+                }
+                if let Some(end) = self.run_around(key.value()) {
+                    resume = end.as_deref().map(Bound::Included);
+                    break;
+                }
+                if !visit(key.value(), value.value())? {
+                    return Ok(());
+                }
+            }
+        }
+        for (key, value) in added {
+            if !visit(key, value)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

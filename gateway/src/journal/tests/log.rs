@@ -1,0 +1,133 @@
+//! Tests of the log, of checkpoints and of the conversion of older journals.
+use super::*;
+use crate::journal::log::{Change, Log, PAGE_BYTES};
+
+const TABLE: Table = Table("t");
+
+type Model = BTreeMap<Vec<u8>, Vec<u8>>;
+
+async fn contents(journal: &Journal) -> Model {
+    let rows = journal.transact(|transaction| transaction.rows(TABLE, &[], None, usize::MAX)).await.unwrap();
+    rows.into_iter().map(|row| (row.key, row.value)).collect()
+}
+
+#[tokio::test]
+async fn table_matches_a_map_and_a_power_loss_undoes_only_the_last_deferred_transactions() {
+    let seed = rand::random();
+    println!("seed {seed}");
+    let (mut rng, disk) = (StdRng::seed_from_u64(seed), CrashingDisk::new(seed));
+    // `possible` has the states since the last durable one.
+    let (mut journal, mut model, mut possible) = (disk.restart(None), Model::new(), vec![Model::new()]);
+    for _ in 0..400 {
+        let (mut next, mut random, is_deferred) = (model.clone(), StdRng::from_rng(&mut rng), rng.random());
+        disk.fail_in(rng.random_bool(0.1).then_some(0));
+        let work = move |transaction: &mut Transaction<'_>| {
+            for _ in 0..random.random_range(1..60) {
+                let (key, value) =
+                    (vec![random.random_range(0..10), random.random_range(0..20)], random.random::<[u8; 2]>());
+                assert_eq!(transaction.get(TABLE, &key)?.as_ref(), next.get(&key));
+                let later = next.keys().filter(|other| other[0] == key[0] && **other > key).take(3);
+                assert!(transaction.rows(TABLE, &key[..1], Some(&key), 3)?.iter().map(|row| &row.key).eq(later));
+                if random.random() {
+                    transaction.put(TABLE, &key, &value)?;
+                    next.insert(key, value.into());
+                } else {
+                    transaction.delete(TABLE, &key)?;
+                    next.remove(&key);
+                }
+            }
+            assert_eq!(transaction.count(TABLE)?, next.len() as u64);
+            transaction.is_deferred = is_deferred;
+            Ok(next)
+        };
+        if let Ok(next) = journal.transact(work).await {
+            possible.retain(|_| is_deferred || next == model);
+            possible.push(next.clone());
+            model = next;
+        }
+        if rng.random_bool(0.2) {
+            disk.fail_in(rng.random_bool(0.5).then(|| rng.random_range(0..20)));
+            journal.checkpoint().await;
+        }
+        disk.fail_in(None);
+        assert_eq!(contents(&journal).await, model);
+        if rng.random_bool(0.1) {
+            journal = disk.restart(Some(journal));
+            model = contents(&journal).await;
+            assert!(std::mem::replace(&mut possible, vec![model.clone()]).contains(&model));
+        }
+    }
+}
+
+#[tokio::test]
+async fn deferred_changes_and_the_log_are_bounded() {
+    let disk = CrashingDisk::new(0);
+    let journal = disk.restart(None);
+    let put = async |bytes: usize, is_deferred: bool| {
+        let work = move |transaction: &mut Transaction<'_>| {
+            transaction.is_deferred = is_deferred;
+            transaction.put(TABLE, &[], &vec![0; bytes])
+        };
+        disk.take_writes();
+        journal.transact(work).await.unwrap();
+        disk.take_writes().0
+    };
+    for (bytes, syncs) in [(writer::DEFERRED_BYTES_MAX, 1), (writer::DEFERRED_BYTES_MAX - 1, 0)] {
+        // The change takes seven bytes besides its value.
+        assert_eq!(put(bytes - 7, true).await, syncs);
+    }
+    for _ in 0..=writer::CHECKPOINT_BYTES / PAGE_BYTES {
+        put(0, false).await;
+    }
+    assert_eq!(disk.0.0.lock().log.len(), writer::CHECKPOINT_BYTES);
+}
+
+#[tokio::test]
+async fn damage_before_the_last_chunk_is_reported() {
+    let disk = Disk::new(0);
+    open(&disk, u64::MAX).push(JournaledMessage::default()).await;
+    disk.0.lock().log[20] ^= 1;
+    assert_eq!(Journal::start(Box::new(disk), 1, ACCOUNT).err(), Some(JournalError::Corrupt("log")));
+}
+
+#[test]
+fn chunk_matches_golden_bytes() {
+    let (mut disk, mut log) = (Disk::new(0), Log { salt: 7, ..Log::default() });
+    for value in [Some(b"v".as_slice()), None] {
+        Change { table: "t", key: b"k", value }.encode(&mut log.unsynced);
+    }
+    log.sync(&mut disk).unwrap();
+    let mut golden = hex!("0000000000000007 0000000e 340dc745 0c2c 0174016b010176 0174016b00").to_vec();
+    golden.resize(PAGE_BYTES, 0);
+    assert_eq!(disk.0.lock().log, golden);
+}
+
+#[tokio::test]
+async fn converts_version_1_wherever_that_is_interrupted() {
+    let entries = Vec::from_iter((1..=150).map(|number| JournaledMessage { number, ..JournaledMessage::default() }));
+    for operations in (0..).step_by(5) {
+        let mut disk = Disk::new(operations.into());
+        let database = disk.open().unwrap();
+        let old = database.begin_write().unwrap();
+        for entry in &entries {
+            let table = redb::TableDefinition::<u64, &[u8]>::new("entries");
+            old.open_table(table).unwrap().insert(entry.number, entry.encode().as_slice()).unwrap();
+            let index = redb::TableDefinition::<(&[u8; 32], u64), ()>::new("entries_by_thing");
+            old.open_table(index).unwrap().insert((&entry.thing.0, entry.number), ()).unwrap();
+        }
+        for (key, value) in [("version", 1_u64), ("last_number", 150)] {
+            let mut meta = old.open_table(checkpoint::definition("meta")).unwrap();
+            meta.insert(key.as_bytes(), value.to_be_bytes().as_slice()).unwrap();
+        }
+        old.commit().unwrap();
+        drop(database);
+        disk.0.lock().fails_in = Some(operations);
+        let journal = open(&disk, u64::MAX);
+        let is_undisturbed = disk.0.lock().fails_in.take().is_some();
+        let indexed = journal.transact(|transaction| transaction.of_thing(B256::ZERO, ALL)).await.unwrap();
+        assert!(indexed == entries && journal.push(JournaledMessage::default()).await == 151);
+        if is_undisturbed {
+            break;
+        }
+    }
+}
