@@ -218,7 +218,8 @@ fn check_accounts(genesis: &Genesis) -> Result<(), FieldError> {
     }
     for address in params::PRECOMPILE_ADDRESSES {
         let account = genesis.alloc.get(&address);
-        if account.and_then(GenesisAccount::non_empty_code) != Some(&params::PRECOMPILE_CODE) {
+        let codes = [ProtocolVersion::V1, ProtocolVersion::LATEST].map(crate::network::precompile_code);
+        if !account.and_then(GenesisAccount::non_empty_code).is_some_and(|code| codes.contains(code)) {
             let reason = format!("a precompile's account must have the code {}", params::PRECOMPILE_CODE);
             return Err(FieldError::new(path(&address), format!("{reason}; {GENERATE_HINT}")));
         }

@@ -34,6 +34,13 @@ script() {
 }
 step 'deploys and uses a token with forge script --broadcast' script
 
+precompile() {
+  local output
+  output=$(forge script --use ../solc.mjs script/Use.s.sol:Precompile --rpc-url "$url" 2>&1) && return 1
+  grep 'Send the call with cast send, or test with PervadeTest\.' <<< "$output"
+}
+step 'learns why forge script cannot call a precompile' precompile
+
 # Foundry uses its own EVM, even on a fork, so mocks replace the precompiles.
 tests() {
   forge test --use ../solc.mjs

@@ -24,3 +24,12 @@ contract Use {
         require(token.balanceOf(address(0xF0F0)) == 17, "balance");
     }
 }
+
+/// Calls a precompile, which Foundry's own EVM lacks.
+contract Precompile {
+    bool public constant IS_SCRIPT = true;
+
+    function run() external view {
+        Token(address(0x7101)).balanceOf(address(0));
+    }
+}
