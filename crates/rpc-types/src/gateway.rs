@@ -43,6 +43,8 @@ pub struct GatewayStatus {
     pub unfunded: bool,
     /// The problem that currently blocks the gateway and how to fix it, or an empty string.
     pub problem: String,
+    /// The counts of messages and dead letters, by thing or fleet.
+    pub intake: BTreeMap<B256, crate::IntakeStatus>,
     /// The most recent failed attempts, newest first.
     pub failures: VecDeque<AttemptFailure>,
     /// The rejected device messages, counted by thing and reason, most recent first.

@@ -30,6 +30,8 @@ mod event_id;
 #[cfg(feature = "serde")]
 mod events;
 #[cfg(feature = "serde")]
+mod explanation;
+#[cfg(feature = "serde")]
 mod gateway;
 #[cfg(feature = "serde")]
 mod metering;
@@ -67,6 +69,7 @@ pub use {
         BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
         ReadingField, ReadingKind,
     },
+    explanation::{ExplainTarget, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem},
     gateway::{
         AttemptFailure, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection, StreamStatus,
         SubscriptionError, TenantStatus, WaitingDevice,

@@ -193,6 +193,9 @@ pub struct ObservationEntry {
     pub fleet: Option<B256>,
     /// Whether the gateway could not rule out that the message had already been published.
     pub possible_duplicate: bool,
+    /// Whether the owner has replayed the message from a gateway's dead letters.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub replayed: bool,
     /// Whether the observation is from a private stream. Its block, transaction and log are then those of the
     /// commitment. If the node lacks that block, the hashes are zero and there is no log.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
