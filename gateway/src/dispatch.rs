@@ -73,6 +73,11 @@ impl Bindings {
         self.config.fees
     }
 
+    /// Returns the time between two public batches that are not full.
+    pub(crate) fn batch_delay_ms(&self) -> u64 {
+        self.config.batch.delay_ms.unwrap_or(crate::service::limits::BATCH_DELAY_MS)
+    }
+
     /// Returns the settings for private streams.
     pub(crate) fn private_settings(&self) -> crate::config::PrivateSettings {
         self.config.private

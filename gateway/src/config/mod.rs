@@ -8,8 +8,10 @@
 //! tip = 0                           # the priority fee
 //! max_per_gas = 1000000000          # nothing is sent while the base fee and the tip exceed this
 //!
+//! [batch]                           # optional
+//! delay_ms = 100                    # the time between two batches that are not full
+//!
 //! [private]                         # optional; for private streams
-//! commit_ms = 5000                  # the interval between commitments while there are messages
 //! heartbeat_seconds = 60            # the time without a commitment after which an empty one is sent
 //! split = "hash"                    # commit only this gateway's part of the devices; "none" commits all messages
 //!
@@ -42,6 +44,7 @@
 //! ```
 //!
 //! Each binding may have a section of its own, such as `[[broker]]` for MQTT. File paths are relative to the directory of the configuration file.
+mod batch;
 mod credential;
 mod private;
 
@@ -57,6 +60,7 @@ use crate::{
     telegram::{KeyFile, RawKeyFile},
     tenant::{Audience, Permission, RawTenant, Tenant},
 };
+use batch::BatchSettings;
 use credential::RawCredential;
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{
@@ -69,7 +73,7 @@ use std::{
 };
 
 /// The top-level fields that belong to no binding.
-const COMMON_FIELDS: &str = "ca, attempt_ms, fees, private, allow, alias, credential, ipfs, keys, tenant";
+const COMMON_FIELDS: &str = "ca, attempt_ms, fees, batch, private, allow, alias, credential, ipfs, keys, tenant";
 
 /// The parsed configuration section of a binding, which [`GatewayConfig::settings`] finds by its type.
 pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
@@ -95,6 +99,7 @@ pub struct GatewayConfig {
     /// Whether a tenant without its own gas budget gets the default one. Otherwise its gas is unlimited.
     pub(crate) has_default_budget: bool,
     pub(crate) fees: FeeSettings,
+    pub(crate) batch: BatchSettings,
     pub(crate) private: PrivateSettings,
 }
 
@@ -130,6 +135,8 @@ struct RawConfig {
     attempt_ms: Option<u64>,
     #[serde(default)]
     fees: FeeSettings,
+    #[serde(default)]
+    batch: BatchSettings,
     #[serde(default)]
     private: PrivateSettings,
     #[serde(default)]
@@ -189,6 +196,7 @@ impl Default for GatewayConfig {
             tenants: Vec::new(),
             has_default_budget: true,
             fees: FeeSettings::default(),
+            batch: BatchSettings::default(),
             private: PrivateSettings::default(),
         }
     }
@@ -277,7 +285,8 @@ impl GatewayConfig {
             attempt_timeout: Duration::from_millis(attempt_ms),
             tenants: parsed.tenant,
             fees: parsed.fees,
-            private: parsed.private.check()?,
+            batch: parsed.batch.check()?,
+            private: parsed.private.check()?.with_delay(parsed.batch.delay_ms),
             has_default_budget: true,
             authorities: parsed
                 .ca

@@ -21,15 +21,15 @@ pub(crate) enum Split {
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct PrivateSettings {
-    commit_ms: u64,
+    /// The former name of `batch.delay_ms`, which takes precedence for private streams.
+    commit_ms: Option<u64>,
     heartbeat_seconds: u64,
     pub(crate) split: Split,
 }
 
 impl Default for PrivateSettings {
     fn default() -> Self {
-        let commit_ms = PRIVATE_COMMIT_INTERVAL.as_millis() as u64;
-        Self { commit_ms, heartbeat_seconds: PRIVATE_HEARTBEAT_INTERVAL.as_secs(), split: Split::Hash }
+        Self { commit_ms: None, heartbeat_seconds: PRIVATE_HEARTBEAT_INTERVAL.as_secs(), split: Split::Hash }
     }
 }
 
@@ -37,7 +37,7 @@ impl PrivateSettings {
     pub(super) fn check(self) -> Result<Self, GatewayError> {
         if !(PRIVATE_TICK..=PRIVATE_INTERVAL_MAX).contains(&self.commit_interval()) {
             let problem = "must be between 100 and 86,400,000 milliseconds";
-            return Err(invalid_field("private.commit_ms".to_owned(), self.commit_ms, problem));
+            return Err(invalid_field("private.commit_ms".to_owned(), self.commit_ms.unwrap_or_default(), problem));
         }
         if !(1..=PRIVATE_INTERVAL_MAX.as_secs()).contains(&self.heartbeat_seconds) {
             let problem = "must be between 1 and 86,400 seconds";
@@ -46,8 +46,12 @@ impl PrivateSettings {
         Ok(self)
     }
 
+    pub(super) fn with_delay(self, delay_ms: Option<u64>) -> Self {
+        Self { commit_ms: self.commit_ms.or(delay_ms), ..self }
+    }
+
     pub(crate) fn commit_interval(self) -> Duration {
-        Duration::from_millis(self.commit_ms)
+        self.commit_ms.map_or(PRIVATE_COMMIT_INTERVAL, Duration::from_millis)
     }
 
     pub(crate) fn heartbeat_interval(self) -> Duration {

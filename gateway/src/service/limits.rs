@@ -77,9 +77,10 @@ pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
 pub const REPLACE_AFTER_BLOCKS: u64 = 3;
 /// The longest wait for an event while unsigned messages are pending and other gateways take part in a stream.
 pub const STREAM_POLL: Duration = Duration::from_millis(25);
-/// The same if no other gateway does. New messages then wait for the next step too, because each step that admits some
-/// costs a commit of the journal.
-pub const SOLE_STREAM_POLL: Duration = Duration::from_millis(100);
+/// The default time between two public batches that are not full.
+pub const BATCH_DELAY_MS: u64 = 100;
+/// The maximum of that time. It is below the age of a message at which the alert rules fire.
+pub const BATCH_DELAY_MS_MAX: u64 = 600_000;
 /// The number of batches on chain after which the gateway leaves further blocks to the next iteration.
 pub const STREAM_BATCHES_MAX: usize = 16;
 /// The maximum number of things whose streams are looked up in one iteration.

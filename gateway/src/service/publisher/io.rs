@@ -14,6 +14,8 @@ use std::{
 pub(crate) struct Input {
     /// The time on the journal's clock.
     pub(crate) now_ms: u64,
+    /// The time between two batches that are not full.
+    pub(crate) delay_ms: u64,
     /// The last journal entry whose device has been checked since the process started.
     pub(crate) vetted_until: u64,
     /// The devices that their messages must enroll.
@@ -126,6 +128,8 @@ pub(crate) struct Output {
     pub(crate) clock_ms: Option<u64>,
     /// Whether the next step has work to do even without new input.
     pub(crate) has_more: bool,
+    /// The time until the next batch is due, if messages wait for it.
+    pub(crate) due_in_ms: Option<u64>,
 }
 
 impl Output {

@@ -19,8 +19,8 @@ pub(super) const RESEND_MS: u64 = 500;
 pub(super) const RESEND_MS_MAX: u64 = 4_000;
 /// The maximum number of batches of one stream that are proposed or submitted, but not on chain.
 pub(super) const PIPELINE_MAX: usize = 16;
-/// The time for which a batch waits to fill, for each batch in the pipeline. Small batches cost more per message.
-pub(super) const LINGER_MS: u64 = 100;
+/// The interval at which a signer checks a proposal again while no message arrives.
+pub(super) const RECHECK_MS: u64 = 100;
 /// The time for which a signer expects a proposed message to arrive even if its source has no backlog.
 pub(super) const GRACE_MS: u64 = 1_000;
 /// The age of an unconfirmed batch at which no further ones are added behind it.

@@ -26,6 +26,7 @@ mod limits;
 mod matching;
 mod message;
 mod outbound;
+mod pace;
 mod routes;
 mod signer;
 mod store;
@@ -205,6 +206,9 @@ impl Publisher {
         }
         output.published = std::mem::take(&mut self.ledger.settled);
         self.ledger.save(store)?;
+        if !output.has_effects() {
+            store.defer();
+        }
         Ok(output)
     }
 

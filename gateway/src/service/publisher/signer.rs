@@ -6,7 +6,7 @@
 use super::{
     Context, PeerMessage,
     lanes::{Lane, Mark},
-    limits::{ABSENT_AFTER_MS, LINGER_MS, PAGE_ROWS, PIPELINE_MAX, SIGNING_TOLERANCE_MS},
+    limits::{ABSENT_AFTER_MS, PAGE_ROWS, PIPELINE_MAX, RECHECK_MS, SIGNING_TOLERANCE_MS},
     matching::{ChainEntry, Content, Key, Pending},
     store::{Result, next_of_thing},
 };
@@ -102,7 +102,7 @@ impl Proposals {
     pub(super) fn answer(&mut self, cx: &Context<'_>, head: B256) -> Result<Vec<PeerMessage>> {
         let state = Mark { number: cx.ledger.position.admitted, time_ms: cx.input.now_ms };
         let is_due = |proposal: &Proposal| {
-            let is_outdated = |last: Mark| last.number != state.number || last.time_ms + LINGER_MS <= state.time_ms;
+            let is_outdated = |last: Mark| last.number != state.number || last.time_ms + RECHECK_MS <= state.time_ms;
             !proposal.is_answered && proposal.checked.is_none_or(is_outdated)
         };
         let (chain, mut answers, mut predecessors) = (self.chain(head), Vec::new(), Predecessors::default());

@@ -7,6 +7,7 @@ pub(super) type Result<T> = std::result::Result<T, JournalError>;
 
 /// The operations of a journal [`Transaction`], which documents them. The simulation implements them in memory.
 pub(crate) trait Store {
+    fn defer(&mut self);
     fn entry(&self, number: u64) -> Result<Option<JournaledMessage>>;
     fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>>;
     /// Returns a page of a source's unsigned entries.
@@ -46,6 +47,10 @@ pub(super) fn next_of_thing(store: &dyn Store, thing: B256, after: u64) -> Resul
 }
 
 impl Store for Transaction<'_> {
+    fn defer(&mut self) {
+        Transaction::defer(self);
+    }
+
     fn entry(&self, number: u64) -> Result<Option<JournaledMessage>> {
         Transaction::entry(self, number)
     }

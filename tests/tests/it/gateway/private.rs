@@ -32,7 +32,7 @@ async fn readings(testbed: &CliTestbed, tag: B256) -> eyre::Result<Vec<Option<f6
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_trace() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
+    let mut testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200").await?;
     let (file, iri) = (dir.path().join("mapping.json"), "http://qudt.org/vocab/quantitykind/Temperature");
     fs::write(&file, json!({"format": "Json", "observations": [{"property": iri, "value": "$.t"}]}).to_string())?;
     let mapping = format!("--mapping {} --model models/climate/model.json", file.display());
@@ -75,7 +75,7 @@ async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_tra
 #[tokio::test(flavor = "multi_thread")]
 async fn late_backlog_of_a_signing_device_counts_once_at_its_event_times() -> eyre::Result<()> {
     let (dir, key) = (tempfile::tempdir()?, gateway_key(3));
-    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200").await?;
     let (file, iri) = (dir.path().join("mapping.json"), "http://qudt.org/vocab/quantitykind/Temperature");
     fs::write(&file, json!({"format": "Json", "observations": [{"property": iri, "value": "$.t"}]}).to_string())?;
     let public_key = hex::encode(key.credential().verifying_key().to_encoded_point(true));

@@ -6,7 +6,7 @@ use crate::{
         Context, TRANSFERRED,
         gas::BATCH_GAS,
         lanes::Lane,
-        limits::{DENIED_KEPT_MS, DENIED_REPEAT_KEPT_MS, LINGER_MS, PAGE_ROWS, PIPELINE_MAX, STALLED_AFTER_MS},
+        limits::{DENIED_KEPT_MS, DENIED_REPEAT_KEPT_MS, PAGE_ROWS, PIPELINE_MAX, STALLED_AFTER_MS},
         matching::{self, Pending},
         outbound::{Member, Outbound},
         store::{Result, next_of_source},
@@ -56,14 +56,12 @@ impl StreamState {
     }
 
     /// Returns whether enough new entries are waiting, or whether they have waited long enough.
-    fn has_new_batch(&self, cx: &Context<'_>) -> bool {
+    fn has_new_batch(&self, cx: &mut Context<'_>) -> bool {
         let states = self.sources.keys().filter_map(|source| cx.ledger.source(*source));
         let new: u64 = states.map(|state| state.pending - state.unconfirmed).sum();
         let batched = self.pipeline.iter().filter(|outbound| !outbound.is_retry).map(|outbound| outbound.members.len());
         let waiting = new.saturating_sub(batched.sum::<usize>() as u64);
-        let linger_ms = LINGER_MS * self.pipeline.len().max(1) as u64;
-        waiting >= self.gas.entries_max() as u64
-            || (waiting > 0 && cx.input.now_ms.abs_diff(self.built_at_ms) >= linger_ms)
+        waiting > 0 && self.pace.is_due(cx, waiting >= self.gas.entries_max() as u64, self.pipeline.len())
     }
 
     fn new_entries(&self, cx: &Context<'_>) -> BTreeMap<B256, Span> {
@@ -75,7 +73,7 @@ impl StreamState {
         self.sources.keys().filter_map(span).collect()
     }
 
-    /// Builds a batch of the oldest entries in `spans`, and removes them from the spans.
+    /// Builds a batch of entries in `spans`, whose sources take turns, and removes them from the spans.
     fn build(
         &mut self,
         cx: &mut Context<'_>,
@@ -83,23 +81,18 @@ impl StreamState {
         spans: &mut BTreeMap<B256, Span>,
         is_retry: bool,
     ) -> Result<Option<Outbound>> {
-        let next = |cx: &Context<'_>, source: B256, span: &Span| -> Result<Option<(u64, JournaledMessage)>> {
-            let entry = next_of_source(cx.store, source, span.after)?;
-            let until = span.until.min(cx.ledger.position.admitted).min(cx.input.vetted_until);
-            Ok(entry.filter(|entry| entry.number <= until).map(|entry| (entry.number, entry)))
-        };
-        let mut fronts = BTreeMap::new();
-        for (source, span) in spans.iter().filter(|(source, _)| self.sources.contains_key(*source)) {
-            fronts.extend(next(cx, *source, span)?);
-        }
-        let (mut entries, mut members, mut gas, mut bytes) = (Vec::new(), Vec::new(), BATCH_GAS, HEADER_BYTES);
-        let mut has_more = true;
-        for _ in 0..PAGE_ROWS {
-            let Some((number, entry)) = fronts.pop_first() else {
+        let mut turns = self.pace.turns(spans.keys().copied().filter(|source| self.sources.contains_key(source)));
+        let (mut entries, mut gas, mut bytes) = (Vec::new(), BATCH_GAS, HEADER_BYTES);
+        let (mut has_more, until) = (true, cx.ledger.position.admitted.min(cx.input.vetted_until));
+        for _ in 0..PAGE_ROWS + turns.len() {
+            let Some(source) = turns.pop_front() else {
                 has_more = false;
                 break;
             };
-            let source = entry.source;
+            let Some(span) = spans.get_mut(&source) else { continue };
+            let entry = next_of_source(cx.store, source, span.after)?;
+            let Some(entry) = entry.filter(|entry| entry.number <= span.until.min(until)) else { continue };
+            let number = entry.number;
             if entry.owner == self.stream.owner {
                 let proposed = self.entry_for_batch(cx, &entry)?;
                 (gas, bytes) = (gas + self.gas.entry_gas(&proposed), bytes + encoded_bytes(&proposed));
@@ -110,22 +103,21 @@ impl StreamState {
                 let is_repeat = entry.is_possible_duplicate || entry.is_retained;
                 let kept_ms = if is_repeat { DENIED_REPEAT_KEPT_MS } else { DENIED_KEPT_MS };
                 let is_expired = cx.input.now_ms.saturating_sub(entry.arrived_at_ms) >= kept_ms;
-                entries.push(proposed);
-                members.push(Member { number, source, is_expired });
+                entries.push((proposed, Member { number, source, is_expired }));
             } else if self.sources.get(&source).is_some_and(|covers| number <= *covers) {
                 cx.discard(number, TRANSFERRED)?;
             } else {
                 cx.stale_routes.insert(source);
                 continue;
             }
-            if let Some(span) = spans.get_mut(&source) {
-                span.after = number;
-                fronts.extend(next(cx, source, span)?);
-            }
+            (span.after, self.pace.last_source) = (number, source);
+            turns.push_back(source);
         }
         if !is_retry {
-            self.built_at_ms = if has_more { 0 } else { cx.input.now_ms };
+            self.pace.on_built(cx.input.now_ms, has_more || entries.is_empty());
         }
+        entries.sort_by_key(|(_, member)| member.number);
+        let (entries, members): (_, Vec<_>) = entries.into_iter().unzip();
         cx.output.has_more |= has_more;
         let batch = Batch { stream: self.stream.clone(), parent, entries };
         Ok((!members.is_empty()).then(|| Outbound::new(batch, members, is_retry, cx.input.now_ms)))

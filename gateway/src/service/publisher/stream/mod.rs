@@ -8,6 +8,7 @@ use super::{
     gas::GasModel,
     limits::{BACKOFF_MS, BACKOFF_MS_MAX, PATIENCE_MS, RESEND_MS, TAKEOVER_MS},
     outbound::Outbound,
+    pace::Pace,
     store::{Result, next_of_source},
     turns::Turns,
 };
@@ -22,7 +23,8 @@ use std::collections::{BTreeMap, VecDeque};
 struct Oldest {
     number: u64,
     source: B256,
-    arrived_at_ms: u64,
+    /// The time by which it should be in a batch.
+    due_at_ms: u64,
     /// The time since which it has been the oldest. While the leader works off a backlog, this keeps advancing.
     since_ms: u64,
 }
@@ -46,8 +48,7 @@ pub(super) struct StreamState {
     oldest: Option<Oldest>,
     /// The time since which the oldest entry has always been overdue.
     behind_since_ms: Option<u64>,
-    /// The time at which the last batch was built, or 0 if more entries were waiting.
-    built_at_ms: u64,
+    pace: Pace,
     claim_sent_at_ms: u64,
     /// The number of transactions that have not finished, including those of batches that have left the pipeline.
     unfinished: usize,
@@ -78,7 +79,7 @@ impl StreamState {
             quorum: Quorum::default(),
             oldest: None,
             behind_since_ms: None,
-            built_at_ms: 0,
+            pace: Pace::default(),
             claim_sent_at_ms: 0,
             unfinished: 0,
             is_draining: false,
@@ -208,12 +209,12 @@ impl StreamState {
                 if let Some(entry) = next_of_source(cx.store, *source, state.tried_until)?
                     && self.oldest.is_none_or(|oldest| entry.number < oldest.number)
                 {
-                    let (number, arrived_at_ms) = (entry.number, entry.arrived_at_ms);
-                    self.oldest = Some(Oldest { number, source: *source, arrived_at_ms, since_ms: now_ms });
+                    let (number, due_at_ms) = (entry.number, entry.arrived_at_ms + cx.input.delay_ms);
+                    self.oldest = Some(Oldest { number, source: *source, due_at_ms, since_ms: now_ms });
                 }
             }
         }
-        let is_behind = self.oldest.is_some_and(|oldest| now_ms.saturating_sub(oldest.arrived_at_ms) > TAKEOVER_MS);
+        let is_behind = self.oldest.is_some_and(|oldest| now_ms.saturating_sub(oldest.due_at_ms) > TAKEOVER_MS);
         self.behind_since_ms = is_behind.then(|| self.behind_since_ms.unwrap_or(now_ms));
         Ok(())
     }
@@ -223,8 +224,9 @@ impl StreamState {
         let rank = self.turns.rank(cx.own);
         let has_waited =
             |since_ms: u64, per_rank_ms: u64| cx.input.now_ms.saturating_sub(since_ms) >= rank * per_rank_ms;
-        self.oldest.is_some_and(|oldest| has_waited(oldest.since_ms, TAKEOVER_MS))
-            || self.behind_since_ms.is_some_and(|since_ms| has_waited(since_ms, PATIENCE_MS))
+        self.oldest.is_some_and(|oldest| {
+            has_waited(oldest.due_at_ms.clamp(oldest.since_ms, oldest.since_ms + cx.input.delay_ms), TAKEOVER_MS)
+        }) || self.behind_since_ms.is_some_and(|since_ms| has_waited(since_ms, PATIENCE_MS))
     }
 
     /// Claims or releases a turn as needed. Returns whether this gateway may add a batch.
@@ -296,7 +298,7 @@ impl StreamState {
         }
         self.pipeline.truncate(index);
         self.gas.on_too_large(entries);
-        self.built_at_ms = 0;
+        self.pace.built_at_ms = 0;
         (entries == 1).then_some(number)
     }
 }

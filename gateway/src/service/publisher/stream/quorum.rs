@@ -145,7 +145,7 @@ impl StreamState {
             let until = skipped.entry(member.source).or_default();
             *until = member.number.max(*until);
         }
-        (self.built_at_ms, cx.output.has_more) = (0, true);
+        (self.pace.built_at_ms, cx.output.has_more) = (0, true);
         if !revision.kept.is_empty() {
             self.pipeline.push_back(failed.revised(&revision, now_ms));
         }

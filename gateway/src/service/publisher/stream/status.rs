@@ -49,7 +49,7 @@ impl StreamState {
             return Some(Hold { reason: HoldReason::Quorum, problem });
         }
         let is_acting = self.turns.leader() == own || !self.pipeline.is_empty() || capacity.gas_max == 0;
-        self.oldest.filter(|oldest| is_acting && is_old(oldest.arrived_at_ms))?;
+        self.oldest.filter(|oldest| is_acting && is_old(oldest.due_at_ms))?;
         let fallback = || match self.failures {
             0 | 1 => Hold {
                 reason: HoldReason::Capacity,

@@ -30,6 +30,7 @@ pub(super) struct Gateway {
     /// The time until which the process is stopped or down.
     pub(super) absent_until_ms: u64,
     pub(super) clock_offset_ms: i64,
+    pub(super) delay_ms: u64,
     pub(super) queue: VecDeque<Sent>,
     /// The number of messages at the front of the queue that the broker marks as redelivered.
     pub(super) redelivered: usize,
@@ -58,6 +59,7 @@ impl Gateway {
             publisher: None,
             absent_until_ms: 0,
             clock_offset_ms: 0,
+            delay_ms: crate::service::limits::BATCH_DELAY_MS,
             queue: VecDeque::new(),
             redelivered: 0,
             journaled: VecDeque::new(),
@@ -150,7 +152,13 @@ impl Gateway {
         let complete_until_ms = self.drained_at_ms.saturating_sub(1_000);
         let progress = is_admitted.then(|| sources.iter().map(|source| (*source, complete_until_ms)).collect());
         self.receive(chain.stream.owner, now_ms);
-        let mut input = Input { now_ms, progress, vetted_until: self.store.last_number, ..Input::default() };
+        let mut input = Input {
+            now_ms,
+            delay_ms: self.delay_ms,
+            progress,
+            vetted_until: self.store.last_number,
+            ..Input::default()
+        };
         self.read_chain(chain, &mut publisher, &mut input);
         let arrived = self.inbox.extract_if(.., |(at_ms, _)| *at_ms <= true_ms);
         input.messages = arrived.filter(|(at_ms, _)| true_ms - at_ms < 10_000).map(|(_, message)| message).collect();

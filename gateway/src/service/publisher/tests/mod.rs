@@ -9,6 +9,7 @@ mod scenarios;
 mod steps;
 mod store;
 mod world;
+mod writes;
 
 use checker::{assert_complete, assert_exact, assert_only_flagged_duplicates, flagged, latency_ms_max, pairs};
 use hostile::Hostile;

@@ -308,3 +308,33 @@ fn fast_clock_is_corrected_by_the_chain() {
     assert_exact(&world);
     assert!(pairs(&world).all(|(sent, published)| sent.at_ms.abs_diff(published.entry.time_ms) < 2_000));
 }
+
+#[test]
+fn alarm_passes_the_backlog_of_another_source() {
+    let mut world = World::new(0, 1, false);
+    world.gas_max = 0;
+    (0..10_000).for_each(|_| world.send_next(2, |_| true));
+    world.send(1, "alarm");
+    world.run(11_000);
+    world.gas_max = TRANSACTION_GAS_MAX;
+    world.drain(10_000);
+    assert_exact(&world);
+    assert_eq!(published(&world, 1)[0].included_at_ms, published(&world, 2)[0].included_at_ms);
+}
+
+#[test]
+fn long_delay_makes_one_batch_per_period_without_takeovers_or_warnings() {
+    for (gateways, is_quorum) in [(2, false), (4, true)] {
+        let mut world = World::new(0, gateways, is_quorum);
+        world.gateways.iter_mut().for_each(|gateway| gateway.delay_ms = 60_000);
+        for count in 0..30 {
+            world.send_next(count % DEVICES, |_| true);
+            world.run(6_000);
+            assert_eq!(world.gateways[0].statuses[0].held_back, None);
+        }
+        world.drain(2_000);
+        assert_exact(&world);
+        assert!(latency_ms_max(&world) <= 60_000 + 2 * BLOCK_MS);
+        assert_eq!((world.transactions()[0], world.transactions().iter().sum::<usize>()), (4, 4));
+    }
+}

@@ -9,7 +9,7 @@ use std::{
     ops::Bound,
 };
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct MemoryStore {
     pub(super) entries: BTreeMap<u64, JournaledMessage>,
     pub(super) last_number: u64,
@@ -41,6 +41,8 @@ impl MemoryStore {
 }
 
 impl Store for MemoryStore {
+    fn defer(&mut self) {}
+
     fn entry(&self, number: u64) -> Result<Option<JournaledMessage>> {
         Ok(self.entries.get(&number).cloned())
     }

@@ -10,7 +10,7 @@ use crate::{
     journal::Transaction,
     service::{
         chain::TrustLevel,
-        limits::{CLOCK_SKEW_MAX, IDLE, SOLE_STREAM_POLL, STREAM_LOOKUPS_MAX, STREAM_POLL},
+        limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
         ownership::OwnedThing,
         publisher::{BatchId, Input, Publisher, Route, RouteUpdate, Start},
     },
@@ -51,6 +51,8 @@ pub(super) struct Streams {
     relay_cursor: U64,
     has_more: bool,
     has_messages: bool,
+    /// The time at which the next batch is due.
+    due_at: Option<Instant>,
     /// Whether other gateways take part in any stream.
     has_peers: bool,
     /// The number of unconfirmed messages after the last step.
@@ -64,12 +66,13 @@ pub(super) struct Streams {
 impl Streams {
     /// Returns the time after which the publisher needs its next step even if nothing happens.
     pub(super) fn delay(&self) -> Duration {
-        match (self.has_more, self.has_messages) {
-            (true, _) => Duration::ZERO,
-            (false, true) if self.has_peers => STREAM_POLL,
-            (false, true) => SOLE_STREAM_POLL,
-            (false, false) => IDLE,
-        }
+        let period = match self.has_more {
+            true => Duration::ZERO,
+            false if self.has_messages && self.has_peers => STREAM_POLL,
+            false => IDLE,
+        };
+        let next = self.stepped_at.map(|last| last + period).into_iter().chain(self.due_at).min();
+        next.map_or(Duration::ZERO, |next| next.saturating_duration_since(Instant::now()))
     }
 
     /// Returns the last entry that belongs to the publisher, or `None` if the journal has not been readable yet.
@@ -112,9 +115,10 @@ impl Session {
 
     /// Runs one step of the publisher if there is a reason to. After an error, it is loaded again.
     pub(super) async fn drive_streams(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let is_due = |delay| self.streams.stepped_at.is_none_or(|last| last.elapsed() >= delay);
-        let (is_due, is_retry_due) = (is_due(self.streams.delay()), is_due(IDLE));
+        let is_due = self.streams.delay().is_zero();
+        let is_retry_due = self.streams.stepped_at.is_none_or(|last| last.elapsed() >= IDLE);
         self.streams.has_more = false;
+        self.streams.due_at.take_if(|_| is_due);
         let Some(mut publisher) = self.streams.publisher.take() else {
             if is_retry_due {
                 self.streams.stepped_at = Some(Instant::now());
@@ -123,9 +127,8 @@ impl Session {
             return Ok(());
         };
         let input = self.gather_input(state, &mut publisher).await?;
-        let is_urgent = self.streams.has_peers || !self.streams.has_messages;
         let is_news = input.block != publisher.cursor()
-            || (is_urgent && input.vetted_until > publisher.admitted())
+            || input.vetted_until > publisher.admitted()
             || !(input.messages.is_empty()
                 && input.routes.is_empty()
                 && input.heads.is_empty()
@@ -141,13 +144,11 @@ impl Session {
             .journal
             .transact(move |transaction| {
                 let output = publisher.step(transaction, &input)?;
-                if !output.has_effects() {
-                    transaction.defer();
-                }
                 Ok((publisher, input, output))
             })
             .await?;
         self.streams.admitted = Some(publisher.admitted());
+        self.streams.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
         self.streams.has_peers = !publisher.shared_streams().is_empty();
         self.report_messages(state, &output);
         for message in &output.messages {
@@ -187,7 +188,7 @@ impl Session {
         input.messages = self.receive_relayed(state, publisher).await?;
         input.capacity = self.capacity(state);
         (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
-        input.now_ms = state.journal.now_ms();
+        (input.now_ms, input.delay_ms) = (state.journal.now_ms(), state.bindings.batch_delay_ms());
         Ok(input)
     }
 
