@@ -17,6 +17,8 @@ struct DeviceKey {
     /// The fleet of an instance, whose transfer or retirement invalidates the key.
     fleet: Option<B256>,
     key: PublicKey,
+    /// The highest sequence number that has been verified.
+    newest: Option<u64>,
 }
 
 impl DeviceKey {
@@ -29,7 +31,7 @@ impl DeviceKey {
             RegisteredKeyType::None => return None,
         };
         let key = PublicKey::from_raw(kind, &registered.key).ok()?;
-        Some(Self { generation: registered.generation.to(), fleet: registered.fleet, key })
+        Some(Self { generation: registered.generation.to(), fleet: registered.fleet, key, newest: None })
     }
 
     fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
@@ -58,19 +60,26 @@ impl KeyCache {
     }
 
     /// Returns whether a message is signed with the cached key of its thing.
-    pub(super) fn verify(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
-        let signer = self.known.get(&message.thing).and_then(Option::as_ref);
-        signer.is_some_and(|signer| signer.has_signed(message, domain))
+    pub(super) fn verify(&mut self, message: &IThings::Message, domain: SigningDomain) -> bool {
+        let signer = self.known.get_mut(&message.thing).and_then(Option::as_mut);
+        let Some(signer) = signer.filter(|signer| signer.has_signed(message, domain)) else { return false };
+        signer.newest = signer.newest.max(Some(message.sequence));
+        true
     }
 
-    /// Loads the keys of `things` concurrently. Returns the things whose lookup failed.
-    pub(super) async fn read(&mut self, chain: &Chain, things: BTreeSet<B256>) -> BTreeSet<B256> {
-        if self.known.len().saturating_add(things.len()) > KEYS_MAX {
+    /// Returns whether a message follows all verified ones of its thing, of which there is at least one.
+    pub(super) fn is_newest(&self, message: &IThings::Message) -> bool {
+        let newest = self.known.get(&message.thing).and_then(|signer| signer.as_ref()?.newest);
+        newest.is_some_and(|newest| message.sequence > newest)
+    }
+
+    /// Loads the missing keys of `things` concurrently. A key stays missing if its lookup fails.
+    pub(super) async fn read(&mut self, chain: &Chain, things: BTreeSet<B256>) {
+        if self.known.len() + things.iter().filter(|thing| !self.has(**thing)).count() > KEYS_MAX {
             // Keys that are still needed are reloaded on demand.
             self.known.clear();
         }
-        let mut failed = BTreeSet::new();
-        let things: Vec<B256> = things.into_iter().collect();
+        let things: Vec<B256> = things.into_iter().filter(|thing| !self.has(*thing)).collect();
         for chunk in things.chunks(KEY_LOOKUPS_MAX) {
             let lookups = chunk.iter().map(|thing| async move { (*thing, chain.thing(*thing).await) });
             for (thing, response) in join_all(lookups).await {
@@ -80,11 +89,9 @@ impl KeyCache {
                     }
                     Err(error) => {
                         tracing::debug!(%thing, %error, "failed to load device key");
-                        failed.insert(thing);
                     }
                 }
             }
         }
-        failed
     }
 }

@@ -91,17 +91,10 @@ pub const FOREIGN_STREAMS_MAX: u32 = 16_384;
 pub const PEER_MESSAGE_AGE_MAX: Duration = Duration::from_secs(10);
 /// The interval at which the same reason for holding back messages is logged again.
 pub const HELD_BACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of signed messages in memory, which the tenants share equally. A message counts once more for each
-/// KiB of its size. Further messages wait in the journal.
-pub const MAILBOX_MAX: usize = 32_768;
 /// The maximum number of cached device keys, at about 250 bytes each.
 pub const KEYS_MAX: usize = 16_384;
-/// The maximum number of keys loaded per iteration. Thousands of devices may start publishing at once.
-pub const KEYS_READ_MAX: usize = 1_024;
 /// The maximum number of concurrent key lookups.
 pub const KEY_LOOKUPS_MAX: usize = 64;
-/// The time budget for verifying signatures in one iteration.
-pub const CHECK_TIME: Duration = Duration::from_millis(200);
 /// The maximum number of messages with an unverified signature that wait for a later block. Further ones are submitted
 /// for the chain to verify.
 pub const UNVERIFIED_MAX: usize = 4_096;
@@ -110,27 +103,9 @@ pub const UNVERIFIED_MAX: usize = 4_096;
 pub const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum amount by which the gateway's clock may lag behind a validator's.
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
-/// The number of signed messages that are loaded from the journal at once.
-pub const INCOMING_MAX: usize = 1_024;
-/// The maximum size of the encoded messages in one transaction, which keeps it below the pool limit of 128 KiB.
-pub const BATCH_BYTES_MAX: usize = 96 * 1024;
-/// The time for which messages wait for their batch to fill while transactions are pending. A small batch costs the
-/// node several times as much per message.
-pub const LINGER: Duration = Duration::from_millis(75);
-/// The time budget for publishing signed messages in one iteration, so that a backlog does not starve requests.
-pub const PUBLISH_TIME: Duration = Duration::from_secs(1);
-/// The initial delay before resending a message with a future timestamp. It doubles each time because every retry costs
-/// gas.
-pub const FUTURE_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The maximum time by which a message may be ahead and still be held until it is due. Beyond that, the device's clock
 /// is assumed to be wrong.
 pub const FUTURE_MAX: Duration = Duration::from_secs(10 * 60);
-/// The delay before retrying a message that the node rejects on its own, for example because it exceeds the transaction
-/// gas limit.
-pub const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
-/// The number of rejections after which a message is dropped. Retries can help because the cause, such as a low
-/// transaction gas limit, may go away.
-pub const REJECTIONS_MAX: u32 = 4;
 /// The maximum number of rejection reasons and of subscription errors in the status. The oldest entry is dropped first.
 pub const REJECTIONS_SHOWN_MAX: usize = 64;
 /// The maximum size of the cache of last messages in bytes.

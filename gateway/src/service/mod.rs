@@ -11,7 +11,7 @@
 //!   ├──────────────────────── transactions
 //!   │ ingest, publishBatch, commit   ▲
 //!   └────────────────────────────────┴──────────────────────┐
-//!  device ──► broker ──► intake ──► journal ──► publisher (unsigned), mailbox (signed), private (streams)
+//!  device ──► broker ──► intake ──► journal ──► publisher (public), private (commitments)
 //! ```
 //!
 //! # Invariants
@@ -37,7 +37,6 @@ mod intake;
 mod job;
 mod keys;
 pub mod limits;
-mod mailbox;
 mod message_cache;
 mod node;
 mod ownership;

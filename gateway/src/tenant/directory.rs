@@ -3,8 +3,8 @@ use super::{Principal, Tenant};
 use crate::{
     Failure, GatewayConfig, GatewayError,
     service::limits::{
-        ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, BUDGET_PERIOD, BUDGET_PERIOD_MAX, MAILBOX_MAX,
-        SUBSCRIPTIONS_MAX, TENANTS_MAX,
+        ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, BUDGET_PERIOD, BUDGET_PERIOD_MAX, SUBSCRIPTIONS_MAX,
+        TENANTS_MAX,
     },
 };
 use alloy_primitives::Address;
@@ -38,8 +38,6 @@ pub(crate) struct TenantLimits {
     pub(crate) subscriptions: usize,
     /// The number of concurrent attempts.
     pub(crate) attempts: usize,
-    /// The number of slots for signed messages in memory.
-    pub(crate) messages: usize,
 }
 
 /// All tenants that a configuration names.
@@ -104,7 +102,6 @@ impl Tenants {
                 must_pay: section.is_some_and(|section| section.must_pay),
                 subscriptions: section.and_then(|section| section.subscriptions).unwrap_or(subscriptions),
                 attempts: section.and_then(|section| section.attempts).unwrap_or(attempts),
-                messages: MAILBOX_MAX.checked_div(named.len()).unwrap_or_default(),
             };
             (*tenant, limits)
         });

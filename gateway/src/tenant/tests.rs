@@ -1,9 +1,7 @@
 use super::*;
 use crate::{
     GatewayConfig,
-    service::limits::{
-        ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, MAILBOX_MAX, SUBSCRIPTIONS_MAX, TENANTS_MAX,
-    },
+    service::limits::{ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, SUBSCRIPTIONS_MAX, TENANTS_MAX},
 };
 
 const A: Address = Address::repeat_byte(0xa);
@@ -24,7 +22,7 @@ fn divides_what_explicit_shares_leave_equally() {
     let [first, second, anyone] = named.map(|tenant| tenants.limits()[&tenant]);
     assert_eq!((first.gas, first.period.as_secs(), first.subscriptions), (Some(7), 86_400, 24));
     assert_eq!((second.gas, second.subscriptions), (Some(BUDGET_GAS), (SUBSCRIPTIONS_MAX - 24) / 2));
-    assert_eq!((first.attempts, first.messages), (ATTEMPTS_RUNNING_MAX / 3, MAILBOX_MAX / 3));
+    assert_eq!(first.attempts, ATTEMPTS_RUNNING_MAX / 3);
     assert_eq!((anyone.gas, anyone.subscriptions), (Some(BUDGET_GAS_ANYONE), second.subscriptions));
 }
 

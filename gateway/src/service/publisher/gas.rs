@@ -17,6 +17,8 @@ const ENROLL_GAS: u64 = 150_000;
 const SPARE_GAS: u64 = 1_000_000;
 /// The number of batches after which an unusually high cost is estimated again.
 const ESTIMATE_PERIOD: u32 = 8;
+/// The same for signed messages, whose cost is always high.
+const SIGNED_ESTIMATE_PERIOD: u32 = 128;
 
 #[derive(Debug)]
 pub(super) struct GasModel {
@@ -24,32 +26,50 @@ pub(super) struct GasModel {
     entries_max: usize,
     /// The number of batches that were sent since the last estimate, or `None` if that is no longer valid.
     since_estimate: Option<u32>,
+    /// The size of the batch that was estimated. It says little about a much larger one.
+    estimated_entries: usize,
+    period: u32,
 }
 
 impl Default for GasModel {
     fn default() -> Self {
-        Self { entry_gas: ENTRY_GAS, entries_max: Rules::LATEST.limits.batch_messages_max, since_estimate: None }
+        Self {
+            entry_gas: ENTRY_GAS,
+            entries_max: Rules::LATEST.limits.batch_messages_max,
+            since_estimate: None,
+            estimated_entries: 0,
+            period: ESTIMATE_PERIOD,
+        }
     }
 }
 
 impl GasModel {
+    pub(super) fn for_signed() -> Self {
+        Self { period: SIGNED_ESTIMATE_PERIOD, ..Self::default() }
+    }
+
+    pub(super) fn message_gas(&self, payload_bytes: usize) -> u64 {
+        self.entry_gas + BYTE_GAS * payload_bytes as u64
+    }
+
     pub(super) fn entries_max(&self) -> usize {
         self.entries_max
     }
 
     pub(super) fn entry_gas(&self, entry: &Entry) -> u64 {
         let enrolls = matches!(&entry.device, Device::Instance { enroll, .. } if !enroll.is_empty());
-        self.entry_gas + BYTE_GAS * entry.payload.len() as u64 + if enrolls { ENROLL_GAS } else { 0 }
+        self.message_gas(entry.payload.len()) + if enrolls { ENROLL_GAS } else { 0 }
     }
 
-    /// Returns the gas limit for a batch, or `None` if it must be estimated.
-    pub(super) fn limit(&self, entries: &[Entry], gas_max: u64) -> Option<u64> {
-        let is_current = self.since_estimate? < ESTIMATE_PERIOD || self.entry_gas == ENTRY_GAS;
-        let gas = BATCH_GAS + entries.iter().map(|entry| self.entry_gas(entry)).sum::<u64>();
+    /// Returns the gas limit for a batch with the predicted `gas`, or `None` if it must be estimated.
+    pub(super) fn limit(&self, entries: usize, gas: u64, gas_max: u64) -> Option<u64> {
+        let is_similar = self.since_estimate? < self.period && entries <= 8 * self.estimated_entries;
+        let is_current = is_similar || self.entry_gas == ENTRY_GAS;
         (is_current && gas <= gas_max).then(|| gas_max.min(gas + SPARE_GAS))
     }
 
     pub(super) fn on_estimate(&mut self, entries: usize, gas: u64) {
+        self.estimated_entries = entries;
         let average = gas.saturating_sub(BATCH_GAS) / entries.max(1) as u64;
         (self.entry_gas, self.since_estimate) = (ENTRY_GAS.max(average + average / 4), Some(0));
     }
@@ -66,5 +86,21 @@ impl GasModel {
 
     pub(super) fn on_failed(&mut self) {
         self.since_estimate = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn estimates_a_high_cost_again_periodically_and_for_much_larger_batches() {
+        let mut gas = GasModel::for_signed();
+        gas.on_estimate(1, 500_000);
+        assert_eq!([8, 9].map(|entries| gas.limit(entries, 1, u64::MAX)), [Some(1 + SPARE_GAS), None]);
+        for batches in 1..=SIGNED_ESTIMATE_PERIOD {
+            gas.on_sent();
+            assert_eq!(gas.limit(1, 1, 1).is_some(), batches < SIGNED_ESTIMATE_PERIOD);
+        }
     }
 }

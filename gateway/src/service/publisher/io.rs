@@ -1,5 +1,5 @@
 //! The input and output of a step of the publisher.
-use super::{PeerMessage, Start};
+use super::{PeerMessage, SignedMember, SignedOutcome, SignedSource, Start};
 use crate::{Tenant, journal::JournaledMessage};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use pervade_contracts::batch::{Batch, Stream};
@@ -38,6 +38,10 @@ pub(crate) struct Input {
     pub(crate) heads: BTreeMap<B256, B256>,
     /// The submitted batches whose transactions were included or replaced no later than `block`.
     pub(crate) finished: Vec<BatchId>,
+    /// The sources that have had signed entries, by tenant.
+    pub(crate) signed: BTreeMap<Tenant, BTreeMap<B256, SignedSource>>,
+    /// The outcomes of signed messages. They come no later than their batch is `finished`.
+    pub(crate) outcomes: Vec<SignedOutcome>,
     /// The messages of other gateways. The signatures of confirmations have been verified.
     pub(crate) messages: Vec<Incoming>,
     pub(crate) capacity: Capacity,
@@ -107,6 +111,13 @@ pub(crate) struct BatchId {
     pub(crate) hash: B256,
 }
 
+impl BatchId {
+    /// Returns whether the batch has signed messages, which belong to no stream.
+    pub(crate) fn is_signed(self) -> bool {
+        self.stream.is_zero()
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Incoming {
     pub(crate) stream: B256,
@@ -124,6 +135,8 @@ pub(crate) struct Output {
     pub(crate) dropped: Vec<Dropped>,
     /// The number of messages that have left the journal because they are on chain.
     pub(crate) published: usize,
+    /// The number of signed messages that the chain has found to be too early.
+    pub(crate) too_early: usize,
     /// The time to which the journal's clock must be set back, because the chain has shown that it is ahead.
     pub(crate) clock_ms: Option<u64>,
     /// Whether the next step has work to do even without new input.
@@ -143,7 +156,10 @@ impl Output {
 pub(crate) struct Submission {
     pub(crate) id: BatchId,
     pub(crate) tenant: Tenant,
+    /// The batch of a stream.
     pub(crate) encoded: Bytes,
+    /// The messages of a signed batch.
+    pub(crate) signed: Vec<SignedMember>,
     pub(crate) entries: usize,
     /// The signatures of the other gateways.
     pub(crate) confirmations: Vec<FixedBytes<65>>,

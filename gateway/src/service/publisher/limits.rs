@@ -69,5 +69,18 @@ pub(super) const SUBMITTED_MAX: usize = 4 * PIPELINE_MAX;
 pub(super) const PROPOSAL_BYTES_MAX: usize = 256 << 20;
 /// The number of blocks after which the cursor is saved even if nothing else has changed.
 pub(super) const CURSOR_SAVE_BLOCKS: u64 = 64;
+/// The maximum size of the signed messages in one transaction, which keeps it below the pool limit of 128 KiB.
+pub(super) const SIGNED_BYTES_MAX: usize = 96 * 1024;
+/// The number of a tenant's postponed signed messages at which its further ones wait, at about 60 bytes each.
+pub(super) const POSTPONED_MAX: usize = 32_768;
+/// The delay before a signed message is checked again if another one with its sequence number is in flight.
+pub(super) const COPY_RETRY_MS: u64 = 1_000;
+/// The first delay before a signed message with a future timestamp is sent again. It doubles, because that costs gas.
+pub(super) const EARLY_RETRY_MS: u64 = 5_000;
+/// The number of tries for such a message. They span more than [`crate::service::limits::FUTURE_MAX`].
+pub(super) const EARLY_TRIES_MAX: u32 = 9;
+/// The delay before a signed message that the node rejects on its own is tried again, and the number of tries.
+pub(super) const UNEXECUTABLE_RETRY_MS: u64 = 5 * 60 * 1_000;
+pub(super) const UNEXECUTABLE_TRIES_MAX: u32 = 4;
 
 const _: () = assert!(TOLERANCE_MS < TAKEOVER_MS && REMEMBERED_PAUSE < REMEMBERED_MAX);

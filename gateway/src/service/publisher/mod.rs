@@ -1,4 +1,4 @@
-//! Publishes the journal's unsigned messages once and in order per device, together with the other gateways.
+//! Publishes the journal's public messages once and in order per device, together with the other gateways.
 //!
 //! The [`Publisher`] is a state machine. It has no clock and performs no I/O except on the journal transaction that it
 //! is given, so a test can drive several of them through any sequence of faults. `session/streams` connects it to a node.
@@ -9,6 +9,9 @@
 //!                ▼          │        turns ◄──► other gateways          │
 //!            remembered ◄── settle ◄────────────────────────────────────┘
 //! ```
+//!
+//! Unsigned messages take this path in hash-chained streams. Signed ones need no comparison, because the chain knows
+//! their sequence numbers. Both share the pace, the turns, the gas prediction and the reporting.
 //!
 //! # Invariants
 //! - An entry leaves the journal only when it is on chain or can never get there, and in the same transaction that
@@ -28,6 +31,7 @@ mod message;
 mod outbound;
 mod pace;
 mod routes;
+mod signed;
 mod signer;
 mod store;
 mod stream;
@@ -41,6 +45,7 @@ pub(crate) use io::{
 };
 pub(crate) use ledger::Start;
 pub(crate) use message::PeerMessage;
+pub(crate) use signed::{Screening, SignedMember, SignedOutcome, SignedSource};
 
 use crate::Tenant;
 use alloy_primitives::{Address, B256, FixedBytes};
@@ -49,6 +54,7 @@ use ledger::Ledger;
 use limits::{CLEANUP_MS, PROPOSAL_BYTES_MAX};
 use pervade_rpc_types::StreamStatus;
 use routes::Routes;
+use signed::SignedQueue;
 use std::collections::{BTreeMap, BTreeSet};
 use store::{Result, Store};
 use stream::StreamState;
@@ -72,6 +78,12 @@ struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns whether the gateway has read the latest block and can pay for a tenant's batch.
+    fn may_send(&self, tenant: Tenant) -> bool {
+        let capacity = &self.input.capacity;
+        self.input.latest_ms.is_some() && capacity.gas_max > 0 && !capacity.exhausted.contains_key(&tenant)
+    }
+
     /// Removes an entry that cannot be published, and reports it.
     fn discard(&mut self, number: u64, reason: &str) -> Result<()> {
         let dropped = |entry| Dropped { entry, cause: DropCause::Gateway(reason.to_owned()) };
@@ -89,12 +101,12 @@ pub(crate) struct Publisher {
     /// The sources whose routes must be looked up again.
     stale_routes: BTreeSet<B256>,
     streams: BTreeMap<B256, StreamState>,
+    signed: BTreeMap<Tenant, SignedQueue>,
     /// The latest time for the entries up to a number, which arrived while the journal's clock was ahead.
     ceiling: Mark,
     /// The entries that fail even in a batch of their own, with the reason.
     unexecutable: BTreeMap<u64, String>,
-    /// The number of submissions, and its value when each tenant was last served.
-    submissions: u64,
+    /// The number of the last turn of each tenant. All tenants share the counter.
     served: BTreeMap<Tenant, u64>,
     cleaned_at_ms: u64,
 }
@@ -109,9 +121,9 @@ impl Publisher {
             routes: Routes::default(),
             stale_routes: BTreeSet::new(),
             streams: BTreeMap::new(),
+            signed: BTreeMap::new(),
             ceiling: Mark::default(),
             unexecutable: BTreeMap::new(),
-            submissions: 0,
             served: BTreeMap::new(),
             cleaned_at_ms: now_ms,
         })
@@ -170,6 +182,7 @@ impl Publisher {
         let (mut output, now_ms) = (Output::default(), input.now_ms);
         if now_ms < std::mem::replace(&mut self.ledger.now_ms, now_ms) {
             self.streams.values_mut().for_each(StreamState::on_clock_set_back);
+            self.signed.values_mut().for_each(SignedQueue::on_clock_set_back);
         }
         if let Some(progress) = &input.progress {
             self.ledger.set_progress(progress);
@@ -196,8 +209,10 @@ impl Publisher {
             }
         }
         streams.values_mut().try_for_each(|stream| stream.advance(cx))?;
-        let ready = streams.iter().filter(|(_, stream)| stream.can_submit(cx)).map(|(id, _)| *id).collect();
-        self.submit(store, &input.capacity, ready, &mut output)?;
+        for tenant in input.signed.keys() {
+            self.signed.entry(*tenant).or_insert_with(|| SignedQueue::new(now_ms)).settle(cx)?;
+        }
+        submit(cx, streams, &mut self.signed, &mut self.served)?;
         if now_ms.abs_diff(self.cleaned_at_ms) >= CLEANUP_MS {
             self.routes.clean_up(&self.ledger.active_sources(), &mut self.streams);
             if !self.ledger.clean_up(store)? {
@@ -212,56 +227,82 @@ impl Publisher {
         Ok(output)
     }
 
-    /// Submits one batch of as many `ready` streams as possible. Tenants take turns, and so do the streams of each.
-    fn submit(
-        &mut self,
-        store: &mut dyn Store,
-        capacity: &Capacity,
-        mut ready: BTreeSet<B256>,
-        output: &mut Output,
-    ) -> Result<()> {
-        for _ in 0..capacity.transactions {
-            let candidates = ready.iter().filter_map(|id| Some((*id, self.streams.get(id)?)));
-            let next = candidates.min_by_key(|(_, stream)| (self.served.get(&stream.tenant), stream.served));
-            let Some(id) = next.map(|(id, _)| id) else { break };
-            ready.remove(&id);
-            let Some(stream) = self.streams.get_mut(&id) else { continue };
-            self.submissions += 1;
-            stream.served = self.submissions;
-            self.served.insert(stream.tenant, self.submissions);
-            batches::limit_records(store, id, |hash| stream.has_batch(hash))?;
-            if let Some((submission, outbound)) = stream.submit(capacity.gas_max) {
-                batches::record(store, id, outbound)?;
-                output.submissions.push(submission);
-                output.has_more = true;
-            }
+    fn queue_of(&mut self, submission: &Submission) -> Option<&mut SignedQueue> {
+        self.signed.get_mut(&submission.tenant).filter(|_| submission.id.is_signed())
+    }
+
+    /// Applies the results of checking each signed message of a submission. If no entry is left, it must not be sent.
+    pub(crate) fn screen(&mut self, submission: &mut Submission, results: &[Screening]) {
+        let now_ms = self.ledger.now_ms;
+        if let Some(queue) = self.queue_of(submission) {
+            queue.screen(submission, results, now_ms);
         }
-        Ok(())
     }
 
     /// Records the gas that the node has estimated for a submission.
     pub(crate) fn on_estimate(&mut self, submission: &Submission, gas: u64) {
-        if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
+        if let Some(queue) = self.queue_of(submission) {
+            queue.gas.on_estimate(submission.entries, gas);
+        } else if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
             stream.gas.on_estimate(submission.entries, gas);
         }
     }
 
     /// Records that the node has accepted the transaction of a submission.
     pub(crate) fn on_sent(&mut self, submission: &Submission) {
-        if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
+        if let Some(queue) = self.queue_of(submission) {
+            queue.on_sent(submission);
+        } else if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
             stream.on_sent();
         }
     }
 
     /// Records that a submission was not sent.
     pub(crate) fn on_refused(&mut self, submission: &Submission, refusal: &Refusal) {
-        if let Some(stream) = self.streams.get_mut(&submission.id.stream)
-            && let Some(number) = stream.on_refused(refusal, self.ledger.now_ms)
+        let now_ms = self.ledger.now_ms;
+        if let Some(queue) = self.queue_of(submission) {
+            queue.on_refused(submission, refusal, now_ms);
+        } else if let Some(stream) = self.streams.get_mut(&submission.id.stream)
+            && let Some(number) = stream.on_refused(refusal, now_ms)
             && let Refusal::Unexecutable(error) = refusal
         {
             self.unexecutable.insert(number, format!("the chain cannot process the message even on its own: {error}"));
         }
     }
+}
+
+/// Submits one batch of as many streams and queues as possible. Tenants take turns, and so do the batches of each.
+fn submit(
+    cx: &mut Context<'_>,
+    streams: &mut BTreeMap<B256, StreamState>,
+    signed: &mut BTreeMap<Tenant, SignedQueue>,
+    served: &mut BTreeMap<Tenant, u64>,
+) -> Result<()> {
+    let ready = streams.iter().filter(|(_, stream)| stream.can_submit(cx));
+    let mut ready: BTreeSet<_> = ready.map(|(id, stream)| (stream.served, *id, stream.tenant)).collect();
+    ready.extend(signed.iter().map(|(tenant, queue)| (queue.served, B256::ZERO, *tenant)));
+    while cx.output.submissions.len() < cx.input.capacity.transactions
+        && let Some(next @ (_, id, tenant)) = ready.iter().copied().min_by_key(|(.., tenant)| served.get(tenant))
+    {
+        ready.remove(&next);
+        let (submission, own_turn) = match (streams.get_mut(&id), signed.get_mut(&tenant)) {
+            (Some(stream), _) => {
+                batches::limit_records(cx.store, id, |hash| stream.has_batch(hash))?;
+                let Some((submission, outbound)) = stream.submit(cx.input.capacity.gas_max) else { continue };
+                batches::record(cx.store, id, outbound)?;
+                (Some(submission), &mut stream.served)
+            }
+            (None, Some(queue)) => (queue.submit(cx, tenant)?, &mut queue.served),
+            (None, None) => continue,
+        };
+        if let Some(submission) = submission {
+            *own_turn = served.values().max().map_or(1, |last| last + 1);
+            served.insert(tenant, *own_turn);
+            cx.output.submissions.push(submission);
+            cx.output.has_more = true;
+        }
+    }
+    Ok(())
 }
 
 /// Moves the cursor over the new blocks.

@@ -10,8 +10,7 @@ pub(crate) trait Store {
     fn defer(&mut self);
     fn entry(&self, number: u64) -> Result<Option<JournaledMessage>>;
     fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>>;
-    /// Returns a page of a source's unsigned entries.
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>>;
+    fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<JournaledMessage>>;
     fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>>;
     fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>>;
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>>;
@@ -38,7 +37,7 @@ pub(super) fn write(store: &mut dyn Store, table: Table, key: &[u8], value: &imp
 
 /// Returns a source's first unsigned entry after the number `after`.
 pub(super) fn next_of_source(store: &dyn Store, source: B256, after: u64) -> Result<Option<JournaledMessage>> {
-    Ok(store.of_source(source, Page { after, limit: 1 })?.pop())
+    Ok(store.of_source(EntryKind::Unsigned, source, Page { after, limit: 1 })?.pop())
 }
 
 /// Returns a thing's first unsigned entry after the number `after`.
@@ -59,8 +58,8 @@ impl Store for Transaction<'_> {
         Transaction::entries(self, page)
     }
 
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
-        Transaction::of_source(self, EntryKind::Unsigned, source, page)
+    fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
+        Transaction::of_source(self, kind, source, page)
     }
 
     fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>> {

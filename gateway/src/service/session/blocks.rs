@@ -4,19 +4,15 @@ use crate::{
     GatewayError,
     service::{
         chain::{RequestStatus, ThingsLog, is_command},
-        diagnosis::RejectedMessage,
         keys::KeyCache,
         limits::{JOBS_MAX, LOG_BLOCKS_MAX},
-        mailbox::RejectionHandling,
-        rejections::rejection_reason,
-        status::count_messages,
         transactions::Replacement,
     },
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::U256;
 use alloy_sol_types::SolEvent;
-use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings, explain_revert};
-use std::{collections::BTreeSet, time::Instant};
+use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings};
+use std::collections::BTreeSet;
 
 /// The rejection code for a payload that the mapping cannot decode.
 pub(super) const UNDECODABLE: u16 = 5;
@@ -41,21 +37,16 @@ impl Session {
                 self.keys = KeyCache::default();
                 state.fleets.forget();
                 self.streams.invalidate(|_| true);
-                state.mailbox.requeue_all(Instant::now());
                 state.subscriptions.scan_all(self.chain.clone(), state.private.ids());
             }
             Err(error) => return Err(error),
         }
         self.processed_block = to;
-        self.recheck_unverified(state);
         let balance = self.chain.balance(state.own).await?;
         self.status.update(|status| status.balance = balance);
         self.transactions.set_balance(balance);
         for purpose in self.transactions.advance(&self.chain, &self.head).await? {
             match purpose {
-                TransactionPurpose::Publish(tenant, numbers) => {
-                    state.mailbox.of(tenant).requeue(&numbers, Instant::now())
-                }
                 TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
                 TransactionPurpose::Report | TransactionPurpose::Custody(_) | TransactionPurpose::Commit { .. } => {}
             }
@@ -114,12 +105,9 @@ impl Session {
                     state.subscriptions.set(subject, None);
                     changed.insert(subject);
                 }
-                IThings::Published::SIGNATURE_HASH => {
-                    if state.mailbox.published((subject, sequence(&log))) {
-                        count_messages("published", 1);
-                    }
+                IThings::Published::SIGNATURE_HASH | IThings::MessageRejected::SIGNATURE_HASH => {
+                    self.on_message_log(&log)
                 }
-                IThings::MessageRejected::SIGNATURE_HASH => self.on_rejected(state, subject, &log),
                 IThings::Enrolled::SIGNATURE_HASH => {
                     self.status.enrolled(subject);
                     state.fleets.enrolled(subject);
@@ -141,34 +129,6 @@ impl Session {
         state.subscriptions.refresh(self.chain.clone(), &changed - &instances);
         Ok(true)
     }
-
-    fn on_rejected(&mut self, state: &mut ServiceState, thing: B256, log: &ThingsLog) {
-        // Only trust rejections in our own transactions. Anyone can cause a rejection by submitting a forgery with the
-        // same sequence number.
-        let Some(&TransactionPurpose::Publish(tenant, _)) = self.transactions.purpose(log.transaction_hash) else {
-            return;
-        };
-        let Ok((_, code, reason)) = IThings::MessageRejected::abi_decode_data(&log.data) else { return };
-        match state.mailbox.of(tenant).on_chain_rejection((thing, sequence(log)), code, Instant::now()) {
-            RejectionHandling::Unknown => {}
-            RejectionHandling::TooEarly => count_messages("too-early", 1),
-            RejectionHandling::Permanent(message) => {
-                count_messages("rejected-on-chain", 1);
-                self.diagnoser.explain(RejectedMessage {
-                    thing,
-                    mapping: message.mappingId,
-                    payload: message.payload,
-                    observed_at_ms: message.observedAtMs,
-                    reason: explain_revert(&reason).unwrap_or_else(|| rejection_reason(code).to_owned()),
-                    is_decoding: code == UNDECODABLE,
-                });
-            }
-        }
-    }
-}
-
-fn sequence(log: &ThingsLog) -> u64 {
-    log.topics.get(2).map(|topic| U256::from_be_bytes(topic.0).saturating_to()).unwrap_or_default()
 }
 
 fn status_changed(session: &Session, state: &mut ServiceState, id: U256, log: &ThingsLog) {

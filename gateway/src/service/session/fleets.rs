@@ -7,12 +7,14 @@
 //! ```
 use super::{ServiceState, Session};
 use crate::{
-    GatewayError,
+    GatewayError, Tenant,
     journal::{EntryKind, FleetDevice, JournaledMessage, Page},
     service::{
         intake::ONLINE_PAYLOAD,
         limits::{ENTRIES_CHECKED_MAX, INSTANCES_MAX},
+        publisher::SignedSource,
         rejections::Origin,
+        rotation,
         status::{WaitingDevice, count_messages},
     },
 };
@@ -31,12 +33,19 @@ pub(super) struct Fleets {
     /// The names of each fleet's placeholders in the order of an instance's values. A retired fleet has none.
     variables: BTreeMap<B256, Vec<String>>,
     unenrolled: Arc<BTreeSet<B256>>,
+    pub(super) signed: BTreeMap<Tenant, BTreeMap<B256, SignedSource>>,
 }
 
 impl Default for Fleets {
     fn default() -> Self {
         let instances = LruMap::new(ByLength::new(INSTANCES_MAX));
-        Self { checked_until: 0, instances, variables: BTreeMap::new(), unenrolled: Arc::default() }
+        Self {
+            checked_until: 0,
+            instances,
+            variables: BTreeMap::new(),
+            unenrolled: Arc::default(),
+            signed: BTreeMap::new(),
+        }
     }
 }
 
@@ -135,14 +144,22 @@ impl Session {
         let rules = self.look_up_devices(&mut state.fleets, &entries).await?;
         let mut dropped = Vec::new();
         for entry in &entries {
+            let is_served = state.bindings.tenants().limits().contains_key(&entry.tenant);
             let admit = |device| state.fleets.admit(entry, device, rules.get(&entry.source));
             match entry.device.as_ref().map_or(Admission::Admitted, admit) {
-                Admission::Admitted if entry.kind == EntryKind::Signed => state.signed.note(entry),
+                Admission::Admitted if entry.kind == EntryKind::Signed && is_served => {
+                    let known = state.fleets.signed.entry(entry.tenant).or_default().entry(entry.source).or_default();
+                    (known.last_number, known.count) = (entry.number, known.count + 1);
+                }
                 Admission::Admitted => {}
                 // An earlier process has passed the entry on to the publisher, which alone may remove it.
                 _ if entry.kind == EntryKind::Unsigned && entry.number <= admitted => {}
                 admission => dropped.push((entry, admission)),
             }
+        }
+        for (source, known) in state.fleets.signed.values_mut().flatten().filter(|(_, one)| one.last_number > after) {
+            let gateways = state.subscriptions.gateways(*source);
+            known.rank = rotation::rank((*source).into(), 0, gateways, state.own).unwrap_or_default();
         }
         state.journal.remove(dropped.iter().map(|(entry, _)| entry.number).collect()).await?;
         for (entry, admission) in dropped {

@@ -4,10 +4,8 @@ mod blocks;
 mod commands;
 mod fleet_commands;
 mod fleets;
-mod messages;
 mod private;
 mod sending;
-mod signatures;
 mod streams;
 mod tenants;
 
@@ -22,8 +20,7 @@ use super::{
     intake::Destinations,
     job::{JobAction, JobTime},
     keys::KeyCache,
-    limits::{BUSY_POLL, IDLE, LINGER, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
-    mailbox::Mailboxes,
+    limits::{BUSY_POLL, IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
     ownership::Ownership,
@@ -36,20 +33,14 @@ use super::{
     usage::{AttemptPermit, Usage},
 };
 use crate::{
-    Bindings, GatewayError, Tenant,
+    Bindings, GatewayError,
     journal::{Journal, JournalError},
 };
 use alloy_primitives::{Address, U256};
 use alloy_signer_local::PrivateKeySigner;
 use fleets::Fleets;
-use messages::MessageGas;
 use parking_lot::Mutex;
-use signatures::SignedMessages;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use streams::Streams;
 use tokio::{sync::oneshot, task::JoinSet};
 
@@ -62,9 +53,7 @@ enum TransactionPurpose {
     Report,
     /// A claim of custody, with the time at which it was submitted.
     Custody(Instant),
-    /// A batch of signed messages, with their entry numbers.
-    Publish(Tenant, Vec<u64>),
-    /// A batch of unsigned messages.
+    /// A batch of public messages.
     Ingest(BatchId),
     /// A commitment of a private stream, whose task waits until this is dropped.
     Commit {
@@ -91,8 +80,6 @@ pub(super) struct ServiceState {
     pub(super) subscriptions: SubscriptionManager,
     looked_up: LookedUp,
     journal: Journal,
-    signed: SignedMessages,
-    mailbox: Mailboxes,
     message_cache: Arc<Mutex<MessageCache>>,
     fleets: Fleets,
     private: PrivateStreams,
@@ -113,7 +100,6 @@ impl ServiceState {
             own,
             ownership,
             usage: Usage::new(bindings.tenants(), Instant::now()),
-            signed: SignedMessages::new(bindings.tenants()),
             bindings,
             commands: None,
             jobs: Jobs::new(),
@@ -122,7 +108,6 @@ impl ServiceState {
             subscriptions,
             looked_up,
             journal,
-            mailbox: Mailboxes::default(),
             message_cache,
             fleets: Fleets::default(),
             private: PrivateStreams::new(),
@@ -149,7 +134,6 @@ pub(super) struct Session {
     has_more: bool,
     /// The time at which the last page was fetched, and the cursor of the next page.
     listed: (Instant, Option<U256>),
-    message_gas: BTreeMap<Tenant, MessageGas>,
     keys: KeyCache,
     streams: Streams,
 }
@@ -180,7 +164,6 @@ impl Session {
             processed_block: head.number.to(),
             has_more: false,
             listed: (now, None),
-            message_gas: BTreeMap::new(),
             keys: KeyCache::default(),
             streams: Streams::default(),
         };
@@ -190,7 +173,6 @@ impl Session {
         session.list_requests(state).await?;
         unless_disk_failed(session.list_commands(state).await)?;
         // Blocks since the previous session are skipped, so query the current state instead.
-        state.mailbox.requeue_all(now);
         state.fleets.forget();
         state.subscriptions.scan_all(session.chain.clone(), state.private.ids());
         session.status.update(|status| {
@@ -214,7 +196,6 @@ impl Session {
         let (mut ended, mut commit) = (Vec::new(), None);
         let is_healthy = state.journal.summary().failure.is_none();
         let delay = match self.transactions.waiting() {
-            _ if is_healthy && state.signed.has_work() => Duration::ZERO,
             0 => IDLE,
             _ => BUSY_POLL,
         };
@@ -241,7 +222,6 @@ impl Session {
             self.attempt_ended(state, done);
         }
         unless_disk_failed(self.check_entries(state).await)?;
-        unless_disk_failed(self.check_signatures(state).await)?;
         if self.chain.head_number().await? != self.head.number {
             self.head = self.chain.head().await?;
             state.journal.see_block(self.head.timestamp.to());
@@ -255,8 +235,6 @@ impl Session {
         self.drive_private(state, commit).await?;
         self.collect_responses(state).await?;
         self.run_jobs(state).await?;
-        self.publish(state, if self.transactions.waiting() > 0 { LINGER } else { Duration::ZERO }).await?;
-        unless_disk_failed(state.mailbox.remove_finished(&state.journal).await.map_err(GatewayError::from))?;
         unless_disk_failed(self.drive_streams(state).await)?;
         unless_disk_failed(state.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
         self.update_status(state);

@@ -5,7 +5,7 @@ mod status;
 
 use super::{
     BatchId, Context, Exception, Hold, Ingested, Outgoing, PeerMessage, Refusal, Route, Submission,
-    gas::GasModel,
+    gas::{BATCH_GAS, GasModel},
     limits::{BACKOFF_MS, BACKOFF_MS_MAX, PATIENCE_MS, RESEND_MS, TAKEOVER_MS},
     outbound::Outbound,
     pace::Pace,
@@ -182,10 +182,7 @@ impl StreamState {
         self.answer_proposals(cx, head)?;
         self.revise(cx)?;
         self.find_oldest(cx)?;
-        let is_ready = !self.is_draining
-            && cx.input.now_ms >= self.paused_until_ms
-            && cx.input.capacity.gas_max > 0
-            && !cx.input.capacity.exhausted.contains_key(&self.tenant);
+        let is_ready = !self.is_draining && cx.input.now_ms >= self.paused_until_ms && cx.may_send(self.tenant);
         let (is_due, is_retry_due) = (self.is_due(cx), self.is_retry_due(cx));
         if self.take_turn(cx, is_ready && (is_due || is_retry_due)) {
             self.extend(cx, head, is_due)?;
@@ -253,24 +250,24 @@ impl StreamState {
 
     /// Returns whether the next batch can be submitted.
     pub(super) fn can_submit(&self, cx: &Context<'_>) -> bool {
-        cx.input.latest_ms.is_some()
-            && cx.input.now_ms >= self.paused_until_ms
+        cx.input.now_ms >= self.paused_until_ms
             && self.turns.is_open_to(cx.own)
-            && cx.input.capacity.gas_max > 0
-            && !cx.input.capacity.exhausted.contains_key(&self.tenant)
+            && cx.may_send(self.tenant)
             && self.pipeline.iter().find(|outbound| !outbound.is_submitted).is_some_and(Outbound::is_confirmed)
     }
 
     /// Marks the next batch as submitted.
     pub(super) fn submit(&mut self, gas_max: u64) -> Option<(Submission, &Outbound)> {
         let outbound = self.pipeline.iter_mut().find(|outbound| !outbound.is_submitted)?;
+        let gas = BATCH_GAS + outbound.batch.entries.iter().map(|entry| self.gas.entry_gas(entry)).sum::<u64>();
         let submission = Submission {
             id: BatchId { stream: self.id, hash: outbound.hash },
             tenant: self.tenant,
             encoded: outbound.encoded.clone(),
             entries: outbound.members.len(),
             confirmations: outbound.confirmations()?,
-            gas: self.gas.limit(&outbound.batch.entries, gas_max),
+            gas: self.gas.limit(outbound.members.len(), gas, gas_max),
+            signed: Vec::new(),
         };
         outbound.is_submitted = true;
         Some((submission, outbound))

@@ -6,6 +6,7 @@ mod checker;
 mod gateway;
 mod hostile;
 mod scenarios;
+mod signed;
 mod steps;
 mod store;
 mod world;

@@ -277,7 +277,7 @@ fn high_price_shrinks_batches_and_is_reported() {
     let mut world = World::new(0, 1, false);
     world.gas_max = 0;
     (0..100).for_each(|_| world.send_next(2, |_| true));
-    world.run(HELD_BACK_AFTER_MS + 100);
+    world.run(world.gateways[0].delay_ms + HELD_BACK_AFTER_MS + 100);
     assert_eq!((world.gateways[0].statuses[0].held_back, world.transactions()[0]), (Some(HoldReason::Price), 0));
     world.gas_max = TRANSACTION_GAS_MAX / 25;
     world.drain(2_000);

@@ -1,6 +1,6 @@
 //! A journal in memory, which is much faster than a database. A test compares the two.
 use crate::{
-    journal::{Journal, JournaledMessage, Page, Row, Table},
+    journal::{EntryKind, Journal, JournaledMessage, Page, Row, Table},
     service::publisher::store::{Result, Store},
 };
 use alloy_primitives::{B256, hex};
@@ -15,7 +15,7 @@ pub(super) struct MemoryStore {
     pub(super) last_number: u64,
     /// A number of rows that each table pretends to have in addition to its own.
     pub(super) ballast: u64,
-    by_source: BTreeSet<(B256, u64)>,
+    by_source: [BTreeSet<(B256, u64)>; 2],
     by_thing: BTreeSet<(B256, u64)>,
     tables: BTreeMap<&'static str, BTreeMap<Vec<u8>, Vec<u8>>>,
 }
@@ -23,7 +23,7 @@ pub(super) struct MemoryStore {
 impl MemoryStore {
     pub(super) fn push(&mut self, entry: JournaledMessage) {
         self.last_number += 1;
-        self.by_source.insert((entry.source, self.last_number));
+        self.by_source[entry.kind as usize].insert((entry.source, self.last_number));
         self.by_thing.insert((entry.thing, self.last_number));
         self.entries.insert(self.last_number, JournaledMessage { number: self.last_number, ..entry });
     }
@@ -51,8 +51,8 @@ impl Store for MemoryStore {
         Ok(self.entries.range(page.after + 1..).take(page.limit).map(|(_, entry)| entry.clone()).collect())
     }
 
-    fn of_source(&self, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
-        Ok(self.page(&self.by_source, source, page))
+    fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<JournaledMessage>> {
+        Ok(self.page(&self.by_source[kind as usize], source, page))
     }
 
     fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>> {
@@ -61,7 +61,7 @@ impl Store for MemoryStore {
 
     fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>> {
         Ok(self.entries.remove(&number).inspect(|entry| {
-            self.by_source.remove(&(entry.source, number));
+            self.by_source[entry.kind as usize].remove(&(entry.source, number));
             self.by_thing.remove(&(entry.thing, number));
         }))
     }
@@ -101,7 +101,11 @@ fn exercise(store: &mut dyn Store) -> Result<String> {
     }
     store.delete(table, &[2, 1])?;
     let removed = [store.remove(3)?, store.remove(3)?, store.entry(3)?, store.entry(4)?];
-    let pages = [store.entries(page)?, store.of_source(B256::ZERO, page)?, store.of_thing(B256::repeat_byte(1), page)?];
+    let pages = [
+        store.entries(page)?,
+        store.of_source(EntryKind::Unsigned, B256::ZERO, page)?,
+        store.of_thing(B256::repeat_byte(1), page)?,
+    ];
     let rows = [
         store.rows(table, &[2], None, 2)?,
         store.rows(table, &[2], Some(&[2]), 9)?,

@@ -3,6 +3,7 @@ mod blocks;
 mod relay;
 mod reporting;
 mod sending;
+mod signed;
 
 use super::{ServiceState, Session};
 use crate::{
@@ -12,7 +13,7 @@ use crate::{
         chain::TrustLevel,
         limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
         ownership::OwnedThing,
-        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, Start},
+        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start},
     },
 };
 use alloy_primitives::{Address, B256, U64};
@@ -48,8 +49,9 @@ pub(super) struct Streams {
     routes: BTreeMap<B256, FutureRoute>,
     progress: Option<FutureProgress>,
     finished: Vec<BatchId>,
+    outcomes: Vec<SignedOutcome>,
     relay_cursor: U64,
-    has_more: bool,
+    pub(super) has_more: bool,
     has_messages: bool,
     /// The time at which the next batch is due.
     due_at: Option<Instant>,
@@ -139,7 +141,8 @@ impl Session {
         }
         self.streams.stepped_at = Some(Instant::now());
         let progress = self.take_progress(state, publisher.admitted());
-        let input = Input { progress, waiting: state.subscriptions.waiting(), ..input };
+        let (signed, outcomes) = (state.fleets.signed.clone(), std::mem::take(&mut self.streams.outcomes));
+        let input = Input { progress, signed, outcomes, waiting: state.subscriptions.waiting(), ..input };
         let (mut publisher, input, output) = state
             .journal
             .transact(move |transaction| {
@@ -154,7 +157,7 @@ impl Session {
         for message in &output.messages {
             self.relay(state, message).await?;
         }
-        for submission in &output.submissions {
+        for submission in output.submissions {
             self.submit(state, &mut publisher, submission).await?;
         }
         if let Some(time_ms) = output.clock_ms {

@@ -1,6 +1,7 @@
 //! Reports what the publisher does in the status, the metrics and the log.
 use crate::service::{
     diagnosis::RejectedMessage,
+    envelope,
     limits::HELD_BACK_LOG_INTERVAL,
     publisher::{Capacity, DropCause, Dropped, Output, Publisher},
     rejections::{Origin, rejection_reason},
@@ -19,6 +20,9 @@ impl Session {
         if output.published > 0 {
             count_messages("published", output.published);
         }
+        if output.too_early > 0 {
+            count_messages("too-early", output.too_early);
+        }
         for Dropped { entry, cause } in &output.dropped {
             match cause {
                 DropCause::Chain { error, .. } if error.starts_with(&IThings::EnrollmentDenied::SELECTOR) => {
@@ -26,11 +30,15 @@ impl Session {
                 }
                 DropCause::Chain { code, error } => {
                     count_messages("rejected-on-chain", 1);
+                    let (thing, mapping, payload, observed_at_ms) = match envelope::read(&entry.payload, entry.thing) {
+                        Ok(signed) => (signed.thing, signed.mappingId, signed.payload, signed.observedAtMs),
+                        Err(_) => (entry.thing, entry.mapping, entry.payload.clone(), entry.arrived_at_ms),
+                    };
                     self.diagnoser.explain(RejectedMessage {
-                        thing: entry.thing,
-                        mapping: entry.mapping,
-                        payload: entry.payload.clone(),
-                        observed_at_ms: entry.arrived_at_ms,
+                        thing,
+                        mapping,
+                        payload,
+                        observed_at_ms,
                         reason: explain_revert(error).unwrap_or_else(|| rejection_reason(*code).to_owned()),
                         is_decoding: *code == UNDECODABLE,
                     });

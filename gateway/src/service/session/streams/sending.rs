@@ -16,7 +16,7 @@ use pervade_contracts::IThings;
 use pervade_rpc_types::HoldReason;
 use std::time::Instant;
 
-/// The number of pending transactions that batches leave to requests and signed messages.
+/// The number of pending transactions that batches leave to requests and commitments.
 const IN_FLIGHT_RESERVED: usize = IN_FLIGHT_MAX - IN_FLIGHT_REQUESTS_MAX;
 /// The JSON-RPC error code of a call that reverts.
 const REVERTED: i64 = 3;
@@ -40,8 +40,14 @@ impl Session {
         &mut self,
         state: &mut ServiceState,
         publisher: &mut Publisher,
-        submission: &Submission,
+        mut submission: Submission,
     ) -> Result<(), GatewayError> {
+        let results = self.screen(state, &submission.signed).await?;
+        publisher.screen(&mut submission, &results);
+        if submission.entries == 0 {
+            return Ok(());
+        }
+        let submission = &submission;
         match self.try_submit(state, publisher, submission).await? {
             Ok(()) => publisher.on_sent(submission),
             Err(refusal) => publisher.on_refused(submission, &refusal),
@@ -73,7 +79,7 @@ impl Session {
                 gas_limit(estimate).min(gas_max)
             }
         };
-        let call = Call::things(ingest(submission, submission.confirmations.concat().into()), Some(gas));
+        let call = Call::things(calldata(submission, submission.confirmations.concat().into()), Some(gas));
         let label = TransactionLabel { kind: "batch", id: U256::from(submission.entries), tenant: submission.tenant };
         let Err(error) = self.send(state, call, TransactionPurpose::Ingest(submission.id), label).await else {
             return Ok(Ok(()));
@@ -90,7 +96,8 @@ impl Session {
 
     /// Estimates a batch. From the zero address, `ingest` checks neither the parent nor the confirmations.
     async fn estimate(&self, submission: &Submission) -> Result<Result<u64, Refusal>, GatewayError> {
-        match self.chain.estimate_gas(Address::ZERO, THINGS_ADDRESS, &ingest(submission, Bytes::new())).await {
+        let from = if submission.id.is_signed() { self.transactions.account() } else { Address::ZERO };
+        match self.chain.estimate_gas(from, THINGS_ADDRESS, &calldata(submission, Bytes::new())).await {
             Ok(gas) if gas <= GAS_MAX => Ok(Ok(gas)),
             Ok(gas) => Ok(Err(Refusal::Unexecutable(format!("it needs {gas} gas, and the limit is {GAS_MAX}")))),
             Err(GatewayError::Rpc { code, message, .. }) => {
@@ -120,6 +127,10 @@ impl Session {
     }
 }
 
-fn ingest(submission: &Submission, confirmations: Bytes) -> Bytes {
+fn calldata(submission: &Submission, confirmations: Bytes) -> Bytes {
+    if submission.id.is_signed() {
+        let messages = submission.signed.iter().map(|member| member.message.clone()).collect();
+        return IThings::publishBatchCall { messages }.abi_encode().into();
+    }
     IThings::ingestCall { batch: submission.encoded.clone(), confirmations }.abi_encode().into()
 }

@@ -3,15 +3,9 @@ mod tenants;
 
 use super::*;
 use crate::{
-    GatewayConfig, SystemResolver,
+    GatewayConfig, SystemResolver, Tenant,
     journal::{EntryKind, FleetDevice, JournaledMessage},
-    service::{
-        chain::RegisteredThing,
-        limits::{KEYS_READ_MAX, MAILBOX_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
-        mailbox::{SLOT_BYTES, message_rank},
-        ownership::OwnedThing,
-        transactions::GAS_MAX,
-    },
+    service::{chain::RegisteredThing, ownership::OwnedThing, rotation, transactions::GAS_MAX},
 };
 use alloy_primitives::{B256, Bytes, U64, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, SolValue};
@@ -62,7 +56,8 @@ impl NodeRpc for ScriptedNode {
             "pervade_signingDomain" => {
                 json!(pervade_rpc_types::TypedDataDomain::default())
             }
-            "eth_maxPriorityFeePerGas" | "eth_getBalance" => json!("0x1"),
+            "eth_maxPriorityFeePerGas" => json!("0x1"),
+            "eth_getBalance" => json!(U64::MAX),
             "pervade_getThing" => {
                 let key = SigningKey::from_bytes(&[self.key.load(Ordering::Relaxed); 32]).verifying_key();
                 json!(RegisteredThing {
@@ -144,13 +139,14 @@ struct SessionFixture {
 
 impl SessionFixture {
     async fn new() -> Self {
-        let mut config = GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 1"));
+        let mut config =
+            GatewayConfig::from_text(&format!("[batch]\ndelay_ms = 0\n[[tenant]]\naccount = '{LIMITED}'\ngas = 1"));
         config.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone, Tenant::Account(LIMITED)]).unwrap();
         let bindings = Bindings::new(config, SystemResolver).unwrap();
         let (own, status) = (signer().address(), StatusBoard::default());
         let mut state = ServiceState::new(Arc::new(bindings), own, Journal::in_memory(), status.clone());
         let gateways = vec![own, OTHER];
-        let is_first = |thing: &B256| message_rank(*thing, &gateways, own) == 0;
+        let is_first = |thing: &B256| rotation::rank((*thing).into(), 0, &gateways, own) == Some(0);
         let thing = (0..=u8::MAX).map(B256::repeat_byte).find(is_first).unwrap();
         let (sent, key, time) = (AtomicUsize::new(0), AtomicU8::new(FIRST), AtomicU64::new(1));
         let node = Arc::new(ScriptedNode { sent, thing, key, is_rotated: AtomicBool::new(false), time });
@@ -206,15 +202,10 @@ impl SessionFixture {
         }
     }
 
-    /// Receives signed messages and returns the size of the mailbox after all are checked.
+    /// Receives signed messages and returns the total number of transactions sent.
     async fn receive(&mut self, tenant: Tenant, messages: Vec<IThings::Message>) -> usize {
         self.journal(tenant, messages).await;
-        loop {
-            self.session.check_signatures(&mut self.state).await.unwrap();
-            if !self.state.signed.has_work() {
-                return self.state.mailbox.len();
-            }
-        }
+        self.publish().await
     }
 
     /// Receives messages that are given as sequence number and key seed.
@@ -225,7 +216,7 @@ impl SessionFixture {
 
     /// Returns the numbers of the entries that remain in the journal.
     async fn remaining(&mut self) -> Vec<u64> {
-        self.state.mailbox.remove_finished(&self.state.journal).await.unwrap();
+        self.publish().await;
         self.state.journal.all().await.iter().map(|entry| entry.number).collect()
     }
 
@@ -238,7 +229,10 @@ impl SessionFixture {
 
     /// Publishes the due messages and returns the total number of transactions sent.
     async fn publish(&mut self) -> usize {
-        self.session.publish(&mut self.state, Duration::ZERO).await.unwrap();
+        self.session.streams.has_more = true;
+        while self.session.streams.has_more {
+            self.session.drive_streams(&mut self.state).await.unwrap();
+        }
         self.node.sent.load(Ordering::Relaxed)
     }
 }
@@ -250,8 +244,12 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
     assert_eq!((fixture.publish().await, fixture.remaining().await), (0, vec![]));
     fixture.receive_signed(&[(1, FIRST)]).await;
     assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![2]));
-    fixture.state.mailbox.published((fixture.thing, 1));
-    assert!(fixture.remaining().await.is_empty());
+    let topics = [IThings::Published::SIGNATURE_HASH, fixture.thing, B256::with_last_byte(1)];
+    for (hash, remaining) in [(B256::ZERO, 1), (fixture.state.usage.pending()[0], 0)] {
+        let log = json!({ "topics": topics, "data": "0x", "blockNumber": "0x1", "transactionHash": hash });
+        fixture.session.on_message_log(&serde_json::from_value(log).unwrap());
+        assert_eq!(fixture.remaining().await.len(), remaining);
+    }
 }
 
 #[tokio::test]
@@ -260,8 +258,7 @@ async fn expensive_message_does_not_block_others() {
     let messages = vec![fixture.signed(1, FIRST, EXPENSIVE), fixture.signed(2, FIRST, "warm")];
     fixture.receive(Tenant::Anyone, messages).await;
     // The batch of both fails, then the first message alone fails, then the second is sent.
-    assert_eq!([fixture.publish().await, fixture.publish().await, fixture.publish().await], [0, 0, 1]);
-    assert_eq!(fixture.state.mailbox.len(), 2);
+    assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![1, 2]));
 }
 
 #[tokio::test]
@@ -269,7 +266,7 @@ async fn drops_forged_messages_and_keeps_genuine_one() {
     let mut fixture = SessionFixture::new().await;
     assert_eq!(fixture.receive_signed(&[(1, ATTACKER), (1, FIRST), (2, ATTACKER)]).await, 1);
     fixture.see_block(0).await;
-    assert_eq!(fixture.state.signed.unverified.len(), 2, "the key may have changed in a later block");
+    assert_eq!(fixture.remaining().await, [1, 2, 3], "the key may have changed in a later block");
     fixture.see_block(LATER).await;
     assert_eq!(fixture.remaining().await, [2]);
     let rejections = fixture.session.status.get().rejections;
@@ -293,51 +290,7 @@ async fn keeps_message_that_precedes_its_key_rotation() {
     // The old key is no longer accepted.
     assert_eq!(fixture.receive_signed(&[(3, FIRST)]).await, 2);
     fixture.see_block(LATER).await;
-    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.signed.unverified.len()), (2, 0));
-}
-
-#[tokio::test]
-async fn submits_unverified_message_after_timeout() {
-    let mut fixture = SessionFixture::new().await;
-    assert_eq!(fixture.receive_signed(&[(1, ATTACKER)]).await, 0);
-    fixture.state.signed.unverified[0].loaded_at = Instant::now().checked_sub(UNVERIFIED_TIMEOUT).unwrap();
-    assert_eq!(fixture.receive_signed(&[]).await, 1);
-}
-
-#[tokio::test]
-async fn submits_unverified_message_when_queue_is_full() {
-    let mut fixture = SessionFixture::new().await;
-    let forged = IThings::Message { signature: Bytes::from_static(b"none"), ..fixture.signed(1, FIRST, "") };
-    assert_eq!(fixture.receive(Tenant::Anyone, vec![forged; UNVERIFIED_MAX]).await, 0);
-    assert_eq!(fixture.receive_signed(&[(2, ATTACKER)]).await, 1);
-}
-
-#[tokio::test]
-async fn limits_key_lookups_per_iteration() {
-    let mut fixture = SessionFixture::new().await;
-    let own = fixture.signed(1, FIRST, "warm");
-    let other = |number: usize| {
-        let thing = B256::left_padding_from(&number.to_be_bytes());
-        IThings::Message { thing, signature: Bytes::from_static(b"none"), ..own.clone() }
-    };
-    fixture.journal(Tenant::Anyone, (1..=KEYS_READ_MAX).map(other).chain([own.clone()]).collect()).await;
-    fixture.session.check_signatures(&mut fixture.state).await.unwrap();
-    assert_eq!((fixture.state.signed.has_work(), fixture.state.mailbox.len()), (true, 0));
-    assert_eq!((fixture.receive_signed(&[]).await, fixture.state.signed.unverified.len()), (1, KEYS_READ_MAX));
-}
-
-#[tokio::test]
-async fn backlog_beyond_the_tenants_share_of_memory_stays_in_the_journal() {
-    let mut fixture = SessionFixture::new().await;
-    let (weight, share) = (16, MAILBOX_MAX / 2);
-    let payload = vec![0; (weight - 1) * SLOT_BYTES].into();
-    let large = IThings::Message { payload, signature: Bytes::from_static(b"none"), ..fixture.signed(1, FIRST, "") };
-    fixture.receive(Tenant::Anyone, vec![large; share / weight + 1]).await;
-    let loaded = fixture.state.signed.unverified.len();
-    assert!((share / weight - 4..=share / weight).contains(&loaded), "{loaded}");
-    fixture.see_block(LATER).await;
-    fixture.receive_signed(&[]).await;
-    assert_eq!(loaded + fixture.state.signed.unverified.len(), share / weight + 1);
+    assert_eq!((fixture.receive_signed(&[]).await, fixture.remaining().await), (2, vec![1, 2]));
 }
 
 #[tokio::test]

@@ -1,0 +1,342 @@
+//! The batches of one tenant's device-signed messages.
+//!
+//! The chain accepts each sequence number of a thing once, so nothing is stored but the entries. Each source has a
+//! cursor, and after any doubt the cursors return to the start. A tenant that relays or forges another tenant's message
+//! cannot hold the genuine one back, because each has its own batches.
+use super::{
+    BatchId, Context, DropCause, Dropped, Refusal, Submission,
+    gas::{BATCH_GAS, GasModel},
+    limits::{
+        BACKOFF_MS, COPY_RETRY_MS, EARLY_RETRY_MS, EARLY_TRIES_MAX, PAGE_ROWS, PIPELINE_MAX, POSTPONED_MAX,
+        SIGNED_BYTES_MAX, TAKEOVER_MS, UNEXECUTABLE_RETRY_MS, UNEXECUTABLE_TRIES_MAX,
+    },
+    pace::Pace,
+    store::Result,
+};
+use crate::{
+    Tenant,
+    journal::{EntryKind, JournaledMessage, Page},
+    service::{
+        envelope,
+        limits::{CLOCK_SKEW_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
+    },
+};
+use alloy_primitives::{B256, Bytes, keccak256};
+use pervade_contracts::IThings;
+use std::collections::{BTreeMap, BTreeSet};
+
+const FORGED: &str = "the signature does not match the thing's registered key; the message is forged or the device uses \
+                      another key";
+/// Rejection codes of `publishBatch`.
+const REPLAYED: u16 = 2;
+const TOO_EARLY: u16 = 3;
+
+/// The identity of a signed message: its thing and sequence number.
+pub(crate) type MessageKey = (B256, u64);
+
+/// The checked, signed entries of one source and tenant.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SignedSource {
+    pub(crate) last_number: u64,
+    /// Their number, including those that have left the journal.
+    pub(crate) count: usize,
+    /// The number of gateways that get to send them before this one.
+    pub(crate) rank: u32,
+}
+
+/// A message of a batch.
+#[derive(Debug, Clone)]
+pub(crate) struct SignedMember {
+    number: u64,
+    pub(crate) source: B256,
+    pub(crate) message: IThings::Message,
+    /// The block time after which a key that was registered before the message arrived must be known.
+    key_known_ms: u64,
+}
+
+impl SignedMember {
+    pub(crate) fn key(&self) -> MessageKey {
+        (self.message.thing, self.message.sequence)
+    }
+
+    /// Returns the ABI-encoded size: six head words, two lengths, an offset and the padded bytes.
+    fn bytes(&self) -> usize {
+        self.message.payload.len().next_multiple_of(32) + self.message.signature.len().next_multiple_of(32) + 9 * 32
+    }
+}
+
+/// The result of checking a message against the chain before it is sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Screening {
+    /// The signature is valid, or the key could not be read.
+    Passed,
+    /// The chain has a message with this sequence number.
+    Published,
+    /// The signature does not match the thing's key.
+    Mismatch,
+}
+
+/// The log of a message in one of this gateway's transactions.
+#[derive(Debug, Clone)]
+pub(crate) struct SignedOutcome {
+    pub(crate) batch: BatchId,
+    pub(crate) key: MessageKey,
+    /// The code and the ABI-encoded error, unless the message was published.
+    pub(crate) rejection: Option<(u16, Bytes)>,
+}
+
+/// A message that later ones may pass, because it may be a forgery.
+#[derive(Debug, Default)]
+struct Postponed {
+    /// The time of the next attempt, or `None` while the message is in a batch.
+    due_ms: Option<u64>,
+    /// The block time after which the attempt is made earlier.
+    block_ms: Option<u64>,
+    failures: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct SignedQueue {
+    pub(super) gas: GasModel,
+    /// The value of the publisher's counter when the queue last had a turn.
+    pub(super) served: u64,
+    pace: Pace,
+    /// The last entry of each source that has been taken.
+    cursors: BTreeMap<B256, u64>,
+    /// The sum of the sources' counts when the last batch was cut.
+    counted: usize,
+    /// The unsettled entries of each pending batch.
+    sent: BTreeMap<B256, BTreeMap<MessageKey, SignedMember>>,
+    postponed: BTreeMap<u64, Postponed>,
+    /// The entries that the next step removes, with the cause unless they are on chain.
+    leaving: Vec<(u64, Option<DropCause>)>,
+    /// Whether a batch has failed. The pending ones must finish before the cursors return.
+    has_failed: bool,
+    paused_until_ms: u64,
+    opened_at_ms: u64,
+    latest_ms: u64,
+}
+
+impl SignedQueue {
+    pub(super) fn new(now_ms: u64) -> Self {
+        Self {
+            gas: GasModel::for_signed(),
+            served: 0,
+            pace: Pace::default(),
+            cursors: BTreeMap::new(),
+            counted: 0,
+            sent: BTreeMap::new(),
+            postponed: BTreeMap::new(),
+            leaving: Vec::new(),
+            has_failed: false,
+            paused_until_ms: 0,
+            opened_at_ms: now_ms,
+            latest_ms: 0,
+        }
+    }
+
+    pub(super) fn on_clock_set_back(&mut self) {
+        self.paused_until_ms = 0;
+        self.postponed.values_mut().filter_map(|one| one.due_ms.as_mut()).for_each(|due_ms| *due_ms = 0);
+    }
+
+    /// Applies the outcomes of the batches, and removes the entries that are finished.
+    pub(super) fn settle(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        let now_ms = cx.input.now_ms;
+        self.latest_ms = cx.input.latest_ms.unwrap_or(self.latest_ms);
+        for SignedOutcome { batch, key, rejection } in &cx.input.outcomes {
+            let Some(SignedMember { number, .. }) =
+                self.sent.get_mut(&batch.hash).and_then(|members| members.remove(key))
+            else {
+                continue;
+            };
+            match rejection.clone() {
+                None | Some((REPLAYED, _)) => {
+                    cx.ledger.settled += 1;
+                    self.leaving.push((number, None));
+                }
+                Some((TOO_EARLY, _))
+                    if self.retry(number, EARLY_TRIES_MAX, |tries| now_ms + (EARLY_RETRY_MS << tries)) =>
+                {
+                    cx.output.too_early += 1;
+                }
+                Some((code, error)) => self.leaving.push((number, Some(DropCause::Chain { code, error }))),
+            }
+        }
+        for batch in &cx.input.finished {
+            if self.sent.remove(&batch.hash).is_some_and(|unsettled| !unsettled.is_empty()) {
+                (self.has_failed, self.paused_until_ms) = (true, now_ms + TAKEOVER_MS);
+                self.gas.on_failed();
+            }
+        }
+        for (number, cause) in self.leaving.drain(..) {
+            self.postponed.remove(&number);
+            cx.output
+                .dropped
+                .extend(cx.store.remove(number)?.zip(cause).map(|(entry, cause)| Dropped { entry, cause }));
+        }
+        if self.sent.is_empty() && std::mem::take(&mut self.has_failed) {
+            self.postponed.values_mut().for_each(|one| one.due_ms = one.due_ms.or(Some(0)));
+            (self.cursors, self.pace.built_at_ms) = (BTreeMap::new(), 0);
+        }
+        Ok(())
+    }
+
+    /// Postpones a message to a time that depends on its earlier failures. Returns `false` if it has had its tries.
+    fn retry(&mut self, number: u64, tries_max: u32, due_ms: impl Fn(u32) -> u64) -> bool {
+        let failures = self.postponed.get(&number).map_or(0, |one| one.failures);
+        self.postponed
+            .insert(number, Postponed { due_ms: Some(due_ms(failures)), block_ms: None, failures: failures + 1 });
+        failures + 1 < tries_max
+    }
+
+    /// Cuts the next batch if it is due. It must pass through [`Self::screen`].
+    pub(super) fn submit(&mut self, cx: &mut Context<'_>, tenant: Tenant) -> Result<Option<Submission>> {
+        let (input, now_ms) = (cx.input, cx.input.now_ms);
+        let is_ready = !self.has_failed && now_ms >= self.paused_until_ms && self.sent.len() < PIPELINE_MAX;
+        let Some(sources) = input.signed.get(&tenant).filter(|_| is_ready && cx.may_send(tenant)) else {
+            return Ok(None);
+        };
+        let is_due = |one: &Postponed| {
+            one.due_ms.is_some_and(|due_ms| due_ms <= now_ms || one.block_ms.is_some_and(|ms| ms < self.latest_ms))
+        };
+        let mut due: BTreeSet<u64> =
+            self.postponed.iter().filter(|(_, one)| is_due(one)).map(|(number, _)| *number).take(PAGE_ROWS).collect();
+        let has_room = self.postponed.len() < POSTPONED_MAX;
+        let unread =
+            sources.iter().filter(|(id, source)| has_room && self.cursors.get(*id) < Some(&source.last_number));
+        let mut turns = self.pace.turns(unread.map(|(id, _)| *id));
+        let count: usize = sources.values().map(|source| source.count).sum();
+        let is_full = count.saturating_sub(self.counted) >= self.gas.entries_max();
+        if (due.is_empty() && turns.is_empty()) || !self.pace.is_due(cx, is_full, self.sent.len()) {
+            return Ok(None);
+        }
+        let (mut members, mut gas, mut bytes, mut has_more) = (Vec::new(), BATCH_GAS, 0, true);
+        for _ in 0..PAGE_ROWS + turns.len() {
+            let entry = if let Some(number) = due.pop_first() {
+                self.postponed.entry(number).or_default().due_ms = None;
+                cx.store.entry(number)?
+            } else if let Some((id, source)) = turns.pop_front().and_then(|id| Some((id, sources.get(&id)?))) {
+                let entry = self.take_next(cx, id, source)?.inspect(|_| turns.push_back(id));
+                entry.filter(|entry| entry.tenant == tenant && !self.postponed.contains_key(&entry.number))
+            } else {
+                has_more = false;
+                break;
+            };
+            let Some(JournaledMessage { number, source, thing, payload, arrived_at_ms, .. }) = entry else { continue };
+            let key_known_ms = arrived_at_ms + CLOCK_SKEW_MAX.as_secs() * 1_000;
+            let member = match envelope::read(&payload, thing) {
+                Ok(message) => SignedMember { number, source, message, key_known_ms },
+                Err(reason) => {
+                    self.leaving.push((number, Some(DropCause::Gateway(reason))));
+                    continue;
+                }
+            };
+            let next_gas = gas + self.gas.message_gas(member.message.payload.len());
+            bytes += member.bytes();
+            let is_over = next_gas > input.capacity.gas_max || bytes > SIGNED_BYTES_MAX;
+            if members.len() >= self.gas.entries_max() || (is_over && !members.is_empty()) {
+                self.put_back(&member);
+                break;
+            }
+            (gas, self.pace.last_source) = (next_gas, source);
+            members.push(member);
+        }
+        cx.output.has_more |= has_more;
+        if members.is_empty() {
+            return Ok(None);
+        }
+        self.pace.on_built(now_ms, has_more);
+        self.counted = count;
+        members.sort_by_key(|member| member.number);
+        let numbers = members.iter().map(|member| member.number).chain([self.served]);
+        Ok(Some(Submission {
+            id: BatchId { stream: B256::ZERO, hash: keccak256(Vec::from_iter(numbers.flat_map(u64::to_be_bytes))) },
+            tenant,
+            encoded: Bytes::new(),
+            entries: members.len(),
+            confirmations: Vec::new(),
+            gas: self.gas.limit(members.len(), gas, input.capacity.gas_max),
+            signed: members,
+        }))
+    }
+
+    /// Moves a source's cursor over its next entry, unless the gateways before this one still have time for it.
+    fn take_next(&mut self, cx: &Context<'_>, id: B256, source: &SignedSource) -> Result<Option<JournaledMessage>> {
+        let cursor = self.cursors.entry(id).or_default();
+        let entry = cx.store.of_source(EntryKind::Signed, id, Page { after: *cursor, limit: 1 })?.pop();
+        let entry = entry.filter(|entry| entry.number <= source.last_number);
+        let wait_ms = u64::from(source.rank) * (TAKEOVER_MS + cx.input.delay_ms);
+        if entry
+            .as_ref()
+            .is_some_and(|one| cx.input.now_ms.abs_diff(one.arrived_at_ms.max(self.opened_at_ms)) < wait_ms)
+        {
+            return Ok(None);
+        }
+        *cursor = entry.as_ref().map_or(source.last_number, |entry| entry.number);
+        Ok(entry)
+    }
+
+    /// Returns a message of the newest batch to its place.
+    fn put_back(&mut self, member: &SignedMember) {
+        if let Some(postponed) = self.postponed.get_mut(&member.number) {
+            postponed.due_ms = Some(0);
+        } else if let Some(cursor) = self.cursors.get_mut(&member.source) {
+            *cursor = (member.number - 1).min(*cursor);
+        }
+    }
+
+    /// Takes the messages out of a batch that would only waste gas.
+    pub(super) fn screen(&mut self, submission: &mut Submission, results: &[Screening], now_ms: u64) {
+        let mut kept = BTreeMap::new();
+        for (member, result) in std::mem::take(&mut submission.signed).into_iter().zip(results) {
+            let (number, key) = (member.number, member.key());
+            let may_wait = !self.postponed.contains_key(&number) && self.postponed.len() < UNVERIFIED_MAX;
+            let twin = self.sent.values().chain([&kept]).find_map(|batch| batch.get(&key));
+            match result {
+                Screening::Published => self.leaving.push((number, None)),
+                // The other copy stays in the journal until it is on chain.
+                _ if twin.is_some_and(|twin| twin.message == member.message) => self.leaving.push((number, None)),
+                Screening::Mismatch if member.key_known_ms < self.latest_ms => {
+                    self.leaving.push((number, Some(DropCause::Gateway(FORGED.to_owned()))));
+                }
+                // The thing may have a new key. If no block shows that in time, the chain verifies the message.
+                Screening::Mismatch if may_wait => {
+                    let due_ms = Some(now_ms + UNVERIFIED_TIMEOUT.as_secs() * 1_000);
+                    self.postponed
+                        .insert(number, Postponed { due_ms, block_ms: Some(member.key_known_ms), failures: 0 });
+                }
+                _ if twin.is_some() => {
+                    let copy = self.postponed.entry(number).or_default();
+                    (copy.due_ms, copy.block_ms) = (Some(now_ms + COPY_RETRY_MS), None);
+                }
+                Screening::Passed | Screening::Mismatch => {
+                    kept.insert(key, member.clone());
+                    submission.signed.push(member);
+                }
+            }
+        }
+        submission.entries = submission.signed.len();
+    }
+
+    pub(super) fn on_sent(&mut self, submission: &Submission) {
+        let members = submission.signed.iter().map(|member| (member.key(), member.clone()));
+        self.sent.insert(submission.id.hash, members.collect());
+        self.gas.on_sent();
+    }
+
+    pub(super) fn on_refused(&mut self, submission: &Submission, refusal: &Refusal, now_ms: u64) {
+        submission.signed.iter().for_each(|member| self.put_back(member));
+        self.pace.built_at_ms = 0;
+        match (refusal, submission.signed.as_slice()) {
+            (Refusal::Unexecutable(error), [only]) => {
+                if !self.retry(only.number, UNEXECUTABLE_TRIES_MAX, |_| now_ms + UNEXECUTABLE_RETRY_MS) {
+                    let reason = format!("the node rejected the message: {error}");
+                    self.leaving.push((only.number, Some(DropCause::Gateway(reason))));
+                }
+            }
+            (Refusal::Postponed(_), _) | (Refusal::TooExpensive(_), [_]) => self.paused_until_ms = now_ms + BACKOFF_MS,
+            (Refusal::Unexecutable(_) | Refusal::TooExpensive(_), members) => self.gas.on_too_large(members.len()),
+        }
+    }
+}

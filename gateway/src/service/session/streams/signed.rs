@@ -1,0 +1,61 @@
+//! Checks signed messages before they are sent, so that forgeries and replays cost no gas, and reads their outcomes.
+use crate::{
+    GatewayError,
+    service::{
+        chain::ThingsLog,
+        publisher::{Screening, SignedMember, SignedOutcome},
+        session::{ServiceState, Session, TransactionPurpose},
+        status::count_messages,
+    },
+};
+use alloy_primitives::U256;
+use alloy_sol_types::SolEvent;
+use pervade_contracts::IThings;
+use std::collections::BTreeSet;
+
+impl Session {
+    /// Returns the result for each message of a batch.
+    pub(super) async fn screen(
+        &mut self,
+        state: &ServiceState,
+        members: &[SignedMember],
+    ) -> Result<Vec<Screening>, GatewayError> {
+        // A device that counts up, and has no other gateway, needs no round trip.
+        let is_suspect = |member: &&SignedMember| {
+            state.subscriptions.gateways(member.source).len() != 1 || !self.keys.is_newest(&member.message)
+        };
+        let suspects: Vec<_> = members.iter().filter(is_suspect).map(SignedMember::key).collect();
+        let answers = self.chain.are_published(&suspects).await?;
+        let published: BTreeSet<_> = suspects.iter().zip(answers).filter_map(|(key, is)| is.then_some(*key)).collect();
+        let things = members.iter().filter(|member| !published.contains(&member.key())).map(|one| one.message.thing);
+        self.keys.read(&self.chain, things.collect()).await;
+        let mut results = Vec::new();
+        for member in members {
+            results.push(if published.contains(&member.key()) {
+                count_messages("duplicate", 1);
+                Screening::Published
+            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, self.chain.domain) {
+                Screening::Passed
+            } else {
+                Screening::Mismatch
+            });
+            // Signature verification is slow, so yield to other tasks.
+            tokio::task::consume_budget().await;
+        }
+        Ok(results)
+    }
+
+    /// Notes a `Published` or `MessageRejected` log. Only those of this gateway's transactions count, because anyone can
+    /// cause a rejection by submitting a forgery with the same sequence number.
+    pub(in crate::service::session) fn on_message_log(&mut self, log: &ThingsLog) {
+        let Some(&TransactionPurpose::Ingest(batch)) = self.transactions.purpose(log.transaction_hash) else { return };
+        let [kind, thing, sequence] = log.topics[..] else { return };
+        let rejection = match IThings::MessageRejected::abi_decode_data(&log.data) {
+            _ if kind == IThings::Published::SIGNATURE_HASH => None,
+            Ok((_, code, error)) => Some((code, error)),
+            Err(_) => return,
+        };
+        let key = (thing, U256::from_be_bytes(sequence.0).saturating_to());
+        self.streams.outcomes.extend(batch.is_signed().then_some(SignedOutcome { batch, key, rejection }));
+    }
+}
