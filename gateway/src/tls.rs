@@ -7,8 +7,44 @@ use crate::{
 };
 use pervade_tls::{Trust, identity};
 use rumqttc::tokio_rustls::TlsConnector;
-use rustls::pki_types::ServerName;
-use std::sync::Arc;
+use rustls::{
+    pki_types::{ServerName, UnixTime},
+    time_provider::TimeProvider,
+};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The start of 2026. A host that reports an earlier time has no clock.
+const PLAUSIBLE_SINCE: Duration = Duration::from_secs(1_767_225_600);
+/// The last time that a journal of this process has stored, in Unix milliseconds.
+static STORED_MS: AtomicU64 = AtomicU64::new(0);
+
+/// The time at which certificates are checked. Without a clock, none would be valid yet.
+#[derive(Debug)]
+struct KnownTime;
+
+impl TimeProvider for KnownTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        let host = UNIX_EPOCH.elapsed().ok().filter(|host| *host >= PLAUSIBLE_SINCE);
+        Some(UnixTime::since_unix_epoch(
+            host.unwrap_or_else(|| Duration::from_millis(STORED_MS.load(Ordering::Relaxed))),
+        ))
+    }
+}
+
+/// Returns the host's clock, or the journal's last time while that clock is not set.
+pub(crate) fn known_time() -> Arc<dyn TimeProvider> {
+    Arc::new(KnownTime)
+}
+
+pub(crate) fn note_time(unix_ms: u64) {
+    STORED_MS.fetch_max(unix_ms, Ordering::Relaxed);
+}
 
 /// The certificates that the gateway trusts.
 pub(crate) struct Tls(Arc<Trust>);
@@ -53,6 +89,7 @@ impl Tls {
         let certificate = policy.credential(target, |credential| matches!(credential, Credential::Certificate { .. }));
         let own = if let Some(Credential::Certificate { pem }) = certificate { Some(pem.0.as_bytes()) } else { None };
         let mut config = self.0.client(own).map_err(|error| invalid(error.to_string()))?;
+        config.time_provider = known_time();
         config.alpn_protocols.extend(alpn.map(Vec::from));
         Ok((Arc::new(config).into(), name))
     }

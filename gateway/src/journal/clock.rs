@@ -1,6 +1,10 @@
 //! The clock that dates arriving messages. It works without a node.
+use super::spans::{Boot, Spans};
 use crate::service::limits::CLOCK_SKEW_MAX;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+/// The amount by which the host's clock must be behind the journal at a start to count as not set.
+const UNSET_BEHIND_MS: u64 = 60_000;
 
 /// A reading of the host's wall clock and of its monotonic clock.
 #[derive(Debug, Clone, Copy)]
@@ -26,11 +30,21 @@ pub(super) struct ArrivalClock {
     anchor: HostTime,
     /// The amount by which the chain has shown the host's clock to be fast.
     host_ahead_ms: u64,
+    pub(super) spans: Spans,
+    pub(super) has_seen_block: bool,
 }
 
 impl ArrivalClock {
     pub(super) fn new() -> Self {
-        Self { anchor: HostTime::now(), host_ahead_ms: 0 }
+        Self { anchor: HostTime::now(), host_ahead_ms: 0, spans: Spans::default(), has_seen_block: false }
+    }
+
+    /// Continues from the state in the journal.
+    pub(super) fn resume(&mut self, spans: Spans, stored_ms: u64, last_number: u64, boot: Option<Boot>) {
+        let host = HostTime::now();
+        self.spans = spans;
+        let unix_ms = self.spans.resume(stored_ms, last_number, host.unix_ms + UNSET_BEHIND_MS < stored_ms, boot);
+        self.anchor = HostTime { unix_ms, ..host };
     }
 
     pub(super) fn now_ms(&mut self) -> u64 {
@@ -42,22 +56,19 @@ impl ArrivalClock {
         let steady_ms = self.anchor.unix_ms.saturating_add(elapsed_ms);
         let host_ms = host.unix_ms.saturating_sub(self.host_ahead_ms);
         if host_ms > steady_ms {
+            self.spans.close(steady_ms, host_ms);
             self.anchor = HostTime { unix_ms: host_ms, ..host };
         }
         steady_ms.max(host_ms)
     }
 
-    /// Moves the clock forward to a time that is known to have passed.
-    pub(super) fn advance_to(&mut self, unix_ms: u64) {
-        if unix_ms > self.now_ms() {
-            self.anchor = HostTime { unix_ms, instant: Instant::now() };
-        }
-    }
-
     pub(super) fn see_block(&mut self, timestamp: u64) {
-        if timestamp.saturating_sub(CLOCK_SKEW_MAX.as_secs()) > self.now_ms() / 1_000 {
-            self.advance_to(timestamp.saturating_mul(1_000));
+        let before_ms = self.now_ms();
+        if timestamp.saturating_sub(CLOCK_SKEW_MAX.as_secs()) > before_ms / 1_000 {
+            self.anchor = HostTime { unix_ms: timestamp.saturating_mul(1_000), instant: Instant::now() };
         }
+        self.spans.close(before_ms, self.anchor.unix_ms);
+        self.has_seen_block = true;
     }
 
     pub(super) fn set_back(&mut self, unix_ms: u64) {
@@ -84,6 +95,18 @@ mod tests {
         };
         assert_eq!(read(10, start.unix_ms + 500), 500);
         assert_eq!([read(20, 0), read(30, 10)], [510, 520]);
+    }
+
+    #[test]
+    fn setting_the_hosts_clock_corrects_earlier_times() {
+        let mut clock = ArrivalClock::new();
+        clock.resume(Spans::default(), clock.anchor.unix_ms + HOUR_MS, 0, None);
+        let start = clock.anchor;
+        let host =
+            |elapsed_ms, unix_ms| HostTime { unix_ms, instant: start.instant + Duration::from_millis(elapsed_ms) };
+        let (mut time_ms, true_ms) = (clock.read(host(10, 10)), start.unix_ms + HOUR_MS);
+        clock.read(host(50, true_ms));
+        assert!(!clock.spans.correct(None, &mut time_ms) && time_ms == true_ms - 40);
     }
 
     #[test]

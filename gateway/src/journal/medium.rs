@@ -2,6 +2,7 @@
 use super::{
     JournalError,
     keyring::{KEY_BYTES, KeyBytes},
+    spans::Boot,
 };
 use redb::Database;
 use rustix::{
@@ -28,6 +29,9 @@ const LOCK_FILE: &str = "lock";
 
 /// The place where a journal is stored. Tests substitute one that fails.
 pub(super) trait Medium: Send {
+    /// Identifies the run of the host, if that is possible.
+    fn boot(&self) -> Option<Boot>;
+
     /// Opens the database in the state that is on the medium, after a start or a failure.
     fn open(&mut self) -> Result<Database, JournalError>;
 
@@ -95,6 +99,14 @@ fn evict(file: &File) -> io::Result<()> {
 }
 
 impl Medium for Directory {
+    fn boot(&self) -> Option<Boot> {
+        let seconds: f64 = fs::read_to_string("/proc/uptime").ok()?.split(' ').next()?.parse().ok()?;
+        Some(Boot {
+            id: fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?,
+            uptime_ms: (seconds * 1e3) as u64,
+        })
+    }
+
     fn open(&mut self) -> Result<Database, JournalError> {
         let path = self.path.join(DATABASE_FILE);
         let mut builder = Database::builder();

@@ -27,6 +27,7 @@ mod log;
 mod medium;
 mod private;
 mod sealed;
+mod spans;
 mod table;
 mod transaction;
 mod writer;
@@ -173,6 +174,7 @@ impl Journal {
     /// Returns an error if the directory is in use, cannot be written, or holds the journal of another account.
     pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
         let journal = Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)?;
+        crate::tls::note_time(journal.now_ms());
         Ok(Self { directory: Some(directory.into()), ..journal })
     }
 
@@ -347,6 +349,11 @@ impl Journal {
     /// restarts, unless [`Self::set_clock_back`] is called.
     pub(crate) fn now_ms(&self) -> u64 {
         self.shared.clock.lock().now_ms()
+    }
+
+    /// Returns whether the clock has been compared with the chain. Until then, it may be far behind.
+    pub(crate) fn is_clock_set(&self) -> bool {
+        self.shared.clock.lock().has_seen_block
     }
 
     /// Moves the clock forward if it is behind a block's timestamp, which is in Unix seconds.

@@ -50,7 +50,10 @@ impl Transaction<'_> {
         let name = messages_of(stream);
         let queue = self.queue(&name)?;
         while let Some((numbers, items)) = self.open_chunk(&name, &queue, from)? {
-            let messages = decode_messages(&items).map_err(|_| JournalError::Corrupt("private"))?;
+            let mut messages = decode_messages(&items).map_err(|_| JournalError::Corrupt("private"))?;
+            for DeviceMessage { message, .. } in &mut messages {
+                message.possible_duplicate |= self.spans.correct(None, &mut message.time_ms);
+            }
             let skipped = from.saturating_sub(numbers.start) as usize;
             if messages.into_iter().skip(skipped).try_for_each(&mut visit).is_break() {
                 break;

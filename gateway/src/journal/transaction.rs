@@ -5,6 +5,7 @@ use super::{
     entry::{Origin, charged_bytes, decode_tenant, encode_tenant},
     keyring::Keyring,
     log::Change,
+    spans::Spans,
 };
 use crate::Tenant;
 use alloy_primitives::B256;
@@ -79,12 +80,23 @@ pub(crate) struct Transaction<'a> {
     pub(super) private_backlogs: BTreeMap<B256, PrivateBacklog>,
     pub(super) keyring: &'a mut Keyring,
     pub(super) is_deferred: bool,
+    /// The corrections of arrival times, which apply whenever a message is read.
+    pub(super) spans: Spans,
 }
 
 impl<'a> Transaction<'a> {
     pub(super) fn new(tables: &'a mut Tables, changes: &'a mut Vec<u8>, keyring: &'a mut Keyring) -> Self {
         let (backlogs, origins, private_backlogs) = Default::default();
-        Self { tables, changes, backlogs, origins, private_backlogs, keyring, is_deferred: false }
+        Self {
+            tables,
+            changes,
+            backlogs,
+            origins,
+            private_backlogs,
+            keyring,
+            is_deferred: false,
+            spans: Spans::default(),
+        }
     }
 
     /// Lets the changes become durable with the next commit. A crash before that undoes them, so nothing outside of
@@ -99,7 +111,9 @@ impl<'a> Transaction<'a> {
     }
 
     fn decode(&self, number: u64, bytes: &[u8]) -> Result<JournaledMessage, JournalError> {
-        JournaledMessage::decode(number, bytes)
+        let mut entry = JournaledMessage::decode(number, bytes)?;
+        entry.is_possible_duplicate |= self.spans.correct(Some(number), &mut entry.arrived_at_ms);
+        Ok(entry)
     }
 
     /// Returns a page of the public entries of all sources.

@@ -7,10 +7,12 @@ use super::{
     keyring::Keyring,
     log::{Change, Log},
     medium::Medium,
+    spans::{Boot, Spans},
 };
 use crate::Tenant;
 use alloy_primitives::{Address, hex};
 use metrics::counter;
+use prost::Message;
 use redb::CompactionMode;
 use std::{
     sync::{
@@ -42,6 +44,7 @@ const FEED_EXPIRY_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 /// The keys of the counters in [`Table::META`].
 const LAST_NUMBER: &str = "last_number";
 const CLOCK: &str = "clock_ms";
+const SPANS: &[u8] = b"clock_spans";
 
 pub(super) enum Command {
     Append(QueuedAppend),
@@ -95,10 +98,10 @@ impl Writer {
             is_reopened: false,
             reopen_at: Instant::now(),
         };
+        let boot = writer.medium.boot();
         let start = |transaction: &mut Transaction<'_>| {
             claim(transaction, "account", account.as_slice())?;
-            let clock_ms = counter(transaction, CLOCK)?;
-            shared.clock.lock().advance_to(clock_ms);
+            let clock_ms = resume_clock(transaction, &shared, boot.clone())?;
             transaction.forget_feeds_before(clock_ms.saturating_sub(FEED_EXPIRY_MS))
         };
         // A failure frees the reserve, so a second attempt can succeed on a full disk.
@@ -289,7 +292,12 @@ impl Writer {
     ) -> Result<T, JournalError> {
         let deferred = self.log.unsynced.len();
         let mut transaction = Transaction::new(tables, &mut self.log.unsynced, &mut self.keyring);
+        transaction.spans = self.shared.clock.lock().spans.clone();
         let value = work(&mut transaction)?;
+        let spans = transaction.spans.encode_to_vec();
+        if transaction.get(Table::META, SPANS)?.unwrap_or_default() != spans {
+            transaction.put(Table::META, SPANS, &spans)?;
+        }
         if transaction.finish()? == deferred && !self.is_reopened {
             return Ok(value);
         }
@@ -320,6 +328,20 @@ impl Writer {
         self.shared.committed.notify_waiters();
         Ok(value)
     }
+}
+
+/// Continues the clock from its stored state, and returns its stored time.
+fn resume_clock(transaction: &mut Transaction<'_>, shared: &Shared, boot: Option<Boot>) -> Result<u64, JournalError> {
+    let stored = transaction.get(Table::META, SPANS)?.unwrap_or_default();
+    let mut spans = Spans::decode(stored.as_slice()).map_err(|_| JournalError::Corrupt("clock"))?;
+    transaction.load_private_backlogs()?;
+    let first_number = transaction.entries(Page { after: 0, limit: 1 })?.first().map_or(u64::MAX, |entry| entry.number);
+    let private = transaction.private_backlogs.values().filter(|backlog| backlog.messages > 0);
+    spans.prune(first_number, private.map(|backlog| backlog.first_ms).min().unwrap_or(u64::MAX));
+    let (clock_ms, mut clock) = (counter(transaction, CLOCK)?, shared.clock.lock());
+    clock.resume(spans, clock_ms, counter(transaction, LAST_NUMBER)?, boot);
+    transaction.spans = clock.spans.clone();
+    Ok(clock_ms)
 }
 
 /// Returns the next command unless `due` passes first. Waking the thread for each message would cost more than storing

@@ -1,5 +1,5 @@
 //! A simulated disk that fails, fills up and loses or tears unsynced writes.
-use crate::journal::{JournalError, keyring::KeyBytes, medium::Medium};
+use crate::journal::{JournalError, keyring::KeyBytes, medium::Medium, spans::Boot};
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use redb::{BackendError, Database, StorageBackend};
@@ -117,6 +117,10 @@ impl StorageBackend for Disk {
 }
 
 impl Medium for Disk {
+    fn boot(&self) -> Option<Boot> {
+        None
+    }
+
     fn open(&mut self) -> Result<Database, JournalError> {
         self.0.lock().lose_power();
         Ok(Database::builder().create_with_backend(self.clone())?)

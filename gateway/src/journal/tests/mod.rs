@@ -20,7 +20,9 @@ const ALL: Page = Page { after: 0, limit: usize::MAX };
 impl Journal {
     /// Returns an empty journal without files.
     pub(crate) fn in_memory() -> Self {
-        open(&Disk::new(0), u64::MAX)
+        let journal = open(&Disk::new(0), u64::MAX);
+        journal.see_block(0);
+        journal
     }
 
     /// Attempts a checkpoint.

@@ -77,3 +77,27 @@ async fn private_format_is_stable() {
     let items = key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(&chunk.key), &mut sealed).unwrap();
     assert_eq!([&*items, &encode_messages(&[message(7)])[..]].map(hex::encode), ["01010164000e026f6e"; 2]);
 }
+
+#[tokio::test]
+async fn messages_from_before_the_clock_was_set_are_dated_afterward_or_marked() {
+    const DAY_MS: u64 = 86_400_000;
+    let disk = CrashingDisk::new(0);
+    let mut journal = disk.restart(None);
+    // The host's clock is a day behind.
+    let start_ms = journal.now_ms() + DAY_MS;
+    journal.see_block(start_ms / 1_000);
+    for is_last in [false, false, true] {
+        journal.push(JournaledMessage { arrived_at_ms: journal.now_ms(), ..JournaledMessage::default() }).await;
+        journal.push_private(STREAM, [message(journal.now_ms())]).await;
+        if is_last {
+            journal.see_block((start_ms + 5 * DAY_MS) / 1_000);
+            journal.flush().await;
+        }
+        journal = disk.restart(Some(journal));
+    }
+    let (day, expected) =
+        (|time_ms: u64| (time_ms + DAY_MS / 2 - start_ms) / DAY_MS, [(0, false), (0, true), (5, false)]);
+    assert!(journal.all().await.iter().map(|one| (day(one.arrived_at_ms), one.is_possible_duplicate)).eq(expected));
+    let private = journal.all_private(STREAM).await;
+    assert!(private.iter().map(|one| (day(one.message.time_ms), one.message.possible_duplicate)).eq(expected));
+}

@@ -291,7 +291,7 @@ impl Intake {
             self.to.cache.lock().put((entry.thing, feed.affordance.clone()), cached);
         }
         match envelope::read(&entry.payload, entry.thing) {
-            Ok(signed) if is_far_ahead(signed.observedAtMs, arrived_at_ms) => {
+            Ok(signed) if is_far_ahead(signed.observedAtMs, arrived_at_ms) && self.to.journal.is_clock_set() => {
                 Err(rejected("rejected", FAR_AHEAD.into()))
             }
             Ok(_) => Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry }),
