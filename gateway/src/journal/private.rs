@@ -1,12 +1,12 @@
 //! The messages of private streams, and the receipts of their subscriptions. Both are kept in encrypted queues, so a
 //! commit writes one row for each stream and one for each subscription, whatever the number of messages.
 use super::{
-    FeedId, JournalError, JournaledMessage, Transaction,
+    FeedId, JournalError, JournaledMessage, Row, Transaction,
     entry::{INDEX_BYTES, decode_tenant, encode_tenant},
     sealed::{Chunk, Queue},
 };
 use crate::Tenant;
-use alloy_primitives::B256;
+use alloy_primitives::{B256, B512};
 use pervade_private_streams::{DeviceMessage, Message, decode_messages, encode_messages};
 use std::{
     collections::BTreeMap,
@@ -16,6 +16,7 @@ use std::{
 /// The first bytes of the names of the queues.
 const MESSAGES: u8 = 0;
 const RECEIPTS: u8 = 1;
+const SECRETS: u8 = 2;
 /// The size of an encoded receipt.
 pub(super) const RECEIPT_BYTES: usize = 16;
 
@@ -133,6 +134,31 @@ impl Transaction<'_> {
             self.private_backlogs.insert(B256::new(*stream), (&queue).into());
         }
         Ok(())
+    }
+
+    /// Returns the secrets whose names start with `prefix`, except for those whose keys were lost.
+    pub(crate) fn secrets(&self, prefix: &[u8]) -> Result<Vec<Row>, JournalError> {
+        let mut rows = Vec::new();
+        for (mut name, queue) in self.queues(&[&[SECRETS], prefix].concat())? {
+            match self.open_chunk(&name, &queue, 0) {
+                Err(JournalError::Corrupt(_)) => {}
+                opened => rows.extend(opened?.map(|(_, value)| Row { key: name.split_off(1), value })),
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Stores a value under a key of its own, and destroys the previous one.
+    pub(crate) fn set_secret(&mut self, name: B512, value: Option<&[u8]>) -> Result<(), JournalError> {
+        if self.secrets(name.as_slice())?.first().map(|row| row.value.as_slice()) == value {
+            return Ok(());
+        }
+        let name = [&[SECRETS], name.as_slice()].concat();
+        let (mut previous, mut queue) = (self.queue(&name)?, Queue::default());
+        self.trim(&name, &mut previous, u64::MAX, |_, _| Ok(()))?;
+        let Some(value) = value else { return self.delete_queue(&name) };
+        self.push_chunk(&name, &mut queue, Chunk { count: 1, items: value.to_vec(), ..Chunk::default() })?;
+        self.put_queue(&name, &queue)
     }
 
     /// Appends the encoded receipts of a private subscription, and removes all but the last `needed`.

@@ -116,7 +116,7 @@ impl Gateway {
         // A node that responds has newer assignments.
         if !matches!(tokio::time::timeout(NODE_BOOT_WAIT, chain::Chain::open(self.node.clone())).await, Ok(Ok(_))) {
             tracing::info!(things = stored.len(), "node is unreachable; collecting from the stored assignments");
-            stored.into_iter().for_each(|(id, thing)| state.subscriptions.set(id, Some(thing)));
+            stored.into_iter().for_each(|(id, thing)| state.subscriptions.set_stored(id, thing));
             self.status.update(|status| status.subscriptions = state.subscriptions.len());
         }
         let mut last_logged = None;

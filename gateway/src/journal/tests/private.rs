@@ -101,3 +101,17 @@ async fn messages_from_before_the_clock_was_set_are_dated_afterward_or_marked() 
     let private = journal.all_private(STREAM).await;
     assert!(private.iter().map(|one| (day(one.message.time_ms), one.message.possible_duplicate)).eq(expected));
 }
+
+#[tokio::test]
+async fn secret_survives_a_restart_and_its_key_is_destroyed_with_it() {
+    let (disk, mut keys) = (CrashingDisk::new(0), Vec::new());
+    let mut journal = disk.restart(None);
+    for value in [Some(b"a".as_slice()), Some(b"a"), Some(b"b"), None] {
+        journal.transact(move |transaction| transaction.set_secret(Default::default(), value)).await.unwrap();
+        keys.push(disk.keys());
+        journal = disk.restart(Some(journal));
+        let rows = journal.transact(|transaction| transaction.secrets(&[])).await.unwrap();
+        assert!(rows.iter().map(|row| row.value.as_slice()).eq(value));
+    }
+    assert!(keys.iter().map(Vec::len).eq([1, 1, 1, 0]) && keys[0] == keys[1] && keys[1] != keys[2]);
+}

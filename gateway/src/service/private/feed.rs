@@ -16,8 +16,11 @@ pub(crate) struct PrivateFeed {
 
 impl PrivateFeed {
     pub(crate) fn new(own: Address, gateways: &[Address], split: Split, secret: B256, is_fleet: bool) -> Self {
-        let gateways = if split == Split::Hash { gateways.to_vec() } else { vec![own] };
-        Self { own, gateways, salt: keccak256([b"pervade.gateway", secret.as_slice()].concat()), is_fleet }
+        Self::with_salt(own, gateways, split, keccak256([b"pervade.gateway", secret.as_slice()].concat()), is_fleet)
+    }
+
+    pub(crate) fn with_salt(own: Address, gateways: &[Address], split: Split, salt: B256, is_fleet: bool) -> Self {
+        Self { own, gateways: if split == Split::Hash { gateways.to_vec() } else { vec![own] }, salt, is_fleet }
     }
 
     /// Returns whether this gateway commits the messages of a device. It does if its hash with the device's ID is the

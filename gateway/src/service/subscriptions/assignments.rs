@@ -1,7 +1,7 @@
-//! Stores the public things that name this gateway, so that it can collect their messages from boot without a node.
+//! Stores the things that name this gateway, so that it can collect their messages from boot without a node.
 //!
 //! A row has the thing's identifier as its key, and the JSON result of `pervade_getThing` as its value. The rows are only
-//! a cache. Private streams are left out, because their descriptions are secret.
+//! a cache. The rows of private streams are secrets of the journal, which are destroyed with the assignment.
 use super::{Feed, SubscriptionManager};
 use crate::{
     journal::{Journal, JournalError, Row, Table, Transaction},
@@ -10,19 +10,35 @@ use crate::{
         chain::{Chain, RegisteredThing},
         diagnosis::{compile_definition, fetch_definition},
         ownership::OwnedThing,
+        private::PrivateFeed,
     },
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, B512, keccak256};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::{sync::watch, time::timeout};
 
 const ASSIGNMENTS: Table = Table("assignments");
 /// The definitions of the mappings by which long messages are split. The key is a thing's ID followed by a mapping's.
 const MAPPINGS: Table = Table("assigned mappings");
 
-fn mapping_key(feed: &Feed) -> Vec<u8> {
-    [feed.source.as_slice(), feed.mapping.as_slice()].concat()
+/// The value of an assignment. The name of a private one is its stream's identifier followed by zeros.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredThing {
+    #[serde(flatten)]
+    registered: RegisteredThing,
+    /// The salt of a private stream, and whether it is a fleet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    feed: Option<(B256, bool)>,
+}
+
+fn mapping_key(feed: &Feed) -> B512 {
+    let salted = feed.private.as_ref().map(|private| keccak256([private.salt.0, feed.mapping.0].concat()));
+    feed.source.concat_const(salted.unwrap_or(feed.mapping))
 }
 
 /// Reads the mapping of a feed, if it has one, from the journal or else from the node. Returns whether that succeeded.
@@ -33,18 +49,24 @@ pub(super) async fn load_mapping(feed: &Feed, journal: &Journal, chain: &watch::
     let install = |definition: &[u8]| {
         compile_definition(definition).map(|mapping| feed.decoder.get_or_init(|| mapping)).is_some()
     };
-    let key = mapping_key(feed);
-    if let Ok(Some(definition)) = journal.transact(move |transaction| transaction.get(MAPPINGS, &key)).await {
+    let (key, is_private) = (mapping_key(feed), feed.private.is_some());
+    let load = move |transaction: &mut Transaction<'_>| match is_private {
+        true => Ok(transaction.secrets(key.as_slice())?.pop().map(|row| row.value)),
+        false => transaction.get(MAPPINGS, key.as_slice()),
+    };
+    if let Ok(Some(definition)) = journal.transact(load).await {
         return install(&definition);
     }
     let Some(chain) = chain.borrow().clone() else { return false };
     let Ok(Some(definition)) = timeout(ATTEMPT_TIMEOUT, fetch_definition(&chain, feed.mapping)).await else {
         return false;
     };
-    let key = mapping_key(feed);
-    install(&definition)
-        && (feed.private.is_some()
-            || journal.transact(move |transaction| transaction.put(MAPPINGS, &key, &definition)).await.is_ok())
+    let is_installed = install(&definition);
+    let store = move |transaction: &mut Transaction<'_>| match is_private {
+        true => transaction.set_secret(key, Some(&definition)),
+        false => transaction.put(MAPPINGS, key.as_slice(), &definition),
+    };
+    is_installed && journal.transact(store).await.is_ok()
 }
 
 /// The difference between the subscribed things and the journal.
@@ -57,39 +79,62 @@ pub(super) struct Assignments {
 
 impl SubscriptionManager {
     /// Returns the stored things. Every scan looks them up again, which removes those that no longer name this gateway.
-    pub(crate) async fn load_assignments(&mut self) -> Result<BTreeMap<B256, OwnedThing>, JournalError> {
-        let rows = self
-            .destinations
-            .journal
-            .transact(|transaction| transaction.rows(ASSIGNMENTS, &[], None, usize::MAX))
-            .await?;
+    pub(crate) async fn load_assignments(&mut self) -> Result<BTreeMap<B256, StoredThing>, JournalError> {
+        let load = |transaction: &mut Transaction<'_>| {
+            let private = transaction.secrets(&[])?.into_iter().filter(|row| row.key.ends_with(&[0; 32]));
+            Ok(Vec::from_iter(private.chain(transaction.rows(ASSIGNMENTS, &[], None, usize::MAX)?)))
+        };
+        let rows = self.destinations.journal.transact(load).await?;
         let decode = |Row { key, value }| {
-            let id = B256::try_from(key.as_slice()).ok()?;
+            let id = B256::new(*key.first_chunk()?);
             self.assignments.stored.insert(id);
-            let registered: RegisteredThing = serde_json::from_slice(&value).ok()?;
-            Some((id, OwnedThing { principal: self.bindings.tenants().principal(registered.owner), registered }))
+            Some((id, serde_json::from_slice(&value).ok()?))
         };
         Ok(rows.into_iter().filter_map(decode).collect())
+    }
+
+    /// Subscribes to a stored thing.
+    pub(crate) fn set_stored(&mut self, id: B256, StoredThing { registered, feed }: StoredThing) {
+        let split = self.bindings.private_settings().split;
+        let private =
+            feed.map(|(salt, is_fleet)| PrivateFeed::with_salt(self.own, &registered.gateways, split, salt, is_fleet));
+        let thing = OwnedThing { principal: self.bindings.tenants().principal(registered.owner), registered };
+        self.update(id, Some(thing), private.map(Arc::new));
     }
 
     /// Stores the things that have changed. Only those with a subscription are kept, which bounds their number.
     pub(crate) async fn save_assignments(&mut self) -> Result<(), JournalError> {
         let (mut rows, mut mappings) = (Vec::new(), BTreeSet::new());
         for id in &self.assignments.changed {
-            let thing = self.things.get(id).filter(|thing| thing.private.is_none() && !thing.tasks.is_empty());
+            let thing = self.things.get(id).filter(|thing| !thing.tasks.is_empty());
             mappings.extend(thing.iter().flat_map(|thing| &thing.tasks).map(|task| mapping_key(&task.feed)));
             if thing.is_some() || self.assignments.stored.contains(id) {
-                rows.push((*id, thing.map(|thing| json!(thing.registered).to_string().into_bytes())));
+                rows.push((
+                    *id,
+                    thing.map(|thing| StoredThing {
+                        registered: thing.registered.clone(),
+                        feed: thing.private.as_ref().map(|private| (private.salt, private.is_fleet)),
+                    }),
+                ));
             }
         }
         if !rows.is_empty() {
             let work = move |transaction: &mut Transaction<'_>| {
-                for (id, row) in &rows {
-                    for Row { key, .. } in transaction.rows(MAPPINGS, id.as_slice(), None, usize::MAX)? {
-                        if !mappings.contains(&key) {
-                            transaction.delete(MAPPINGS, &key)?;
+                for (id, thing) in &rows {
+                    let name = id.concat_const(B256::ZERO);
+                    let public = transaction.rows(MAPPINGS, id.as_slice(), None, usize::MAX)?;
+                    for Row { key, .. } in public.into_iter().chain(transaction.secrets(id.as_slice())?) {
+                        let key = B512::try_from(key.as_slice()).map_err(|_| JournalError::Corrupt("assignment"))?;
+                        if key != name && !mappings.contains(&key) {
+                            transaction.delete(MAPPINGS, key.as_slice())?;
+                            transaction.set_secret(key, None)?;
                         }
                     }
+                    let [secret, row] = &[true, false].map(|is_private| {
+                        let thing = thing.as_ref().filter(|thing| thing.feed.is_some() == is_private);
+                        thing.map(|thing| json!(thing).to_string().into_bytes())
+                    });
+                    transaction.set_secret(name, secret.as_deref())?;
                     match row {
                         _ if transaction.get(ASSIGNMENTS, id.as_slice())? == *row => {}
                         Some(value) => transaction.put(ASSIGNMENTS, id.as_slice(), value)?,
