@@ -99,6 +99,8 @@ pub(crate) struct JournalSummary {
     pub(crate) oldest_ms: Option<u64>,
     /// The error that keeps the journal from committing messages.
     pub(crate) failure: Option<JournalError>,
+    /// The time at which this process found that the chain has batches which the journal lacks.
+    pub(crate) restored_at_ms: Option<u64>,
 }
 
 /// The state that the journal's thread publishes.
@@ -289,6 +291,17 @@ impl Journal {
             }
             committed.await;
         }
+    }
+
+    /// Records that the chain has batches of this gateway which the journal lacks.
+    pub(crate) fn note_restore(&self) {
+        let now_ms = self.now_ms();
+        self.shared.progress.lock().summary.restored_at_ms = Some(now_ms);
+    }
+
+    /// Returns whether a restore was found after a time.
+    pub(crate) fn is_restored_since(&self, unix_ms: u64) -> bool {
+        self.shared.progress.lock().summary.restored_at_ms > Some(unix_ms)
     }
 
     /// Divides the journal equally among a number of tenants.

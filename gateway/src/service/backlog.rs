@@ -28,6 +28,7 @@ impl StatusBoard {
         gauge!("pervade_gateway_journal_usage_ratio").set(largest as f64 / share as f64);
         gauge!("pervade_gateway_journal_oldest_seconds").set(age_ms as f64 / 1_000.0);
         gauge!("pervade_gateway_journal_blocked").set(if problem.is_empty() { 0.0 } else { 1.0 });
+        gauge!("pervade_gateway_journal_restored").set(u8::from(summary.restored_at_ms.is_some()));
         let (bytes_max, oldest_ms) = (journal.bytes_max(), summary.oldest_ms);
         self.update(|status| {
             status.messages = entries as usize;
@@ -41,7 +42,11 @@ impl StatusBoard {
 pub(super) async fn report(journal: &Journal, status: &StatusBoard) {
     // A full journal accepts a few messages after every block, so the log does not follow each change.
     let (mut logged_at, mut blocked_at) = (None::<Instant>, Instant::now());
+    let mut is_restored = false;
     loop {
+        if journal.is_restored_since(0) && !std::mem::replace(&mut is_restored, true) {
+            tracing::warn!("the journal was restored, or another gateway has this key; marking possible duplicates");
+        }
         let problem = status.set_journal(journal);
         if !problem.is_empty() {
             blocked_at = Instant::now();

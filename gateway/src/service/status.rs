@@ -116,6 +116,10 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_journal_usage_ratio", "Largest fraction of its journal share that a tenant uses");
     describe_gauge!("pervade_gateway_journal_oldest_seconds", "Age of the oldest message in the journal");
     describe_gauge!("pervade_gateway_journal_blocked", "1 if the journal is full for a tenant or failing, else 0");
+    describe_gauge!(
+        "pervade_gateway_journal_restored",
+        "1 if the chain has own batches that the journal lacks, else 0"
+    );
     describe_counter!("pervade_gateway_journal_errors_total", "Storage errors of the journal");
     describe_gauge!("pervade_gateway_messages_held_back", "Unsigned messages that are held back, by reason");
     describe_gauge!("pervade_gateway_messages_unconfirmed", "Messages that too few gateways have confirmed");

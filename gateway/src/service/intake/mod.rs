@@ -177,6 +177,12 @@ impl Intake {
             self.gaps.on_interruption(now_ms);
         }
         let earliest_ms = self.gaps.on_message(arrived_ms, now_ms);
+        // A restored journal lacks receipts. Public messages are compared with the chain, but private ones cannot be.
+        let may_repeat = message.identity.is_redelivered || matches!(message.identity.id, MessageId::Offset(_));
+        let is_unproven = verdict == DeliveryStatus::New && may_repeat && self.feed.private.is_some();
+        if is_unproven && self.to.journal.is_restored_since(earliest_ms) {
+            verdict = DeliveryStatus::Uncertain;
+        }
         count_messages(
             match verdict {
                 DeliveryStatus::New => "received",

@@ -44,8 +44,8 @@ pub(super) enum Settlement {
     Unknown,
     /// The node is behind, because the journal has already seen this later sequence number on chain.
     Behind(u64),
-    /// This number of messages has left the journal.
-    Removed(u64),
+    /// Messages have left the journal. It was restored if the chain also has batches that it has not cut.
+    Removed { messages: u64, is_restored: bool },
 }
 
 /// Starts the record of a stream. `sequence` must come from a node that is known to be synced.
@@ -62,18 +62,18 @@ pub(super) fn settle(
     let Some(mut cuts) = load(transaction, stream)? else { return Ok(Settlement::Unknown) };
     let committed = match sequence.cmp(&cuts.sequence) {
         Ordering::Less => return Ok(Settlement::Behind(cuts.sequence)),
-        Ordering::Equal => return Ok(Settlement::Removed(0)),
+        Ordering::Equal => return Ok(Settlement::Removed { messages: 0, is_restored: false }),
         Ordering::Greater => (sequence - cuts.sequence) as usize,
     };
     let numbers = transaction.private_numbers(stream)?;
-    if committed > cuts.ends.len() {
-        tracing::warn!(%stream, sequence, "chain has batches that the journal lacks; marking possible duplicates");
+    let is_restored = committed > cuts.ends.len();
+    if is_restored {
         cuts.certain_from = numbers.end;
     }
     let end = cuts.ends.drain(..committed.min(cuts.ends.len())).next_back().unwrap_or(numbers.start);
     transaction.remove_private(stream, end)?;
     store(transaction, stream, &Cuts { sequence, ..cuts })?;
-    Ok(Settlement::Removed(end.saturating_sub(numbers.start)))
+    Ok(Settlement::Removed { messages: end.saturating_sub(numbers.start), is_restored })
 }
 
 /// Returns the batch that has `position` uncommitted ones before it, and cuts it if it is new. Returns `None` if no

@@ -141,7 +141,10 @@ impl PrivatePublisher {
                 "the node has {sequence} of this gateway's batches, but the journal has seen {seen}; wait until the node \
                  is synced, or delete the journal if the chain was reset"
             ))),
-            Settlement::Removed(messages) => {
+            Settlement::Removed { messages, is_restored } => {
+                if is_restored {
+                    self.journal.note_restore();
+                }
                 count_messages("published", messages as usize);
                 Ok(Some(sequence))
             }

@@ -75,6 +75,7 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
     let numbers =
         read::<Submitted>(cx.store, SUBMITTED, &key(stream, *hash))?.map(|own| own.numbers).unwrap_or_default();
     let has_peers = batch.stream.gateways.len() > 1;
+    cx.output.is_restored |= *submitter == cx.own && numbers.is_empty();
     for (index, entry) in batch.entries.iter().enumerate() {
         match (numbers.get(index).copied(), exceptions.get(&index)) {
             (Some(number), None) => {
@@ -93,10 +94,13 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
                     cx.output.clock_ms = Some(time_ms);
                 }
             }
-            (None, None | Some(Exception::Rejected { .. })) if has_peers => {
+            (None, None | Some(Exception::Rejected { .. })) => {
                 let mut published = ChainEntry::new(entry, batch.stream.is_quorum);
-                // The batch is from a journal that was lost. Its messages were acknowledged and may not come again.
-                published.is_flagged |= *submitter == cx.own && !published.is_quorum;
+                // The batch is from a state of the journal that was lost. Its messages may or may not come again.
+                if *submitter == cx.own && !published.is_quorum {
+                    published.is_flagged = true;
+                    cx.ledger.doubt(published.source, published.time_ms);
+                }
                 cx.ledger.reconcile(cx.store, published)?;
             }
             _ => {}

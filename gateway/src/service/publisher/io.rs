@@ -139,6 +139,8 @@ pub(crate) struct Output {
     pub(crate) too_early: usize,
     /// The time to which the journal's clock must be set back, because the chain has shown that it is ahead.
     pub(crate) clock_ms: Option<u64>,
+    /// Whether the chain has a batch of this gateway that the journal does not know.
+    pub(crate) is_restored: bool,
     /// Whether the next step has work to do even without new input.
     pub(crate) has_more: bool,
     /// The time until the next batch is due, if messages wait for it.

@@ -73,6 +73,9 @@ pub(super) struct SourceState {
     /// Like [`Position::horizon_ms`], for the chain entries of this source that were forgotten.
     #[prost(uint64, tag = "5")]
     horizon_ms: u64,
+    /// The arrival time up to which entries may be on chain without this journal having a record of it.
+    #[prost(uint64, tag = "6")]
+    doubtful_until_ms: u64,
 }
 
 /// How current a subscribed source is.
@@ -145,7 +148,11 @@ impl Ledger {
     pub(super) fn save(&mut self, store: &mut dyn Store) -> Result<()> {
         self.is_changed |= !self.changed.is_empty() || self.position.block >= self.saved_block + CURSOR_SAVE_BLOCKS;
         for source in std::mem::take(&mut self.changed) {
-            match self.sources.get(&source).filter(|state| state.pending > 0 || state.horizon_ms > 0) {
+            match self
+                .sources
+                .get(&source)
+                .filter(|state| state.pending > 0 || state.horizon_ms.max(state.doubtful_until_ms) > 0)
+            {
                 Some(state) => write(store, SOURCES, source.as_slice(), state)?,
                 None => {
                     self.sources.remove(&source);
@@ -201,10 +208,18 @@ impl Ledger {
         self.is_changed = true;
     }
 
+    /// Has the messages of a source flagged that arrived up to a time.
+    pub(super) fn doubt(&mut self, source: B256, until_ms: u64) {
+        let state = self.source_mut(source);
+        state.doubtful_until_ms = state.doubtful_until_ms.max(until_ms);
+    }
+
     /// Returns whether a message must be published as a possible duplicate.
-    pub(super) fn needs_flag(&self, pending: &Pending, has_peers: bool) -> bool {
+    pub(super) fn needs_flag(&self, source: B256, pending: &Pending, has_peers: bool) -> bool {
+        let doubtful_until_ms = self.sources.get(&source).map_or(0, |state| state.doubtful_until_ms);
         pending.state.is_doubtful
-            || (has_peers && pending.state.is_uncovered)
+            || ((has_peers || doubtful_until_ms > 0) && pending.state.is_uncovered)
+            || pending.key.time_ms <= doubtful_until_ms
             || pending.key.number <= self.position.unverifiable_until
     }
 

@@ -173,7 +173,7 @@ fn check(
             own.device.as_ref().is_some_and(|device| enroll.is_empty() || *enroll == device.values())
         }
     };
-    if cx.ledger.needs_flag(&pending, true) && !entry.possible_duplicate {
+    if cx.ledger.needs_flag(own.source, &pending, true) && !entry.possible_duplicate {
         return Ok(Check::Missing);
     }
     let lane = Lane::of(&own);

@@ -141,6 +141,7 @@ async fn flags_messages_that_another_copy_of_the_journal_may_have_committed() {
         drain(journal, &mut world).await;
     }
     assert!(world.batches.concat().iter().map(|next| next.message.possible_duplicate).eq([false, true]));
+    assert_eq!(copies.map(|journal| journal.is_restored_since(0)), [false, true]);
 }
 
 #[tokio::test]

@@ -144,7 +144,7 @@ impl StreamState {
             mapping: entry.mapping,
             time_ms,
             delay_seconds,
-            possible_duplicate: cx.ledger.needs_flag(&pending, self.has_peers()),
+            possible_duplicate: cx.ledger.needs_flag(entry.source, &pending, self.has_peers()),
             payload: entry.payload.clone(),
         })
     }

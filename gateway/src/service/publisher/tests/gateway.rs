@@ -42,6 +42,7 @@ pub(super) struct Gateway {
     /// Whether the process dies between committing its next step and acting on it.
     pub(super) dies_after_commit: bool,
     pub(super) dropped: Vec<Dropped>,
+    pub(super) is_restored: bool,
     pub(super) statuses: Vec<StreamStatus>,
     /// The stream as of the last lookup.
     known_stream: Option<Stream>,
@@ -67,6 +68,7 @@ impl Gateway {
             inbox: Vec::new(),
             dies_after_commit: false,
             dropped: Vec::new(),
+            is_restored: false,
             statuses: Vec::new(),
             known_stream: None,
             has_inherited: false,
@@ -169,6 +171,7 @@ impl Gateway {
         input.capacity = Capacity { transactions, gas_max, constraint, ..Capacity::default() };
         let output = publisher.step(&mut self.store, &input).unwrap();
         self.dropped.extend(output.dropped);
+        self.is_restored |= output.is_restored;
         if std::mem::take(&mut self.dies_after_commit) {
             return Vec::new();
         }

@@ -67,6 +67,7 @@ fn failover_publishes_every_message_once_and_in_order() {
         run_with_faults(&mut world, inject_any_fault);
         assert_exact(&world);
         assert_eq!(flagged(&world), 0);
+        assert!(world.gateways.iter().all(|gateway| !gateway.is_restored));
     }
 }
 
@@ -77,6 +78,7 @@ fn quorum_publishes_every_message_once_and_in_order() {
         run_with_faults(&mut world, inject_any_fault);
         assert_exact(&world);
         assert_eq!(flagged(&world), 0);
+        assert!(world.gateways.iter().all(|gateway| !gateway.is_restored));
     }
 }
 
@@ -158,4 +160,25 @@ fn hostile_gateway_can_neither_tamper_nor_censor_nor_stall() {
         confirmed += world.hostile.unwrap().confirmed;
     }
     assert!(confirmed > 0, "the hostile gateway must get its acceptable proposals confirmed");
+}
+
+#[test]
+fn restored_journal_flags_what_it_repeats_and_nothing_later() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 1, false);
+        world.gas_max = 0;
+        (0..600).for_each(|_| world.send_next(0, |_| true));
+        world.run_with(5_000, World::send_traffic);
+        let (backup, drained_at_ms) = (world.gateways[0].store.clone(), world.gateways[0].drained_at_ms);
+        run_with_faults(&mut world, inject_any_fault);
+        world.crash(0, 1_000);
+        // The acknowledgments of the last messages were lost too.
+        let gateway = &mut world.gateways[0];
+        let repeats = backup.entries.len() + gateway.journaled.len();
+        (gateway.store, gateway.drained_at_ms, gateway.queue) = (backup, drained_at_ms, gateway.journaled.clone());
+        world.run(30_000);
+        run_with_faults(&mut world, |_| {});
+        assert_only_flagged_duplicates(&world);
+        assert_eq!((flagged(&world), world.gateways[0].is_restored), (repeats, true));
+    }
 }

@@ -17,6 +17,9 @@ use std::time::Instant;
 impl Session {
     /// Counts the messages that have left the journal, and names the cause for those that were not published.
     pub(super) fn report_messages(&self, state: &ServiceState, output: &Output) {
+        if output.is_restored {
+            state.journal.note_restore();
+        }
         if output.published > 0 {
             count_messages("published", output.published);
         }
