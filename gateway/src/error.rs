@@ -159,7 +159,7 @@ pub enum JournalError {
     /// Another process has opened the journal.
     #[error("the journal in {} is in use by another process; give each gateway its own directory", .0.display())]
     Locked(PathBuf),
-    /// The journal was created for another chain or account.
+    /// The journal was created for another chain.
     #[error("the journal belongs to {field} {stored}, not {expected}; use another directory, or delete this one")]
     Mismatch {
         /// The name of the property that differs.

@@ -108,6 +108,7 @@ pub(crate) struct JournalSummary {
 struct Progress {
     summary: JournalSummary,
     last_number: u64,
+    accounts: Vec<Address>,
     /// The private streams that have messages.
     private: BTreeMap<B256, PrivateBacklog>,
     /// The bytes of each tenant that wait for a commit.
@@ -173,7 +174,7 @@ impl Journal {
     /// the database is checked after a crash.
     ///
     /// # Errors
-    /// Returns an error if the directory is in use, cannot be written, or holds the journal of another account.
+    /// Returns an error if the directory is in use or cannot be written.
     pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
         let journal = Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)?;
         crate::tls::note_time(journal.now_ms());
@@ -192,6 +193,11 @@ impl Journal {
         let (commands, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("gateway-journal".into()).spawn(move || writer.run(&received))?;
         Ok(Self { shared, writer: Arc::new(WriterThread { commands, thread: Some(thread) }), directory: None })
+    }
+
+    /// Returns the accounts that the gateway has had, oldest first. The last one is its current account.
+    pub(crate) fn accounts(&self) -> Vec<Address> {
+        self.shared.progress.lock().accounts.clone()
     }
 
     /// Binds a new journal to a chain, or checks that it belongs to that chain.

@@ -100,7 +100,7 @@ impl Writer {
         };
         let boot = writer.medium.boot();
         let start = |transaction: &mut Transaction<'_>| {
-            claim(transaction, "account", account.as_slice())?;
+            shared.progress.lock().accounts = adopt(transaction, account)?;
             let clock_ms = resume_clock(transaction, &shared, boot.clone())?;
             transaction.forget_feeds_before(clock_ms.saturating_sub(FEED_EXPIRY_MS))
         };
@@ -385,6 +385,19 @@ pub(super) fn store(
     set_counter(transaction, CLOCK, now_ms)?;
     transaction.update_feeds(appends.iter().filter_map(|queued| queued.append.feed), now_ms)?;
     set_counter(transaction, LAST_NUMBER, number)
+}
+
+/// Makes `account` the journal's current one. Returns all that it has had, oldest first.
+fn adopt(transaction: &mut Transaction<'_>, account: Address) -> Result<Vec<Address>, JournalError> {
+    let mut stored = transaction.get(Table::META, b"account")?.unwrap_or_default();
+    if !stored.ends_with(account.as_slice()) {
+        if let Some(previous) = stored.last_chunk().copied().map(Address::new) {
+            tracing::warn!(%previous, %account, "the key has changed; owners must run `pervade gateway replace`");
+        }
+        stored.extend_from_slice(account.as_slice());
+        transaction.put(Table::META, b"account", &stored)?;
+    }
+    Ok(stored.as_chunks().0.iter().copied().map(Address::new).collect())
 }
 
 /// Stores a property of the journal's gateway, or checks it against the stored one.

@@ -77,6 +77,8 @@ pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
 pub const REPLACE_AFTER_BLOCKS: u64 = 3;
 /// The longest wait for an event while unsigned messages are pending and other gateways take part in a stream.
 pub const STREAM_POLL: Duration = Duration::from_millis(25);
+/// The time for which messages wait for a new key after their thing has stopped naming this gateway.
+pub const REASSIGNED_KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// The default time between two public batches that are not full.
 pub const BATCH_DELAY_MS: u64 = 100;
 /// The maximum of that time. It is below the age of a message at which the alert rules fire.

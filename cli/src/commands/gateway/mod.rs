@@ -1,9 +1,11 @@
 //! `pervade gateway`: runs a standalone gateway against any node, or tests the connection to a device.
 pub(super) mod allowance;
 mod probe;
+mod replace;
 
 pub use allowance::AllowanceArgs;
 pub use probe::TryArgs;
+pub use replace::ReplaceArgs;
 
 use clap::{ArgGroup, Args, Subcommand};
 use pervade_gateway::{
@@ -77,6 +79,8 @@ pub enum GatewayCommand {
     Try(TryArgs),
     /// As the owner of things, set or show how much a gateway may charge you for the gas of their messages
     Allowance(AllowanceArgs),
+    /// As the owner of things, move all of them and your allowance to a gateway's new key
+    Replace(ReplaceArgs),
 }
 
 /// Runs `pervade gateway` until it receives a signal.
@@ -87,6 +91,7 @@ pub enum GatewayCommand {
 pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
     match &args.command {
         Some(GatewayCommand::Try(args)) => super::block_on(probe::run(args))?,
+        Some(GatewayCommand::Replace(args)) => super::block_on(replace::run(args))?,
         Some(GatewayCommand::Allowance(args)) => super::block_on(allowance::run(args))?,
         None => super::block_on(serve(args))?,
     }

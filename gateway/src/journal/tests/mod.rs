@@ -100,6 +100,12 @@ impl CrashingDisk {
         open(&self.0, u64::MAX)
     }
 
+    /// Opens the journal with another key.
+    pub(crate) fn replace_key(&self, journal: Journal) -> Journal {
+        drop(journal);
+        Journal::start(Box::new(self.0.clone()), u64::MAX, Address::repeat_byte(9)).unwrap()
+    }
+
     /// Lets a write or sync fail after this many others.
     pub(crate) fn fail_in(&self, operations: Option<u32>) {
         self.0.0.lock().fails_in = operations;
@@ -320,7 +326,7 @@ async fn failed_transaction_changes_nothing() {
 }
 
 #[tokio::test]
-async fn directory_belongs_to_one_process_account_chain_and_format() {
+async fn directory_belongs_to_one_process_chain_and_format() {
     let directory = tempfile::tempdir().unwrap();
     let open = |account| Journal::open(&directory.path().join("new"), 1, account);
     let journal = open(ACCOUNT).unwrap();
@@ -330,7 +336,7 @@ async fn directory_belongs_to_one_process_account_chain_and_format() {
     journal.see_block(tomorrow);
     journal.push(JournaledMessage::default()).await;
     drop(journal);
-    assert!(matches!(open(Address::ZERO), Err(JournalError::Mismatch { field: "account", .. })));
+    assert_eq!(open(Address::ZERO).unwrap().accounts(), [ACCOUNT, Address::ZERO]);
     let journal = open(ACCOUNT).unwrap();
     assert!(matches!(journal.bind(B256::ZERO).await, Err(JournalError::Mismatch { field: "genesis", .. })));
     assert!(journal.now_ms() >= tomorrow * 1_000, "the clock ran backward");

@@ -28,6 +28,12 @@ struct Cuts {
     /// The number of the first message that cannot have been committed from another copy of the journal.
     #[prost(uint64, tag = "3")]
     certain_from: u64,
+    /// The number of times that the gateway's key had been replaced. Each account has its own sequence numbers.
+    #[prost(uint64, tag = "4")]
+    key_changes: u64,
+    /// The time since which the stream has named other gateways.
+    #[prost(uint64, optional, tag = "5")]
+    reassigned_at_ms: Option<u64>,
 }
 
 /// The messages of one sequence number.
@@ -40,7 +46,7 @@ pub(super) struct Batch {
 /// The result of [`settle`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Settlement {
-    /// The journal has no record of the stream.
+    /// The journal has no record of the stream under the gateway's current key.
     Unknown,
     /// The node is behind, because the journal has already seen this later sequence number on chain.
     Behind(u64),
@@ -49,17 +55,45 @@ pub(super) enum Settlement {
 }
 
 /// Starts the record of a stream. `sequence` must come from a node that is known to be synced.
-pub(super) fn start(transaction: &mut Transaction<'_>, stream: B256, sequence: u64) -> Result<(), JournalError> {
-    store(transaction, stream, &Cuts { sequence, ..Cuts::default() })
+pub(super) fn start(
+    transaction: &mut Transaction<'_>,
+    stream: B256,
+    key_changes: u64,
+    sequence: u64,
+) -> Result<(), JournalError> {
+    // The previous key may have committed the batches that were cut for it.
+    let certain_from = match load(transaction, stream)? {
+        None => 0,
+        Some(previous) if sequence == 0 => previous.ends.into_iter().fold(previous.certain_from, u64::max),
+        // The new key has been used, perhaps with a later state of this journal.
+        Some(_) => transaction.private_numbers(stream)?.end,
+    };
+    store(transaction, stream, &Cuts { sequence, certain_from, key_changes, ..Cuts::default() })
+}
+
+/// Records that the stream names other gateways. Returns the time at which that was first seen.
+pub(super) fn reassign(transaction: &mut Transaction<'_>, stream: B256, now_ms: u64) -> Result<u64, JournalError> {
+    // A record that has not been started belongs to no key.
+    let mut cuts = load(transaction, stream)?.unwrap_or(Cuts { key_changes: u64::MAX, ..Cuts::default() });
+    let since_ms = *cuts.reassigned_at_ms.get_or_insert(now_ms);
+    store(transaction, stream, &cuts).map(|()| since_ms)
 }
 
 /// Removes the messages of the batches up to `sequence`, which the chain has committed.
 pub(super) fn settle(
     transaction: &mut Transaction<'_>,
     stream: B256,
+    key_changes: u64,
     sequence: u64,
 ) -> Result<Settlement, JournalError> {
-    let Some(mut cuts) = load(transaction, stream)? else { return Ok(Settlement::Unknown) };
+    let Some(mut cuts) = load(transaction, stream)?.filter(|cuts| cuts.key_changes == key_changes) else {
+        return Ok(Settlement::Unknown);
+    };
+    if cuts.reassigned_at_ms.take().is_some() {
+        // The stream has returned from other gateways, which may have committed the same messages.
+        cuts.certain_from = transaction.private_numbers(stream)?.end;
+        store(transaction, stream, &cuts)?;
+    }
     let committed = match sequence.cmp(&cuts.sequence) {
         Ordering::Less => return Ok(Settlement::Behind(cuts.sequence)),
         Ordering::Equal => return Ok(Settlement::Removed { messages: 0, is_restored: false }),

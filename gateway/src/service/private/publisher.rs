@@ -64,8 +64,8 @@ impl PrivatePublisher {
             // A node that is behind would report a sequence number that is already taken, and the batch that has it
             // would later be mistaken for ours. A transaction of our own proves that the node is synced.
             heartbeat(ledger).await?;
-            let (stream, sequence) = (self.stream, ledger.sequence().await?);
-            self.transact(move |transaction| cuts::start(transaction, stream, sequence)).await?;
+            let (stream, key_changes, sequence) = (self.stream, self.key_changes(), ledger.sequence().await?);
+            self.transact(move |transaction| cuts::start(transaction, stream, key_changes, sequence)).await?;
             return Ok(Round { has_committed: true, has_more: true });
         };
         let mut sent = committed;
@@ -134,8 +134,8 @@ impl PrivatePublisher {
 
     /// Removes the committed messages. Returns the chain's sequence number, or `None` if the stream is new to the journal.
     async fn settle(&self, ledger: &mut impl Ledger) -> Result<Option<u64>, Hold> {
-        let (stream, sequence) = (self.stream, ledger.sequence().await?);
-        match self.transact(move |transaction| cuts::settle(transaction, stream, sequence)).await? {
+        let (stream, key_changes, sequence) = (self.stream, self.key_changes(), ledger.sequence().await?);
+        match self.transact(move |transaction| cuts::settle(transaction, stream, key_changes, sequence)).await? {
             Settlement::Unknown => Ok(None),
             Settlement::Behind(seen) => Err(node_hold(format!(
                 "the node has {sequence} of this gateway's batches, but the journal has seen {seen}; wait until the node \
@@ -149,6 +149,16 @@ impl PrivatePublisher {
                 Ok(Some(sequence))
             }
         }
+    }
+
+    fn key_changes(&self) -> u64 {
+        self.journal.accounts().len().saturating_sub(1) as u64
+    }
+
+    /// Records that the stream names other gateways. Returns the time at which that was first seen.
+    pub(super) async fn reassign(&self) -> Result<u64, Hold> {
+        let (stream, now_ms) = (self.stream, self.journal.now_ms());
+        self.transact(move |transaction| cuts::reassign(transaction, stream, now_ms)).await
     }
 
     /// Removes all of the stream's messages without committing them, and returns their number.

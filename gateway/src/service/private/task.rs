@@ -8,9 +8,12 @@ use crate::{
     GatewayError, Principal,
     service::{
         chain::{RegisteredThing, TrustLevel},
-        limits::{CLOCK_SKEW_MAX, HELD_BACK_LOG_INTERVAL, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX, PRIVATE_TICK},
+        limits::{
+            CLOCK_SKEW_MAX, HELD_BACK_LOG_INTERVAL, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX, PRIVATE_TICK,
+            REASSIGNED_KEPT_MS,
+        },
         ownership::OwnedThing,
-        publisher::Hold,
+        publisher::{Hold, REASSIGNED},
         status::count_messages,
         subscriptions::Lookup,
     },
@@ -71,10 +74,14 @@ impl StreamTask {
         let (context, stream) = (self.context.clone(), self.publisher.stream);
         let head_seconds = context.chain.head().await.map_err(node_hold)?.timestamp.to();
         let thing = context.ownership.thing(&context.chain, stream).await.map_err(node_hold)?;
+        let is_registered = thing.is_some();
         let Some(OwnedThing { registered, principal }) =
             thing.filter(|thing| thing.registered.gateways.contains(&context.own))
         else {
             self.deliver(Lookup::Undefined).await;
+            if is_registered && self.wait_for_change().await? {
+                return Ok(None);
+            }
             return self.discard(head_seconds).await.map(|()| None);
         };
         {
@@ -88,6 +95,25 @@ impl StreamTask {
         self.deliver(Lookup::Defined(OwnedThing { registered, principal: Ok(principal) }, Arc::new(feed))).await;
         self.report(None);
         Ok(Some(principal))
+    }
+
+    /// Keeps the messages of a stream that names other gateways, because one of them may be this gateway's next key.
+    /// Returns `false` if they expire before the stream changes on chain.
+    async fn wait_for_change(&mut self) -> Result<bool, Hold> {
+        let journal = self.context.journal.clone();
+        if journal.private_backlog(self.publisher.stream).is_none() {
+            // The subscriptions may still be delivering. A later task takes care of those messages.
+            return Ok(true);
+        }
+        let until_ms = self.publisher.reassign().await? + REASSIGNED_KEPT_MS;
+        self.report(Some(node_hold(REASSIGNED)));
+        while journal.now_ms() < until_ms {
+            if self.state.lock().is_outdated {
+                return Ok(true);
+            }
+            sleep(PRIVATE_TICK).await;
+        }
+        Ok(false)
     }
 
     /// Passes the result of a lookup on to the subscriptions.

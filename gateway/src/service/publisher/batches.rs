@@ -6,7 +6,7 @@ use super::{
     Context, DropCause, Dropped, Exception, Ingested,
     lanes::Mark,
     limits::SUBMITTED_MAX,
-    matching::ChainEntry,
+    matching::{ChainEntry, Doubts},
     outbound::Outbound,
     store::{Result, Store, decode, read, write},
 };
@@ -65,6 +65,16 @@ fn prune_records(store: &mut dyn Store, stream: B256, head: B256) -> Result<()> 
     Ok(())
 }
 
+/// Deletes the records of all streams, and returns the highest number in them.
+pub(super) fn abandon_records(store: &mut dyn Store) -> Result<u64> {
+    let mut highest = 0;
+    for row in store.rows(SUBMITTED, &[], None, usize::MAX)? {
+        highest = decode::<Submitted>(SUBMITTED, &row.value)?.numbers.into_iter().fold(highest, u64::max);
+        store.delete(SUBMITTED, &row.key)?;
+    }
+    Ok(highest)
+}
+
 pub(super) fn stored_leader(store: &dyn Store, stream: B256) -> Result<Option<Address>> {
     Ok(store.get(LEADERS, stream.as_slice())?.and_then(|bytes| Address::try_from(bytes.as_slice()).ok()))
 }
@@ -96,12 +106,13 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
             }
             (None, None | Some(Exception::Rejected { .. })) => {
                 let mut published = ChainEntry::new(entry, batch.stream.is_quorum);
+                let mut doubts = cx.ledger.doubts(published.source);
                 // The batch is from a state of the journal that was lost. Its messages may or may not come again.
                 if *submitter == cx.own && !published.is_quorum {
-                    published.is_flagged = true;
+                    (published.is_flagged, doubts) = (true, Doubts::default());
                     cx.ledger.doubt(published.source, published.time_ms);
                 }
-                cx.ledger.reconcile(cx.store, published)?;
+                cx.ledger.reconcile(cx.store, published, doubts)?;
             }
             _ => {}
         }

@@ -95,12 +95,21 @@ pub(crate) struct Route {
     pub(crate) tenant: Tenant,
 }
 
+/// The reason why this gateway cannot publish a source's unsigned messages.
+#[derive(Debug, Clone)]
+pub(crate) enum Unrouted {
+    /// The source has moved to a stream of other gateways, one of which may be this gateway's next key.
+    Reassigned(Stream),
+    /// The messages are dropped for the given reason.
+    Gone(&'static str),
+}
+
 /// The result of looking up a thing or fleet.
 #[derive(Debug, Clone)]
 pub(crate) struct RouteUpdate {
     pub(crate) source: B256,
     /// The route, or the reason why this gateway cannot publish the source's unsigned messages.
-    pub(crate) route: Result<Route, &'static str>,
+    pub(crate) route: Result<Route, Unrouted>,
     /// The last journal entry before the lookup. Later ones may belong to a newer route.
     pub(crate) covers: u64,
 }

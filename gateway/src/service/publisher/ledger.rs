@@ -15,11 +15,11 @@ use super::{
         ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, GRACE_MS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE,
         SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS, WAITING_MS_MAX,
     },
-    matching::{ChainEntry, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
+    matching::{ChainEntry, Doubts, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
     store::{Result, Store, decode, next_of_source, read, write},
 };
 use crate::journal::{EntryKind, JournalError, JournaledMessage, Page, Table};
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +54,9 @@ pub(super) struct Position {
     /// The last serial number of a remembered chain entry.
     #[prost(uint64, tag = "5")]
     serial: u64,
+    /// The number of times that the gateway's key has been replaced.
+    #[prost(uint64, tag = "6")]
+    pub(super) key_changes: u64,
 }
 
 /// The admitted entries of a thing or fleet.
@@ -76,6 +79,12 @@ pub(super) struct SourceState {
     /// The arrival time up to which entries may be on chain without this journal having a record of it.
     #[prost(uint64, tag = "6")]
     doubtful_until_ms: u64,
+    /// The gateway that the source has had instead of this one, or the zero address for several.
+    #[prost(bytes = "vec", optional, tag = "7")]
+    stand_in: Option<Vec<u8>>,
+    /// The time at which that last changed.
+    #[prost(uint64, tag = "8")]
+    reassigned_at_ms: u64,
 }
 
 /// How current a subscribed source is.
@@ -208,6 +217,38 @@ impl Ledger {
         self.is_changed = true;
     }
 
+    /// Continues with a new key. The blocks that it reads lack the batches of the previous account's streams, which may
+    /// have entries up to the number `submitted`, and any that other gateways have published.
+    pub(super) fn change_key(&mut self, key_changes: u64, submitted: u64) {
+        self.position.unverifiable_until = self.position.unverifiable_until.max(submitted);
+        (self.position.key_changes, self.position.horizon_ms, self.is_changed) = (key_changes, self.now_ms, true);
+    }
+
+    /// Records the gateways of a source with pending entries. If it returns after a gateway with another journal has
+    /// served it, that one may have published them.
+    pub(super) fn set_gateways(&mut self, source: B256, gateways: &[Address], accounts: &[Address]) {
+        let Some(known) = self.source(source).map(|state| state.stand_in.clone()) else { return };
+        let stand_in = match gateways {
+            _ if accounts.last().is_some_and(|own| gateways.contains(own)) => None,
+            [only] if accounts.contains(only) => known.clone(),
+            [only] if known.as_ref().is_none_or(|known| known == only.as_slice()) => Some(only.to_vec()),
+            _ => Some(Address::ZERO.to_vec()),
+        };
+        if stand_in != known {
+            if stand_in.is_none() && !accounts.iter().any(|own| known.as_deref() == Some(own.as_slice())) {
+                self.doubt(source, self.now_ms);
+            }
+            let (now_ms, state) = (self.now_ms, self.source_mut(source));
+            (state.stand_in, state.reassigned_at_ms) = (stand_in, now_ms);
+        }
+    }
+
+    /// Returns the time for which a source has named other gateways than those with this journal.
+    pub(super) fn reassigned_for_ms(&self, source: B256) -> u64 {
+        let state = self.source(source).filter(|state| state.stand_in.is_some());
+        state.map_or(0, |state| self.now_ms.saturating_sub(state.reassigned_at_ms))
+    }
+
     /// Has the messages of a source flagged that arrived up to a time.
     pub(super) fn doubt(&mut self, source: B256, until_ms: u64) {
         let state = self.source_mut(source);
@@ -216,11 +257,15 @@ impl Ledger {
 
     /// Returns whether a message must be published as a possible duplicate.
     pub(super) fn needs_flag(&self, source: B256, pending: &Pending, has_peers: bool) -> bool {
-        let doubtful_until_ms = self.sources.get(&source).map_or(0, |state| state.doubtful_until_ms);
-        pending.state.is_doubtful
-            || ((has_peers || doubtful_until_ms > 0) && pending.state.is_uncovered)
-            || pending.key.time_ms <= doubtful_until_ms
-            || pending.key.number <= self.position.unverifiable_until
+        let doubts = self.doubts(source);
+        let state = doubts.apply(*pending).state;
+        state.is_doubtful || (has_peers && state.is_uncovered) || (doubts.arrived_ms > 0 && pending.state.is_uncovered)
+    }
+
+    pub(super) fn doubts(&self, source: B256) -> Doubts {
+        let until_ms = |state: &SourceState| if state.stand_in.is_some() { u64::MAX } else { state.doubtful_until_ms };
+        let arrived_ms = self.sources.get(&source).map_or(0, until_ms);
+        Doubts { number: self.position.unverifiable_until, arrived_ms, horizon_ms: self.position.horizon_ms }
     }
 
     /// Sets the subscribed sources, each with the time before which all of its messages have been admitted.
@@ -297,8 +342,8 @@ impl Ledger {
     }
 
     /// Settles an entry of another gateway's batch against the journal, or remembers it.
-    pub(super) fn reconcile(&mut self, store: &mut dyn Store, entry: ChainEntry) -> Result<()> {
-        let Some(Match { mut found, passed_over }) = Pending::find(store, &entry, None)? else {
+    pub(super) fn reconcile(&mut self, store: &mut dyn Store, entry: ChainEntry, doubts: Doubts) -> Result<()> {
+        let Some(Match { mut found, passed_over }) = Pending::find(store, &entry, doubts, None)? else {
             // After a miss, gateways can disagree about which repeat of a payload is the one that is not on chain.
             if !entry.is_quorum
                 && !entry.is_flagged
@@ -329,7 +374,7 @@ impl Ledger {
         }
         self.settle(store, found.key.number, Some(entry.time_ms))?;
         if found.is_flagged() && !entry.is_quorum && !entry.is_flagged {
-            return self.reconcile(store, ChainEntry { is_flagged: true, ..entry });
+            return self.reconcile(store, ChainEntry { is_flagged: true, ..entry }, doubts);
         }
         Ok(())
     }
@@ -372,6 +417,9 @@ impl Ledger {
         Pending::delete(store, &entry)?;
         let source = self.source_mut(entry.source);
         source.pending = source.pending.saturating_sub(1);
+        if source.pending == 0 {
+            source.stand_in = None;
+        }
         source.unconfirmed = source.unconfirmed.saturating_sub((number <= source.tried_until).into());
         Ok(Some(entry))
     }

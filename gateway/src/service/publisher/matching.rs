@@ -125,6 +125,25 @@ pub(super) struct PendingState {
     pub(super) overtaken_at_ms: Option<u64>,
 }
 
+/// The entries of a source that may be on chain because of something that the gateway learned after admitting them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Doubts {
+    /// Those up to this number.
+    pub(super) number: u64,
+    /// Those that arrived up to this time.
+    pub(super) arrived_ms: u64,
+    /// Those whose windows start before this time.
+    pub(super) horizon_ms: u64,
+}
+
+impl Doubts {
+    pub(super) fn apply(self, mut pending: Pending) -> Pending {
+        pending.state.is_doubtful |= pending.key.number <= self.number || pending.key.time_ms <= self.arrived_ms;
+        pending.state.is_uncovered |= pending.state.earliest_ms < self.horizon_ms;
+        pending
+    }
+}
+
 /// An indexed journal entry.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pending {
@@ -170,9 +189,16 @@ impl Pending {
     }
 
     /// Returns the journal entry that is the same message as a chain entry. Entries up to `after` are left out.
-    pub(super) fn find(store: &dyn Store, entry: &ChainEntry, after: Option<Key>) -> Result<Option<Match>> {
+    pub(super) fn find(
+        store: &dyn Store,
+        entry: &ChainEntry,
+        doubts: Doubts,
+        after: Option<Key>,
+    ) -> Result<Option<Match>> {
         let start = Key::before(entry.content, entry.earliest_ms).max(after.unwrap_or(Key::before(entry.content, 0)));
-        let read = |limit| Self::after(store, start, limit);
+        let read = |limit| {
+            Self::after(store, start, limit).map(|all| Vec::from_iter(all.into_iter().map(|one| doubts.apply(one))))
+        };
         let overlaps = |one: &Self| one.state.earliest_ms <= entry.time_ms.saturating_add(TOLERANCE_MS);
         let is_plain = |one: &Self| !one.is_flagged() && !entry.is_flagged && one.state.overtaken_at_ms.is_none();
         match read(1)?.pop() {

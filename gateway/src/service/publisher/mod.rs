@@ -41,7 +41,7 @@ mod turns;
 
 pub(crate) use io::{
     BatchId, Capacity, DropCause, Dropped, Exception, Hold, Incoming, Ingested, Input, Outgoing, Output, Refusal,
-    Route, RouteUpdate, Submission,
+    Route, RouteUpdate, Submission, Unrouted,
 };
 pub(crate) use ledger::Start;
 pub(crate) use message::PeerMessage;
@@ -61,6 +61,10 @@ use stream::StreamState;
 
 /// The reason for dropping a message that must not become the data of a thing's next owner.
 const TRANSFERRED: &str = "the thing changed its owner before the message was published";
+
+/// The problem of messages whose thing no longer names this gateway.
+pub(crate) const REASSIGNED: &str = "the messages' thing names other gateways, so they are dropped after seven days; if this \
+    gateway is being replaced, run `pervade gateway replace` and start it with the new key and the same journal";
 
 /// A function that signs the confirmation of the batch with the given hash.
 pub(crate) type Sign = Box<dyn Fn(B256) -> FixedBytes<65> + Send + Sync>;
@@ -95,6 +99,7 @@ impl Context<'_> {
 /// The state machine. It must be discarded if the transaction of a step fails.
 pub(crate) struct Publisher {
     own: Address,
+    accounts: Vec<Address>,
     sign: Sign,
     ledger: Ledger,
     routes: Routes,
@@ -112,12 +117,25 @@ pub(crate) struct Publisher {
 }
 
 impl Publisher {
-    /// Loads the state from the journal. A new journal follows the chain from `start`.
-    pub(crate) fn open(store: &mut dyn Store, own: Address, sign: Sign, start: Start, now_ms: u64) -> Result<Self> {
+    /// Loads the state from the journal. A new journal follows the chain from `start`. `accounts` are those that
+    /// the journal has had, ending with the current one.
+    pub(crate) fn open(
+        store: &mut dyn Store,
+        accounts: &[Address],
+        sign: Sign,
+        start: Start,
+        now_ms: u64,
+    ) -> Result<Self> {
+        let (mut ledger, key_changes) = (Ledger::open(store, start, now_ms)?, accounts.len().saturating_sub(1) as u64);
+        if ledger.position.key_changes != key_changes {
+            ledger.change_key(key_changes, batches::abandon_records(store)?);
+            ledger.save(store)?;
+        }
         Ok(Self {
-            own,
+            own: accounts.last().copied().unwrap_or_default(),
+            accounts: accounts.to_vec(),
             sign,
-            ledger: Ledger::open(store, start, now_ms)?,
+            ledger,
             routes: Routes::default(),
             stale_routes: BTreeSet::new(),
             streams: BTreeMap::new(),
@@ -174,7 +192,8 @@ impl Publisher {
     }
 
     pub(crate) fn statuses(&self, capacity: &Capacity) -> Vec<StreamStatus> {
-        self.streams.values().map(|stream| stream.status(&self.ledger, capacity, self.own)).collect()
+        let streams = self.streams.values().map(|stream| stream.status(&self.ledger, capacity, self.own));
+        streams.chain(self.routes.reassigned(&self.ledger)).collect()
     }
 
     /// Applies the input to the journal and decides what to do next.
@@ -200,7 +219,7 @@ impl Publisher {
             cx.discard(number, &reason)?;
         }
         follow(cx, streams)?;
-        self.routes.update(cx, streams)?;
+        self.routes.update(cx, streams, &self.accounts)?;
         let peers = streams.values().filter(|stream| stream.needs_confirmations());
         let bytes_max = PROPOSAL_BYTES_MAX / peers.map(|stream| stream.stream.gateways.len()).sum::<usize>().max(1);
         for Incoming { stream, sender, message } in input.messages.iter().filter(|one| one.sender != *own) {

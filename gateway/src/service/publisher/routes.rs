@@ -1,13 +1,19 @@
 //! Assigns things and fleets to streams, and drops the messages that no longer belong to any.
 use super::{
-    Context, RouteUpdate, TRANSFERRED,
+    Context, REASSIGNED, Route, RouteUpdate, TRANSFERRED, Unrouted,
     batches::stored_leader,
+    ledger::Ledger,
     limits::PAGE_ROWS,
     store::{Result, next_of_source},
     stream::StreamState,
 };
-use alloy_primitives::B256;
+use crate::service::limits::REASSIGNED_KEPT_MS;
+use alloy_primitives::{Address, B256};
+use pervade_contracts::batch::Stream;
+use pervade_rpc_types::{HoldReason, StreamStatus};
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+
+const UNASSIGNED: &str = "the thing was assigned to other gateways before the message was published";
 
 #[derive(Debug)]
 struct Assignment {
@@ -32,14 +38,29 @@ impl Routes {
     }
 
     /// Records the new routes, and moves each source to its stream as soon as it can.
-    pub(super) fn update(&mut self, cx: &mut Context<'_>, streams: &mut BTreeMap<B256, StreamState>) -> Result<()> {
+    pub(super) fn update(
+        &mut self,
+        cx: &mut Context<'_>,
+        streams: &mut BTreeMap<B256, StreamState>,
+        accounts: &[Address],
+    ) -> Result<()> {
         for update in &cx.input.routes {
             let stream = self.0.get(&update.source).and_then(|known| known.stream);
-            self.0.insert(update.source, Assignment { update: update.clone(), stream, is_applied: false });
+            let mut update = update.clone();
+            // If this gateway was only removed, the remaining ones have its messages.
+            if let (Err(Unrouted::Reassigned(new)), Some(old)) = (&update.route, stream.and_then(|id| streams.get(&id)))
+                && new.gateways.iter().all(|gateway| old.stream.gateways.contains(gateway))
+            {
+                update.route = Err(Unrouted::Gone(UNASSIGNED));
+            }
+            self.0.insert(update.source, Assignment { update, stream, is_applied: false });
         }
         for (source, assignment) in &mut self.0 {
             let is_orphaned = assignment.update.route.is_err() && cx.ledger.source(*source).is_some();
             if !assignment.is_applied || is_orphaned {
+                if let Ok(Route { stream, .. }) | Err(Unrouted::Reassigned(stream)) = &assignment.update.route {
+                    cx.ledger.set_gateways(*source, &stream.gateways, accounts);
+                }
                 assignment.is_applied = assignment.apply(cx, streams)?;
             }
             if let Some(stream) = assignment.stream.filter(|_| assignment.is_applied) {
@@ -47,6 +68,28 @@ impl Routes {
             }
         }
         Ok(())
+    }
+
+    /// Returns the status of each stream of other gateways for which this one has messages.
+    pub(super) fn reassigned(&self, ledger: &Ledger) -> Vec<StreamStatus> {
+        let mut counts = BTreeMap::<&Stream, u64>::new();
+        for (source, assignment) in &self.0 {
+            if let (Err(Unrouted::Reassigned(stream)), Some(state)) = (&assignment.update.route, ledger.source(*source))
+            {
+                *counts.entry(stream).or_default() += state.pending;
+            }
+        }
+        let status = |(stream, messages): (&Stream, u64)| StreamStatus {
+            id: stream.id(),
+            owner: stream.owner,
+            gateways: stream.gateways.clone(),
+            is_quorum: stream.is_quorum,
+            messages,
+            held_back: Some(HoldReason::Node),
+            problem: REASSIGNED.to_owned(),
+            ..StreamStatus::default()
+        };
+        counts.into_iter().map(status).collect()
     }
 
     /// Forgets the sources that are not `active`, and the streams that have no sources left.
@@ -91,8 +134,14 @@ impl Assignment {
             };
             let reason = match route {
                 Ok(route) if route.stream.owner == first.owner => return Ok(true),
-                Ok(_) => TRANSFERRED,
-                Err(reason) => reason,
+                Err(Unrouted::Reassigned(stream)) if stream.owner == first.owner => {
+                    if cx.ledger.reassigned_for_ms(*source) < REASSIGNED_KEPT_MS {
+                        return Ok(true);
+                    }
+                    UNASSIGNED
+                }
+                Ok(_) | Err(Unrouted::Reassigned(_)) => TRANSFERRED,
+                Err(Unrouted::Gone(reason)) => reason,
             };
             if first.number > *covers {
                 cx.stale_routes.insert(*source);

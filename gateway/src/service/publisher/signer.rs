@@ -159,7 +159,9 @@ fn check(
     predecessors: &Predecessors,
 ) -> Result<Check> {
     let after = predecessors.last_keys.get(&proposed.content).copied();
-    let Some(pending) = Pending::find(cx.store, proposed, after)?.map(|matched| matched.found) else {
+    let Some(pending) =
+        Pending::find(cx.store, proposed, cx.ledger.doubts(proposed.source), after)?.map(|matched| matched.found)
+    else {
         return Ok(Check::Missing);
     };
     let Some(own) = cx.store.entry(pending.key.number)? else { return Ok(Check::Missing) };

@@ -13,7 +13,7 @@ use crate::{
         private::PrivateFeed,
     },
 };
-use alloy_primitives::{B256, B512, keccak256};
+use alloy_primitives::{Address, B256, B512, keccak256};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::{
@@ -78,6 +78,25 @@ pub(super) struct Assignments {
 }
 
 impl SubscriptionManager {
+    /// Returns the other accounts that this gateway has had, oldest first.
+    pub(super) fn former_accounts(&self) -> Vec<Address> {
+        let mut accounts = self.destinations.journal.accounts();
+        let current = accounts.pop();
+        accounts.retain(|account| Some(*account) != current);
+        accounts
+    }
+
+    /// Returns the account that names the sessions at brokers. It stays the same, so a new key finds their queues.
+    pub(super) fn session_account(&self) -> Address {
+        self.destinations.journal.accounts().first().copied().unwrap_or(self.own)
+    }
+
+    /// Returns the newest account for which a description lists a secret, so that senders can keep theirs.
+    pub(super) fn webhook_account(&self, thing: &RegisteredThing) -> Address {
+        let (description, accounts) = (thing.description.to_ascii_lowercase(), self.destinations.journal.accounts());
+        accounts.into_iter().rfind(|account| description.contains(&format!("{account:x}"))).unwrap_or(self.own)
+    }
+
     /// Returns the stored things. Every scan looks them up again, which removes those that no longer name this gateway.
     pub(crate) async fn load_assignments(&mut self) -> Result<BTreeMap<B256, StoredThing>, JournalError> {
         let load = |transaction: &mut Transaction<'_>| {
@@ -94,7 +113,11 @@ impl SubscriptionManager {
     }
 
     /// Subscribes to a stored thing.
-    pub(crate) fn set_stored(&mut self, id: B256, StoredThing { registered, feed }: StoredThing) {
+    pub(crate) fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed }: StoredThing) {
+        let former = self.former_accounts();
+        if !registered.gateways.contains(&self.own) {
+            registered.gateways.iter_mut().filter(|one| former.contains(one)).for_each(|one| *one = self.own);
+        }
         let split = self.bindings.private_settings().split;
         let private =
             feed.map(|(salt, is_fleet)| PrivateFeed::with_salt(self.own, &registered.gateways, split, salt, is_fleet));

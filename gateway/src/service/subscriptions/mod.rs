@@ -279,6 +279,18 @@ impl SubscriptionManager {
             Ok(principal) => principal,
             Err(failure) => return self.reject(id, &registered, &failure),
         };
+        if let Some(former) = self.former_accounts().into_iter().find(|former| registered.gateways.contains(former)) {
+            // Two gateways with copies of one journal would take each other's sessions and messages.
+            let failure = Failure::not_allowed(format!(
+                "the thing also names {former}, whose journal this gateway continues; remove that account from the \
+                 thing, or give this gateway a new journal"
+            ));
+            return if private.is_some() {
+                self.reject_private(id, &failure)
+            } else {
+                self.reject(id, &registered, &failure)
+            };
+        }
         let is_same = |subscribed: &SubscribedThing| {
             subscribed.registered.description == registered.description
                 && subscribed.principal == principal
@@ -352,7 +364,7 @@ impl SubscriptionManager {
             // Include the thing ID, because a description does not need to have an `id`. Include the tenant, so that a
             // new owner does not inherit the previous one's session and queued messages.
             let salt = private.map(|private| format!(" {}", private.salt)).unwrap_or_default();
-            let gateway = format!("{} {id} {tenant}{salt}", self.own);
+            let gateway = format!("{} {id} {tenant}{salt}", self.session_account());
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
             let feed = Arc::new(Feed {
                 key: FeedId(name.first_chunk().copied().unwrap_or_default()),
@@ -377,7 +389,7 @@ impl SubscriptionManager {
                 thing: thing
                     .clone()
                     .with_origin(DescriptionOrigin::Owner(subscribed.principal))
-                    .with_assignment(Assignment { thing: id, gateway: self.own }),
+                    .with_assignment(Assignment { thing: id, gateway: self.webhook_account(&subscribed.registered) }),
                 operation,
                 gateway,
                 in_progress: Some(self.in_progress.clone()),

@@ -170,3 +170,23 @@ async fn waits_until_the_chain_accepts_the_event_times() {
         assert_eq!(world.batches.len(), batches);
     }
 }
+
+#[tokio::test]
+async fn new_key_commits_the_rest_and_flags_what_the_old_one_may_have_committed() {
+    for steps in 0..12 {
+        let (disk, [mut old, mut new]) = (CrashingDisk::new(0), [0, 1].map(|seed| World::new(seed, 0.0)));
+        let journal = disk.restart(None);
+        for time_ms in 0..2 {
+            drain(&journal, &mut old).await;
+            journal.push_private(STREAM, [message(0, time_ms, Vec::new())]).await;
+        }
+        (old.crash_in, new.earlier) = (Some(steps), (steps == 11).into());
+        round(&journal, &mut old).await;
+        journal.push_private(STREAM, [message(0, 2, Vec::new())]).await;
+        drain(&disk.replace_key(journal), &mut new).await;
+        let committed =
+            new.batches.concat().into_iter().map(|one| (one.message.time_ms, one.message.possible_duplicate));
+        // The batch is cut after the two steps of reading the sequence number.
+        assert!(committed.eq([(1, steps >= 2), (2, new.earlier > 0)]), "after {steps} steps");
+    }
+}

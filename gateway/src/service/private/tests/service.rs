@@ -111,10 +111,12 @@ async fn subscribes_only_with_the_registered_definition_and_shows_none_of_it() {
 }
 
 #[tokio::test]
-async fn drops_the_messages_of_an_unassigned_stream_only_if_the_node_has_a_later_block() {
+async fn drops_the_messages_of_an_unassigned_stream_only_after_a_week_and_if_the_node_has_a_later_block() {
     let journal = Journal::in_memory();
     journal.push_private(STREAM, [message(0, 5_000, Vec::new())]).await;
     let (node, status) = start(false, journal.clone());
+    until_problem(&status, "pervade gateway replace").await;
+    journal.see_block((journal.now_ms() + crate::service::limits::REASSIGNED_KEPT_MS) / 1_000 + 1);
     until_problem(&status, "waiting for a later block").await;
     assert_eq!(journal.all_private(STREAM).await.len(), 1);
     *node.time.lock() = 8;

@@ -15,10 +15,9 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// The number of batches that the gateway's account has committed from an earlier journal.
-const EARLIER: u64 = 3;
-
 pub(super) struct World {
+    /// The number of batches that the gateway's account has committed from an earlier journal.
+    pub(super) earlier: u64,
     pub(super) rng: StdRng,
     /// The probability of each kind of fault.
     pub(super) faults: f64,
@@ -44,6 +43,7 @@ impl World {
         Self {
             rng: StdRng::seed_from_u64(seed),
             faults,
+            earlier: 3,
             crash_in: None,
             crashed: Arc::default(),
             staged: BTreeMap::new(),
@@ -62,7 +62,7 @@ impl World {
     }
 
     fn on_chain(&self) -> u64 {
-        EARLIER + self.batches.len() as u64
+        self.earlier + self.batches.len() as u64
     }
 
     async fn step(&mut self) -> Result<(), Hold> {
@@ -155,7 +155,7 @@ impl Ledger for World {
         while self.execute_next() {}
         if self.has_last_succeeded {
             // The gateway may later be moved to a node that lacks its own batches, but has the earlier ones.
-            self.synced_to = EARLIER;
+            self.synced_to = self.earlier;
         }
         self.step().await.is_ok() && self.has_last_succeeded
     }

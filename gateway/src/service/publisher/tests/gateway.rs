@@ -9,6 +9,7 @@ use crate::{
     journal::{FleetDevice, JournaledMessage},
     service::publisher::{
         Capacity, Dropped, Hold, Incoming, Input, Outgoing, Publisher, Refusal, Route, RouteUpdate, Start, Submission,
+        Unrouted,
     },
 };
 use alloy_primitives::{Address, B256};
@@ -24,6 +25,7 @@ const RATE: usize = 50;
 
 pub(super) struct Gateway {
     pub(super) address: Address,
+    pub(super) accounts: Vec<Address>,
     pub(super) store: MemoryStore,
     /// `None` while the process is not running.
     pub(super) publisher: Option<Publisher>,
@@ -56,6 +58,7 @@ impl Gateway {
     pub(super) fn new(address: Address, now_ms: u64) -> Self {
         Self {
             address,
+            accounts: vec![address],
             store: MemoryStore::default(),
             publisher: None,
             absent_until_ms: 0,
@@ -106,8 +109,14 @@ impl Gateway {
         let (own, block) = (self.address, chain.height());
         let start = Start { block, time_ms: chain.blocks[block as usize].time_ms.min(now_ms) - 4_000 };
         (self.has_inherited, self.finished_until) = (true, block);
-        Publisher::open(&mut self.store, own, Box::new(move |batch| chain::signature(own, batch)), start, now_ms)
-            .unwrap()
+        Publisher::open(
+            &mut self.store,
+            &self.accounts,
+            Box::new(move |batch| chain::signature(own, batch)),
+            start,
+            now_ms,
+        )
+        .unwrap()
     }
 
     fn read_chain(&mut self, chain: &Chain, publisher: &mut Publisher, input: &mut Input) {
@@ -121,6 +130,7 @@ impl Gateway {
         input.block = chain.height().min(cursor + RATE as u64);
         let blocks = &chain.blocks[cursor as usize + 1..=input.block as usize];
         input.batches = blocks.iter().flat_map(|block| block.batches.iter().cloned()).collect();
+        input.batches.retain(|ingested| ingested.batch.stream.gateways.contains(&self.address));
         if input.block < chain.height() {
             return;
         }
@@ -134,7 +144,7 @@ impl Gateway {
         }
         let route = match chain.stream.gateways.contains(&self.address) {
             true => Ok(Route { stream: chain.stream.clone(), tenant: Tenant::Anyone }),
-            false => Err("unassigned"),
+            false => Err(Unrouted::Reassigned(chain.stream.clone())),
         };
         let update = |source| RouteUpdate { source, route: route.clone(), covers: self.store.last_number };
         input.routes = publisher.take_wanted_routes(|_| true, usize::MAX).into_iter().map(update).collect();

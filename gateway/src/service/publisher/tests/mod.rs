@@ -182,3 +182,25 @@ fn restored_journal_flags_what_it_repeats_and_nothing_later() {
         assert_eq!((flagged(&world), world.gateways[0].is_restored), (repeats, true));
     }
 }
+
+#[test]
+fn replacing_the_key_loses_nothing_in_either_order() {
+    for (seed, is_key_first) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
+        let (mut world, new) =
+            (World::new(seed, 1 + (seed % 2) as u8, false), alloy_primitives::Address::repeat_byte(9));
+        let old = world.gateways[0].address;
+        for is_key in [is_key_first, !is_key_first] {
+            world.run_with(10_100, World::send_traffic);
+            if is_key {
+                world.crash(0, 1_000);
+                world.gateways[0].address = new;
+                world.gateways[0].accounts.push(new);
+            } else {
+                world.chain.stream.gateways.iter_mut().filter(|one| **one == old).for_each(|one| *one = new);
+            }
+        }
+        run_with_faults(&mut world, inject_any_fault);
+        assert_only_flagged_duplicates(&world);
+        assert!(is_key_first || world.gateways.len() > 1 || flagged(&world) == 0);
+    }
+}

@@ -338,3 +338,20 @@ fn long_delay_makes_one_batch_per_period_without_takeovers_or_warnings() {
         assert_eq!((world.transactions()[0], world.transactions().iter().sum::<usize>()), (4, 4));
     }
 }
+
+#[test]
+fn message_of_a_reassigned_thing_is_kept_for_a_week_and_flagged_if_the_thing_returns() {
+    for (margin_ms, expected) in [(5_000, (1, 0)), (0, (0, 1))] {
+        let mut world = World::new(0, 1, false);
+        let gateways = std::mem::replace(&mut world.chain.stream.gateways, vec![Address::repeat_byte(9)]);
+        world.send(1, "open");
+        world.run(2_000);
+        assert!(world.gateways[0].statuses[0].problem.contains("pervade gateway replace"));
+        world.crash(0, 0);
+        world.now_ms += crate::service::limits::REASSIGNED_KEPT_MS - margin_ms;
+        world.run(1_000);
+        world.chain.stream.gateways = gateways;
+        world.drain(2_000);
+        assert_eq!((flagged(&world), world.gateways[0].dropped.len()), expected);
+    }
+}

@@ -30,7 +30,7 @@ struct Site {
 }
 
 fn open(store: &mut MemoryStore, now_ms: u64) -> Publisher {
-    Publisher::open(store, Address::ZERO, Box::new(|_| FixedBytes::ZERO), Start { block: 0, time_ms: 0 }, now_ms)
+    Publisher::open(store, &[Address::ZERO], Box::new(|_| FixedBytes::ZERO), Start { block: 0, time_ms: 0 }, now_ms)
         .unwrap()
 }
 

@@ -20,7 +20,7 @@ const OWN: Address = Address::repeat_byte(0xa1);
 const NOW_MS: u64 = 100_000;
 
 fn open(store: &mut MemoryStore) -> Publisher {
-    Publisher::open(store, OWN, Box::new(|_| FixedBytes::ZERO), Start { block: 1, time_ms: 2 }, NOW_MS).unwrap()
+    Publisher::open(store, &[OWN], Box::new(|_| FixedBytes::ZERO), Start { block: 1, time_ms: 2 }, NOW_MS).unwrap()
 }
 
 fn entry(thing: u8, owner: Address, payload: &'static str) -> JournaledMessage {

@@ -40,7 +40,7 @@ async fn writes(group: u64, period_ms: u64, delay_ms: u64) -> (u64, usize) {
     let (journal, mut chain) = (disk.restart(None), Chain::new(stream.clone(), START_MS));
     let start = Start { block: 0, time_ms: 0 };
     let open =
-        journal.transact(move |store| Publisher::open(store, OWN, Box::new(|_| FixedBytes::ZERO), start, START_MS));
+        journal.transact(move |store| Publisher::open(store, &[OWN], Box::new(|_| FixedBytes::ZERO), start, START_MS));
     let mut publisher = open.await.unwrap();
     disk.take_writes();
     for step in 0..2_000 {

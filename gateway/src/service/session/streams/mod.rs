@@ -13,7 +13,7 @@ use crate::{
         chain::TrustLevel,
         limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
         ownership::OwnedThing,
-        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start},
+        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start, Unrouted},
     },
 };
 use alloy_primitives::{Address, B256, U64};
@@ -98,12 +98,13 @@ impl Streams {
 impl Session {
     /// Loads the publisher from the journal.
     pub(super) async fn open_publisher(&mut self, state: &ServiceState) -> Result<(), GatewayError> {
-        let (own, now_ms) = (state.own, state.journal.now_ms());
+        let (accounts, now_ms) = (state.journal.accounts(), state.journal.now_ms());
         // The windows of the first messages start a little before their subscriptions.
         let margin_ms = 2 * CLOCK_SKEW_MAX.as_secs() * 1_000;
         let time_ms = self.head_ms().min(now_ms).saturating_sub(margin_ms);
         let (start, sign) = (Start { block: self.head.number.to(), time_ms }, self.confirmation_signer());
-        let open = move |transaction: &mut Transaction<'_>| Publisher::open(transaction, own, sign, start, now_ms);
+        let open =
+            move |transaction: &mut Transaction<'_>| Publisher::open(transaction, &accounts, sign, start, now_ms);
         let publisher = Box::new(state.journal.transact(open).await?);
         self.streams = Streams {
             admitted: Some(publisher.admitted()),
@@ -220,17 +221,18 @@ impl Session {
 }
 
 /// Returns the route of a thing or fleet, or the reason why this gateway cannot publish its unsigned messages.
-fn route(thing: Option<OwnedThing>, own: Address) -> Result<Route, &'static str> {
-    let OwnedThing { registered, principal } = thing.ok_or("the thing was retired before the message was published")?;
+fn route(thing: Option<OwnedThing>, own: Address) -> Result<Route, Unrouted> {
+    let OwnedThing { registered, principal } =
+        thing.ok_or(Unrouted::Gone("the thing was retired before the message was published"))?;
     let tenant = principal
-        .map_err(|_| "the thing passed to an owner that is not a tenant before the message was published")?
+        .map_err(|_| {
+            Unrouted::Gone("the thing passed to an owner that is not a tenant before the message was published")
+        })?
         .tenant;
-    if !registered.gateways.contains(&own) {
-        return Err("the thing was transferred or assigned to other gateways before the message was published");
-    }
     if !registered.trust_level.accepts_attestations() {
-        return Err("the thing stopped accepting unsigned messages before this one was published");
+        return Err(Unrouted::Gone("the thing stopped accepting unsigned messages before this one was published"));
     }
     let is_quorum = registered.trust_level == TrustLevel::Quorum;
-    Ok(Route { stream: Stream { owner: registered.owner, gateways: registered.gateways, is_quorum }, tenant })
+    let stream = Stream { owner: registered.owner, gateways: registered.gateways, is_quorum };
+    if stream.gateways.contains(&own) { Ok(Route { stream, tenant }) } else { Err(Unrouted::Reassigned(stream)) }
 }

@@ -1,0 +1,82 @@
+//! `pervade gateway replace`: moves an owner's things and allowance from one gateway account to another.
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{governance::format_wei, print_field},
+};
+use alloy_primitives::{Address, B256, U256};
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+use pervade_rpc_types::{GatewayStreams, RegisteredThing, ThingPage};
+use serde_json::json;
+use std::collections::BTreeSet;
+
+/// Arguments of `pervade gateway replace`.
+#[derive(Debug, Args)]
+pub struct ReplaceArgs {
+    /// Account that the gateway has had so far
+    #[arg(value_name = "OLD")]
+    pub old: Address,
+    /// Account of its new key. Restart the gateway with that key and the same journal
+    #[arg(value_name = "NEW")]
+    pub new: Address,
+    /// The owner of the things.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Runs the command. It can be repeated after an interruption.
+pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
+    let (old, new) = (args.old, args.new);
+    if old == new {
+        return Err(NodeError::Setting { setting: "NEW", reason: "must differ from OLD".into() });
+    }
+    let (account, mut moved) = (Account::open(&args.account).await?, 0);
+    let owner = account.address();
+    for thing in candidates(&account, old).await? {
+        let found: Option<RegisteredThing> = account.node.call("pervade_getThing", json!([thing])).await?;
+        let Some(found) = found.filter(|found| found.owner == owner && found.gateways.contains(&old)) else { continue };
+        let others = found.gateways.iter().filter(|gateway| **gateway != new);
+        let gateways: Vec<_> = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
+        if found.private && gateways.len() > 1 {
+            print_field("warning", &format!("devices of {thing} change gateways, which can lose messages in transit"));
+        }
+        account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await?;
+        moved += 1;
+    }
+    print_field("moved", &format!("{moved} things and fleets of {owner}"));
+    let allowance = async |gateway| account.view(THINGS_ADDRESS, &IThings::allowanceOfCall { owner, gateway }).await;
+    let remaining = allowance(old).await?.remaining;
+    if remaining > 0 {
+        let value = remaining.max(allowance(new).await?.remaining);
+        account.send(THINGS_ADDRESS, &IThings::setAllowanceCall { gateway: new, value }).await?;
+        account.send(THINGS_ADDRESS, &IThings::setAllowanceCall { gateway: old, value: 0 }).await?;
+        print_field("allowance", &format_wei(value));
+    }
+    let balance: U256 = account.node.call("eth_getBalance", json!([new, "latest"])).await?;
+    if balance.is_zero() {
+        print_field("warning", &format!("{new} has no funds for gas"));
+    }
+    print_field("next", "restart the gateway with the new key and the same journal directory");
+    Ok(())
+}
+
+/// Returns the account's public things and fleets, and the private streams of a gateway.
+async fn candidates(account: &Account, gateway: Address) -> Result<BTreeSet<B256>, NodeError> {
+    let (mut things, mut filter, mut cursor) = (BTreeSet::new(), json!({ "owner": account.address() }), None);
+    loop {
+        let page: ThingPage = account.node.call("pervade_getThings", json!([filter])).await?;
+        things.extend(page.things.iter().map(|listed| listed.fleet.unwrap_or(listed.thing)));
+        let Some(next) = page.next else { break };
+        filter["cursor"] = json!(next);
+    }
+    loop {
+        let page: GatewayStreams = account.node.call("pervade_getGatewayStreams", json!([gateway, cursor])).await?;
+        things.extend(page.streams);
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(things);
+        }
+    }
+}
