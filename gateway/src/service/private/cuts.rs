@@ -143,6 +143,13 @@ pub(super) fn batch(
     Ok(Some(Batch { messages, has_more: end < numbers.end }))
 }
 
+/// Removes the first uncommitted batch and its messages. No commitment may be pending.
+pub(super) fn skip(transaction: &mut Transaction<'_>, stream: B256) -> Result<(), JournalError> {
+    let Some(mut cuts) = load(transaction, stream)?.filter(|cuts| !cuts.ends.is_empty()) else { return Ok(()) };
+    transaction.remove_private(stream, cuts.ends.remove(0))?;
+    store(transaction, stream, &cuts)
+}
+
 /// Removes all messages and the record of a stream. Returns the number of messages.
 pub(super) fn discard(transaction: &mut Transaction<'_>, stream: B256) -> Result<u64, JournalError> {
     let numbers = transaction.private_numbers(stream)?;

@@ -8,6 +8,7 @@ use crate::{
     service::{
         limits::PRIVATE_TICK,
         publisher::Hold,
+        status::count_messages,
         transactions::{GAS_MAX, gas_limit},
     },
 };
@@ -20,7 +21,7 @@ use pervade_private_streams::{DeviceMessage, encode_messages};
 use pervade_rpc_types::{PrivateBatchHeader, PrivateSubmission};
 use serde::Deserialize;
 use serde_json::json;
-use std::sync::atomic::Ordering;
+use std::{collections::BTreeSet, sync::atomic::Ordering};
 use tokio::sync::oneshot;
 
 /// A `commit` transaction for the service loop to send.
@@ -80,13 +81,25 @@ impl Ledger for NodeLedger<'_> {
         Ok(self.context.chain.head().await.map_err(node_hold)?.timestamp.to::<u64>().saturating_mul(1_000))
     }
 
-    async fn stage(&mut self, sequence: u64, messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, Hold> {
+    async fn stage(&mut self, sequence: u64, mut messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, Hold> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Staging {
+            #[serde(flatten)]
+            header: PrivateBatchHeader,
+            #[serde(default)]
+            not_enrolled: BTreeSet<String>,
+        }
         let (stream, gateway, count) = (self.stream, self.context.own, messages.len());
         let encoded = encode_messages(&messages).into();
-        drop(messages);
         let params = json!([PrivateSubmission { stream, gateway, sequence: U64::from(sequence), messages: encoded }]);
-        let header: PrivateBatchHeader =
+        let Staging { header, not_enrolled } =
             self.context.chain.rpc("pervade_submitPrivateBatch", params).await.map_err(node_hold)?;
+        messages.retain(|message| !not_enrolled.contains(&message.device_id));
+        if messages.len() < count {
+            count_messages("unenrolled", count - messages.len());
+            return if messages.is_empty() { Ok(header) } else { self.stage(sequence, messages).await };
+        }
         if header.count as usize != count {
             return Err(node_hold(format!("the node has stored {} of a batch's {count} messages", header.count)));
         }

@@ -29,7 +29,8 @@ pub(super) trait Ledger: Send {
     /// Returns the time of the latest block in Unix milliseconds.
     async fn time_ms(&mut self) -> Result<u64, Hold>;
 
-    /// Has the node store a batch durably, and returns what to commit.
+    /// Has the node store a batch durably, and returns what to commit. The messages of devices that are not
+    /// enrolled are left out, so the count can be lower, or zero.
     async fn stage(&mut self, sequence: u64, messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, Hold>;
 
     /// Sends a transaction.
@@ -71,11 +72,11 @@ impl PrivatePublisher {
         let mut sent = committed;
         let has_more = self.send_batches(ledger, &mut sent).await;
         if sent == committed {
-            has_more?;
+            let has_more = has_more?;
             if is_heartbeat_due {
                 heartbeat(ledger).await?;
             }
-            return Ok(Round { has_committed: is_heartbeat_due, has_more: false });
+            return Ok(Round { has_committed: is_heartbeat_due, has_more });
         }
         ledger.finish().await;
         if self.settle(ledger).await? < Some(sent) {
@@ -100,6 +101,12 @@ impl PrivatePublisher {
             }
             let sequence = sent.saturating_add(1);
             let header = ledger.stage(sequence, batch.messages).await?;
+            if header.count == 0 {
+                if position == 0 {
+                    return self.skip(ledger, *sent).await.map(|()| batch.has_more);
+                }
+                return Ok(true);
+            }
             // A device whose clock is fast dates its readings up to half a minute after their arrival.
             if exceeds(header.last_ms.to(), ledger.time_ms().await?) {
                 if position > 0 {
@@ -117,6 +124,17 @@ impl PrivatePublisher {
             }
         }
         Ok(true)
+    }
+
+    /// Removes the batch after `committed`, of which the node accepts nothing. Its sequence number is used again, so a
+    /// heartbeat first proves that no earlier attempt has taken it.
+    async fn skip(&self, ledger: &mut impl Ledger, committed: u64) -> Result<(), Hold> {
+        heartbeat(ledger).await?;
+        if self.settle(ledger).await? == Some(committed) {
+            let stream = self.stream;
+            self.transact(move |transaction| cuts::skip(transaction, stream)).await?;
+        }
+        Ok(())
     }
 
     /// Handles messages that are too far ahead of the latest block to be committed. That block may only be old, so a

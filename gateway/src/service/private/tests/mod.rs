@@ -36,7 +36,7 @@ async fn drain(journal: &Journal, world: &mut World) {
     (world.faults, world.crash_in) = (0.0, None);
     // A round fails if it repeats a commitment that was still pending, or if the node is behind.
     for _ in 0..100 {
-        if round(journal, world).await.flatten().is_some_and(|round| !round.has_committed) {
+        if round(journal, world).await.flatten().is_some_and(|round| !round.has_committed && !round.has_more) {
             return;
         }
     }
@@ -189,4 +189,11 @@ async fn new_key_commits_the_rest_and_flags_what_the_old_one_may_have_committed(
         // The batch is cut after the two steps of reading the sequence number.
         assert!(committed.eq([(1, steps >= 2), (2, new.earlier > 0)]), "after {steps} steps");
     }
+}
+
+#[tokio::test]
+async fn batch_without_an_enrolled_device_takes_no_sequence_number() {
+    let messages =
+        [(0, 0), (9_999, 1), (0, 2), (0, 2)].map(|(device, hour)| message(device, hour * HOUR_MS, Vec::new()));
+    assert_eq!(batch_sizes(messages.into_iter()).await, [1, 2]);
 }
