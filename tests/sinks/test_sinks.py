@@ -9,6 +9,7 @@ import subprocess
 import threading
 import unittest
 from decimal import Decimal
+from urllib.parse import urlsplit
 
 import confluent_kafka
 import kills
@@ -165,6 +166,7 @@ class Sinks(unittest.TestCase):
         sink = self.node.sink("password", url, "--schema", "erp", "--secret", secret)
         self.assert_recovers(sink, "password", "authentication", 'password authentication failed for user', lambda: secret.write_text("right\n"))
         self.assertNotIn("hunter2", sink.log())
+        self.once(url, "--schema", "erp", *self.credentials(url, kind="basic", user="erp", secret="password"))
         check_exactly_once(self.expected, stored_readings(self.postgres, "erp"))
 
     def test_postgres_verifies_the_certificate(self):
@@ -179,7 +181,19 @@ class Sinks(unittest.TestCase):
         self.postgres.query("CREATE USER certified SUPERUSER")
         arguments = [self.postgres.url.replace("//postgres", "//certified"), "--schema", "certified", "--ca", "ca.pem"]
         self.assertIn("client certificate", self.once(*arguments, succeeds=False))
-        self.once(*arguments, "--certificate", "ca.pem", "--key", "key.pem")
+        self.once(*arguments, *self.credentials(self.postgres.url, kind="certificate", certificate="ca.pem", key="key.pem"))
+        self.once(arguments[0] + "?sslcert=ca.pem&sslkey=key.pem", *arguments[1:])
+
+    def test_postgres_trusts_only_sslrootcert(self):
+        other = ROOT / "gateway/tests/data/tls/other-ca.pem"
+        self.assertIn("UnknownIssuer", self.once(f"{self.postgres.url}?sslrootcert={other}", "--ca", "ca.pem", succeeds=False))
+
+    def credentials(self, url, **fields):
+        """Writes a gateway's configuration with one credential, and returns the flag that names it."""
+        fields |= {"host": urlsplit(url).hostname, "port": urlsplit(url).port, "tenants": []}
+        lines = ["attempt_ms = 1", "[[credential]]", *(f"{name} = {value!r}" for name, value in fields.items())]
+        (self.scope.path / "gateway.toml").write_text("\n".join(lines))
+        return "--credentials", "gateway.toml"
 
     def empty_schema(self, schema):
         self.store(schema, "--events", "none")
@@ -291,11 +305,17 @@ class Sinks(unittest.TestCase):
         secret = new_secret()
         (self.scope.path / "signing").write_text(secret)
         (self.scope.path / "token").write_text("t0ken\n")
-        for name, value, flags in [("authorization", "Bearer t0ken", []), ("x-api-key", "t0ken", ["--header", "X-Api-Key"])]:
+        for kind, name, value, more in [
+            ("bearer", "authorization", "Bearer t0ken", {}),
+            ("apikey", "x-api-key", "t0ken", {"header": "X-Api-Key"}),
+            ("basic", "authorization", "Basic dTp0MGtlbg==", {"user": "u"}),
+        ]:
             url = self.receive(secret, lambda _, request: 200 if request["headers"].get(name) == value else 401)
-            arguments = [url, "--secret", "signing", "--cursor", f"{name}.cursor", "--events", "firing"]
-            self.assertIn("--token", self.once(*arguments, succeeds=False))
-            self.once(*arguments, "--token", "token", *flags)
+            arguments = [url, "--secret", "signing", "--cursor", f"{kind}.cursor", "--events", "firing"]
+            self.assertIn("--credentials", self.once(*arguments, succeeds=False))
+            self.once(*arguments, *self.credentials(url, kind=kind, secret="token", **more))
+        other = self.credentials("http://127.0.0.1:1", kind="bearer", secret="token")
+        self.assertIn("no credential with the host and port", self.once(*arguments, *other, succeeds=False))
 
     def test_webhook_gets_a_notice_for_an_event_that_it_finds_too_large(self):
         secret, large, accepted = new_secret(), self.expected[3].id, []

@@ -31,18 +31,10 @@ pub struct SinkConfig {
     /// PEM file with additional certificate authorities, or with the target's own certificate
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// PEM file with a client certificate to present to the target
+    /// TOML file with `ca` and `[[credential]]` sections, as in a gateway's configuration: passwords, tokens, API keys and
+    /// client certificates
     #[arg(long, value_name = "FILE")]
-    pub certificate: Option<PathBuf>,
-    /// PEM file with the private key of --certificate
-    #[arg(long, value_name = "FILE")]
-    pub key: Option<PathBuf>,
-    /// File with a bearer token or an API key for a webhook
-    #[arg(long, value_name = "FILE")]
-    pub token: Option<PathBuf>,
-    /// Header whose whole value is the token, such as X-Api-Key [default: Authorization: Bearer TOKEN]
-    #[arg(long, value_name = "NAME")]
-    pub header: Option<String>,
+    pub credentials: Option<PathBuf>,
     /// PostgreSQL schema for the tables and the cursor [default: pervade]
     #[arg(long, value_name = "NAME")]
     pub schema: Option<String>,
@@ -192,13 +184,17 @@ pub fn read_sinks_file(path: &Path) -> Result<Vec<SinkConfig>, SinkError> {
         #[serde(default)]
         sink: Vec<SinkConfig>,
     }
+    Ok(read_toml::<SinksFile>(path)?.sink)
+}
+
+pub(crate) fn read_toml<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, SinkError> {
     let text = std::fs::read_to_string(path).map_err(SinkError::file(path))?;
     // The default message quotes the line, which can contain a password.
     let invalid = |error: toml::de::Error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         SinkError::config(format!("{}, line {}: {}", path.display(), before.split('\n').count(), error.message()))
     };
-    Ok(toml::from_str::<SinksFile>(&text).map_err(invalid)?.sink)
+    toml::from_str(&text).map_err(invalid)
 }
 
 #[cfg(test)]

@@ -1,8 +1,12 @@
-//! The TLS client settings that gateways and sinks share.
+//! The TLS client settings and the credentials that gateways and sinks share.
 //!
 //! A server is trusted if its certificate was issued by a bundled, system or configured authority, or is itself one of
 //! the configured certificates. Either way, the certificate must be current and name the host. Verification cannot be
 //! turned off.
+mod credential;
+
+pub use credential::{Credential, CredentialSection, KeyPlacement, Secret, is_reserved_header};
+
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
@@ -49,6 +53,17 @@ impl Trust {
         let configured = configured.ok_or(TlsError::Certificates)?.concat();
         let algorithms = ring::default_provider().signature_verification_algorithms;
         Ok(Arc::new(Self { configured, roots: OnceLock::new(), algorithms }))
+    }
+
+    /// Trusts only the certificates in PEM documents.
+    ///
+    /// # Errors
+    /// Returns [`TlsError::Certificates`] if a document has none.
+    pub fn only(documents: &[Vec<u8>]) -> Result<Arc<Self>, TlsError> {
+        let (trust, mut roots) = (Self::new(documents)?, RootCertStore::empty());
+        roots.add_parsable_certificates(trust.configured.iter().cloned());
+        trust.roots.get_or_init(|| roots);
+        Ok(trust)
     }
 
     /// Returns the settings for a connection. `own` is a PEM document with the client's certificate and key.
@@ -142,7 +157,7 @@ pub fn with_advice(message: String) -> String {
         ("UnknownIssuer", "; add the server's certificate or its issuer to the setting `ca`"),
         ("not valid for name", "; connect by one of its names, or issue it again with the host as a subjectAltName"),
         ("UnsupportedCertVersion", "; issue the certificate again, with the host as a subjectAltName"),
-        ("CertificateRequired", "; the server wants a client certificate, so set `certificate` and `key`"),
+        ("CertificateRequired", "; the server wants a client certificate, so add a credential of that kind"),
     ];
     let advice = advice.into_iter().find(|(symptom, _)| message.contains(symptom));
     message + advice.unwrap_or_default().1

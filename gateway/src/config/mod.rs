@@ -48,7 +48,8 @@ mod batch;
 mod credential;
 mod private;
 
-pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret, is_reserved_header};
+pub(crate) use credential::CredentialEntry;
+pub(crate) use pervade_tls::{Credential, KeyPlacement, Secret, is_reserved_header};
 pub(crate) use private::{PrivateSettings, Split};
 
 use crate::{
@@ -316,7 +317,8 @@ impl GatewayConfig {
                 .credential
                 .into_iter()
                 .enumerate()
-                .map(|(i, credential)| credential.check(i, directory, &enumerate("credential")))
+                .filter(|(_, section)| !section.sinks_only)
+                .map(|(i, section)| CredentialEntry::new(section, i, directory))
                 .collect::<Result<_, _>>()?,
             keys: parsed
                 .keys

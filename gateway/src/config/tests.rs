@@ -121,3 +121,11 @@ fn rejects_sections_that_serve_nobody_and_secrets_that_serve_anyone() {
     let error = GatewayConfig::default().allow_url("mqtt://localhost", &[]).unwrap_err();
     assert!(error.to_string().contains("--gateway.tenants"), "{error}");
 }
+
+#[test]
+fn skips_the_credentials_of_sinks() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "[[credential]]\nhost = 'a.b'\nport = 1\nkind = 'bearer'\nsecret = 'x'\nsinks_only = true")
+        .unwrap();
+    assert!(GatewayConfig::read(file.path()).unwrap().credentials.is_empty());
+}

@@ -2,7 +2,7 @@
 //!
 //! Each partition has one request in flight, which all in-sync replicas must acknowledge. A retry can therefore repeat
 //! records, but a record never arrives before an earlier one has.
-use super::{CLOUD_EVENT_TYPE, CursorFile, Target, secret, tls, within};
+use super::{CLOUD_EVENT_TYPE, CursorFile, Login, Target, secret, within};
 use crate::{Batch, Cursor, SinkConfig, SinkError, error::with_causes};
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
@@ -91,12 +91,13 @@ impl KafkaAddress {
             ..BackoffConfig::default()
         };
         let mut builder = ClientBuilder::new(self.brokers.clone()).client_id("pervade").backoff_config(backoff);
+        let login = Login::read(config, self.brokers.first().map_or("", String::as_str))?;
         if self.has_tls {
-            builder = builder.tls_config(Arc::new(tls(config)?));
+            builder = builder.tls_config(Arc::new(login.tls()?));
         }
-        if let Some(user) = &self.user {
-            let (name, in_url) = user.split_once(':').unwrap_or((user, ""));
-            let password = secret(config.secret.as_deref())?.unwrap_or_else(|| in_url.to_owned());
+        let in_url = self.user.as_deref().map(|user| user.split_once(':').unwrap_or((user, "")));
+        if let Some((name, given)) = login.basic().or(in_url) {
+            let password = secret(config.secret.as_deref())?.unwrap_or_else(|| given.to_owned());
             builder = builder.sasl_config((self.mechanism)(Credentials::new(name.to_owned(), password)));
         }
         let client = builder.build().await.map_err(explain)?;

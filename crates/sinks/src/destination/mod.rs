@@ -1,6 +1,7 @@
 //! The systems to which sinks deliver. A new one implements [`Target`] and becomes a variant of [`Destination`].
 mod cursor_file;
 mod kafka;
+mod login;
 mod postgres;
 mod webhook;
 
@@ -8,13 +9,9 @@ use crate::{Batch, Cursor, SinkConfig, SinkError};
 use alloy_primitives::{B256, hex, keccak256};
 use async_trait::async_trait;
 use cursor_file::CursorFile;
+use login::Login;
 use pervade_rpc_types::SinkProblem;
-use pervade_tls::Trust;
-use rustls::ClientConfig;
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 /// The maximum time to connect to a target.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(15);
@@ -63,11 +60,7 @@ impl Destination {
             ("schema", config.schema.is_some() && !matches!(destination, Self::Postgres(_))),
             ("cursor", config.cursor.is_some() && !destination.needs_cursor_file()),
             ("connections", config.connections.is_some() && !matches!(destination, Self::Webhook(_))),
-            ("token", config.token.is_some() && !matches!(destination, Self::Webhook(_))),
         ];
-        if config.header.is_some() && config.token.is_none() {
-            return Err(SinkError::config("--header: name the file with its value in --token"));
-        }
         match misplaced.into_iter().find(|(_, is_misplaced)| *is_misplaced) {
             Some((flag, _)) => Err(SinkError::config(format!("--{flag} does not apply to this kind of target"))),
             None => Ok(destination),
@@ -128,16 +121,6 @@ fn secret(file: Option<&Path>) -> Result<Option<String>, SinkError> {
     let Some(path) = file else { return Ok(None) };
     let text = std::fs::read_to_string(path).map_err(SinkError::file(path))?;
     Ok(Some(text.lines().next().unwrap_or_default().to_owned()))
-}
-
-/// Reads the files of the TLS settings.
-fn tls(config: &SinkConfig) -> Result<ClientConfig, SinkError> {
-    let read = |path: &PathBuf| std::fs::read(path).map_err(SinkError::file(path));
-    let trust = Trust::new(config.ca.as_ref().map(read).transpose()?.as_slice());
-    let trust = trust.map_err(|error| SinkError::config(format!("--ca: {error}")))?;
-    let own = config.certificate.iter().chain(&config.key).map(read).collect::<Result<Vec<_>, _>>()?;
-    let own = (!own.is_empty()).then(|| own.join(&b'\n'));
-    trust.client(own.as_deref()).map_err(|error| SinkError::config(format!("--certificate and --key: {error}")))
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Posts each event as a CloudEvent in structured mode, signed by the Standard Webhooks convention.
-use super::{CLOUD_EVENT_TYPE, CONNECT_TIME_MAX, CursorFile, Target, secret, tls};
+use super::{CLOUD_EVENT_TYPE, CONNECT_TIME_MAX, CursorFile, Login, Target};
 use crate::{Batch, Cursor, Event, EventId, SinkConfig, SinkError, error::with_causes};
 use alloy_primitives::{B256, keccak256};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::future::join_all;
 use pervade_rpc_types::SinkProblem;
+use pervade_tls::{Credential, KeyPlacement};
 use reqwest::{Client, StatusCode, header, redirect};
 use standardwebhooks::{HEADER_WEBHOOK_ID, HEADER_WEBHOOK_SIGNATURE, HEADER_WEBHOOK_TIMESTAMP, Webhook};
 use std::{
@@ -79,16 +80,19 @@ impl WebhookAddress {
     }
 
     pub(super) fn connect(&self, config: &SinkConfig, cursor: CursorFile) -> Result<WebhookTarget, SinkError> {
+        let mut url = self.url.clone();
+        let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+        let login = Login::read(config, &format!("{host}:{port}"))?;
         let client = Client::builder()
-            .use_preconfigured_tls(tls(config)?)
-            .default_headers(credential(config)?)
+            .use_preconfigured_tls(login.tls()?)
+            .default_headers(authenticate(&login, &mut url)?)
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIME_MAX)
             .timeout(REQUEST_TIME_MAX)
             .user_agent(concat!("pervade/", env!("CARGO_PKG_VERSION")));
         Ok(WebhookTarget {
             client: client.build().map_err(|error| SinkError::config(with_causes(&error)))?,
-            url: self.url.clone(),
+            url,
             connections: self.connections,
             signers: read_secrets(config.secret.as_deref().unwrap_or(Path::new("")))?,
             cursor,
@@ -96,19 +100,28 @@ impl WebhookAddress {
     }
 }
 
-/// Returns the header that carries the token, if there is one.
-fn credential(config: &SinkConfig) -> Result<header::HeaderMap, SinkError> {
-    let Some(token) = secret(config.token.as_deref())? else { return Ok(header::HeaderMap::new()) };
-    let (name, value) = match &config.header {
-        Some(name) => {
-            (name.parse().map_err(|_| SinkError::config("--header: expected only a name, such as X-Api-Key"))?, token)
-        }
-        None => (header::AUTHORIZATION, format!("Bearer {token}")),
-    };
-    let value = header::HeaderValue::from_str(&value);
-    let mut value = value.map_err(|_| SinkError::config("--token: the file contains control characters"))?;
-    value.set_sensitive(true);
-    Ok([(name, value)].into_iter().collect())
+/// Returns the headers that carry the credentials, and adds the others to the URL.
+fn authenticate(login: &Login, url: &mut Url) -> Result<header::HeaderMap, SinkError> {
+    let mut headers = header::HeaderMap::new();
+    for credential in &login.credentials {
+        let (name, value) = match credential {
+            Credential::Basic { user, password } => {
+                (header::AUTHORIZATION, format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.0))))
+            }
+            Credential::Bearer { token } => (header::AUTHORIZATION, format!("Bearer {}", token.0)),
+            Credential::ApiKey { key, placement: KeyPlacement::Header(name) } => (name.clone(), key.0.clone()),
+            Credential::ApiKey { key, placement: KeyPlacement::Query(name) } => {
+                url.query_pairs_mut().append_pair(name, &key.0);
+                continue;
+            }
+            Credential::Certificate { .. } => continue,
+        };
+        let value = header::HeaderValue::from_str(&value);
+        let mut value = value.map_err(|_| SinkError::config("--credentials: a secret contains control characters"))?;
+        value.set_sensitive(true);
+        headers.entry(name).or_insert(value);
+    }
+    Ok(headers)
 }
 
 /// Reads one secret per line, or creates the file with a new one. Several secrets allow a rotation without downtime.
@@ -191,9 +204,10 @@ impl WebhookTarget {
             return Ok(());
         }
         let (problem, hint) = match status {
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                (SinkProblem::Authentication, "; check --token, both clocks, and that the receiver has the --secret")
-            }
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => (
+                SinkProblem::Authentication,
+                "; check --credentials, both clocks, and that the receiver has the --secret",
+            ),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::INSUFFICIENT_STORAGE => (SinkProblem::Full, ""),
             status if status.is_server_error() => (SinkProblem::Unreachable, ""),
             status if status.is_redirection() => {

@@ -5,7 +5,7 @@
 mod copy;
 mod schema;
 
-use super::{Target, other_chain, secret, tls, within};
+use super::{Login, Target, login::read, other_chain, secret, within};
 use crate::{
     Batch, Cursor, Event, SinkConfig, SinkError,
     error::with_causes,
@@ -17,8 +17,9 @@ use bytes::{Bytes, BytesMut};
 use copy::storable;
 use futures_util::SinkExt;
 use pervade_rpc_types::SinkProblem;
+use pervade_tls::{Credential, Secret};
 use serde_json::{Value, json};
-use std::{net::IpAddr, pin::pin, time::Duration};
+use std::{net::IpAddr, path::PathBuf, pin::pin, time::Duration};
 use tokio::task::JoinSet;
 use tokio_postgres::{
     Client, Config, Transaction,
@@ -59,30 +60,35 @@ pub(super) struct PostgresTarget {
 /// The thing, subject, mapping and property that identify a series.
 type SeriesKey = [B256; 4];
 
-/// Moves libpq's parameters for TLS files from the URL into the settings, which take precedence.
-fn with_tls_files(sink: &SinkConfig) -> SinkConfig {
-    let (mut moved, mut others) = (sink.clone(), Vec::new());
-    let Some((address, query)) = sink.url.rsplit_once('?') else { return moved };
+/// The TLS files that libpq's parameters name.
+#[derive(Default)]
+struct TlsFiles {
+    root: Option<PathBuf>,
+    /// The client's certificate and key.
+    own: Vec<PathBuf>,
+}
+
+/// Takes the parameters for TLS files out of a URL.
+fn split_tls_files(url: &str) -> (String, TlsFiles) {
+    let (mut files, mut others) = (TlsFiles::default(), Vec::new());
+    let Some((address, query)) = url.rsplit_once('?') else { return (url.to_owned(), files) };
     for pair in query.split('&') {
         let escaped = pair.replace('+', "%2B");
         let (name, file) = url::form_urlencoded::parse(escaped.as_bytes()).next().unwrap_or_default();
         match &*name {
-            "sslrootcert" if file == "system" => {}
-            "sslrootcert" => moved.ca = moved.ca.or(Some(file.into_owned().into())),
-            "sslcert" => moved.certificate = moved.certificate.or(Some(file.into_owned().into())),
-            "sslkey" => moved.key = moved.key.or(Some(file.into_owned().into())),
+            "sslrootcert" => files.root = (file != "system").then(|| file.into_owned().into()),
+            "sslcert" | "sslkey" => files.own.push(file.into_owned().into()),
             _ => others.push(pair),
         }
     }
-    SinkConfig { url: format!("{address}?{}", others.join("&")), ..moved }
+    (format!("{address}?{}", others.join("&")), files)
 }
 
 impl PostgresAddress {
     pub(super) fn parse(sink: &SinkConfig) -> Result<Self, SinkError> {
-        let sink = &with_tls_files(sink);
+        let (url, _) = split_tls_files(&sink.url);
         // Certificates are always verified, which libpq calls `verify-full`.
-        let url =
-            sink.url.replace("sslmode=verify-full", "sslmode=require").replace("sslmode=verify-ca", "sslmode=require");
+        let url = url.replace("sslmode=verify-full", "sslmode=require").replace("sslmode=verify-ca", "sslmode=require");
         let config = url.parse::<Config>();
         let mut config =
             config.map_err(|error| SinkError::config(format!("the URL is invalid: {}", with_causes(&error))))?;
@@ -91,7 +97,7 @@ impl PostgresAddress {
                 Host::Tcp(name) => name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()),
                 Host::Unix(_) => true,
             };
-            let is_plain = config.get_hosts().iter().all(is_local) && sink.ca.is_none() && sink.certificate.is_none();
+            let is_plain = config.get_hosts().iter().all(is_local);
             config.ssl_mode(if is_plain { SslMode::Disable } else { SslMode::Require });
         }
         if config.get_application_name().is_none() {
@@ -105,23 +111,41 @@ impl PostgresAddress {
         Ok(Self { config, schema })
     }
 
-    pub(super) fn describe(&self) -> String {
+    fn server(&self) -> String {
         let host = match self.config.get_hosts().first() {
             Some(Host::Tcp(name)) => name.clone(),
             Some(Host::Unix(directory)) => directory.display().to_string(),
             None => String::new(),
         };
         let port = self.config.get_ports().first().copied().unwrap_or(DEFAULT_PORT);
+        format!("{host}:{port}")
+    }
+
+    pub(super) fn describe(&self) -> String {
         let database = self.config.get_dbname().or(self.config.get_user()).unwrap_or_default();
-        format!("postgres://{host}:{port}/{database}, schema {}", self.schema)
+        format!("postgres://{}/{database}, schema {}", self.server(), self.schema)
     }
 
     pub(super) async fn connect(&self, sink: &SinkConfig, genesis_hash: B256) -> Result<PostgresTarget, SinkError> {
         let mut config = self.config.clone();
+        let (mut login, (url, files)) = (Login::read(sink, &self.server())?, split_tls_files(&sink.url));
+        if let Some(root) = files.root {
+            (login.authorities, login.is_exclusive) = (vec![root], true);
+        }
+        if !files.own.is_empty() {
+            let parts = files.own.iter().map(|path| read(path)).collect::<Result<Vec<_>, _>>()?;
+            login.credentials.insert(0, Credential::Certificate { pem: Secret(parts.join("\n")) });
+        }
+        if login.has_certificates() && !url.contains("sslmode=") {
+            config.ssl_mode(SslMode::Require);
+        }
+        if let Some((user, password)) = login.basic() {
+            config.user(user).password(password);
+        }
         if let Some(password) = secret(sink.secret.as_deref())? {
             config.password(password);
         }
-        let tls = MakeRustlsConnect::new(tls(&with_tls_files(sink))?);
+        let tls = MakeRustlsConnect::new(login.tls()?);
         let (mut client, connection) = config.connect(tls).await.map_err(explain)?;
         let mut task = JoinSet::new();
         task.spawn(connection);
