@@ -66,6 +66,7 @@ mod tenant;
 mod thing;
 mod tls;
 mod transport;
+mod unpacker;
 mod webhook;
 
 pub use command::{COMMAND_TERM, CommandOutcome};

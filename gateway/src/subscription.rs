@@ -9,13 +9,13 @@
 //! A lost connection is reported once and then reestablished, using exponential backoff with jitter. Messages that were
 //! delivered on the old connection but not accepted are delivered again.
 use crate::{
-    compression::decompress,
     device_field::DeviceField,
     error::{Failure, FailureCode},
     identity::{ConnectionId, Identity, StreamPosition, Variables},
     limits,
     sparkplug::SparkplugHost,
     telegram::Decryptor,
+    unpacker::Unpacker,
 };
 use bytes::Bytes;
 use futures_util::Stream;
@@ -39,15 +39,14 @@ pub struct Subscription {
     messages: mpsc::Receiver<Result<InboundMessage, Failure>>,
     task: JoinHandle<()>,
     established: Arc<AtomicBool>,
-    decryptor: Option<Decryptor>,
-    decompresses: bool,
-    device_field: Option<DeviceField>,
+    /// A subscriber that keeps the messages that cannot be unpacked takes this, and applies it itself.
+    pub(crate) unpacker: Unpacker,
 }
 
 /// A message that a device published.
 #[derive(Debug)]
 pub struct InboundMessage {
-    /// The payload, at most [`limits::UPLINK_BYTES_MAX`] bytes.
+    /// The payload, at most [`limits::UPLINK_BYTES_MAX`] bytes, or [`limits::MQTT_UPLINK_BYTES_MAX`] over MQTT.
     pub body: Bytes,
     /// The media type, if the protocol provides one.
     pub content_type: Option<String>,
@@ -156,19 +155,19 @@ impl Subscription {
 
     /// Sets the decryptor for a subscription whose messages are encrypted telegrams.
     pub(crate) fn with_decryptor(mut self, decryptor: Option<Decryptor>) -> Self {
-        self.decryptor = decryptor;
+        self.unpacker.decryptor = decryptor;
         self
     }
 
     /// Sets whether compressed payloads are unpacked.
     pub(crate) fn with_decompression(mut self, is_enabled: bool) -> Self {
-        self.decompresses = is_enabled;
+        self.unpacker.decompresses = is_enabled;
         self
     }
 
     /// Sets the member of the payload that identifies a fleet's device.
     pub(crate) fn with_device_field(mut self, device_field: Option<DeviceField>) -> Self {
-        self.device_field = device_field;
+        self.unpacker.device_field = device_field;
         self
     }
 
@@ -178,21 +177,7 @@ impl Subscription {
     /// Returns a failure that names the message's origin. The message is acknowledged in that case to prevent endless
     /// redelivery.
     fn open(&self, mut message: InboundMessage) -> Result<InboundMessage, Failure> {
-        let mut open = || {
-            if self.decompresses
-                && let Some(plain) = decompress(&message.body, limits::UPLINK_BYTES_MAX)?
-            {
-                message.body = plain.into();
-            }
-            if let Some(decryptor) = &self.decryptor {
-                (message.body, message.content_type) = (decryptor.decrypt(&message.body)?, None);
-            }
-            if let Some(field) = &self.device_field {
-                message.variables.push(field.read(&message.body)?);
-            }
-            Ok::<_, Failure>(())
-        };
-        let Err(failure) = open() else { return Ok(message) };
+        let Err(failure) = self.unpacker.unpack(&mut message) else { return Ok(message) };
         match failure.code {
             FailureCode::TooLarge => message.ack_handle.refuse(),
             _ => message.ack_handle.accept(),
@@ -237,7 +222,7 @@ impl Subscription {
                 delay = delay.saturating_mul(2).min(limits::RECONNECT_DELAY_MAX);
             }
         });
-        Self { messages, task, established, decryptor: None, decompresses: false, device_field: None }
+        Self { messages, task, established, unpacker: Unpacker::default() }
     }
 }
 
@@ -246,7 +231,7 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.messages.poll_recv(context) {
-            Poll::Ready(Some(Ok(message))) if message.presence.is_none() => Poll::Ready(Some(self.open(message))),
+            Poll::Ready(Some(Ok(message))) => Poll::Ready(Some(self.open(message))),
             other => other,
         }
     }

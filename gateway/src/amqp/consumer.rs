@@ -149,8 +149,10 @@ pub(super) async fn run_subscription(
                     // Closing the connection returns the message to its queue.
                     return Err(Failure::unreachable("message was released without acknowledgment; reconnecting"));
                 }
-                sink.position = match id {
-                    MessageId::Offset(offset) => Some(StreamPosition::After { endpoint, offset }),
+                sink.position = match (id, sink.position) {
+                    // A dead letter is settled after later messages.
+                    (MessageId::Offset(late), Some(StreamPosition::After { offset, .. })) if late < offset => sink.position,
+                    (MessageId::Offset(offset), _) => Some(StreamPosition::After { endpoint, offset }),
                     _ => None,
                 };
                 let is_dead = settlement.is_refused && !matches!(id, MessageId::Offset(_));

@@ -4,7 +4,6 @@ use crate::{
     error::Failure,
     filter::{NameRules, TopicFilter},
     identity::Variables,
-    limits,
     policy::Policy,
     sparkplug::{self, SEQUENCE_TERM, SparkplugEvent, SparkplugHost, TopicScope},
     subscription::{Delivery, Presence, SubscriptionSink},
@@ -116,11 +115,6 @@ impl<'a> Route<'a> {
     /// Returns the topics that identify the session. The two sets of Sparkplug topics overlap, so each has its own.
     fn session_topics(&self) -> String {
         if self.is_sparkplug { self.topics.join(" ") } else { self.target.path.clone() }
-    }
-
-    /// Returns the maximum payload size. It is higher for Sparkplug because birth certificates are large.
-    pub(super) fn payload_bytes_max(&self) -> usize {
-        if self.is_sparkplug { limits::RESPONSE_BYTES_MAX } else { limits::UPLINK_BYTES_MAX }
     }
 
     pub(super) async fn subscribe(

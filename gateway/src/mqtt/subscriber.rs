@@ -59,7 +59,7 @@ pub(super) async fn run(
                     }
                     // The chain cannot accept this message. Acknowledge it to prevent endless redelivery.
                     Incoming::TooLarge { id, topic } => {
-                        route.report(&topic, Failure::too_large_for(route.payload_bytes_max()), sink);
+                        route.report(&topic, Failure::too_large_for(limits::MQTT_UPLINK_BYTES_MAX), sink);
                         connection.acknowledge(&[id]).await?;
                     }
                     Incoming::Subscribed { .. } => {
@@ -114,8 +114,8 @@ async fn route_message(
 ) -> Result<VecDeque<(RoutedMessage, u16)>, Failure> {
     let (id, mut messages) = (message.id, VecDeque::new());
     for routed in route.handle_message(connection, message, sink).await? {
-        match routed.body.len() > limits::UPLINK_BYTES_MAX {
-            true => route.report(&routed.topic, Failure::too_large_for(limits::UPLINK_BYTES_MAX), sink),
+        match routed.body.len() > limits::MQTT_UPLINK_BYTES_MAX {
+            true => route.report(&routed.topic, Failure::too_large_for(limits::MQTT_UPLINK_BYTES_MAX), sink),
             false => messages.push_back((routed, 0)),
         }
     }

@@ -29,6 +29,7 @@ mod backlog;
 mod chain;
 mod clock;
 mod commands;
+mod dead_letters;
 mod diagnosis;
 mod envelope;
 mod fees;
@@ -53,6 +54,7 @@ mod transactions;
 mod usage;
 
 pub use diagnosis::{compile_mapping, with_advice};
+pub use intake::ReplayOrder;
 pub use node::{NodeRpc, decode_response, http_node};
 pub use rejections::rejection_reason;
 pub use response::GatewayResponse;

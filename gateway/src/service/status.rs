@@ -58,6 +58,25 @@ impl StatusBoard {
         self.0.lock().subscription_errors.retain(|known| !is_match(known));
     }
 
+    /// Changes the counts of a thing or fleet.
+    pub(crate) fn count(&self, source: B256, change: impl FnOnce(&mut pervade_rpc_types::IntakeStatus)) {
+        change(self.0.lock().intake.entry(source).or_default());
+    }
+
+    /// Counts a message. `problem` is empty unless it has failed.
+    pub(crate) fn count_received(&self, source: B256, problem: String) {
+        self.count(source, |counts| {
+            counts.received += 1;
+            counts.failed += u64::from(!problem.is_empty());
+            counts.problem = problem;
+        });
+    }
+
+    /// Forgets the counts of a thing or fleet that has no subscriptions, unless it has dead letters.
+    pub(crate) fn forget_counts(&self, source: B256) {
+        self.0.lock().intake.retain(|thing, counts| *thing != source || counts.dead_letters > 0);
+    }
+
     /// Lists a device as waiting for enrollment.
     pub(crate) fn add_waiting(&self, thing: B256, mut device: WaitingDevice) {
         let waiting = &mut self.0.lock().waiting;

@@ -256,6 +256,11 @@ impl Thing {
         named.first().and_then(|id| id.parse().ok())
     }
 
+    /// Returns a top-level member of the description.
+    pub(crate) fn member(&self, name: &str) -> Option<&Value> {
+        self.document.get(name)
+    }
+
     pub(crate) fn base(&self) -> Option<&str> {
         self.base.as_deref()
     }

@@ -317,7 +317,7 @@ async fn reports_oversized_message_and_continues() {
     with_retries(|| async { write(&gateway, &at(broker.port, "camera", ""), "1").await }).await.unwrap();
     message(&mut events).await.ack_handle.accept();
     let client = device(broker.port).await;
-    for bytes in [64 * 1024, 64 * 1024 + 1, 200 * 1024, 1] {
+    for bytes in [1 << 20, (1 << 20) + 1, 1_200 * 1024, 1] {
         client.publish("camera", QoS::AtLeastOnce, false, vec![b'a'; bytes]).await.unwrap();
     }
     let mut seen = Vec::new();
@@ -333,7 +333,7 @@ async fn reports_oversized_message_and_continues() {
     }
     seen.sort();
     let too_large = Err((FailureCode::TooLarge, true));
-    assert_eq!(seen, [Ok(1), Ok(64 * 1024), too_large, too_large]);
+    assert_eq!(seen, [Ok(1), Ok(1 << 20), too_large, too_large]);
 }
 
 #[tokio::test]

@@ -2,37 +2,41 @@
 //!
 //! ```text
 //!  message ──► publishable? ──yes──► journaled before? ──no, or uncertain──► journal ──► fsync ──► acknowledged
-//!                  └──no──► counted and acknowledged   └──yes──► acknowledged
+//!                  └──no──► dead letter, acknowledged  └──yes──► acknowledged
 //! ```
+mod decoding;
 mod gaps;
 mod latest;
 mod redelivery;
+mod replay;
 mod split;
 
+pub use replay::ReplayOrder;
+
 use super::{
+    dead_letters::DeadLetters,
     envelope,
     limits::{FUTURE_MAX, JOURNAL_RETRY},
     message_cache::{CachedMessage, MessageCache},
     private::{PrivateFeed, unwrap_envelope},
-    rejections::Origin,
     status::{StatusBoard, count_messages},
     subscriptions::Feed,
 };
 use crate::{
-    Delivery, InboundMessage, MessageId, Presence, StreamPosition,
+    Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition,
     identity::fingerprint,
     journal::{
         Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, Transaction,
     },
 };
 use alloy_primitives::{B256, Bytes};
+use decoding::{Decoded, INDIVISIBLE, Unpublishable};
 use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_private_streams::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
-use split::Fit;
 use std::sync::{Arc, atomic::Ordering};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
@@ -44,8 +48,6 @@ const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; c
 /// The rejection reason for a message of a private fleet whose device is unknown.
 const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
 
-/// The rejection reason for a message of which the chain would read only a part.
-const INDIVISIBLE: &str = "the message exceeds the chain's limits and cannot be split; send fewer readings at a time";
 
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
@@ -53,6 +55,14 @@ pub(crate) struct Destinations {
     pub(crate) journal: Journal,
     pub(crate) cache: Arc<Mutex<MessageCache>>,
     pub(crate) status: StatusBoard,
+    pub(crate) dead_letters: DeadLetters,
+}
+
+impl Destinations {
+    pub(crate) fn new(journal: Journal, status: StatusBoard) -> Self {
+        let dead_letters = DeadLetters::start(journal.directory(), status.clone());
+        Self { journal, cache: Arc::default(), status, dead_letters }
+    }
 }
 
 /// The receiving end of one subscription.
@@ -123,33 +133,25 @@ impl Intake {
         let now_ms = self.to.journal.now_ms();
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
-        let parts = match self.fit(&message).await {
-            Fit::Parts(parts) => parts,
-            Fit::TooLarge if message.ack_handle.reaches_sender() => {
-                count_messages("rejected", 1);
-                self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), INDIVISIBLE);
-                return message.ack_handle.refuse();
-            }
-            Fit::Whole | Fit::TooLarge => Vec::new(),
-        };
-        // The newest part stands for the message while it is checked and cached.
-        let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
-        let converted = match &self.feed.private {
-            Some(private) => self.private_entry(private, &message, arrived_ms),
-            None => self.entry(&message, arrived_ms).map(Some),
+        if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
+            let (reason, is_too_large) = (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
+            return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true }).await;
+        }
+        let decoded = self.decode(&message, arrived_ms).await;
+        let parts = if let Decoded::Usable(parts) = &decoded { parts.clone() } else { Vec::new() };
+        let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
+        let converted = match is_refused {
+            true => Err(rejected("rejected", INDIVISIBLE.to_owned())),
+            false => self.convert(&mut message, &parts, arrived_ms),
         };
         let converted = match converted {
             Ok(Some(converted)) => converted,
             Ok(None) => return message.ack_handle.accept(),
             Err(reason) => {
-                self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
-                let is_too_large = message.body.len() > Rules::LATEST.limits.payload_bytes_max;
-                return if is_too_large { message.ack_handle.refuse() } else { message.ack_handle.accept() };
+                let is_too_large = is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
+                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false }).await;
             }
         };
-        if let Some(whole) = whole {
-            message.body = whole;
-        }
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
         let topic = fingerprint(values.chain([[u8::from(message.presence.is_some())].as_slice()]));
         let is_retained = message.delivery == Delivery::Retained;
@@ -194,9 +196,10 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         (state.arrived_at_ms, state.complete_until_ms) = (arrived_ms, self.gaps.complete_until_ms());
         let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
-        let (feed, unsynced, ack_handle) = (self.feed.clone(), self.unsynced.clone(), message.ack_handle);
+        let acknowledge = self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms).await;
+        let (feed, unsynced) = (self.feed.clone(), self.unsynced.clone());
         let on_synced = Box::new(move || {
-            ack_handle.accept();
+            acknowledge();
             feed.complete_until_ms.store(update.state.complete_until_ms, Ordering::Relaxed);
             drop(unsynced);
         });
@@ -215,18 +218,21 @@ impl Intake {
         }
     }
 
-    /// Checks an unsigned message against the limits of its mapping.
-    async fn fit(&self, message: &InboundMessage) -> Fit {
-        if message.body.len() < split::CHECKED_BYTES_MIN
-            || self.feed.decoder.get().is_none()
-            || !self.feed.accepts_unsigned.load(Ordering::Relaxed)
-            || envelope::read(&message.body, self.feed.source).is_ok()
-        {
-            return Fit::Whole;
+    fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {
+        self.feed.unpacker.lock().as_ref().map_or(Ok(()), |unpacker| unpacker.unpack(message))
+    }
+
+    /// Converts a message for the journal. Its newest part, if it has any, stands for it while it is checked and cached.
+    fn convert(&self, message: &mut InboundMessage, parts: &[Bytes], arrived_ms: u64) -> Result<Option<JournaledMessage>, String> {
+        let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
+        let converted = match &self.feed.private {
+            Some(private) => self.private_entry(private, message, arrived_ms),
+            None => self.entry(message, arrived_ms).map(Some),
+        };
+        if let Some(whole) = whole {
+            message.body = whole;
         }
-        let (feed, body) = (self.feed.clone(), message.body.clone());
-        let fit = move || feed.decoder.get().map_or(Fit::Whole, |mapping| split::fit(mapping, &body));
-        tokio::task::spawn_blocking(fit).await.unwrap_or(Fit::TooLarge)
+        converted
     }
 
     /// Returns the payload and the mapping of a message.

@@ -11,8 +11,6 @@ use pervade_semantics::{
 };
 use std::{collections::BTreeMap, ops::Range};
 
-/// The size below which a payload is not checked, to keep ordinary messages cheap.
-pub(super) const CHECKED_BYTES_MIN: usize = 256;
 /// The maximum number of parts of one message.
 const PARTS_MAX: usize = 64;
 /// The maximum decoding work for one message, in gas.

@@ -49,6 +49,7 @@ pub(super) struct Context {
     pub(super) own: Address,
     pub(super) chain: Chain,
     pub(super) journal: Journal,
+    pub(super) dead_letters: super::dead_letters::DeadLetters,
     pub(super) ownership: Ownership,
     pub(super) status: StatusBoard,
     pub(super) settings: PrivateSettings,
@@ -139,7 +140,8 @@ impl PrivateStreams {
     /// Forgets the tasks that have ended, and starts one for each stream that has messages but no task.
     pub(super) fn maintain(&mut self, journal: &Journal) {
         self.streams.retain(|_, running| !running.state.lock().has_ended);
-        for stream in journal.private_streams() {
+        let with_letters = self.context.as_ref().map(|context| context.dead_letters.private_streams());
+        for stream in journal.private_streams().into_iter().chain(with_letters.unwrap_or_default()) {
             if !self.streams.contains_key(&stream) {
                 self.spawn(stream);
             }

@@ -89,8 +89,10 @@ impl StreamTask {
             (status.owner, status.gateways) = (registered.owner, registered.gateways.clone());
         }
         let principal = principal.map_err(|failure| node_hold(failure.reason))?;
-        let Definition { id, description, is_fleet, secret, .. } = self.definition().await?;
+        let definition = self.definition().await?;
+        let Definition { id, description, is_fleet, secret, .. } = definition.clone();
         let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet);
+        context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(node_hold)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };
         self.deliver(Lookup::Defined(OwnedThing { registered, principal: Ok(principal) }, Arc::new(feed))).await;
         self.report(None);
@@ -157,6 +159,7 @@ impl StreamTask {
         if journal.private_backlog(stream).is_some_and(|backlog| is_later(backlog.last_ms)) {
             return Err(node_hold("the stream does not name this gateway; waiting for a later block to confirm that"));
         }
+        self.context.dead_letters.erase_all(stream).await.map_err(node_hold)?;
         let messages = self.publisher.discard().await?;
         if messages > 0 {
             count_messages("rejected", messages as usize);

@@ -81,6 +81,7 @@ impl Session {
             IThings::ThingRetired::SIGNATURE_HASH,
             IPrivateStreams::PrivateStreamRegistered::SIGNATURE_HASH,
             IPrivateStreams::DefinitionUpdated::SIGNATURE_HASH,
+            IPrivateStreams::Erased::SIGNATURE_HASH,
         ];
         let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
         for log in self.chain.logs(from, to, &kinds).await? {

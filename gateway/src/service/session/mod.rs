@@ -92,7 +92,7 @@ impl ServiceState {
     pub(super) fn new(bindings: Arc<Bindings>, own: Address, journal: Journal, status: StatusBoard) -> Self {
         journal.set_tenants(bindings.tenants().limits().len());
         let ownership = Ownership::new(bindings.tenants().clone());
-        let destinations = Destinations { journal: journal.clone(), cache: Arc::default(), status };
+        let destinations = Destinations::new(journal.clone(), status);
         let message_cache = destinations.cache.clone();
         let (subscriptions, looked_up) =
             SubscriptionManager::new(own, bindings.clone(), ownership.clone(), destinations);

@@ -43,6 +43,7 @@ impl Session {
             own: state.own,
             chain: self.chain.clone(),
             journal: state.journal.clone(),
+            dead_letters: state.subscriptions.destinations.dead_letters.clone(),
             ownership: state.ownership.clone(),
             status: self.status.clone(),
             settings: state.bindings.private_settings(),

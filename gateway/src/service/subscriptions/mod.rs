@@ -51,6 +51,8 @@ pub(crate) struct Feed {
     pub(crate) mapping: B256,
     /// That mapping, once it has been read from the chain.
     pub(crate) decoder: OnceLock<Mapping>,
+    /// The steps that precede decoding, once a form has been chosen.
+    pub(crate) unpacker: parking_lot::Mutex<Option<Arc<crate::unpacker::Unpacker>>>,
     /// The version of the source's description, if the subscription's last message can serve read requests.
     pub(crate) cache_version: Option<u64>,
     /// Whether the source's trust level currently allows gateway attestations.
@@ -116,7 +118,7 @@ pub(crate) struct SubscriptionManager {
     bindings: Arc<Bindings>,
     things: BTreeMap<B256, SubscribedThing>,
     assignments: assignments::Assignments,
-    destinations: Destinations,
+    pub(crate) destinations: Destinations,
     looked_up: mpsc::Sender<(B256, Lookup)>,
     status: StatusBoard,
     /// The background task that looks up all things.
@@ -376,6 +378,7 @@ impl SubscriptionManager {
                 affordance: affordance.as_str().into(),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
                 decoder: OnceLock::new(),
+                unpacker: None.into(),
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
                 needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
@@ -399,7 +402,7 @@ impl SubscriptionManager {
             };
             tasks.push(RunningFeed {
                 feed,
-                task: tokio::spawn(subscription_task.run_with_mapping(self.chain.subscribe())).abort_handle(),
+                task: tokio::spawn(subscription_task.run_with_mapping(self.chain.subscribe(), self.own)).abort_handle(),
             });
         }
         (tasks, true)

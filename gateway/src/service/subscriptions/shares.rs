@@ -41,6 +41,7 @@ impl SubscriptionManager {
     pub(super) fn remove(&mut self, id: B256) {
         self.status.clear_subscription_errors(id, None);
         if let Some(tenant) = self.things.remove(&id).map(|subscribed| subscribed.principal.tenant) {
+            self.status.forget_counts(id);
             self.subscribe_postponed(tenant);
         }
     }

@@ -5,12 +5,14 @@ use crate::{
     limits::{ATTEMPT_TIMEOUT, RECONNECT_DELAY_MAX, RECONNECT_DELAY_MIN},
     service::{
         chain::Chain,
-        intake::{Destinations, Intake},
+        intake::{Destinations, Intake, ReplayOrder},
         limits::{INTAKE_TICK, REPEAT_LOG_INTERVAL},
         rejections::Origin,
         status::{SubscriptionError, count_messages},
     },
 };
+use alloy_primitives::Address;
+use serde::Deserialize;
 use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
@@ -33,9 +35,13 @@ pub(super) struct SubscriptionTask {
 }
 
 impl SubscriptionTask {
-    /// Reads the mapping by which long messages are split, and then calls [`Self::run`]. Receiving must not depend on
-    /// the node, so further attempts are made while the subscription runs.
-    pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>) {
+    /// Reads the mapping, and then calls [`Self::run`]. Receiving must not depend on the node, so further attempts
+    /// and a replay of dead letters are made while the subscription runs.
+    pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>, own: Address) {
+        let order = self.thing.member(ReplayOrder::TERM).and_then(|order| ReplayOrder::deserialize(order).ok());
+        let to = self.to.clone();
+        // The last problem was that of another description.
+        to.status.count(self.feed.source, |counts| counts.problem.clear());
         let (feed, journal, mut delay) = (self.feed.clone(), self.to.journal.clone(), RECONNECT_DELAY_MIN);
         let mut is_loaded = load_mapping(&feed, &journal, &chain).await;
         let retries = async {
@@ -43,6 +49,16 @@ impl SubscriptionTask {
                 tokio::time::sleep(delay).await;
                 (is_loaded, delay) =
                     (load_mapping(&feed, &journal, &chain).await, (delay * 2).min(RECONNECT_DELAY_MAX));
+            }
+            while let Some(order) = &order {
+                let chain = chain.borrow().clone().filter(|_| feed.unpacker.lock().is_some());
+                if let Some(chain) = chain
+                    && Box::pin(order.run(&feed, &to, &chain, own)).await.is_ok()
+                {
+                    break;
+                }
+                tokio::time::sleep(delay).await;
+                delay = (delay * 2).min(RECONNECT_DELAY_MAX);
             }
             std::future::pending().await
         };
@@ -81,6 +97,7 @@ impl SubscriptionTask {
         intake: &mut Intake,
         mut in_progress: Option<Arc<()>>,
     ) {
+        *self.feed.unpacker.lock() = Some(Arc::new(std::mem::take(&mut messages.unpacker)));
         let (started, started_ms, mut was_connected) = (Instant::now(), self.to.journal.now_ms(), false);
         loop {
             let is_connected = messages.is_connected();
@@ -112,8 +129,9 @@ impl SubscriptionTask {
                 }
                 Err(Failure { message: Some(message), reason, code, .. }) => {
                     count_messages("rejected", 1);
-                    let reason = self.conceal(code, reason);
+                    let reason = self.feed.conceal(code, reason);
                     self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
+                    self.to.status.count_received(self.feed.source, reason);
                 }
                 Err(failure) => {
                     // A bad message is not an outage. Otherwise anyone who can publish to the topic could make valid
@@ -135,27 +153,8 @@ impl SubscriptionTask {
         }
     }
 
-    /// Returns the reason for a failure as the status and the log may show it. The details of a private stream can name
-    /// its broker, topics, devices or values, so they are only logged at the level `debug`.
-    fn conceal(&self, code: FailureCode, reason: String) -> String {
-        if self.feed.private.is_none() {
-            return reason;
-        }
-        tracing::debug!(stream = %self.feed.source, reason, "private subscription failed");
-        let cause = match code {
-            FailureCode::Timeout => "the source does not respond",
-            FailureCode::Unreachable => "the source is unreachable",
-            FailureCode::RejectedByThing => "the source rejects the gateway's login or subscription",
-            FailureCode::Malformed => "the description or a message is invalid",
-            FailureCode::TooLarge => "a message is too large",
-            FailureCode::NotAllowed => "the gateway's allow list does not cover the source, or a credential is missing",
-            FailureCode::UnsupportedForm => "the gateway supports none of the forms",
-        };
-        format!("{cause}; the stream is private, so only `pervade gateway try` and the debug log show details")
-    }
-
     fn warn(&self, failure: &Failure, throttle: &mut LogThrottle) {
-        let failure = &Failure::new(failure.code, self.conceal(failure.code, failure.reason.clone()));
+        let failure = &Failure::new(failure.code, self.feed.conceal(failure.code, failure.reason.clone()));
         throttle.is_outage =
             matches!(failure.code, FailureCode::Unreachable | FailureCode::Timeout | FailureCode::RejectedByThing);
         if throttle.is_new(&failure.to_string(), Instant::now()) {
@@ -167,6 +166,27 @@ impl SubscriptionTask {
                 reason: failure.to_string(),
             });
         }
+    }
+}
+
+impl Feed {
+    /// Returns the reason for a failure as the status and the log may show it. The details of a private stream can name
+    /// its broker, topics, devices or values, so they are only logged at the level `debug`.
+    pub(crate) fn conceal(&self, code: FailureCode, reason: String) -> String {
+        if self.private.is_none() {
+            return reason;
+        }
+        tracing::debug!(stream = %self.source, reason, "private subscription failed");
+        let cause = match code {
+            FailureCode::Timeout => "the source does not respond",
+            FailureCode::Unreachable => "the source is unreachable",
+            FailureCode::RejectedByThing => "the source rejects the gateway's login or subscription",
+            FailureCode::Malformed => "the description or a message is invalid",
+            FailureCode::TooLarge => "a message is too large",
+            FailureCode::NotAllowed => "the gateway's allow list does not cover the source, or a credential is missing",
+            FailureCode::UnsupportedForm => "the gateway supports none of the forms",
+        };
+        format!("{cause}; the stream is private, so only `pervade gateway try` and the debug log show details")
     }
 }
 

@@ -38,7 +38,7 @@ impl crate::service::NodeRpc for HangingNode {
 }
 
 fn destinations(status: StatusBoard) -> Destinations {
-    Destinations { journal: Journal::in_memory(), cache: Arc::default(), status }
+    Destinations::new(Journal::in_memory(), status)
 }
 
 fn subscriptions() -> (SubscriptionManager, LookedUp) {

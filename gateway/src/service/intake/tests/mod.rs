@@ -1,4 +1,5 @@
 //! Tests of the intake with a real journal, and with Mosquitto.
+mod dead_letters;
 mod model;
 mod private;
 
@@ -17,7 +18,7 @@ use std::{
 
 async fn intake(journal: &Journal) -> Intake {
     let feed = Feed { accepts_unsigned: true.into(), ..Feed::default() };
-    let to = Destinations { journal: journal.clone(), cache: Arc::default(), status: StatusBoard::default() };
+    let to = Destinations::new(journal.clone(), StatusBoard::default());
     Intake::open(Arc::new(feed), to).await
 }
 

@@ -13,7 +13,7 @@ async fn fleet_intake(journal: &Journal, own: Address, gateways: &[Address]) -> 
     let private = Some(Arc::new(PrivateFeed::new(own, gateways, Split::Hash, B256::ZERO, true)));
     let id = "urn:{{NAME}}".to_owned();
     let feed = Feed { source: STREAM, id, is_fleet: true, mapping: MAPPING, private, ..Feed::default() };
-    let to = Destinations { journal: journal.clone(), cache: Arc::default(), status: StatusBoard::default() };
+    let to = Destinations::new(journal.clone(), StatusBoard::default());
     Intake::open(Arc::new(feed), to).await
 }
 
@@ -53,7 +53,12 @@ async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
 
     // The log is compressed, but the database shows its rows as they are.
     journal.checkpoint().await;
-    let files = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
+    for _ in 0..4 {
+        assert!(window.settled().await.accepted);
+    }
+    let files =
+        ["", "dead-letters"].into_iter().flat_map(|name| std::fs::read_dir(directory.path().join(name)).unwrap());
+    let files = files.map(|file| file.unwrap().path()).filter(|file| file.is_file());
     let files: Vec<u8> =
         files.filter(|file| !file.ends_with("reserve")).flat_map(|file| std::fs::read(file).unwrap()).collect();
     let has = |marker: &[u8]| files.windows(marker.len()).any(|part| part == marker);
@@ -62,6 +67,7 @@ async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
     let receipts = journal.transact(|transaction| transaction.receipts(Default::default())).await.unwrap();
     assert!(has(b"public-payload") && receipts[0].digest.to_be_bytes() == digest);
     assert!(!has(b"marked") && !has(&topic) && !has(&digest) && !has(keccak256(body).as_slice()));
+    assert!(!has(hex::encode("marked").as_bytes()));
     let status = intake.to.status.get();
     assert!(status.rejections.len() == 2 && !format!("{status:?}").contains("marked"), "{status:?}");
     let thing = fleet::instance_name(STREAM, "urn:marked-device");

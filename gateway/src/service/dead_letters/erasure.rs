@@ -1,0 +1,59 @@
+//! Applies the erasures of a private stream to its dead letters.
+use super::{DeadLetters, Letter};
+use crate::service::{chain::Chain, limits::CLOCK_SKEW_MAX};
+use alloy_primitives::B256;
+use pervade_contracts::{
+    IPrivateStreams::{Tombstone, privateStreamOfCall, tombstoneOfCall},
+    fleet,
+    private::day_of,
+};
+use pervade_private_streams::Definition;
+use std::io;
+
+impl DeadLetters {
+    /// Removes the letters that the stream's tombstones cover.
+    pub(crate) async fn erase(&self, chain: &Chain, definition: &Definition, salt: B256) -> io::Result<()> {
+        let stream = definition.stream();
+        let files = self.files(stream).await?;
+        if files.is_empty() {
+            return Ok(());
+        }
+        let mut index = chain.view(&privateStreamOfCall { stream }).await.map_err(io::Error::other)?.tombstones;
+        let mut tombstones = Vec::new();
+        for file in files {
+            let mut letters = self.read(file, Some(salt)).await?;
+            while index > 0 && tombstones.last().is_none_or(|last| letters.iter().any(|it| follows(last, &it.letter))) {
+                index -= 1;
+                tombstones.push(chain.view(&tombstoneOfCall { stream, index }).await.map_err(io::Error::other)?);
+            }
+            letters.retain(|stored| tombstones.iter().any(|tombstone| covers(tombstone, definition, &stored.letter)));
+            self.remove(file, letters.iter().map(|stored| stored.offset).collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes all letters of a stream that no longer names this gateway, which would not learn of its erasures.
+    pub(crate) async fn erase_all(&self, stream: B256) -> io::Result<()> {
+        self.shared
+            .with_store(move |store| store.files(stream).into_iter().try_for_each(|file| store.remove(file, |_| true)))
+            .await
+    }
+}
+
+fn follows(tombstone: &Tombstone, letter: &Letter) -> bool {
+    letter.arrived_at_ms / 1_000 <= tombstone.time.saturating_add(CLOCK_SKEW_MAX.as_secs())
+}
+
+/// Returns whether a letter may have erased readings. The days of its readings are unknown, and so can its device be.
+pub(super) fn covers(tombstone: &Tombstone, definition: &Definition, letter: &Letter) -> bool {
+    let day = day_of(letter.arrived_at_ms / 1_000);
+    if !follows(tombstone, letter) || day < tombstone.firstDay {
+        return false;
+    }
+    // A retention period adds such a tombstone every day, which must not take the newer letters.
+    if tombstone.device.is_zero() {
+        return day <= tombstone.lastDay;
+    }
+    let id = fleet::instance_id(&definition.id, &letter.variables).ok();
+    id.is_none_or(|id| definition.device(&id).tag == tombstone.device)
+}

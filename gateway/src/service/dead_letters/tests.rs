@@ -1,0 +1,78 @@
+use super::{store::BLOCK_BYTES, *};
+use alloy_primitives::Address;
+use pervade_contracts::IPrivateStreams::Tombstone;
+use pervade_private_streams::Definition;
+use std::fs;
+
+fn record(owner: u8, source: u8, payload: &[u8]) -> (OwnedSource, Record) {
+    let content = Content::Message(Letter { payload: Bytes::copy_from_slice(payload), ..Letter::default() });
+    let of = OwnedSource { owner: Address::repeat_byte(owner), source: B256::repeat_byte(source) };
+    (of, Record { possible_duplicate: false, content })
+}
+
+/// Returns the first byte of each payload of a source.
+fn stored(store: &Store, source: u8) -> Vec<u8> {
+    let lines = store.files(B256::repeat_byte(source)).into_iter().flat_map(|file| store.read(file).unwrap());
+    let first = |record: Option<Record>| match record.unwrap().content {
+        Content::Message(letter) => letter.payload[0],
+        Content::Encrypted(_) => panic!("encrypted"),
+    };
+    lines.map(|(_, record)| first(record)).collect()
+}
+
+#[test]
+fn format_is_stable_and_survives_a_torn_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = || Store::open(directory.path(), STORED_BYTES_MAX, StatusBoard::default()).unwrap();
+    open().add(vec![record(1, 1, &[7])]).unwrap();
+    let path = fs::read_dir(&directory).unwrap().next().unwrap().unwrap().path();
+    let line = concat!(
+        "\n",
+        r#"{"possibleDuplicate":false,"message":{"arrivedAtMs":0,"earliestMs":0,"affordance":"","topic":"","#,
+        r#""variables":[],"isExclusive":false,"isPacked":false,"payload":"0x07"}}"#
+    );
+    assert_eq!(fs::read_to_string(&path).unwrap(), line);
+    fs::write(&path, [line.as_bytes(), &line.as_bytes()[..40]].concat()).unwrap();
+    let mut store = open();
+    store.add(vec![record(1, 1, &[8])]).unwrap();
+    assert_eq!(stored(&store, 1), [7, 8]);
+    let file = store.files(B256::repeat_byte(1))[0];
+    assert!(store.mark(file, &[1].into()).unwrap());
+    let marks = open().read(file).unwrap().into_iter().map(|(_, record)| record.unwrap().possible_duplicate);
+    assert_eq!(marks.collect::<Vec<_>>(), [true, false]);
+    // A second name shows what deleting the file leaves on the disk.
+    let witness = directory.path().join("link");
+    fs::hard_link(&path, &witness).unwrap();
+    store.remove(file, |_| true).unwrap();
+    assert!(!path.exists() && fs::read_to_string(witness).unwrap().trim().is_empty());
+    assert!(!store.mark(file, &[1].into()).unwrap());
+}
+
+#[test]
+fn evicts_and_counts_the_oldest_letters_of_the_largest_owner() {
+    let (directory, status) = (tempfile::tempdir().unwrap(), StatusBoard::default());
+    let mut store = Store::open(directory.path(), 5 * (store::FILE_BYTES + BLOCK_BYTES), status.clone()).unwrap();
+    let file = |owner, source, byte| record(owner, source, &vec![byte; store::FILE_BYTES as usize / 2]);
+    store.add(vec![file(1, 9, 1), file(1, 9, 2), file(2, 2, 3), file(2, 2, 4), file(2, 3, 5)]).unwrap();
+    assert!(status.get().intake.values().all(|counts| counts.evicted == 0));
+    store.add(vec![record(1, 9, &[6])]).unwrap();
+    assert_eq!([9, 2, 3].map(|source| stored(&store, source)), [vec![1, 2, 6], vec![4], vec![5]]);
+    let counts: Vec<_> = status.get().intake.values().map(|counts| (counts.dead_letters, counts.evicted)).collect();
+    assert_eq!(counts, [(1, 1), (1, 0), (3, 0)]);
+}
+
+#[test]
+fn an_erasure_covers_every_letter_that_may_have_its_readings() {
+    let definition = Definition::generate(Address::ZERO, "urn:{{N}}".into(), "{}".into(), true);
+    let covered = |device, name: Option<&str>| {
+        let tombstone = Tombstone { device, firstDay: 2, lastDay: 3, throughBatch: 0, time: 4 * 86_400 };
+        let variables = Vec::from_iter(name.map(|name| ("N".to_owned(), name.to_owned())));
+        let letter =
+            |day: u64| Letter { arrived_at_ms: day * 86_400_000, variables: variables.clone(), ..Letter::default() };
+        (1..6).filter(|day| erasure::covers(&tombstone, &definition, &letter(*day))).collect::<Vec<_>>()
+    };
+    let tag = definition.device("urn:a").tag;
+    assert_eq!([covered(tag, Some("a")), covered(tag, None)], [[2, 3, 4], [2, 3, 4]]);
+    assert!(covered(tag, Some("b")).is_empty());
+    assert_eq!(covered(B256::ZERO, Some("b")), [2, 3]);
+}

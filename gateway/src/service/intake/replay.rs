@@ -1,0 +1,161 @@
+//! Publishes the dead letters of a subscription that its current mapping can decode.
+//!
+//! The owner orders this in the description. The messages keep their arrival times, and name a marked copy of the
+//! mapping. The copy has another ID, so no measurement of the original counts them.
+use super::{Destinations, Intake, decoding::Decoded};
+use crate::{
+    InboundMessage,
+    journal::{Append, JournaledMessage},
+    service::{
+        chain::Chain,
+        dead_letters::{FileId, Letter, StoredLetter},
+        envelope,
+        status::count_messages,
+        subscriptions::Feed,
+    },
+    subscription::AckWindow,
+};
+use alloy_primitives::{Address, B256, Bytes};
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn};
+use pervade_rpc_types::REPLAY_DESCRIPTION;
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, atomic::Ordering},
+};
+
+/// The member [`ReplayOrder::TERM`] of a Thing Description.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplayOrder {
+    /// The latest arrival time of the messages to replay, in Unix milliseconds.
+    pub until_ms: u64,
+    /// The IDs of the marked copies, by the ID of their mapping.
+    pub mappings: BTreeMap<B256, B256>,
+    /// The gateway that replays the messages that several have received, or `None` if all do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Address>,
+}
+
+impl ReplayOrder {
+    /// The name of the member.
+    pub const TERM: &str = "pervade:replay";
+
+    /// Returns the call that defines the marked copy of the mapping `id`, or `None` if its document is not a JSON object.
+    pub fn marked_copy(id: B256, mapping: &mappingOfReturn) -> Option<defineMappingCall> {
+        let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_slice(&mapping.program).ok()?;
+        members.insert("description".into(), to_raw_value(&format!("{REPLAY_DESCRIPTION}{id}")).ok()?);
+        Some(defineMappingCall {
+            model: mapping.model,
+            format: mapping.format,
+            program: serde_json::to_vec(&members).ok()?.into(),
+        })
+    }
+
+    /// Carries out the order for a subscription of the gateway `own`.
+    ///
+    /// # Errors
+    /// Returns an error if the node or the disk fails. Another call continues the replay.
+    pub(crate) async fn run(&self, feed: &Feed, to: &Destinations, chain: &Chain, own: Address) -> io::Result<()> {
+        let Some(&copy) = self.mappings.get(&feed.mapping) else { return Ok(()) };
+        if !to.dead_letters.files(feed.source).await?.is_empty() {
+            let fetch = |id| async move {
+                let call = mappingOfCall { mappingId: id };
+                chain.call_contract(SEMANTICS_ADDRESS, &call, serde_json::json!({})).await.map_err(io::Error::other)
+            };
+            let (original, found) = (fetch(feed.mapping).await?, fetch(copy).await?);
+            let is_copy = |it: defineMappingCall| {
+                (it.model, it.format as u8, it.program) == (found.model, found.format as u8, found.program)
+            };
+            if !Self::marked_copy(feed.mapping, &original).is_some_and(is_copy) {
+                to.status.reject(
+                    feed.source,
+                    "the replay does not name the marked copy of the mapping; run `pervade thing replay`",
+                );
+                return Ok(());
+            }
+            self.publish(feed, to, copy, own).await?;
+        }
+        to.status.count(feed.source, |counts| counts.replayed_until_ms = self.until_ms);
+        Ok(())
+    }
+
+    pub(super) async fn publish(&self, feed: &Feed, to: &Destinations, copy: B256, own: Address) -> io::Result<()> {
+        let replayed = Feed {
+            source: feed.source,
+            id: feed.id.clone(),
+            is_fleet: feed.is_fleet,
+            tenant: feed.tenant,
+            owner: feed.owner,
+            // Under another name, the messages neither serve reads nor have to be dated after the live ones.
+            affordance: format!("{} {} {}", Self::TERM, self.until_ms, feed.affordance).into(),
+            mapping: copy,
+            decoder: feed.decoder.clone(),
+            unpacker: feed.unpacker.lock().clone().into(),
+            accepts_unsigned: feed.accepts_unsigned.load(Ordering::Relaxed).into(),
+            private: feed.private.clone(),
+            ..Feed::default()
+        };
+        let intake = Intake::open(Arc::new(replayed), to.clone()).await;
+        for file in to.dead_letters.files(feed.source).await?.into_iter().filter(|file| file.of.owner == feed.owner) {
+            let mut letters = to.dead_letters.read(file, feed.private.as_ref().map(|private| private.salt)).await?;
+            letters.retain_mut(|StoredLetter { letter, is_possible_duplicate, .. }| {
+                let chosen = self.gateway.filter(|_| !letter.is_exclusive);
+                // An earlier order may have chosen another gateway.
+                *is_possible_duplicate |= chosen.is_some();
+                chosen.is_none_or(|chosen| chosen == own)
+                    && letter.arrived_at_ms <= self.until_ms
+                    && *letter.affordance == *feed.affordance
+            });
+            intake.replay(file, letters).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Intake {
+    /// Moves the usable ones of a file's letters into the journal.
+    async fn replay(&self, file: FileId, letters: Vec<StoredLetter>) -> io::Result<()> {
+        let (Destinations { journal, dead_letters, status, .. }, mut usable) = (&self.to, Vec::new());
+        for stored in letters {
+            usable.extend(self.restore(&stored.letter).await.map(|restored| (stored, restored)));
+            tokio::task::consume_budget().await;
+        }
+        let offsets: BTreeSet<_> = usable.iter().map(|(stored, _)| stored.offset).collect();
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        // A crash from here on repeats the letters, so they must have their marks by then.
+        if !dead_letters.mark(file, offsets.clone()).await? {
+            return Err(io::Error::other("dead letters were removed during their replay"));
+        }
+        for (StoredLetter { letter, is_possible_duplicate, .. }, (entry, parts)) in usable {
+            let entry = Some(JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, ..entry });
+            journal.append(self.feed.tenant, Append { parts, entry, feed: None, on_synced: Box::new(|| ()) }).await;
+        }
+        journal.flush().await;
+        count_messages("replayed", offsets.len());
+        status.count(self.feed.source, |counts| counts.replayed += offsets.len() as u64);
+        dead_letters.remove(file, offsets).await
+    }
+
+    /// Returns the entry and the parts of a letter, unless it still fails.
+    async fn restore(&self, letter: &Letter) -> Option<(JournaledMessage, Vec<Bytes>)> {
+        let variables = letter.variables.clone();
+        let mut message = InboundMessage { variables, ..AckWindow::new().put(letter.payload.0.clone(), None) };
+        message.identity.connection.is_exclusive = letter.is_exclusive;
+        if letter.is_packed {
+            self.unpack(&mut message).ok()?;
+        }
+        // A signature covers the mapping, so the gateway attests the bare payload instead.
+        let is_plain_thing = self.feed.private.is_none() && !self.feed.is_fleet;
+        while let Ok(signed) = envelope::read(&message.body, self.feed.source) {
+            message.body = (is_plain_thing && signed.thing == self.feed.source).then_some(signed.payload.0)?;
+        }
+        let Decoded::Usable(parts) = self.decode(&message, letter.arrived_at_ms).await else { return None };
+        Some((self.convert(&mut message, &parts, letter.arrived_at_ms).ok()??, parts))
+    }
+}

@@ -1,0 +1,103 @@
+//! Checks that every acknowledged message yields its readings once: at once, or after a replay.
+use super::*;
+use crate::{config::Split, unpacker::Unpacker};
+use pervade_semantics::{Format, Mapping, SemanticModel};
+use serde_json::{Value, json};
+
+const COPY: B256 = B256::repeat_byte(9);
+const OWN: Address = Address::repeat_byte(1);
+
+fn feed(mut rule: Value) -> Feed {
+    let model = SemanticModel::parse(br#"{"iri": "urn:m", "properties": [{"iri": "urn:t"}]}"#).unwrap();
+    rule["property"] = "urn:t".into();
+    let mapping = Mapping::compile(&model, Format::Json, json!({"observations": [rule]}).to_string().as_bytes()).unwrap();
+    let (id, decoder) = ("urn:x".to_owned(), mapping.into());
+    Feed { id, mapping: B256::repeat_byte(6), decoder, accepts_unsigned: true.into(), ..Feed::default() }
+}
+
+fn order(until_ms: u64, gateway: Option<Address>) -> ReplayOrder {
+    ReplayOrder { until_ms, gateway, mappings: Default::default() }
+}
+
+/// Receives messages 20 s late, and returns what a gateway has after a restart that follows their acknowledgments.
+async fn receive(directory: &std::path::Path, feed: Feed, bodies: &[&[u8]]) -> Destinations {
+    let (journal, mut window) = (Journal::open(directory, 16, OWN).unwrap(), AckWindow::new());
+    let mut intake = Intake::open(Arc::new(feed), Destinations::new(journal.clone(), StatusBoard::default())).await;
+    let received_at = Instant::now().checked_sub(Duration::from_secs(20)).unwrap();
+    for body in bodies {
+        intake.receive(InboundMessage { received_at, ..window.put(body.to_vec().into(), None) }).await;
+        assert!(window.settled().await.accepted);
+    }
+    Destinations::new(journal, StatusBoard::default())
+}
+
+async fn replayed(to: &Destinations) -> Vec<JournaledMessage> {
+    to.journal.all().await.into_iter().filter(|entry| entry.mapping == COPY).collect()
+}
+
+#[tokio::test]
+async fn a_replay_publishes_once_what_the_new_mapping_decodes() {
+    let directory = tempfile::tempdir().unwrap();
+    let long = json!({"a": 0, "b": vec![json!({"v": 2, "pad": "x".repeat(400)}); 200]}).to_string();
+    let bodies = [r#"{"a":0,"b":[{"v":0}]}"#, r#"{"a":0}"#, "{", long.as_str()].map(str::as_bytes);
+    let bodies = [bodies.as_slice(), &[br#"{"b":[{"w":1},{"v":1}]}"#.as_slice()]].concat();
+    let to = receive(directory.path(), feed(json!({"value": "$.b[0].v"})), &bodies).await;
+    let (fixed, started_ms) = (|| feed(json!({"each": "$.b", "value": "@.v"})), to.journal.now_ms());
+    let others = [
+        (order(1, None), fixed()),
+        (order(u64::MAX, Some(Address::ZERO)), fixed()),
+        (order(u64::MAX, None), Feed { owner: OWN, ..fixed() }),
+        (order(u64::MAX, None), Feed { affordance: "other".into(), ..fixed() }),
+        (order(u64::MAX, None), Feed { accepts_unsigned: false.into(), ..fixed() }),
+    ];
+    for (order, feed) in others {
+        order.publish(&feed, &to, COPY, OWN).await.unwrap();
+        assert_eq!((replayed(&to).await.len(), to.status.get().intake[&B256::ZERO].dead_letters), (0, 4));
+    }
+    for _ in 0..2 {
+        order(u64::MAX, None).publish(&fixed(), &to, COPY, OWN).await.unwrap();
+        let entries = replayed(&to).await;
+        let text: String = entries.iter().map(|entry| String::from_utf8_lossy(&entry.payload)).collect();
+        assert_eq!([0, 1, 2].map(|value| text.matches(&format!(r#""v":{value}"#)).count()), [0, 1, 200]);
+        assert!(entries.iter().all(|entry| entry.arrived_at_ms < started_ms - 19_000 && !entry.is_possible_duplicate));
+        let counts = &to.status.get().intake[&B256::ZERO];
+        assert_eq!((counts.replayed, counts.dead_letters), (2, 2));
+    }
+}
+
+#[tokio::test]
+async fn a_message_is_not_acknowledged_without_its_letter() {
+    let (directory, mut window) = (tempfile::tempdir().unwrap(), AckWindow::new());
+    let (journal, obstacle) = (Journal::open(directory.path(), 1, OWN).unwrap(), directory.path().join("dead-letters"));
+    std::fs::write(&obstacle, "").unwrap();
+    let to = Destinations::new(journal, StatusBoard::default());
+    let mut intake = Intake::open(Arc::new(feed(json!({"value": "$.a"}))), to.clone()).await;
+    let identity = Identity { id: MessageId::Keyed(1), ..Identity::default() };
+    for is_writable in [false, true] {
+        if is_writable {
+            std::fs::remove_file(&obstacle).unwrap();
+        }
+        intake.receive(InboundMessage { identity, ..window.put(r#"{"b":1}"#.into(), None) }).await;
+        assert_eq!(window.settled().await.accepted, is_writable);
+    }
+    order(u64::MAX, None).publish(&feed(json!({"value": "$.b"})), &to, COPY, OWN).await.unwrap();
+    assert_eq!(payloads(&to.journal).await, r#"{"b":1} {"b":1}?"#);
+}
+
+#[tokio::test]
+async fn private_letters_need_the_secret_and_keep_what_cannot_be_unpacked() {
+    let directory = tempfile::tempdir().unwrap();
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let unpacker = Some(Arc::new(Unpacker { decompresses: true, ..Unpacker::default() })).into();
+    let mut bomb = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut bomb, &vec![b' '; crate::limits::UPLINK_BYTES_MAX + 1]).unwrap();
+    let (bomb, feed) = (bomb.finish().unwrap(), Feed { private: Some(private.clone()), unpacker, ..feed(json!({"value": "$.a"})) });
+    let letters = receive(directory.path(), feed, &[&bomb]).await.dead_letters;
+    let file = letters.files(B256::ZERO).await.unwrap()[0];
+    assert!(letters.read(file, Some(B256::ZERO)).await.unwrap().is_empty());
+    let letter = letters.read(file, Some(private.salt)).await.unwrap().remove(0).letter;
+    assert!(letter.is_packed && letter.payload == bomb);
+    assert_eq!(letters.private_streams().len(), 1);
+    letters.erase_all(B256::ZERO).await.unwrap();
+    assert!(letters.private_streams().is_empty());
+}
