@@ -141,6 +141,24 @@ fn further_sensors_of_a_device_are_parts_of_it() {
     }
 }
 
+/// From arendst/Tasmota#5121.
+#[test]
+fn a_renumbered_probe_keeps_its_subject() {
+    let subjects = |payload: &[u8]| -> Vec<_> {
+        read(&bundled("climate/tasmota-sensors"), payload).observations.iter().map(|found| found.subject).collect()
+    };
+    let both = subjects(br#"{"DS18B20-1":{"Id":"A1","Temperature":4},"DS18B20-2":{"Id":"B2","Temperature":12}}"#);
+    assert_ne!(both[0], both[1]);
+    assert_eq!(subjects(br#"{"DS18B20":{"Id":"B2","Temperature":12}}"#), both[1..]);
+}
+
+/// From Koenkk/zigbee2mqtt#1720.
+#[test]
+fn a_cached_state_keeps_its_time() {
+    let payload = br#"{"temperature":4.5,"last_seen":"2026-12-01T08:00:00+01:00"}"#;
+    assert_eq!(read(&bundled("climate/zigbee2mqtt-climate"), payload).observations[0].time_ms, 1_796_108_400_000);
+}
+
 #[test]
 fn every_registered_lwm2m_object_from_3303_to_3347_is_read() {
     let read =
