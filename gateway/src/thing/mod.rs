@@ -45,7 +45,7 @@ impl Operation {
         }
     }
 
-    const fn affordances(self) -> &'static str {
+    pub(crate) const fn affordances(self) -> &'static str {
         match self {
             Self::ReadProperty | Self::WriteProperty | Self::ObserveProperty => "properties",
             Self::InvokeAction => "actions",

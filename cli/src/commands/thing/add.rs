@@ -75,6 +75,9 @@ pub struct AddArgs {
     /// Log in to the broker with the credentials in the gateway's configuration
     #[arg(long)]
     pub login: bool,
+    /// Count a message once if the device repeats it with the same timestamp, as radio sensors do
+    #[arg(long, requires = "mapping", conflicts_with_all = ["description", "modbus", "opcua"])]
+    pub drop_repeats: bool,
     /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
     #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
     pub cipher: Option<String>,
@@ -345,6 +348,9 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
     let mut document = description::document(&args.id, &source, mapping);
     if args.webhook.webhook.is_some() {
         webhook::describe(&mut document, property, &args.webhook);
+    }
+    if args.drop_repeats {
+        document["properties"][property]["pervade:dropRepeats"] = true.into();
     }
     if args.http.is_some() {
         plant::poll(&mut document["properties"][property], &args.plant);

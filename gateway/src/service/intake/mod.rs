@@ -8,6 +8,7 @@ mod decoding;
 mod gaps;
 mod latest;
 mod redelivery;
+mod repeats;
 mod replay;
 mod split;
 
@@ -37,6 +38,7 @@ use parking_lot::Mutex;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_private_streams::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
+use repeats::Repeats;
 use std::sync::{Arc, atomic::Ordering};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
@@ -47,7 +49,6 @@ const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; c
 
 /// The rejection reason for a message of a private fleet whose device is unknown.
 const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
-
 
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
@@ -73,6 +74,7 @@ pub(super) struct Intake {
     /// The last values, if the source is a private stream.
     latest: LatestValues,
     gaps: Gaps,
+    repeats: Repeats,
     /// A token of which each message holds a clone until it is durable.
     unsynced: Arc<()>,
 }
@@ -86,7 +88,15 @@ impl Intake {
         let latest = LatestValues::new(state.endpoint != 0);
         let gaps = Gaps::new(state.complete_until_ms, to.journal.now_ms());
         feed.complete_until_ms.store(state.complete_until_ms, Ordering::Relaxed);
-        Self { feed, to, redeliveries: Redeliveries::new(state), latest, gaps, unsynced: Arc::default() }
+        Self {
+            feed,
+            to,
+            redeliveries: Redeliveries::new(state),
+            latest,
+            gaps,
+            repeats: Repeats::new(),
+            unsynced: Arc::default(),
+        }
     }
 
     /// Prepares for a new subscription and returns the position at which a stream resumes.
@@ -134,7 +144,8 @@ impl Intake {
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
         if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
-            let (reason, is_too_large) = (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
+            let (reason, is_too_large) =
+                (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
             return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true }).await;
         }
         let decoded = self.decode(&message, arrived_ms).await;
@@ -148,8 +159,11 @@ impl Intake {
             Ok(Some(converted)) => converted,
             Ok(None) => return message.ack_handle.accept(),
             Err(reason) => {
-                let is_too_large = is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
-                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false }).await;
+                let is_too_large =
+                    is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
+                return self
+                    .reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false })
+                    .await;
             }
         };
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
@@ -174,6 +188,9 @@ impl Intake {
         let mut latest = repetition.map(|repetition| LatestValue { topic, digest: delivered.digest, repetition });
         if let Some(latest) = latest.take_if(|_| self.feed.private.is_some()) {
             verdict = self.latest.replace(latest);
+        }
+        if self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, arrived_ms) {
+            verdict = DeliveryStatus::Duplicate;
         }
         if self.to.journal.is_full(self.feed.tenant) {
             self.gaps.on_interruption(now_ms);
@@ -223,7 +240,12 @@ impl Intake {
     }
 
     /// Converts a message for the journal. Its newest part, if it has any, stands for it while it is checked and cached.
-    fn convert(&self, message: &mut InboundMessage, parts: &[Bytes], arrived_ms: u64) -> Result<Option<JournaledMessage>, String> {
+    fn convert(
+        &self,
+        message: &mut InboundMessage,
+        parts: &[Bytes],
+        arrived_ms: u64,
+    ) -> Result<Option<JournaledMessage>, String> {
         let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
         let converted = match &self.feed.private {
             Some(private) => self.private_entry(private, message, arrived_ms),

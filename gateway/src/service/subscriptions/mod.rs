@@ -51,6 +51,8 @@ pub(crate) struct Feed {
     pub(crate) mapping: B256,
     /// That mapping, once it has been read from the chain.
     pub(crate) decoder: OnceLock<Mapping>,
+    /// Whether a message that repeats a recent one, including its timestamps, is dropped.
+    pub(crate) drops_repeats: bool,
     /// The steps that precede decoding, once a form has been chosen.
     pub(crate) unpacker: parking_lot::Mutex<Option<Arc<crate::unpacker::Unpacker>>>,
     /// The version of the source's description, if the subscription's last message can serve read requests.
@@ -378,6 +380,10 @@ impl SubscriptionManager {
                 affordance: affordance.as_str().into(),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
                 decoder: OnceLock::new(),
+                drops_repeats: thing
+                    .member(operation.affordances())
+                    .and_then(|all| all.get(&affordance)?.get("pervade:dropRepeats")?.as_bool())
+                    .unwrap_or_default(),
                 unpacker: None.into(),
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),

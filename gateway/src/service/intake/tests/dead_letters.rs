@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 const COPY: B256 = B256::repeat_byte(9);
 const OWN: Address = Address::repeat_byte(1);
 
-fn feed(mut rule: Value) -> Feed {
+pub(super) fn feed(mut rule: Value) -> Feed {
     let model = SemanticModel::parse(br#"{"iri": "urn:m", "properties": [{"iri": "urn:t"}]}"#).unwrap();
     rule["property"] = "urn:t".into();
-    let mapping = Mapping::compile(&model, Format::Json, json!({"observations": [rule]}).to_string().as_bytes()).unwrap();
+    let mapping =
+        Mapping::compile(&model, Format::Json, json!({"observations": [rule]}).to_string().as_bytes()).unwrap();
     let (id, decoder) = ("urn:x".to_owned(), mapping.into());
     Feed { id, mapping: B256::repeat_byte(6), decoder, accepts_unsigned: true.into(), ..Feed::default() }
 }
@@ -91,7 +92,8 @@ async fn private_letters_need_the_secret_and_keep_what_cannot_be_unpacked() {
     let unpacker = Some(Arc::new(Unpacker { decompresses: true, ..Unpacker::default() })).into();
     let mut bomb = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut bomb, &vec![b' '; crate::limits::UPLINK_BYTES_MAX + 1]).unwrap();
-    let (bomb, feed) = (bomb.finish().unwrap(), Feed { private: Some(private.clone()), unpacker, ..feed(json!({"value": "$.a"})) });
+    let (bomb, feed) =
+        (bomb.finish().unwrap(), Feed { private: Some(private.clone()), unpacker, ..feed(json!({"value": "$.a"})) });
     let letters = receive(directory.path(), feed, &[&bomb]).await.dead_letters;
     let file = letters.files(B256::ZERO).await.unwrap()[0];
     assert!(letters.read(file, Some(B256::ZERO)).await.unwrap().is_empty());

@@ -57,6 +57,27 @@ async fn drops_the_retries_of_keyed_messages_across_restarts() {
     assert_eq!(payloads(&journal).await, "a a a b c");
 }
 
+/// From merbanan/rtl_433#2718.
+#[tokio::test]
+async fn drops_a_repeated_measurement_only_if_it_has_its_own_time() {
+    for (drops_repeats, format, expected) in [(true, "unix-ms", 2), (false, "unix-ms", 4), (true, "s-ago", 4)] {
+        let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+        let rule = serde_json::json!({"value": "$.v", "time": {"path": "$.t", "format": format}});
+        let feed = Arc::new(Feed { drops_repeats, ..dead_letters::feed(rule) });
+        let mut intake = Intake::open(feed.clone(), Destinations::new(journal.clone(), StatusBoard::default())).await;
+        let time = if format == "s-ago" { 5 } else { journal.now_ms() };
+        let body = |value| format!(r#"{{"t":{time},"v":{value}}}"#);
+        for value in [1, 1, 2, 1] {
+            intake.receive(window.put(body(value).into(), None)).await;
+        }
+        assert_eq!(journal.all().await.len(), expected, "{drops_repeats} {format}");
+        let mut is_repeat =
+            |digest: u32| intake.repeats.is_repeat(&feed, digest.into(), body(1).as_bytes(), journal.now_ms());
+        assert!(!(0..=repeats::REMEMBERED_MAX).any(&mut is_repeat));
+        assert_eq!([1, 0].map(is_repeat), [expected == 2, false]);
+    }
+}
+
 #[tokio::test]
 async fn stream_without_a_message_resumes_at_its_first_connection() {
     let journal = Journal::in_memory();

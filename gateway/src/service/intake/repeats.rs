@@ -1,0 +1,31 @@
+//! Recognizes a measurement that a device sends several times, as radios do.
+use crate::service::subscriptions::Feed;
+use pervade_semantics::{EventTime, WorkCounter};
+use schnellru::{ByLength, LruMap};
+
+/// The number of a subscription's different messages that are remembered.
+pub(super) const REMEMBERED_MAX: u32 = 4_096;
+
+/// The hashes of the recent messages, with their devices.
+pub(super) struct Repeats(LruMap<u64, ()>);
+
+impl Repeats {
+    pub(super) fn new() -> Self {
+        Self(LruMap::new(ByLength::new(REMEMBERED_MAX)))
+    }
+
+    /// Returns whether a message equals a recent one, and has readings that do not depend on when it arrives.
+    pub(super) fn is_repeat(&mut self, feed: &Feed, digest: u64, payload: &[u8], arrived_ms: u64) -> bool {
+        let Some(mapping) = feed.decoder.get().filter(|_| feed.drops_repeats) else { return false };
+        if self.0.get(&digest).is_none() {
+            self.0.insert(digest, ());
+            return false;
+        }
+        let [now, later] = [arrived_ms, arrived_ms + 1_000].map(|ms| {
+            let decoded =
+                mapping.read_message(feed.source, payload, EventTime::of_message(ms, ms), &mut WorkCounter::default());
+            decoded.map(|decoded| decoded.observations).unwrap_or_default()
+        });
+        !now.is_empty() && now == later
+    }
+}
