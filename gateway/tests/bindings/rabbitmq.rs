@@ -73,7 +73,8 @@ impl Broker {
             // This makes the script exec the broker, so there is only one process to stop.
             ("RUNNING_UNDER_SYSTEMD", "true".to_owned()),
         ];
-        self.server = Some(start("/usr/lib/rabbitmq/bin/rabbitmq-server", &[], &environment));
+        // A start takes about 10 s of processor time, and over a minute on a busy machine.
+        self.server.insert(start("/usr/lib/rabbitmq/bin/rabbitmq-server", &[], &environment)).wait_for_port(self.port);
     }
 
     /// Kills the broker to simulate a power loss.

@@ -1,9 +1,10 @@
 //! Helpers that start and stop third-party servers.
 use crate::fixtures::SERVES;
 use std::{
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    time::{Duration, Instant},
 };
 
 /// A server process that is killed on drop.
@@ -14,6 +15,16 @@ impl Server {
     pub fn stop(mut self) {
         self.signal("TERM");
         self.0.wait().unwrap();
+    }
+
+    /// Waits until the process listens on a port, so that a slow start does not count toward a test's own time limits.
+    pub fn wait_for_port(&mut self, port: u16) {
+        let started = Instant::now();
+        while TcpStream::connect(("127.0.0.1", port)).is_err() {
+            assert_eq!(self.0.try_wait().unwrap(), None, "the server has exited");
+            assert!(started.elapsed() < Duration::from_secs(300), "the server does not listen on port {port}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
     }
 
     /// Kills the process to simulate a power loss.

@@ -14,7 +14,7 @@ use std::{
 };
 
 /// The timeout for starting and stopping, both of which are slow.
-const READY_MAX: Duration = Duration::from_secs(90);
+const READY_MAX: Duration = Duration::from_secs(300);
 const ATTEMPT_MAX: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(100);
 const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
