@@ -4,8 +4,8 @@ use super::{
     checker::Published,
     testbed::{EXCHANGE, Testbed},
 };
-use crate::gateway::{BrokerProtocol, now_ms, wait_until};
-use alloy_primitives::hex;
+use crate::gateway::{BrokerProtocol, SimulatedDevice, now_ms, wait_until};
+use alloy_primitives::{B256, hex};
 use eyre::ensure;
 use lapin::{
     BasicProperties, Channel, Connection, ConnectionProperties,
@@ -32,6 +32,7 @@ const PROBE: &[u8] = &hex!(
 /// The connection that all devices of a scenario share.
 pub(super) struct Devices {
     count: usize,
+    signers: Vec<(SimulatedDevice, B256)>,
     connection: BrokerConnection,
 }
 
@@ -68,15 +69,20 @@ impl Devices {
                 BrokerConnection::Amqp { channel, sent: 0, _connection: connection }
             }
         };
-        Ok(Self { count: testbed.things.len(), connection })
+        Ok(Self { count: testbed.things.len(), signers: testbed.signers.clone(), connection })
     }
 
     /// Waits until every gateway receives the messages of every device. A broker drops what is published before that.
     pub(super) async fn await_subscriptions(&mut self, testbed: &Testbed) -> eyre::Result<()> {
-        let sources = if testbed.scenario.protocol() == BrokerProtocol::Mqtt { 1 } else { self.count };
+        let sources = if testbed.scenario.is_fleet() { 1 } else { self.count };
         let is_subscribed = |status: &serde_json::Value| {
             let rejections = status["rejections"].as_array().into_iter().flatten();
-            rejections.filter(|one| one["reason"].as_str().is_some_and(|text| text.contains("zlib"))).count() == sources
+            rejections
+                .filter(|one| {
+                    one["reason"].as_str().is_some_and(|text| text.contains("zlib") || text.contains("is private"))
+                })
+                .count()
+                == sources
         };
         wait_until("the gateways' subscriptions", async || {
             self.send((0..sources).map(|device| (device, PROBE.to_vec())).collect()).await?;
@@ -104,7 +110,12 @@ impl Devices {
                 for _ in 0..burst.min(workload.messages - sent) {
                     let value = next_value(device, published[device].len() as i64, random);
                     published[device].push(Published { value, sent_ms: now_ms() });
-                    batch.push((device, format!(r#"{{"value":{value}}}"#).into_bytes()));
+                    let mut payload = format!(r#"{{"value":{value}}}"#);
+                    if let Some((signer, mapping)) = self.signers.get(device) {
+                        let sequence = published[device].len() as u64;
+                        payload = signer.signed_json(sequence, now_ms(), *mapping, payload.as_bytes()).to_string();
+                    }
+                    batch.push((device, payload.into_bytes()));
                     sent += 1;
                 }
             }

@@ -2,6 +2,7 @@
 use super::{
     checker::FaultPeriod,
     process::Process,
+    site::SiteFault,
     testbed::{GAS_LIMIT, Testbed},
 };
 use crate::{
@@ -46,11 +47,17 @@ enum FaultKind {
     FullDisk,
     /// The connections between a gateway and the broker break, and data in transit is lost.
     CutLink,
+    Site(SiteFault),
 }
 
 const KINDS: [FaultKind; 8] = {
     use FaultKind::*;
     [KillGateway, PauseGateway, KillNode, PauseNode, HaltChain, FeeSpike, FullDisk, CutLink]
+};
+
+const SITE_KINDS: [SiteFault; 6] = {
+    use SiteFault::*;
+    [Offline, SlowLink, Failover, PowerLoss, ReplaceKey, Restore]
 };
 
 /// A planned fault.
@@ -63,17 +70,20 @@ pub(super) struct Fault {
     duration: Duration,
 }
 
-/// Spreads `count` faults over `duration`. Every eight consecutive faults include each kind once.
-pub(super) fn plan(count: usize, duration: Duration, random: &mut StdRng) -> Vec<Fault> {
+/// Spreads `count` faults over `duration`. They come in rounds that include each kind once. At a site, its own
+/// kinds are planned first.
+pub(super) fn plan(count: usize, duration: Duration, is_site: bool, random: &mut StdRng) -> Vec<Fault> {
     let cycles = duration.div_duration_f64(CYCLE_MAX).ceil().max(1.0) as u32;
-    let (cycle, mut kinds) = (duration / cycles, KINDS);
+    let own = if is_site { SITE_KINDS.len() } else { 0 };
+    let mut kinds: Vec<_> = SITE_KINDS.into_iter().take(own).map(FaultKind::Site).chain(KINDS).collect();
+    let cycle = duration / cycles;
     let mut next = |index: usize| {
-        if index.is_multiple_of(KINDS.len()) {
-            kinds.shuffle(random);
+        if index.is_multiple_of(kinds.len()) {
+            kinds[own..].shuffle(random);
         }
         let longest = if random.random_ratio(1, 6) { cycle / 4 } else { SHORT_MAX.min(cycle / 4) };
         Fault {
-            kind: kinds[index % KINDS.len()],
+            kind: kinds[index % kinds.len()],
             target: random.random_range(0..1_000),
             start: cycle * (index * cycles as usize / count) as u32 + cycle.mul_f64(random.random_range(0.0..0.5)),
             duration: longest.mul_f64(random.random_range(0.05..1.0)),
@@ -124,6 +134,7 @@ impl Fault {
                 }
                 (self.pause(processes).await?, first)
             }
+            FaultKind::Site(fault) => (Box::pin(fault.inject(testbed, self.duration)).await?, 0),
             FaultKind::FeeSpike => (self.fill_blocks(testbed).await?, 0),
             FaultKind::FullDisk => {
                 let mut process = testbed.gateway_process(gateway).lock().await;
@@ -203,7 +214,7 @@ mod tests {
 
     #[test]
     fn plan_is_reproducible_has_every_kind_and_leaves_calm_periods() {
-        let planned = |seed| plan(64, CYCLE_MAX * 4, &mut StdRng::seed_from_u64(seed));
+        let planned = |seed| plan(64, CYCLE_MAX * 4, false, &mut StdRng::seed_from_u64(seed));
         let faults = planned(1);
         assert!(faults == planned(1) && faults != planned(2));
         for kind in KINDS {

@@ -15,12 +15,12 @@ mod faults;
 mod process;
 mod reader;
 mod scenario;
+mod site;
 mod testbed;
 
 pub use checker::Verdict;
 pub use scenario::Scenario;
 
-use checker::Published;
 use eyre::{Context, ensure};
 use rand::{SeedableRng, rngs::StdRng};
 use reader::LogReader;
@@ -152,26 +152,37 @@ async fn run(dir: &Path, scenario: Scenario, workload: Workload) -> eyre::Result
     let testbed = Testbed::start(dir, scenario).await?;
     let mut devices = devices::Devices::connect(&testbed).await?;
     devices.await_subscriptions(&testbed).await?;
-    let reader = LogReader::start(&testbed);
+    let mut reader = LogReader::start(&testbed);
     let duration = Duration::from_secs_f64(workload.messages as f64 / f64::from(workload.rate));
-    let plan = faults::plan(workload.faults, duration, &mut random);
+    let plan = faults::plan(workload.faults, duration, scenario.is_site(), &mut random);
     let started = Instant::now();
     let (published, faults) = tokio::try_join!(devices.publish(workload, &mut random), faults::inject(&testbed, plan))?;
-    let stall = drain(&testbed, &reader, &published).await?;
-    let (recorded, fee_peak) = reader.finish(&testbed).await?;
-    let verdict = checker::check(&published, &recorded, &faults);
+    let mut expected = published.iter().map(Vec::len).sum();
+    let (stall, recorded, fee_peak, verdict) = loop {
+        let stall = drain(&testbed, &reader, expected).await?;
+        let (recorded, fee_peak) = reader.catch_up(&testbed).await?;
+        let verdict = checker::check(&published, &recorded, &faults);
+        if stall.is_some() || verdict.violations.is_empty() {
+            break (stall, recorded, fee_peak, verdict);
+        }
+        // Marked duplicates may have made up the count while the last messages were still at the broker.
+        expected = recorded.iter().map(Vec::len).sum::<usize>() + 1;
+    };
     if !verdict.violations.is_empty() || stall.is_some() {
         std::fs::write(dir.join("history.txt"), checker::describe_history(&published, &recorded, &faults))?;
     }
     Ok(DeliveryReport { scenario, faults: faults.len(), verdict, stall, fee_peak, elapsed: started.elapsed() })
 }
 
+/// Returns whether a gateway's journal is open and empty.
+fn is_empty(status: &Value) -> bool {
+    status["journal"]["entries"] == 0 && status["journal"]["bytesMax"] != 0
+}
+
 /// Waits until the chain has enough readings and all journals are empty, so that no duplicate can follow. Returns a
 /// description if the gateways stop making progress before that.
-async fn drain(testbed: &Testbed, reader: &LogReader, published: &[Vec<Published>]) -> eyre::Result<Option<String>> {
+async fn drain(testbed: &Testbed, reader: &LogReader, messages: usize) -> eyre::Result<Option<String>> {
     let (mut count, mut progressed_at) = (0, Instant::now());
-    let messages: usize = published.iter().map(Vec::len).sum();
-    let is_empty = |status: &Value| status["journal"]["entries"] == 0 && status["journal"]["bytesMax"] != 0;
     loop {
         testbed.check_processes().await?;
         let statuses = testbed.gateway_statuses().await;

@@ -1,5 +1,7 @@
-//! Follows the `Observed` logs of the chain, as an indexer would.
+//! Follows the `Observed` logs of the chain, as an indexer would. Private readings are counted by their commitments,
+//! and read from the node at the end.
 use super::{
+    Scenario,
     checker::Recorded,
     testbed::{BASE_FEE_MIN, Testbed},
 };
@@ -11,7 +13,7 @@ use alloy_primitives::{B256, Bytes, U64};
 use alloy_sol_types::SolEvent;
 use eyre::{ContextCompat, bail};
 use parking_lot::Mutex;
-use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use serde_json::json;
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
@@ -22,6 +24,9 @@ const BLOCKS_MAX: u64 = 16;
 
 alloy_sol_types::sol! {
     struct Value { bytes32 property; uint8 kind; int256 number; int8 exponent; bytes32 unit; }
+    event Committed(
+        bytes32 indexed stream, address indexed gateway, uint64 batch, uint64 sequence, bytes32 root, uint32 count
+    );
     event Observed(
         bytes32 indexed source, bytes32 indexed subject, bytes32 indexed mappingId, uint64 timeMs, uint8 timeSource,
         uint8 trustLevel, bool possibleDuplicate, Value[] values, bytes[] data
@@ -41,6 +46,7 @@ struct Progress {
     /// The readings of each device, in chain order.
     readings: Vec<Vec<Recorded>>,
     base_fee_max: u64,
+    committed: usize,
 }
 
 /// A task that collects the readings of a scenario's devices.
@@ -59,12 +65,13 @@ impl LogReader {
 
     /// Returns the number of readings so far.
     pub(super) fn count(&self) -> usize {
-        self.progress.lock().readings.iter().map(Vec::len).sum()
+        let progress = self.progress.lock();
+        progress.committed + progress.readings.iter().map(Vec::len).sum::<usize>()
     }
 
     /// Reads up to the latest block of any node. Returns the readings of each device, and the highest base fee as a
     /// multiple of the minimum.
-    pub(super) async fn finish(mut self, testbed: &Testbed) -> eyre::Result<(Vec<Vec<Recorded>>, u64)> {
+    pub(super) async fn catch_up(&mut self, testbed: &Testbed) -> eyre::Result<(Vec<Vec<Recorded>>, u64)> {
         let mut head = 0;
         for node in &testbed.nodes {
             head = head.max(node.head().await.wrap_err("a node does not respond")?);
@@ -74,8 +81,39 @@ impl LogReader {
             Ok(self.progress.lock().block >= head)
         })
         .await?;
-        let progress = self.progress.lock();
-        Ok((progress.readings.clone(), progress.base_fee_max / BASE_FEE_MIN))
+        let mut readings = self.progress.lock().readings.clone();
+        if testbed.scenario == Scenario::MqttPrivate {
+            wait_until("the private readings", async || {
+                for (readings, tag) in readings.iter_mut().zip(&testbed.things) {
+                    *readings = private_readings(&testbed.nodes[0].rpc, *tag).await?;
+                }
+                Ok(readings.iter().map(Vec::len).sum::<usize>() >= self.count())
+            })
+            .await?;
+        }
+        Ok((readings, self.progress.lock().base_fee_max / BASE_FEE_MIN))
+    }
+}
+
+/// Returns the readings of a private device in the order of their commitments.
+async fn private_readings(rpc: &Rpc, tag: B256) -> eyre::Result<Vec<Recorded>> {
+    let (mut filter, mut readings) = (json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst" }), Vec::new());
+    loop {
+        let page = rpc.call("pervade_getObservations", json!([filter])).await?;
+        for entry in page["observations"].as_array().into_iter().flatten() {
+            let reading = Recorded {
+                value: entry["observation"]["value"].as_f64().wrap_err("a reading has no number")? as i64,
+                is_marked: entry["possibleDuplicate"] == true,
+                time_ms: parse_quantity(&entry["observation"]["timeMs"])?.to(),
+                seen_ms: (parse_quantity(&entry["blockTimestamp"])?.to::<u64>() + 1) * 1_000,
+            };
+            readings.push((parse_quantity(&entry["blockNumber"])?, reading));
+        }
+        if page["next"].is_null() {
+            readings.sort_by_key(|(block, _)| *block);
+            return Ok(readings.into_iter().map(|(_, reading)| reading).collect());
+        }
+        filter["cursor"] = page["next"].clone();
     }
 }
 
@@ -92,7 +130,8 @@ async fn follow(rpc: Rpc, things: Vec<B256>, progress: Arc<Mutex<Progress>>) -> 
         let to = number.min(from + blocks - 1);
         if to >= from {
             let filter = json!({
-                "address": SEMANTICS_ADDRESS, "topics": [Observed::SIGNATURE_HASH],
+                "address": [SEMANTICS_ADDRESS, THINGS_ADDRESS],
+                "topics": [[Observed::SIGNATURE_HASH, Committed::SIGNATURE_HASH]],
                 "fromBlock": U64::from(from), "toBlock": U64::from(to),
             });
             let Ok(logs) = rpc.call("eth_getLogs", json!([filter])).await else {
@@ -103,6 +142,10 @@ async fn follow(rpc: Rpc, things: Vec<B256>, progress: Arc<Mutex<Progress>>) -> 
             };
             let (mut progress, seen_ms) = (progress.lock(), now_ms());
             for log in serde_json::from_value::<Vec<Log>>(logs)? {
+                if log.topics.first() == Some(&Committed::SIGNATURE_HASH) {
+                    progress.committed += Committed::decode_raw_log(&log.topics, &log.data)?.count as usize;
+                    continue;
+                }
                 let observed = Observed::decode_raw_log(&log.topics, &log.data)?;
                 let device = things.iter().position(|thing| *thing == observed.source);
                 let (Some(device), [value]) = (device, observed.values.as_slice()) else {

@@ -22,6 +22,12 @@ pub enum Scenario {
     AmqpQuorum,
     /// MQTT, a quorum of four gateways, each inside one of four validators
     MqttCluster,
+    /// MQTT, one gateway at a remote site, whose links, power, key and journal fail too
+    MqttSite,
+    /// The same with devices that sign their messages
+    MqttSigned,
+    /// The same with a private fleet
+    MqttPrivate,
 }
 
 impl Scenario {
@@ -35,9 +41,19 @@ impl Scenario {
     pub(super) fn gateways(self) -> usize {
         match self {
             Self::MqttSingle | Self::MqttEmbedded | Self::AmqpSingle => 1,
+            Self::MqttSite | Self::MqttSigned | Self::MqttPrivate => 1,
             Self::MqttFailover | Self::AmqpFailover => 2,
             Self::MqttQuorum | Self::AmqpQuorum | Self::MqttCluster => 4,
         }
+    }
+
+    pub(super) fn is_site(self) -> bool {
+        matches!(self, Self::MqttSite | Self::MqttSigned | Self::MqttPrivate)
+    }
+
+    /// Returns whether the devices form a fleet. Otherwise each is a thing with its own connection to every gateway.
+    pub(super) fn is_fleet(self) -> bool {
+        self.protocol() == BrokerProtocol::Mqtt && self != Self::MqttSigned
     }
 
     pub(super) fn is_quorum(self) -> bool {
@@ -53,12 +69,8 @@ impl Scenario {
         if self == Self::MqttCluster { 4 } else { 2 }
     }
 
-    /// Returns the number of devices. With AMQP, each is a thing with its own connection to every gateway.
     pub(super) fn devices(self) -> usize {
-        match self.protocol() {
-            BrokerProtocol::Mqtt => 60,
-            BrokerProtocol::Amqp => 6,
-        }
+        if self.is_fleet() { 60 } else { 6 }
     }
 }
 

@@ -1,16 +1,16 @@
 //! Starts the broker, the validators and the gateways of a scenario, and registers its devices.
-use super::{Scenario, process::Process};
+use super::{Scenario, process::Process, site::Site};
 use crate::{
     gateway::{
-        BROKER_HOST, Broker, BrokerProtocol, GATEWAY_ARGUMENTS, LinkProxy, allow, gateway_key, printed_id, wait_until,
-        write_gateway,
+        AccountClient, BROKER_HOST, Broker, BrokerProtocol, GATEWAY_ARGUMENTS, LinkProxy, SimulatedDevice, allow,
+        gateway_key, printed_id, wait_until, write_gateway,
     },
     harness::{DEV_CHAIN_ID, Rpc, dev_account, free_port_range, free_ports, parse_quantity, run_command},
 };
 use alloy_primitives::B256;
 use eyre::ensure;
 use pervade_chainspec::BaseFeeRule;
-use pervade_cli::testnet::{CONFIG_FILE, Testnet, TestnetPlan};
+use pervade_cli::testnet::{API_KEYS_FILE, CONFIG_FILE, Testnet, TestnetPlan};
 use pervade_contracts::fleet::instance_name;
 use serde_json::{Value, json};
 use std::{
@@ -53,6 +53,9 @@ pub(super) struct Testbed {
     pub(super) broker: Broker,
     /// The on-chain ID of each device.
     pub(super) things: Vec<B256>,
+    /// The key and the mapping of each device, if they sign.
+    pub(super) signers: Vec<(SimulatedDevice, B256)>,
+    pub(super) site: Option<Mutex<Site>>,
     http: reqwest::Client,
 }
 
@@ -65,6 +68,17 @@ impl Testbed {
         let rpc_port = |node: usize| usize::from(first_rpc_port) + node;
         let node_dir = |node: usize| network.join(format!("node{node}"));
         let words = |line: String| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        // Only the first node has private streams, and only with its API key.
+        let is_private = scenario == Scenario::MqttPrivate;
+        let keys = std::fs::read_to_string(node_dir(0).join(API_KEYS_FILE))?;
+        let api_key = keys.split_whitespace().next().filter(|_| is_private).unwrap_or_default();
+        let (mut urls, mut site) = (vec![format!("http://127.0.0.1:{}", rpc_port(0))], None);
+        if scenario.is_site() {
+            let second = LinkProxy::start(first_rpc_port + u16::from(!is_private)).await?;
+            let uplinks = vec![LinkProxy::start(first_rpc_port).await?, second];
+            urls = uplinks.iter().map(|uplink| format!("http://127.0.0.1:{}/{api_key}", uplink.port)).collect();
+            site = Some(Mutex::new(Site { dir: dir.join("gateway0"), uplinks, key: 0 }));
+        }
         // All gateways connect to the same host and port, which each resolves to the address of its own link.
         let [link_port] = free_ports()?;
         let mut gateways = Vec::new();
@@ -72,15 +86,16 @@ impl Testbed {
             let address = Ipv4Addr::new(127, 0, 0, u8::try_from(10 + index)?);
             let link = LinkProxy::start_at(SocketAddr::from((address, link_port)), broker.port()).await?;
             let config = allow(scenario.protocol().scheme(), BROKER_HOST, &address.to_string(), link_port)
-                + &format!("[[tenant]]\naccount = \"{}\"\ngas = 1_000_000_000_000_000\n", dev_account(0).address());
+                + &format!("[[tenant]]\naccount = \"{}\"\ngas = 1_000_000_000_000_000\n", dev_account(0).address())
+                + if is_private { "[batch]\ndelay_ms = 500\n" } else { "" };
             let dir = if scenario.is_embedded() { node_dir(index) } else { dir.join(format!("gateway{index}")) };
             write_gateway(&dir, index.try_into()?, &config)?;
             let [port] = free_ports()?;
             let [_, config, _, key, _, password] = GATEWAY_ARGUMENTS;
             let line = format!(
-                "gateway --rpc http://127.0.0.1:{} --config {config} --key {key} --password {password} \
+                "gateway --rpc {} --config {config} --key {key} --password {password} \
                  --journal-dir journal --journal-size {JOURNAL_MEGABYTES} --metrics 127.0.0.1:{port}",
-                rpc_port(0)
+                urls.join(",")
             );
             let standalone = match scenario.is_embedded() {
                 true => None,
@@ -100,16 +115,23 @@ impl Testbed {
                 arguments.extend(GATEWAY_ARGUMENTS.map(str::to_owned));
             }
             let process = Mutex::new(Process::start(&node_dir(index), arguments)?);
-            nodes.push(Node { process, rpc: Rpc::new(format!("http://127.0.0.1:{port}")) });
+            let path = if index == 0 { api_key } else { "" };
+            nodes.push(Node { process, rpc: Rpc::new(format!("http://127.0.0.1:{port}/{path}")) });
         }
         let http = reqwest::Client::builder().no_proxy().timeout(STATUS_TIMEOUT).build()?;
-        let mut testbed = Self { scenario, gateways, nodes, broker, things: Vec::new(), http };
+        let mut testbed =
+            Self { scenario, gateways, nodes, broker, things: Vec::new(), signers: Vec::new(), site, http };
         wait_until("the first block", async || {
             testbed.check_processes().await?;
             Ok(testbed.nodes[0].head().await.is_some_and(|number| number > 0))
         })
         .await?;
-        testbed.things = register(dir, scenario, testbed.nodes[0].rpc.url(), link_port)?;
+        if scenario == Scenario::MqttSigned {
+            testbed.signers = register_signers(scenario, &testbed.nodes[0].rpc, link_port).await?;
+            testbed.things = testbed.signers.iter().map(|(device, _)| device.id()).collect();
+        } else {
+            testbed.things = register(dir, scenario, &testbed.nodes[0].rpc, link_port).await?;
+        }
         Ok(testbed)
     }
 
@@ -167,7 +189,7 @@ fn plan(scenario: Scenario) -> eyre::Result<TestnetPlan> {
         protocol_version: pervade_chainspec::ProtocolVersion::LATEST,
         balance_ether: 1_000_000_000,
         public_accounts: true,
-        member_accounts: false,
+        member_accounts: scenario == Scenario::MqttPrivate,
         members: Vec::new(),
         closed: false,
         hosts: Vec::new(),
@@ -178,21 +200,37 @@ fn plan(scenario: Scenario) -> eyre::Result<TestnetPlan> {
 }
 
 /// Registers the devices with the command line: as a fleet for MQTT, and as single things for AMQP.
-fn register(dir: &Path, scenario: Scenario, rpc: &str, port: u16) -> eyre::Result<Vec<B256>> {
+async fn register(dir: &Path, scenario: Scenario, node: &Rpc, port: u16) -> eyre::Result<Vec<B256>> {
+    let rpc = node.url();
     let mapping = dir.join("mapping.json");
     std::fs::write(dir.join("model.json"), MODEL)?;
     std::fs::write(&mapping, MAPPING)?;
-    let trust = if scenario.is_quorum() { "quorum" } else { "gateway" };
+    let trust = if scenario.is_quorum() {
+        " --min-trust quorum"
+    } else if scenario == Scenario::MqttPrivate {
+        " --private"
+    } else {
+        " --min-trust gateway"
+    };
     let gateways: String =
         (0..).take(scenario.gateways()).map(|index| format!(" --gateway {}", gateway_key(index).address())).collect();
     let add = |kind: &str, arguments: String| {
-        let line = format!("{kind} add {arguments} --rpc {rpc} --no-check --min-trust {trust}{gateways} --mapping");
+        let line = format!("{kind} add {arguments} --rpc {rpc} --no-check{trust}{gateways} --mapping");
         let exited = run_command(line.split(' ').chain(mapping.to_str()))?;
         ensure!(exited.status.success(), "pervade {line}: {}", exited.stderr);
         printed_id(&exited.stdout, kind)
     };
     let (devices, broker) = (scenario.devices(), format!("{BROKER_HOST}:{port}"));
     match scenario.protocol() {
+        _ if scenario == Scenario::MqttPrivate => {
+            let stream = add("fleet", format!("urn:example:{{{{N}}}} --mqtt mqtt://{broker}/device/{{{{N}}}}"))?;
+            let mut tags = Vec::new();
+            for device in 0..devices {
+                let tag = node.call("pervade_getPrivateTag", json!([stream, format!("urn:example:{device}")])).await?;
+                tags.push(serde_json::from_value(tag)?);
+            }
+            Ok(tags)
+        }
         BrokerProtocol::Mqtt => {
             let arguments = format!("urn:example:{{{{N}}}} --mqtt mqtt://{broker}/device/{{{{N}}}} --admit {devices}");
             let fleet = add("fleet", arguments)?;
@@ -202,4 +240,20 @@ fn register(dir: &Path, scenario: Scenario, rpc: &str, port: u16) -> eyre::Resul
             .map(|device| add("thing", format!("urn:example:{device} --amqp amqp://{broker}/%2F/{EXCHANGE}/{device}")))
             .collect(),
     }
+}
+
+/// Registers devices with keys. Returns each with its mapping.
+async fn register_signers(scenario: Scenario, node: &Rpc, port: u16) -> eyre::Result<Vec<(SimulatedDevice, B256)>> {
+    let mut owner = AccountClient::new(node.url(), dev_account(0)).await?;
+    let program = json!({ "observations": serde_json::from_str::<Value>(MAPPING)?["observations"] });
+    let ((_, mapping), mut signers) = (owner.define(MODEL, &program.to_string()).await?, Vec::new());
+    for index in 0..scenario.devices() {
+        let device = SimulatedDevice::new(&owner, &index.to_string());
+        let forms = json!([{ "href": format!("mqtt://{BROKER_HOST}:{port}/device/{index}") }]);
+        device
+            .register(&mut owner, &json!({ "events": { "e": { "forms": forms } } }), &[gateway_key(0).address()])
+            .await?;
+        signers.push((device, mapping));
+    }
+    Ok(signers)
 }

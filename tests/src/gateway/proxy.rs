@@ -1,9 +1,14 @@
 //! A TCP proxy that simulates an unreliable link between a gateway and a server.
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::watch,
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{ReadHalf, WriteHalf},
+    },
+    sync::{mpsc, watch},
     task::JoinHandle,
+    time::{Instant, sleep_until},
 };
 
 /// A proxy that forwards connections to a local port and can be cut. It stops when dropped.
@@ -12,6 +17,7 @@ pub struct LinkProxy {
     /// The port that the proxy listens on.
     pub port: u16,
     is_up: watch::Sender<bool>,
+    delay: watch::Sender<Duration>,
     task: JoinHandle<()>,
 }
 
@@ -32,20 +38,26 @@ impl LinkProxy {
         let listener = TcpListener::bind(address).await?;
         let listen_port = listener.local_addr()?.port();
         let (is_up, states) = watch::channel(true);
+        let (delay, delays) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
             while let Ok((inbound, _)) = listener.accept().await {
                 // While the link is cut, new connections are closed immediately.
                 if *states.borrow() {
-                    tokio::spawn(forward(inbound, port, states.clone()));
+                    tokio::spawn(forward(inbound, port, states.clone(), delays.clone()));
                 }
             }
         });
-        Ok(Self { port: listen_port, is_up, task })
+        Ok(Self { port: listen_port, is_up, delay, task })
     }
 
     /// Closes all connections, and keeps closing new ones until the link is restored.
     pub fn cut(&self) {
         self.is_up.send_replace(false);
+    }
+
+    /// Delays the data in each direction.
+    pub fn set_delay(&self, delay: Duration) {
+        self.delay.send_replace(delay);
     }
 
     /// Resumes forwarding new connections.
@@ -54,15 +66,44 @@ impl LinkProxy {
     }
 }
 
-async fn forward(mut inbound: TcpStream, port: u16, mut states: watch::Receiver<bool>) {
+async fn forward(
+    mut inbound: TcpStream,
+    port: u16,
+    mut states: watch::Receiver<bool>,
+    delay: watch::Receiver<Duration>,
+) {
     let Ok(mut outbound) = TcpStream::connect(("127.0.0.1", port)).await else { return };
     // Disable Nagle's algorithm so that the proxy adds no delay.
     let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
+    let ((from_client, to_client), (from_server, to_server)) = (inbound.split(), outbound.split());
     tokio::select! {
         // Either side may close the connection first.
-        _ = tokio::io::copy_bidirectional(&mut inbound, &mut outbound) => {}
+        _ = futures_util::future::try_join(copy(from_client, to_server, &delay), copy(from_server, to_client, &delay)) => {}
         _ = states.wait_for(|is_up| !is_up) => {}
     }
+}
+
+/// Copies one direction of a connection, with a bounded number of reads in transit.
+async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: &watch::Receiver<Duration>) -> io::Result<()> {
+    let (sender, mut in_transit) = mpsc::channel::<(Instant, Vec<u8>)>(256);
+    let read = async move {
+        let mut buffer = vec![0; 8_192];
+        while let length @ 1.. = from.read(&mut buffer).await? {
+            let due = Instant::now() + *delay.borrow();
+            sender.send((due, buffer[..length].to_vec())).await.map_err(io::Error::other)?;
+        }
+        io::Result::Ok(())
+    };
+    let write = async move {
+        while let Some((due, bytes)) = in_transit.recv().await {
+            if due > Instant::now() {
+                sleep_until(due).await;
+            }
+            to.write_all(&bytes).await?;
+        }
+        to.shutdown().await
+    };
+    tokio::try_join!(read, write).map(drop)
 }
 
 impl Drop for LinkProxy {

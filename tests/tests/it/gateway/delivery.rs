@@ -2,7 +2,7 @@
 use eyre::Context;
 use pervade_tests::delivery::{DeliveryOptions, Scenario, check_delivery};
 
-/// Runs the scenarios at the same time, each for 30 seconds and with one fault of every kind.
+/// Runs the scenarios at the same time, each for 30 seconds and with eight kinds of faults.
 async fn check(scenarios: &[Scenario]) -> eyre::Result<()> {
     let (count, dir) = (scenarios.len(), tempfile::tempdir()?);
     let options = DeliveryOptions {
@@ -26,4 +26,9 @@ async fn messages_arrive_once_and_in_order_despite_faults() -> eyre::Result<()> 
 async fn slow_messages_arrive_once_and_in_order_in_the_other_deployments() -> eyre::Result<()> {
     check(&[Scenario::MqttSingle, Scenario::MqttEmbedded, Scenario::AmqpFailover]).await?;
     check(&[Scenario::AmqpQuorum, Scenario::MqttCluster]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_remote_site_loses_nothing_to_outages_a_new_key_or_a_restore() -> eyre::Result<()> {
+    check(&[Scenario::MqttSite, Scenario::MqttSigned, Scenario::MqttPrivate]).await
 }
