@@ -124,6 +124,14 @@ groups:
           summary: "The gateway of {{ $labels.instance }} is not acknowledging device messages"
           description: "Its journal is full or its disk fails, and brokers drop messages once their queues overflow. See `journal.problem` in the gateway's status."
           runbook: docs/reference/delivery.md
+      - alert: PervadeGatewayJournalRestored
+        expr: pervade_gateway_journal_restored == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} has an older journal than the chain has seen"
+          description: "It was restored, or another gateway has the same key. Messages may be lost or marked. A restart clears this alert."
+          runbook: docs/reference/delivery.md
       - alert: PervadeGatewayJournalFilling
         expr: pervade_gateway_journal_usage_ratio > 0.5
         for: 5m

@@ -140,6 +140,14 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayJournalBlocked", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a restored journal
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_journal_restored{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayJournalRestored", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a filling journal
     interval: 1m
     input_series:
