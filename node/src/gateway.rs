@@ -1,24 +1,17 @@
 //! The embedded gateway. It runs the same service as the standalone gateway, but calls the node in-process instead of
 //! over a socket.
-use crate::{NodeError, config::GatewaySettings, responses::ResponsePool, shutdown::Shutdown};
+use crate::{NodeError, config::GatewaySettings, shutdown::Shutdown};
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use pervade_gateway::{
     Bindings, GatewayConfig, GatewayError, Journal, JournalError, SystemResolver, Tenant,
-    service::{Gateway, NodeRpc, StatusBoard, decode_response},
+    service::{Gateway, Link, NodeConnector, StatusBoard},
 };
+use pervade_link::GatewayEnd;
 use pervade_rpc::{GatewayView, LocalCalls};
-use pervade_storage::ExecutedBlock;
-use serde_json::{Value, value::RawValue};
+use serde_json::Value;
 use std::{net::SocketAddr, path::Path, sync::Arc};
-use tokio::{
-    sync::{
-        Notify,
-        broadcast::{self, error::RecvError},
-        mpsc,
-    },
-    task::JoinHandle,
-};
+use tokio::{sync::mpsc, task::JoinHandle};
 
 /// The protocol bindings and account of a gateway that has not started yet.
 pub struct GatewayRole {
@@ -127,21 +120,12 @@ impl GatewayView for GatewayStatusView {
 }
 
 /// An in-process connection to the node.
-struct LocalNode {
-    calls: LocalCalls,
-    news: Arc<Notify>,
-}
+struct LocalNode(LocalCalls);
 
 #[async_trait::async_trait]
-impl NodeRpc for LocalNode {
-    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
-        let response = self.calls.call(method, &params).await;
-        let response = response.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?;
-        decode_response(method, &response)
-    }
-
-    async fn wait_for_activity(&self) {
-        self.news.notified().await;
+impl NodeConnector for LocalNode {
+    async fn connect(&self) -> Result<GatewayEnd, GatewayError> {
+        Ok(self.0.link())
     }
 }
 
@@ -158,36 +142,25 @@ pub fn start(
     role: GatewayRole,
     journal: Journal,
     calls: LocalCalls,
-    responses: &ResponsePool,
-    heads: &broadcast::Sender<ExecutedBlock>,
     status: StatusBoard,
     shutdown: Shutdown,
 ) -> RunningGateway {
-    let news = responses.new_response.clone();
-    let node = Arc::new(LocalNode { calls, news: news.clone() });
     tracing::info!(account = %role.key.address(), "gateway started");
-    let mut heads = heads.subscribe();
     let (bindings, mut updates) = mpsc::channel(1);
     let task = tokio::spawn(async move {
         let work = async {
             let mut bindings = role.bindings;
             loop {
-                let gateway = Gateway::new(node.clone(), bindings, role.key.clone(), journal.clone(), status.clone());
+                let node = Arc::new(Link::new(LocalNode(calls.clone())));
+                let gateway = Gateway::new(node, bindings, role.key.clone(), journal.clone(), status.clone());
                 tokio::select! {
                     () = Box::pin(gateway.run()) => return,
                     Some(updated) = updates.recv() => bindings = updated,
                 }
             }
         };
-        let announce = async {
-            // A lagging receiver also means that there are new blocks.
-            while !matches!(heads.recv().await, Err(RecvError::Closed)) {
-                news.notify_one();
-            }
-        };
         tokio::select! {
             () = shutdown.triggered() => {}
-            () = announce => {}
             () = work => {}
         }
     });

@@ -11,7 +11,7 @@
 //!   txpool ─────────► producer ──► ledger ──► storage
 //!     ▲       (development node)     ▲
 //!     ├────────────► cluster ────────┘
-//!     │          (consensus, p2p) ◄──► responses
+//!     │          (consensus, p2p) ◄──► relay
 //!     └── gateway ──► things
 //! ```
 //!
@@ -49,7 +49,6 @@ pub mod private;
 pub mod producer;
 mod relay;
 pub mod reload;
-mod responses;
 pub mod service;
 pub mod shutdown;
 pub mod signer;

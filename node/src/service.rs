@@ -19,9 +19,8 @@ use crate::{
     pacing::Pacing,
     private::{PrivateSetup, RunningPrivate},
     producer::Producer,
-    relay::StreamRelay,
+    relay::Relay,
     reload::{ReloadTargets, Reloader},
-    responses::ResponsePool,
     shutdown::Shutdown,
     sinks::{self, SinkPositions},
     upgrades,
@@ -32,8 +31,8 @@ use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
 use pervade_rpc::{
-    ClusterView, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, PrivateStreams,
-    RpcContext, RpcHandle, SinkRegistry,
+    ClusterView, GatewayRelay, GatewayView, NetworkControl, OperatorControl, PrivateStreams, RpcContext, RpcHandle,
+    SinkRegistry,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -173,12 +172,10 @@ impl Node {
         };
         let heads = broadcast::Sender::new(HEADS_CAPACITY);
         let observed = broadcast::Sender::new(OBSERVED_CAPACITY);
-        let responses = Arc::new(ResponsePool::new(spec.clone(), storage.clone()));
-        let relay = Arc::new(StreamRelay::new(spec.clone(), storage.clone(), responses.new_response.clone()));
+        let relay = Arc::new(Relay::new(spec.clone(), storage.clone()));
         let cluster = match &role {
             Role::Member { key } => {
-                let settings =
-                    cluster_settings(config, network()?, &datadir, key.clone(), responses.clone(), relay.clone());
+                let settings = cluster_settings(config, network()?, &datadir, key.clone(), relay.clone());
                 Some(Cluster::start(settings, ledger.clone(), pool.clone(), heads.clone(), shutdown.clone()).await?)
             }
             _ => None,
@@ -197,7 +194,6 @@ impl Node {
             control: view.clone().map(|view| view as Arc<dyn NetworkControl>),
             operator: Some(Arc::new(reloader.clone()) as Arc<dyn OperatorControl>),
             cluster: view.map(|view| view as Arc<dyn ClusterView>),
-            responses: spec.pervade().is_some().then(|| responses.clone() as Arc<dyn GatewayResponseStore>),
             relay: spec.pervade().is_some().then_some(relay as Arc<dyn GatewayRelay>),
             gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
             sinks: spec.pervade().is_some().then(|| positions.clone() as Arc<dyn SinkRegistry>),
@@ -228,9 +224,9 @@ impl Node {
             }
         };
 
-        let gateway = gateway.zip(journal).map(|(role, journal)| {
-            gateway::start(role, journal, rpc.local.clone(), &responses, &heads, status, shutdown.clone())
-        });
+        let gateway = gateway
+            .zip(journal)
+            .map(|(role, journal)| gateway::start(role, journal, rpc.local.clone(), status, shutdown.clone()));
         let (blocks, network, private_requests) = match (role, cluster) {
             (Role::Producer { account, pacing, .. }, _) => {
                 let producer = Producer {
@@ -405,8 +401,7 @@ fn cluster_settings(
     network: NetworkConfig,
     datadir: &DataDir,
     key: Option<PrivateKeySigner>,
-    responses: Arc<ResponsePool>,
-    relay: Arc<StreamRelay>,
+    relay: Arc<Relay>,
 ) -> ClusterSettings {
     ClusterSettings {
         network,
@@ -416,7 +411,6 @@ fn cluster_settings(
         declared_unsigned: config.validator.unsigned,
         snapshots: config.network.snapshots.then(|| datadir.snapshots()),
         backfill: config.network.backfill,
-        responses,
         relay,
     }
 }

@@ -1,15 +1,16 @@
 //! The dependencies that the node passes to the servers, and the traits that it implements for them.
 use crate::{PrivateStreams, cluster::Cluster, http::Probe};
-use alloy_primitives::{B256, Bytes, U256};
+use alloy_primitives::{Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
-use pervade_rpc_types::{RelayedMessages, SignedStreamMessage, SinkReport, SinkStatus};
+use pervade_link::{Hello, RelayMessage, Relayed};
+use pervade_rpc_types::{SinkReport, SinkStatus};
 use pervade_storage::{ExecutedBlock, ObservationRecord, Storage};
 use pervade_txpool::TxPool;
 use serde::Serialize;
 use serde_json::Value;
 use std::{pin::Pin, sync::Arc};
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 /// The node components that method handlers use.
 #[derive(Clone)]
@@ -30,9 +31,7 @@ pub struct RpcContext {
     pub control: Option<Arc<dyn NetworkControl>>,
     /// The operator's interface to the node's settings.
     pub operator: Option<Arc<dyn OperatorControl>>,
-    /// The pool through which gateways exchange signed responses.
-    pub responses: Option<Arc<dyn GatewayResponseStore>>,
-    /// The relay through which the gateways of a stream exchange messages.
+    /// The relay through which gateways exchange messages.
     pub relay: Option<Arc<dyn GatewayRelay>>,
     /// The embedded gateway.
     pub gateway: Option<Arc<dyn GatewayView>>,
@@ -59,29 +58,18 @@ pub struct ObservedBlock {
     pub observations: Vec<ObservationRecord>,
 }
 
-/// A pool of signed gateway responses, received from peers or from this node's clients.
-pub trait GatewayResponseStore: Send + Sync {
-    /// Stores a response and broadcasts it.
-    ///
-    /// # Errors
-    /// Returns the reason if the response is malformed or is not signed by one of the request's gateways.
-    fn submit(&self, message: Bytes) -> Result<(), &'static str>;
-    /// Returns each gateway's latest response to each of the given requests.
-    ///
-    /// # Errors
-    /// Returns the reason if the responses cannot be read.
-    fn responses(&self, requests: &[U256]) -> Result<Vec<Bytes>, &'static str>;
-}
-
-/// A relay for the messages that the gateways of a stream exchange.
+/// A relay for the signed messages that the gateways of a request or a stream exchange.
 pub trait GatewayRelay: Send + Sync {
-    /// Stores a message and broadcasts it.
-    ///
-    /// # Errors
-    /// Returns the reason if the message is too large, is not recent, or is not signed by one of the stream's gateways.
-    fn send(&self, message: &SignedStreamMessage) -> Result<(), &'static str>;
-    /// Returns a page of the messages of the given streams that arrived after `cursor`.
-    fn messages(&self, streams: &[B256], cursor: u64) -> RelayedMessages;
+    /// Stores a message and broadcasts it, if it is valid.
+    fn send(&self, message: &RelayMessage);
+    /// Returns a channel with the cursor of the newest message.
+    fn cursor(&self) -> watch::Receiver<u64>;
+    /// Returns a page of the messages for a gateway that arrived after `cursor`, and advances it.
+    fn read(&self, gateway: &Hello, cursor: &mut u64) -> Vec<Relayed>;
+    /// Accepts the responses that have waited for the block of their request.
+    fn on_block(&self);
+    /// Returns each gateway's latest response to each of the given requests.
+    fn responses(&self, requests: &[U256]) -> Vec<Bytes>;
 }
 
 /// The gateway that is embedded in this node.

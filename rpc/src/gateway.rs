@@ -1,14 +1,14 @@
-//! The methods through which gateways exchange responses and stream messages, and the status of the embedded gateway.
+//! The methods about gateways: their status, their private streams and their responses.
 use crate::{
-    GatewayRelay, GatewayResponseStore, RpcError,
+    RpcError,
     api::{Api, Json, Module, heavy, json, light},
-    params::{Arguments, Data, Fixed, Number},
+    link::unix_ms,
+    params::{Arguments, Number},
 };
-use alloy_primitives::{Address, B256, U64, U256};
+use alloy_primitives::{Address, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
-use pervade_contracts::limits::RELAY_STREAMS_MAX;
 use pervade_evm_ext::private::PrivateState;
-use pervade_rpc_types::GatewayStreams;
+use pervade_rpc_types::{GatewayContact, GatewayStatus, GatewayStreams};
 use serde_json::Value;
 
 /// The maximum number of request IDs in one call to `pervade_getResponses`.
@@ -21,18 +21,18 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         json(&api.context.gateway.as_ref().map_or(Value::Null, |gateway| gateway.status()))
     })?;
     heavy(module, "pervade_getGatewayStreams", 2, gateway_streams)?;
-    heavy(module, "pervade_submitResponse", 1, |api, arguments| {
-        let Data(message) = arguments.required(0)?;
-        response_store(api)?.submit(message).map_err(invalid_params)?;
-        json(&true)
-    })?;
-    heavy(module, "pervade_getResponses", 1, responses)?;
-    heavy(module, "pervade_sendStreamMessage", 1, |api, arguments| {
-        let message = arguments.required(0)?;
-        relay(api)?.send(&message).map_err(invalid_params)?;
-        json(&true)
-    })?;
-    heavy(module, "pervade_getStreamMessages", 2, stream_messages)
+    heavy(module, "pervade_getGateways", 0, |api, _| json(&contacts(api)))?;
+    heavy(module, "pervade_getResponses", 1, responses)
+}
+
+/// Returns the gateways that have connected. The status of the embedded one is current and complete.
+pub(crate) fn contacts(api: &Api) -> Vec<GatewayContact> {
+    let (mut contacts, embedded) = (api.gateways.list(), api.context.gateway.as_ref());
+    if let Some(Ok(status)) = embedded.map(|gateway| serde_json::from_value::<GatewayStatus>(gateway.status())) {
+        contacts.retain(|contact| contact.status.account != status.account);
+        contacts.insert(0, GatewayContact { connected: true, last_contact_ms: unix_ms(), status });
+    }
+    contacts
 }
 
 fn gateway_streams(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
@@ -51,27 +51,6 @@ fn gateway_streams(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcErro
     json(&GatewayStreams { streams, next })
 }
 
-fn relay(api: &Api) -> Result<&dyn GatewayRelay, RpcError> {
-    api.context.relay.as_deref().ok_or(invalid_params("this node does not relay stream messages"))
-}
-
-fn stream_messages(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let streams: Vec<Fixed<32>> = arguments.required(0)?;
-    if streams.len() > RELAY_STREAMS_MAX {
-        return Err(RpcError::LimitExceeded { what: "stream IDs per call are", limit: RELAY_STREAMS_MAX as u64 });
-    }
-    let cursor = arguments.optional::<Number>(1)?.map_or(Ok(0), Number::to_u64).map_err(invalid_params)?;
-    let streams: Vec<B256> = streams.into_iter().map(B256::from).collect();
-    json(&relay(api)?.messages(&streams, cursor))
-}
-
-fn response_store(api: &Api) -> Result<&dyn GatewayResponseStore, RpcError> {
-    api.context
-        .responses
-        .as_deref()
-        .ok_or(RpcError::InvalidParams { reason: "this node does not relay gateway responses" })
-}
-
 fn invalid_params(reason: &'static str) -> RpcError {
     RpcError::InvalidParams { reason }
 }
@@ -82,5 +61,6 @@ fn responses(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         return Err(RpcError::LimitExceeded { what: "request IDs per call are", limit: REQUESTS_MAX as u64 });
     }
     let requests: Vec<U256> = requests.into_iter().map(|Number(id)| id).collect();
-    json(&response_store(api)?.responses(&requests).map_err(invalid_params)?)
+    let relay = api.context.relay.as_ref().ok_or(invalid_params("this node does not relay gateway responses"))?;
+    json(&relay.responses(&requests))
 }

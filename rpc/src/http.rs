@@ -224,7 +224,7 @@ fn header<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a str> {
     request.headers().get(name)?.to_str().ok()
 }
 
-fn text(status: u16, body: String) -> HttpResponse {
+pub(crate) fn text(status: u16, body: String) -> HttpResponse {
     let response = HttpResponse::<HttpBody>::new(HttpBody::from(body));
     let (mut parts, body) = response.into_parts();
     parts.status = status.try_into().unwrap_or_default();

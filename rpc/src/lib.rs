@@ -53,6 +53,7 @@ mod heavy;
 mod http;
 mod ipc;
 pub mod limits;
+mod link;
 mod local;
 mod log_query;
 mod meters;
@@ -89,17 +90,15 @@ pub use access::AccessLists;
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{
-    CommandFuture, GatewayRelay, GatewayResponseStore, GatewayView, NetworkControl, ObservedBlock, OperatorControl,
-    PeerConnection, Reloaded, RpcContext, SinkRegistry,
+    CommandFuture, GatewayRelay, GatewayView, NetworkControl, ObservedBlock, OperatorControl, PeerConnection, Reloaded,
+    RpcContext, SinkRegistry,
 };
 pub use errors::RpcError;
 pub use http::{Probe, is_host_allowed};
 pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
-pub use pervade_rpc_types::{
-    ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, RelayedMessages, SignedStreamMessage,
-};
+pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, SignedStreamMessage};
 pub use private::Mappings;
 pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;

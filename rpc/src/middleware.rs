@@ -66,6 +66,11 @@ impl MethodTable {
         }
     }
 
+    /// Checks that a client may call a method.
+    pub(crate) fn check(&self, name: &str, origin: &Origin<'_>) -> Result<(), RpcError> {
+        self.find(&Request::borrowed(name, None, Id::Null), origin).map(drop)
+    }
+
     fn find(&self, request: &Request<'_>, origin: &Origin<'_>) -> Result<&Method, RpcError> {
         let name = request.method_name();
         match self.by_name.get(name) {

@@ -5,6 +5,7 @@
 //! [`Dispatcher`]. It passes WebSocket upgrades and requests that are not JSON-RPC on to jsonrpsee.
 use crate::{
     http::is_upgrade,
+    link::{is_link, upgrade},
     middleware::{BatchItem, Dispatcher, Origin},
 };
 use futures_util::future::{BoxFuture, Either, ready};
@@ -59,7 +60,8 @@ impl Service<HttpRequest> for PostService {
 
     fn call(&mut self, request: HttpRequest) -> ResponseFuture {
         let is_call = request.method() == Method::POST && content_type_is_json(&request) && !is_upgrade(&request);
-        match self.handler.clone().filter(|_| is_call) {
+        match self.handler.clone().filter(|_| is_call || is_link(&request)) {
+            Some(handler) if !is_call => Box::pin(ready(upgrade(handler, request))),
             Some(handler) => Box::pin(async move { Ok(handler.respond(request).await) }),
             None => (self.others)(request),
         }
@@ -107,7 +109,7 @@ impl PostHandler {
     }
 
     /// Runs the handler that a method has registered with jsonrpsee.
-    fn run(&self, request: Request<'_>) -> impl Future<Output = MethodResponse> + Send + use<> {
+    pub(crate) fn run(&self, request: Request<'_>) -> impl Future<Output = MethodResponse> + Send + use<> {
         let Request { id, method, params, extensions, .. } = request;
         let params = Params::new(params.as_deref().map(RawValue::get));
         let bytes_max = self.dispatcher.limits().response_bytes_max as usize;

@@ -8,7 +8,7 @@ use std::{fmt, str::FromStr};
 pub enum Role {
     /// Reads the chain and the transaction pool, simulates calls and subscribes.
     Read,
-    /// Submits transactions and gateway responses, and signs with the accounts of a development node.
+    /// Submits transactions, connects as a gateway, and signs with the accounts of a development node.
     Send,
     /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which affect pruning.
     Debug,
@@ -158,8 +158,6 @@ mod tests {
             "eth_sign",
             "eth_signTransaction",
             "personal_sign",
-            "pervade_sendStreamMessage",
-            "pervade_submitResponse",
         ];
         assert_eq!(sending, expected);
         assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Debug);

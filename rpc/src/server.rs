@@ -112,7 +112,7 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers,
     let start =
         |address, transports| Listener { config: &config, access: &access, api: &api, transports }.start(address);
     let methods = || module().and_then(|module| module.serve(api.clone())).map_err(io::Error::other);
-    let local = LocalCalls::new(methods()?);
+    let local = LocalCalls::new(methods()?, api.clone());
     let socket = match &config.ipc {
         Some(path) => {
             let bind_error = |error: io::Error| {

@@ -13,6 +13,7 @@ use pervade_rpc_types::{
     Aggregation, CommandedDevice, ContentRange, DeviceStatus, KeyType, RegisteredThing, RequestOperation, RequestPage,
     RequestStatus, ThingRequest, TrustLevel, TypedDataDomain,
 };
+use pervade_storage::StateView;
 use serde::Deserialize;
 
 /// The maximum number of requests per page.
@@ -38,16 +39,22 @@ fn thing(api: &Api, arguments: &Arguments<'_>) -> Result<Option<RegisteredThing>
     let name: B256 = arguments.required(0)?;
     let view = api.view(block(arguments, 1)?)?;
     let registered = |name| things::thing(api.spec(), &view, view.number(), name);
-    if let Some(record) = registered(name)? {
-        let stream = if record.is_private { latest_state(api).stream(name)? } else { None };
-        let private_fleet = stream.is_some_and(|stream| stream.isFleet);
-        return Ok(Some(RegisteredThing { private_fleet, ..thing_response(name, record)? }));
+    if let Some(found) = registered_thing(api, &view, name)? {
+        return Ok(Some(found));
     }
     let Some(private) = PrivateView::if_available(api, arguments.has_private_role()) else { return Ok(None) };
     let Some((stream, id)) = private.device(name)? else { return Ok(None) };
     registered(stream)?
         .map(|record| thing_response(name, ThingRecord { id, fleet: Some(stream), ..record }))
         .transpose()
+}
+
+/// Returns a thing, fleet or private stream that is registered on chain.
+pub(crate) fn registered_thing(api: &Api, view: &StateView, name: B256) -> Result<Option<RegisteredThing>, RpcError> {
+    let Some(record) = things::thing(api.spec(), view, view.number(), name)? else { return Ok(None) };
+    let stream = if record.is_private { latest_state(api).stream(name)? } else { None };
+    let private_fleet = stream.is_some_and(|stream| stream.isFleet);
+    Ok(Some(RegisteredThing { private_fleet, ..thing_response(name, record)? }))
 }
 
 fn signing_domain(api: &Api) -> TypedDataDomain {
@@ -89,7 +96,7 @@ fn thing_response(thing: B256, record: ThingRecord) -> Result<RegisteredThing, R
     })
 }
 
-fn request_response(id: U256, record: RequestRecord) -> Result<ThingRequest, RpcError> {
+pub(crate) fn request_response(id: U256, record: RequestRecord) -> Result<ThingRequest, RpcError> {
     let device =
         |(device, status)| decode_enum(status, DeviceStatus::from_abi).map(|status| CommandedDevice { device, status });
     Ok(ThingRequest {

@@ -27,6 +27,8 @@ pub struct GatewayStatus {
     pub transactions: u64,
     /// The number of active subscriptions.
     pub subscriptions: usize,
+    /// The state of each subscription. A report to a node leaves out those that are connected.
+    pub sources: Vec<SourceStatus>,
     /// The number of device messages that are not on chain yet.
     pub messages: usize,
     /// The state of the journal that holds those messages.
@@ -61,6 +63,41 @@ impl GatewayStatus {
         let find = |account| self.tenants.iter().find(|tenant| tenant.account == account);
         find(Some(owner)).or_else(|| find(None))
     }
+}
+
+/// An entry in the response of `pervade_getGateways`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewayContact {
+    /// Whether the gateway has an open link to the node.
+    pub connected: bool,
+    /// The time of the gateway's last message in Unix milliseconds.
+    pub last_contact_ms: u64,
+    /// The last status that the gateway has reported.
+    pub status: GatewayStatus,
+}
+
+/// A subscription to a property or event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceStatus {
+    /// The ID of the thing or fleet.
+    pub thing: B256,
+    /// The name of the property or event.
+    pub affordance: String,
+    /// The state of its connection.
+    pub state: SourceState,
+}
+
+/// The state of a subscription's connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SourceState {
+    /// The first connection has neither succeeded nor failed yet.
+    Connecting,
+    /// Messages can arrive.
+    Connected,
+    /// The connection has failed. [`GatewayStatus::subscription_errors`] has the reason.
+    Failing,
 }
 
 /// The response of `pervade_getGatewayStreams`.

@@ -71,8 +71,8 @@ pub use {
     },
     explanation::{ExplainTarget, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem},
     gateway::{
-        AttemptFailure, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection, StreamStatus,
-        SubscriptionError, TenantStatus, WaitingDevice,
+        AttemptFailure, GatewayContact, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection,
+        SourceState, SourceStatus, StreamStatus, SubscriptionError, TenantStatus, WaitingDevice,
     },
     metering::{BillPage, BillProof, ConsumptionPage, ConsumptionSeries, CustomerDevice, MeterBill, PeriodConsumption},
     observations::{
@@ -85,7 +85,7 @@ pub use {
         PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
-    relay::{RelayedMessage, RelayedMessages, SignedStreamMessage},
+    relay::{RelayedMessage, SignedStreamMessage},
     sinks::{SINK_NAME_BYTES_MAX, SinkProblem, SinkReport, SinkStatus, check_sink_name},
     status::{
         ChainTimeAhead, ClusterStatus, JoinStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,

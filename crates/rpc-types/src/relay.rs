@@ -1,9 +1,8 @@
 //! The messages that the gateways of a stream exchange through their nodes.
-use alloc::vec::Vec;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, U64};
 use serde::{Deserialize, Serialize};
 
-/// The parameter of `pervade_sendStreamMessage`.
+/// A message as its sender signed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SignedStreamMessage {
@@ -22,33 +21,13 @@ pub struct SignedStreamMessage {
 /// A message whose sender the node has verified.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct RelayedMessage {
     /// The ID of the stream.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub stream: B256,
     /// The gateway that signed the message.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
     pub sender: Address,
     /// The sender's clock in Unix milliseconds.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub sent_at_ms: U64,
     /// The content.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Bytes"))]
     pub body: Bytes,
-}
-
-/// The response of `pervade_getStreamMessages`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct RelayedMessages {
-    /// The messages after the given cursor, in the order in which the node received them.
-    #[cfg_attr(feature = "schemars", schemars(length(max = 256)))]
-    pub messages: Vec<RelayedMessage>,
-    /// The cursor for the next call to the same node.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub cursor: U64,
-    /// Whether more messages follow that did not fit in this response.
-    pub has_more: bool,
 }

@@ -1,22 +1,25 @@
 //! Typed access to the JSON-RPC methods and contract calls that the gateway needs.
-use super::node::NodeRpc;
+use super::{
+    link::{Link, Mirror},
+    node::NodeRpc,
+};
 use crate::{GatewayError, Operation};
 use alloy_primitives::{Address, B64, B256, Bytes, U64, U256};
-use alloy_sol_types::{SolCall, SolEvent};
+use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IContractDatabase, ISemantics, IThings, SigningDomain};
+pub(crate) use pervade_link::ThingsLog;
+use pervade_link::{Grant, Head, Receipt, ToNode};
 pub(crate) use pervade_rpc_types::{
     Aggregation, ContentRange, RegisteredThing, RequestOperation, RequestStatus, ThingRequest, TrustLevel,
 };
-use pervade_rpc_types::{Capabilities, GatewayStreams, NodeStatus, RequestPage, ThingPage, TypedDataDomain};
+use pervade_rpc_types::{GatewayStreams, RequestPage, TypedDataDomain};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The JSON-RPC error code of an overloaded node. It does not imply that the call was invalid.
 pub(crate) const BUSY: i64 = -32_005;
-/// The JSON-RPC error code of a method that the node does not have.
-const UNKNOWN_METHOD: i64 = -32_601;
 
 impl From<RequestOperation> for Operation {
     fn from(operation: RequestOperation) -> Self {
@@ -31,16 +34,6 @@ impl From<RequestOperation> for Operation {
 /// Returns whether a request is a write or an invocation.
 pub(crate) fn is_command(request: &ThingRequest) -> bool {
     Operation::from(request.operation).is_command()
-}
-
-/// A log of the Things precompile.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ThingsLog {
-    pub(crate) topics: Vec<B256>,
-    pub(crate) data: Bytes,
-    pub(crate) block_number: U64,
-    pub(crate) transaction_hash: B256,
 }
 
 /// The header fields of the latest block.
@@ -61,16 +54,10 @@ impl ChainHead {
     }
 }
 
-/// Checks that the node has not stopped for an upgrade. Other failures are left to the calls that follow.
-///
-/// # Errors
-/// Returns an error if the node needs an upgrade.
-pub(crate) async fn check_node_version(node: &dyn NodeRpc) -> Result<(), GatewayError> {
-    let method = "pervade_nodeStatus";
-    let status = node.call(method, json!([])).await.ok();
-    match status.and_then(|status| serde_json::from_str::<NodeStatus>(status.get()).ok()) {
-        Some(status) if status.protocol.upgrade_required => Err(upgrade_required(method)),
-        _ => Ok(()),
+impl From<&Head> for ChainHead {
+    fn from(head: &Head) -> Self {
+        let (number, timestamp) = (U64::from(head.number), U64::from(head.timestamp));
+        Self { number, timestamp, base_fee_per_gas: Some(U256::from(head.base_fee)), nonce: head.header_nonce }
     }
 }
 
@@ -92,7 +79,7 @@ pub(crate) enum PayloadComparison {
     },
 }
 
-/// A client for the chain, backed by one node. It is cheap to clone.
+/// A client for the chain, which calls the node only for what it has not pushed. It is cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Chain {
     node: Arc<dyn NodeRpc>,
@@ -127,11 +114,30 @@ impl Chain {
             .map_err(|error| GatewayError::Node { method, reason: format!("unexpected response: {error}") })
     }
 
-    pub(crate) async fn head_number(&self) -> Result<U64, GatewayError> {
-        self.rpc("eth_blockNumber", json!([])).await
+    pub(super) fn link(&self) -> Option<&Link> {
+        self.node.link()
     }
 
+    /// Accesses what the node has pushed. Returns an error if the connection has ended.
+    pub(super) fn pushed<T: Default>(&self, read: impl FnOnce(&mut Mirror) -> T) -> Result<T, GatewayError> {
+        self.link().map_or_else(|| Ok(T::default()), |link| link.mirror(read))
+    }
+
+    /// Sends a message that has no reply.
+    pub(super) async fn notify(&self, message: ToNode) -> Result<(), GatewayError> {
+        let Some(link) = self.link() else { return Ok(()) };
+        link.notify(message).await
+    }
+
+    pub(crate) async fn head_number(&self) -> Result<U64, GatewayError> {
+        Ok(self.head().await?.number)
+    }
+
+    /// Returns a recent block, which is no older than the state behind any reply so far.
     pub(crate) async fn head(&self) -> Result<ChainHead, GatewayError> {
+        if let Some(head) = self.pushed(|mirror| Some(ChainHead::from(&mirror.head)))? {
+            return Ok(head);
+        }
         self.rpc("eth_getBlockByNumber", json!(["latest", false])).await
     }
 
@@ -151,75 +157,52 @@ impl Chain {
     }
 
     pub(crate) async fn thing(&self, id: B256) -> Result<Option<RegisteredThing>, GatewayError> {
-        self.rpc("pervade_getThing", json!([id])).await
+        match self.pushed(|mirror| mirror.thing(id))? {
+            None => self.rpc("pervade_getThing", json!([id])).await,
+            pushed => Ok(pushed),
+        }
     }
 
-    /// Returns one page of the IDs of registered things and fleets, excluding instances, and the next cursor.
+    pub(crate) async fn grant(&self, thing: B256, consumer: Address) -> Result<IThings::grantOfReturn, GatewayError> {
+        match self.pushed(|mirror| mirror.grant(thing, consumer))? {
+            Some(Grant { operations, expiry, .. }) => Ok(IThings::grantOfReturn { operations, expiry }),
+            None => self.view(&IThings::grantOfCall { thing, consumer }).await,
+        }
+    }
+
+    /// Returns one page of the IDs of the things and fleets that name this gateway, and the next cursor.
     pub(crate) async fn things(&self, cursor: Option<U256>) -> Result<(Vec<B256>, Option<U256>), GatewayError> {
-        let page: ThingPage = self.rpc("pervade_getThings", json!([{ "cursor": cursor }])).await?;
-        Ok((
-            page.things.into_iter().filter(|listed| listed.fleet.is_none()).map(|listed| listed.thing).collect(),
-            page.next,
-        ))
+        self.rpc("link_things", json!([cursor])).await
     }
 
-    /// Returns one page of the private streams that name `gateway`, and the next cursor. An older node has none.
+    /// Returns the things that still have the given fingerprints. The node will push their changes.
+    pub(crate) async fn unchanged(&self, mut known: BTreeMap<B256, B256>) -> Result<Vec<B256>, GatewayError> {
+        for thing in self.rpc::<Vec<B256>>("link_changed", json!(Vec::from_iter(&known))).await? {
+            known.remove(&thing);
+        }
+        Ok(known.into_keys().collect())
+    }
+
+    /// Returns one page of the private streams that name `gateway`, and the next cursor.
     pub(crate) async fn private_streams(
         &self,
         gateway: Address,
         cursor: Option<U64>,
     ) -> Result<GatewayStreams, GatewayError> {
-        match self.rpc("pervade_getGatewayStreams", json!([gateway, cursor])).await {
-            Err(GatewayError::Rpc { code: UNKNOWN_METHOD, .. }) => Ok(GatewayStreams::default()),
-            page => page,
+        self.rpc("pervade_getGatewayStreams", json!([gateway, cursor])).await
+    }
+
+    /// Returns the outcome of one of the gateway's transactions, or `None` if the node has no receipt for it.
+    pub(crate) async fn receipt(&self, hash: B256) -> Result<Option<Receipt>, GatewayError> {
+        match self.pushed(|mirror| mirror.receipt(hash))? {
+            None => Ok(unless_reverted(self.rpc("link_receipt", json!([hash])).await)?.flatten()),
+            pushed => Ok(pushed),
         }
-    }
-
-    /// Returns the Things logs in blocks `from` to `to` whose first topic is one of `kinds`.
-    pub(crate) async fn logs(&self, from: u64, to: u64, kinds: &[B256]) -> Result<Vec<ThingsLog>, GatewayError> {
-        let filter = json!({
-            "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS, "topics": [kinds],
-        });
-        self.rpc("eth_getLogs", json!([filter])).await
-    }
-
-    /// Returns the oldest block whose logs the node has.
-    pub(crate) async fn oldest_log_block(&self) -> Result<u64, GatewayError> {
-        Ok(self.rpc::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block.to())
-    }
-
-    /// Returns the gas that a transaction used and that no owner refunded, or `None` if the node has no receipt for it.
-    pub(crate) async fn unrefunded_gas(&self, hash: B256) -> Result<Option<u64>, GatewayError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Receipt {
-            gas_used: U256,
-            #[serde(default)]
-            effective_gas_price: U256,
-            #[serde(default)]
-            logs: Vec<alloy_primitives::Log>,
-        }
-        let receipt: Option<Receipt> =
-            unless_reverted(self.rpc("eth_getTransactionReceipt", json!([hash])).await)?.flatten();
-        Ok(receipt.map(|receipt| {
-            let logs = receipt.logs.iter().filter(|log| log.address == THINGS_ADDRESS);
-            let refunds = logs.filter_map(|log| IThings::GatewayRefunded::decode_log(log).ok());
-            let wei = refunds.fold(U256::ZERO, |sum, refund| sum.saturating_add(refund.value));
-            receipt
-                .gas_used
-                .saturating_sub(wei.checked_div(receipt.effective_gas_price).unwrap_or_default())
-                .saturating_to()
-        }))
     }
 
     /// Returns the encoded gateway responses to the given requests.
     pub(crate) async fn responses(&self, requests: &[U256]) -> Result<Vec<Bytes>, GatewayError> {
         self.rpc("pervade_getResponses", json!([requests])).await
-    }
-
-    /// Broadcasts an encoded response to the other gateways.
-    pub(crate) async fn broadcast(&self, message: &Bytes) -> Result<(), GatewayError> {
-        self.rpc::<Value>("pervade_submitResponse", json!([message])).await.map(drop)
     }
 
     /// Returns whether each message, identified by thing and sequence number, is on chain. The result is `false` for
@@ -329,10 +312,6 @@ impl Chain {
 
     pub(crate) async fn tip(&self) -> Result<u128, GatewayError> {
         Ok(self.rpc::<U256>("eth_maxPriorityFeePerGas", json!([])).await?.saturating_to())
-    }
-
-    pub(crate) async fn balance(&self, account: Address) -> Result<U256, GatewayError> {
-        self.rpc("eth_getBalance", json!([account, "latest"])).await
     }
 
     pub(crate) async fn send(&self, transaction: &Bytes) -> Result<B256, GatewayError> {

@@ -54,21 +54,44 @@ pub const COMMAND_REPORT_SECONDS: u64 = 5;
 pub const REBROADCAST_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest wait for an event before the service checks its timers.
 pub const IDLE: Duration = Duration::from_millis(250);
-/// The interval at which a node is polled for new blocks over HTTP.
-pub const POLL: Duration = Duration::from_millis(100);
-/// The polling interval while transactions are pending, so that freed capacity is reused promptly.
-pub const BUSY_POLL: Duration = Duration::from_millis(20);
 /// The minimum interval between two iterations of the service loop.
 pub const LOOP_INTERVAL_MIN: Duration = Duration::from_millis(1);
 /// The delay before retrying after a node error.
 pub const NODE_RETRY: Duration = Duration::from_secs(1);
 /// The time for which a starting gateway waits for its node before it subscribes to the things that it has stored.
 pub const NODE_BOOT_WAIT: Duration = Duration::from_secs(2);
-/// The timeout of a JSON-RPC call over HTTP.
-pub const NODE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum number of blocks whose logs are read at once. A gateway that is further behind lists the open requests
-/// instead.
-pub const LOG_BLOCKS_MAX: u64 = 1_000;
+/// The longest delay between connections. It is an eighth of the outage so far, because each attempt costs traffic.
+pub const NODE_RETRY_MAX: Duration = Duration::from_secs(60);
+/// The time for which a connection must last to end an outage.
+pub const NODE_STABLE_AFTER: Duration = Duration::from_secs(10);
+/// The timeout of a connection to one node, and of its handshake.
+pub const NODE_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout of a call, which may be queued behind a backlog. The link's keepalives detect a break much sooner.
+pub const NODE_CALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time without a block, while transactions are pending, after which the gateway tries the next node.
+pub const NODE_STALL_MAX: Duration = Duration::from_secs(90);
+/// The maximum size of a message from the node.
+pub const NODE_MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// The maximum size of the unprocessed updates, and of each kind of relayed messages.
+pub const PUSHED_BYTES_MAX: usize = 12 << 20;
+/// The maximum number of pushed batches that wait for the publisher. It reads further ones from the node.
+pub const PUSHED_BATCHES_MAX: usize = 2 * IN_FLIGHT_MAX;
+/// The number of recent receipts and sent batches that are remembered.
+pub const RECEIPTS_MAX: usize = 2 * IN_FLIGHT_MAX;
+/// The time after the node's last message in which a pushed thing or grant is used without asking the node.
+pub const AUTHORIZATION_AGE_MAX: Duration = Duration::from_secs(2);
+/// The time after which a pending transaction makes the gateway ask for every block.
+pub const FOLLOW_AFTER: Duration = Duration::from_secs(3);
+/// The shortest interval between status reports to the node.
+pub const STATUS_TICK: Duration = Duration::from_secs(1);
+/// The interval between status reports in which only counters have changed.
+pub const STATUS_INTERVAL: Duration = Duration::from_secs(20);
+/// The size of a status as JSON for each multiple of which that interval is added again.
+pub const STATUS_INTERVAL_BYTES: usize = 16 << 10;
+/// The maximum number of unenrolled devices in a status report.
+pub const WAITING_REPORTED_MAX: usize = 64;
+/// The maximum number of remembered gas estimates for the reports of commands.
+pub const COMMAND_ESTIMATES_MAX: u32 = 256;
 /// The delay after which a pending transaction is resubmitted.
 pub const RESUBMIT_AFTER: Duration = Duration::from_secs(5);
 /// The delay after which a pending transaction is replaced with a higher fee.
@@ -87,8 +110,6 @@ pub const BATCH_DELAY_MS_MAX: u64 = 600_000;
 pub const STREAM_BATCHES_MAX: usize = 16;
 /// The maximum number of things whose streams are looked up in one iteration.
 pub const STREAM_LOOKUPS_MAX: usize = 32;
-/// The maximum number of streams that are remembered as not concerning this gateway.
-pub const FOREIGN_STREAMS_MAX: u32 = 16_384;
 /// The age at which a message of another gateway is ignored. Those that still matter are repeated before that.
 pub const PEER_MESSAGE_AGE_MAX: Duration = Duration::from_secs(10);
 /// The interval at which the same reason for holding back messages is logged again.
@@ -135,8 +156,6 @@ pub const BUDGET_GAS: u64 = 3_000_000_000;
 pub const BUDGET_GAS_ANYONE: u64 = 100_000_000;
 /// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
 pub const BUDGET_PERIOD: Duration = Duration::from_secs(60);
-/// The interval at which the allowances of the tenants that must pay are read.
-pub const ALLOWANCE_CHECK_PERIOD: Duration = Duration::from_secs(2);
 /// The maximum period of a gas budget.
 pub const BUDGET_PERIOD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// The delays between retries of a failed thing lookup, in case the node is busy or restarting. After the last retry,

@@ -38,6 +38,7 @@ mod intake;
 mod job;
 mod keys;
 pub mod limits;
+mod link;
 mod message_cache;
 mod node;
 mod ownership;
@@ -55,7 +56,8 @@ mod usage;
 
 pub use diagnosis::{compile_mapping, with_advice};
 pub use intake::ReplayOrder;
-pub use node::{NodeRpc, decode_response, http_node};
+pub use link::{Link, NodeDialer};
+pub use node::{NodeConnector, NodeRpc};
 pub use rejections::rejection_reason;
 pub use response::GatewayResponse;
 pub use status::{
@@ -63,12 +65,12 @@ pub use status::{
     WaitingDevice, describe_metrics,
 };
 
-use crate::{Bindings, Journal};
-use alloy_primitives::Address;
+use crate::{Bindings, GatewayError, Journal};
+use alloy_primitives::{Address, B256};
 use alloy_signer_local::PrivateKeySigner;
-use limits::{NODE_BOOT_WAIT, NODE_RETRY};
+use limits::{NODE_BOOT_WAIT, NODE_RETRY, NODE_RETRY_MAX, NODE_STABLE_AFTER};
 use session::{ServiceState, Session};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 /// A gateway, consisting of protocol bindings, an account, a journal and a connection to a node.
 pub struct Gateway {
@@ -107,25 +109,37 @@ impl Gateway {
         status.update(|status| status.webhook_url.clear());
         let servers = bindings.serve(|url| status.update(|status| status.webhook_url = url));
         let receipts = private::expire_receipts(&journal);
-        tokio::join!(backlog::report(&journal, &status), receipts, servers, Box::pin(self.serve()));
+        let reports = link::report_status(self.node.link(), &status);
+        tokio::join!(reports, backlog::report(&journal, &status), receipts, servers, Box::pin(self.serve()));
     }
 
-    async fn serve(self) {
-        let mut state = ServiceState::new(self.bindings, self.key.address(), self.journal, self.status.clone());
+    async fn connect(&self) -> Result<(), GatewayError> {
+        let Some(link) = self.node.link() else { return Ok(()) };
+        link.connect(&self.key, self.bindings.tenants()).await
+    }
+
+    async fn serve(&self) {
+        let mut state =
+            ServiceState::new(self.bindings.clone(), self.key.address(), self.journal.clone(), self.status.clone());
         self.status.set_tenants(state.tenant_statuses());
         // The journal reports its own failures.
         let stored = state.subscriptions.load_assignments().await.unwrap_or_default();
-        // A node that responds has newer assignments.
-        if !matches!(tokio::time::timeout(NODE_BOOT_WAIT, chain::Chain::open(self.node.clone())).await, Ok(Ok(_))) {
-            tracing::info!(things = stored.len(), "node is unreachable; collecting from the stored assignments");
-            stored.into_iter().for_each(|(id, thing)| state.subscriptions.set_stored(id, thing));
-            self.status.update(|status| status.subscriptions = state.subscriptions.len());
-        }
-        let mut last_logged = None;
+        let (mut stored, mut last_logged, mut outage_start) = (Some(stored), None, Instant::now());
+        let mut connecting = Box::pin(self.connect());
+        let mut connected = match tokio::time::timeout(NODE_BOOT_WAIT, &mut connecting).await {
+            Ok(connected) => connected,
+            Err(_) => {
+                self.collect_offline(&mut state, stored.take());
+                connecting.await
+            }
+        };
         loop {
+            let connected_at = Instant::now();
             let opened = async {
-                chain::check_node_version(&*self.node).await?;
-                Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await
+                connected?;
+                let session = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await;
+                // A node that responds has newer assignments.
+                session.inspect(|_| stored = None)
             };
             let error = match opened.await {
                 Ok(mut session) => match session.step(&mut state).await {
@@ -139,6 +153,8 @@ impl Gateway {
                 },
                 Err(error) => error,
             };
+            self.node.link().into_iter().for_each(Link::disconnect);
+            self.collect_offline(&mut state, stored.take());
             let problem = error.to_string();
             self.status.update(|status| status.problem.clone_from(&problem));
             // Log only when the error changes, so that a long outage produces one line.
@@ -146,7 +162,19 @@ impl Gateway {
                 tracing::warn!(%error, "gateway interrupted; retrying");
                 last_logged = Some(problem);
             }
-            tokio::time::sleep(NODE_RETRY).await;
+            if connected_at.elapsed() >= NODE_STABLE_AFTER {
+                outage_start = Instant::now();
+            }
+            tokio::time::sleep((outage_start.elapsed() / 8).clamp(NODE_RETRY, NODE_RETRY_MAX)).await;
+            connected = self.connect().await;
         }
+    }
+
+    /// Subscribes to the things that the journal has stored, unless that has happened or a node has listed them.
+    fn collect_offline(&self, state: &mut ServiceState, stored: Option<BTreeMap<B256, subscriptions::StoredThing>>) {
+        let Some(stored) = stored else { return };
+        tracing::info!(things = stored.len(), "node is unreachable; collecting from the stored assignments");
+        stored.into_iter().for_each(|(id, thing)| state.subscriptions.set_stored(id, thing));
+        self.status.update(|status| status.subscriptions = state.subscriptions.len());
     }
 }

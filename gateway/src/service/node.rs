@@ -1,11 +1,11 @@
-//! The gateway's connection to a node's JSON-RPC API, over HTTP or inside the node's process.
-use super::limits::{NODE_CALL_TIMEOUT, POLL};
+//! The interfaces between the service and a node.
+use super::link::Link;
 use crate::GatewayError;
 use async_trait::async_trait;
-use pervade_client::{ClientError, HttpRpcClient};
+use pervade_link::GatewayEnd;
 use serde_json::{Value, value::RawValue};
 
-/// A transport for the gateway's JSON-RPC calls.
+/// A node, as the service uses it. [`Link`] implements it, and tests script it.
 #[async_trait]
 pub trait NodeRpc: Send + Sync + 'static {
     /// Calls a method with an array of parameters and returns its result.
@@ -15,48 +15,21 @@ pub trait NodeRpc: Send + Sync + 'static {
     /// error.
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError>;
 
-    /// Waits until the node may have a new block or a new gateway response. It can return spuriously.
+    /// Waits until the node has pushed something or the connection has ended. It can return spuriously.
     async fn wait_for_activity(&self);
+
+    /// Returns the link over which the node pushes. Without one, it only answers calls.
+    fn link(&self) -> Option<&Link> {
+        None
+    }
 }
 
-/// Returns a transport to the node at `url`, which has the form `http://host:port`.
-///
-/// # Errors
-/// Returns [`GatewayError::Node`] if the URL is invalid.
-pub fn http_node(url: &str) -> Result<HttpRpcClient, GatewayError> {
-    let client = HttpRpcClient::new(url).map_err(|error| gateway_error("connect", error))?;
-    Ok(client.with_timeout(NODE_CALL_TIMEOUT))
-}
-
+/// A source of connections to a node, over the network or inside its process.
 #[async_trait]
-impl NodeRpc for HttpRpcClient {
-    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
-        self.call_raw(method, &params).await.map_err(|error| match error {
-            ClientError::Transport { reason, .. } => {
-                let advice = "check that the node is running and serves HTTP (--http) at this address";
-                GatewayError::Node { method, reason: format!("{}: {reason}: {advice}", self.url()) }
-            }
-            error => gateway_error(method, error),
-        })
-    }
-
-    async fn wait_for_activity(&self) {
-        tokio::time::sleep(POLL).await;
-    }
-}
-
-/// Extracts the result from a complete JSON-RPC response, for transports that do not use HTTP.
-///
-/// # Errors
-/// Returns the same errors as [`NodeRpc::call`].
-pub fn decode_response(method: &'static str, response: &RawValue) -> Result<Box<RawValue>, GatewayError> {
-    pervade_client::rpc::decode_response(method, response).map_err(|error| gateway_error(method, error))
-}
-
-fn gateway_error(method: &'static str, error: ClientError) -> GatewayError {
-    match error {
-        ClientError::Rpc { code, message, .. } => GatewayError::Rpc { method, code: code.into(), message },
-        ClientError::Transport { reason, .. } => GatewayError::Node { method, reason },
-        error => GatewayError::Node { method, reason: error.to_string() },
-    }
+pub trait NodeConnector: Send + Sync + 'static {
+    /// Opens a connection.
+    ///
+    /// # Errors
+    /// Returns [`GatewayError::Node`] if no node accepts it.
+    async fn connect(&self) -> Result<GatewayEnd, GatewayError>;
 }

@@ -120,7 +120,7 @@ async fn has_grant(chain: &Chain, request: &ThingRequest) -> Result<bool, Gatewa
         Operation::InvokeAction => IThings::Operation::InvokeAction,
         _ => IThings::Operation::ReadProperty,
     };
-    let grant = chain.view(&IThings::grantOfCall { thing: request.thing, consumer: request.requester }).await?;
+    let grant = chain.grant(request.thing, request.requester).await?;
     Ok(grant.operations & (1 << operation as u8) != 0 && grant.expiry >= request.created.to::<u64>())
 }
 

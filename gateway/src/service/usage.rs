@@ -3,7 +3,7 @@
 //! A pending transaction reserves its gas limit, and an included one is charged the gas that it used. A tenant may
 //! send while it has any budget left, so its last transaction can exceed the budget. The excess counts toward the
 //! following periods. Gas that the tenant refunds on chain does not count.
-use super::{limits::ALLOWANCE_CHECK_PERIOD, status::TenantStatus};
+use super::status::TenantStatus;
 use crate::{Tenant, Tenants, tenant::TenantLimits};
 use alloy_primitives::{Address, B256};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
@@ -69,7 +69,6 @@ pub(crate) struct Usage {
     tenants: BTreeMap<Tenant, TenantUsage>,
     /// The reservations by transaction hash.
     pending: BTreeMap<B256, Reservation>,
-    next_allowance_check: Instant,
 }
 
 impl Usage {
@@ -84,7 +83,7 @@ impl Usage {
             retries: Arc::new(Semaphore::new(limits.attempts.div_ceil(2))),
         };
         let tenants = tenants.limits().iter().map(|(tenant, limits)| (*tenant, usage(*limits))).collect();
-        Self { tenants, pending: BTreeMap::new(), next_allowance_check: now }
+        Self { tenants, pending: BTreeMap::new() }
     }
 
     /// Credits each tenant with the budgets of the periods that have started. Unused gas does not accumulate.
@@ -107,23 +106,12 @@ impl Usage {
         self.tenants.get(&tenant).is_some_and(|usage| usage.has_budget() && !usage.is_unpaid)
     }
 
-    /// Returns the accounts whose allowances are due to be read.
-    pub(crate) fn allowances_to_check(&mut self, now: Instant) -> Vec<Address> {
-        if now < self.next_allowance_check {
-            return Vec::new();
-        }
-        self.next_allowance_check = now.checked_add(ALLOWANCE_CHECK_PERIOD).unwrap_or(now);
-        let payer = |(tenant, usage): (&Tenant, &TenantUsage)| match tenant {
-            Tenant::Account(account) if usage.limits.must_pay => Some(*account),
-            _ => None,
-        };
-        self.tenants.iter().filter_map(payer).collect()
-    }
-
-    /// Records the wei that an account's allowance and balance make available to this gateway.
-    pub(crate) fn set_allowance(&mut self, account: Address, available: u128) {
-        if let Some(usage) = self.tenants.get_mut(&Tenant::Account(account)) {
-            usage.is_unpaid = usage.limits.must_pay && available == 0;
+    /// Records the tenants that must pay but have no funded allowance.
+    pub(crate) fn set_unpaid(&mut self, accounts: &[Address]) {
+        for (tenant, usage) in &mut self.tenants {
+            if let Tenant::Account(account) = tenant {
+                usage.is_unpaid = accounts.contains(account);
+            }
         }
     }
 
@@ -246,11 +234,9 @@ mod tests {
         config.allow_url("mqtt://localhost", &[LIMITED, Tenant::Anyone]).unwrap();
         let (now, account) = (Instant::now(), Address::repeat_byte(1));
         let mut usage = Usage::new(&Tenants::new(&config).unwrap(), now);
-        assert_eq!(usage.allowances_to_check(now), [account]);
-        assert!(usage.allowances_to_check(now + ALLOWANCE_CHECK_PERIOD / 2).is_empty());
         assert!(!usage.may_publish(LIMITED) && usage.may_attempt(LIMITED, 1) && usage.may_publish(Tenant::Anyone));
         for available in [1, 0] {
-            usage.set_allowance(account, available);
+            usage.set_unpaid((available == 0).then_some(account).as_slice());
             assert_eq!(usage.may_publish(LIMITED), available > 0);
             assert_eq!(usage.statuses().all(|(_, status)| status.problem.is_empty()), available > 0);
         }

@@ -13,8 +13,7 @@ use crate::{
     NodeError,
     ledger::{ClusterLedger, Ledger, validators},
     metrics,
-    relay::StreamRelay,
-    responses::ResponsePool,
+    relay::Relay,
     shutdown::Shutdown,
     signer::{SignerClient, SignerSettings},
     snapshot::{Backfill, PIECE_BYTES, SnapshotStore},
@@ -57,10 +56,8 @@ pub struct ClusterSettings {
     pub snapshots: Option<PathBuf>,
     /// The oldest block to backfill, or `None` to disable backfill.
     pub backfill: Option<u64>,
-    /// The collector of signed gateway responses.
-    pub responses: Arc<ResponsePool>,
-    /// The relay for messages between the gateways of a stream.
-    pub relay: Arc<StreamRelay>,
+    /// The relay for messages between gateways.
+    pub relay: Arc<Relay>,
 }
 
 /// Handles to the running components of a networked node.
@@ -128,8 +125,9 @@ impl Cluster {
             pool.clone(),
             runtime.clone(),
         )?;
-        settings.responses.join(network.clone(), events.take_topic(Topic::Gateway));
-        settings.relay.join(network.clone(), events.take_topic(Topic::Streams));
+        for topic in [Topic::Gateway, Topic::Streams] {
+            settings.relay.join(network.clone(), topic, events.take_topic(topic));
+        }
         tokio::spawn(transactions::broadcast(broadcast_receiver, network.clone(), pool.clone(), shutdown.clone()));
         tokio::spawn(list_peers(network.clone(), view.clone(), shutdown.clone()));
 

@@ -1,20 +1,21 @@
-//! Relays messages between the gateways of a stream, such as proposed batches and their confirmations.
+//! Relays signed messages between gateways: responses to requests, and the proposals and confirmations of streams.
 //!
-//! A node stores and forwards a message only if it is recent and one of the stream's gateways signed it. It does not
-//! interpret the body. Delivery is best effort.
+//! A node stores and forwards a message only if one of the gateways of its request or stream has signed it, and pushes it
+//! to the others. Delivery is best effort. Each kind has its own gossip topic, because responses are more urgent.
 //!
 //! ```text
-//!   gateway ──► pervade_sendStreamMessage ──► validate against the state ──► store ──► gossip
-//!   gossip  ──► validate against the state ──► store, forward
-//!   gateway ◄── pervade_getStreamMessages ◄─── store
+//!   link ─────┬──► validate against the state ──► store ──┬──► links of the other gateways
+//!   gossip ───┘                                           └──► gossip
 //! ```
+mod early;
 mod store;
 #[cfg(test)]
 mod tests;
 mod wire;
 
 use crate::pacing::unix_ms;
-use alloy_primitives::{B256, Signature, keccak256};
+use alloy_primitives::{B256, Bytes, Signature, U256, keccak256};
+use early::EarlyResponses;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_contracts::{
@@ -23,50 +24,65 @@ use pervade_contracts::{
     digest,
     limits::{RELAY_BODY_BYTES_MAX, RELAY_LIFETIME_MS},
 };
-use pervade_evm_ext::things;
+use pervade_evm_ext::{
+    governance,
+    things::{self, RequestRecord},
+};
+use pervade_gateway::service::GatewayResponse;
+use pervade_link::{Hello, RelayMessage, Relayed};
 use pervade_p2p::{EventQueue, GossipVerdict, NetworkEvent, NetworkHandle, Topic};
-use pervade_rpc::{GatewayRelay, RelayedMessage, RelayedMessages, SignedStreamMessage};
+use pervade_rpc::{GatewayRelay, RelayedMessage, SignedStreamMessage};
 use pervade_storage::Storage;
-use std::sync::{Arc, OnceLock};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicU64, Ordering},
+};
 use store::{MessageStore, VerifiedMessage};
-use tokio::sync::Notify;
+use tokio::sync::watch;
+
+/// The `IThings.Status` values of requests that await a response: `Pending` and `Queued`.
+const OPEN: [u8; 2] = [1, 2];
 
 /// The messages of gateways that this node has received.
-pub struct StreamRelay {
+pub struct Relay {
     spec: Arc<ChainSpec>,
     storage: Storage,
     network: OnceLock<NetworkHandle>,
     store: Mutex<MessageStore>,
-    /// Notified of every new message. The embedded gateway waits on it.
-    news: Arc<Notify>,
+    /// The cursor of the newest message, on which the links wait.
+    cursor: watch::Sender<u64>,
+    early: Mutex<EarlyResponses>,
+    /// The last block against which the early responses were validated.
+    promoted_at: AtomicU64,
 }
 
 /// The reason why a message is not relayed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 enum RelayError {
+    #[error("the message is malformed")]
+    Malformed,
+    #[error("the body is larger than 113 KiB")]
     TooLarge,
+    #[error("the message's time differs from the node's by more than a minute; check both clocks")]
     NotRecent,
+    #[error("the thing is not registered or belongs to another stream")]
     UnknownStream,
+    #[error("the request is not open")]
+    NotOpen,
+    #[error("the response has an invalid timestamp or code")]
+    Unacceptable,
+    #[error("the message is not signed by one of the gateways of its request or stream")]
     Forged,
+    #[error("failed to read the state")]
     StateUnavailable,
 }
 
 impl RelayError {
-    fn reason(self) -> &'static str {
-        match self {
-            Self::TooLarge => "the body is larger than 113 KiB",
-            Self::NotRecent => "sentAtMs differs from the node's time by more than a minute; check both clocks",
-            Self::UnknownStream => "the thing is not registered or belongs to another stream",
-            Self::Forged => "the message is not signed by one of the stream's gateways",
-            Self::StateUnavailable => "failed to read the state",
-        }
-    }
-
     /// Penalizes a peer only for faults that depend neither on its clock nor on its state.
     fn verdict(self) -> GossipVerdict {
         match self {
-            Self::TooLarge | Self::Forged => GossipVerdict::Reject,
-            Self::NotRecent | Self::UnknownStream | Self::StateUnavailable => GossipVerdict::Ignore,
+            Self::Malformed | Self::TooLarge | Self::Forged => GossipVerdict::Reject,
+            _ => GossipVerdict::Ignore,
         }
     }
 }
@@ -106,74 +122,148 @@ impl Validator {
         let (sent_at_ms, body) = (message.sent_at_ms, message.body.clone());
         Ok(VerifiedMessage {
             owner: stream.owner,
+            gateways: stream.gateways,
+            sender,
+            request: None,
+            signed_at_ms: signed.sentAtMs,
             digest,
             expires_ms: signed.sentAtMs.min(self.now_ms).saturating_add(RELAY_LIFETIME_MS),
-            message: RelayedMessage { stream: message.stream, sender, sent_at_ms, body },
+            message: Relayed::Stream(RelayedMessage { stream: message.stream, sender, sent_at_ms, body }),
+        })
+    }
+
+    /// Validates a response against its request.
+    fn response(&self, response: &GatewayResponse, request: RequestRecord) -> Result<VerifiedMessage, RelayError> {
+        if !OPEN.contains(&request.status) {
+            return Err(RelayError::NotOpen);
+        }
+        let is_possible =
+            response.request_hash == request.request_hash && response.attempt <= u32::from(request.max_attempts);
+        let sender = response.signer(self.domain).filter(|signer| is_possible && request.gateways.contains(signer));
+        Ok(VerifiedMessage {
+            owner: request.requester,
+            gateways: request.gateways,
+            sender: sender.ok_or(RelayError::Forged)?,
+            request: Some(response.request),
+            // The time of a cached observation says nothing about how long the response is needed.
+            signed_at_ms: request.created.saturating_mul(1_000).max(response.observed_at_ms),
+            digest: response.digest(self.domain),
+            expires_ms: request.deadline.saturating_mul(1_000).max(self.now_ms).saturating_add(RELAY_LIFETIME_MS),
+            message: Relayed::Response(response.encode()),
         })
     }
 }
 
-impl StreamRelay {
-    /// Creates an empty relay that notifies `news` of each new message.
-    pub fn new(spec: Arc<ChainSpec>, storage: Storage, news: Arc<Notify>) -> Self {
-        Self { spec, storage, network: OnceLock::new(), store: Mutex::new(MessageStore::new(unix_ms())), news }
+impl Relay {
+    /// Creates an empty relay.
+    pub fn new(spec: Arc<ChainSpec>, storage: Storage) -> Self {
+        let (network, store, cursor, early, promoted_at) = Default::default();
+        Self { spec, storage, network, store, cursor, early, promoted_at }
     }
 
-    /// Connects the relay to the network. It then publishes local messages and receives those of peers until the
-    /// network stops.
-    pub fn join(self: &Arc<Self>, network: NetworkHandle, mut queue: EventQueue) {
-        // A node has only one network, so this is set once.
+    /// Connects the relay to a topic. It then publishes local messages and receives those of peers until the network
+    /// stops.
+    pub fn join(self: &Arc<Self>, network: NetworkHandle, topic: Topic, mut queue: EventQueue) {
+        // Both topics belong to the same network.
         let _ = self.network.set(network.clone());
         let relay = self.clone();
         tokio::spawn(async move {
             while let Some(event) = queue.recv().await {
                 if let NetworkEvent::Message(message) = event {
-                    network.validate(message.token, relay.on_gossip(&message.data));
+                    network.validate(message.token, relay.on_gossip(topic, &message.data));
                 }
             }
         });
     }
 
-    fn on_gossip(&self, encoded: &[u8]) -> GossipVerdict {
-        match wire::decode(encoded).map(|message| self.receive(&message)) {
-            Some(Ok(true)) => GossipVerdict::Accept,
-            Some(Ok(false)) => GossipVerdict::Ignore,
-            Some(Err(error)) => error.verdict(),
-            None => GossipVerdict::Reject,
+    fn on_gossip(&self, topic: Topic, encoded: &[u8]) -> GossipVerdict {
+        let message = match topic {
+            Topic::Streams => wire::decode(encoded).map(RelayMessage::Stream),
+            _ => Some(RelayMessage::Response(Bytes::copy_from_slice(encoded))),
+        };
+        match message.ok_or(RelayError::Malformed).and_then(|message| self.receive(&message)) {
+            Ok(true) => GossipVerdict::Accept,
+            Ok(false) => GossipVerdict::Ignore,
+            Err(error) => error.verdict(),
         }
     }
 
     /// Validates and stores a message. Returns whether it is new.
-    fn receive(&self, message: &SignedStreamMessage) -> Result<bool, RelayError> {
+    fn receive(&self, message: &RelayMessage) -> Result<bool, RelayError> {
         let block_ms = self.storage.head().header().timestamp.saturating_mul(1_000);
         let validator = Validator { domain: self.spec.signing_domain(), now_ms: unix_ms(), block_ms };
-        let verified = validator.validate(message, |thing| {
-            let view = self.storage.latest_view();
-            let number = view.number();
-            things::stream(&self.spec, view, number, thing).map_err(|_| RelayError::StateUnavailable)
-        })?;
-        let is_new = self.store.lock().insert(verified, validator.now_ms);
+        let verified = match message {
+            RelayMessage::Stream(message) => validator.validate(message, |thing| {
+                let view = self.storage.latest_view();
+                things::stream(&self.spec, &view, view.number(), thing).map_err(|_| RelayError::StateUnavailable)
+            })?,
+            RelayMessage::Response(encoded) => {
+                let response = GatewayResponse::decode(encoded).ok_or(RelayError::Malformed)?;
+                if !response.is_acceptable(validator.now_ms.max(block_ms)) {
+                    return Err(RelayError::Unacceptable);
+                }
+                let request = self.request_of(&response).map_err(|_| RelayError::StateUnavailable)?;
+                validator.response(&response, request.ok_or(RelayError::NotOpen)?)?
+            }
+        };
+        let mut store = self.store.lock();
+        let is_new = store.insert(verified, validator.now_ms);
         if is_new {
-            self.news.notify_one();
+            self.cursor.send_replace(store.cursor());
         }
         Ok(is_new)
     }
+
+    /// Returns the request of a response. If it does not exist yet, the response waits for the next block.
+    fn request_of(&self, response: &GatewayResponse) -> Result<Option<RequestRecord>, pervade_storage::StorageError> {
+        // The lock keeps `on_block` from passing between the lookup and the insertion.
+        let (mut early, view) = (self.early.lock(), self.storage.latest_view());
+        let request = things::request(&self.spec, &view, view.number(), response.request)?;
+        if request.is_none()
+            && let Some(signer) = response.signer(self.spec.signing_domain())
+        {
+            early.insert(signer, &governance::gateways(&self.spec, &view, view.number())?, response.clone());
+        }
+        Ok(request)
+    }
 }
 
-impl GatewayRelay for StreamRelay {
-    fn send(&self, message: &SignedStreamMessage) -> Result<(), &'static str> {
+impl GatewayRelay for Relay {
+    fn send(&self, message: &RelayMessage) {
+        let (topic, encoded) = match (self.receive(message), message) {
+            (Err(error), _) => return tracing::debug!(%error, "rejected a message to other gateways"),
+            // A gateway repeats its response for the peers that have connected since.
+            (Ok(_), RelayMessage::Response(encoded)) => (Topic::Gateway, encoded.0.clone()),
+            (Ok(true), RelayMessage::Stream(message)) => (Topic::Streams, wire::encode(message).into()),
+            (Ok(false), RelayMessage::Stream(_)) => return,
+        };
         // If the queue is full, the message is lost like any other gossip, and the gateway sends a new one.
-        if self.receive(message).map_err(RelayError::reason)?
-            && let Some(network) = self.network.get()
-            && let Err(error) = network.try_publish(Topic::Streams, wire::encode(message).into())
-        {
-            tracing::debug!(%error, "failed to publish stream message");
+        if let Some(Err(error)) = self.network.get().map(|network| network.try_publish(topic, encoded)) {
+            tracing::debug!(%error, "failed to publish a message to other gateways");
         }
-        Ok(())
     }
 
-    fn messages(&self, streams: &[B256], cursor: u64) -> RelayedMessages {
-        let streams = streams.iter().copied().collect();
-        self.store.lock().read(&streams, cursor, unix_ms())
+    fn cursor(&self) -> watch::Receiver<u64> {
+        self.cursor.subscribe()
+    }
+
+    fn read(&self, gateway: &Hello, cursor: &mut u64) -> Vec<Relayed> {
+        self.store.lock().read(gateway, cursor, unix_ms())
+    }
+
+    fn on_block(&self) {
+        let block = self.storage.latest_view().number();
+        if self.promoted_at.fetch_max(block, Ordering::Relaxed) < block {
+            let early = self.early.lock().take();
+            for response in early {
+                // A response that is still early is buffered again, and any other error drops it.
+                let _ = self.receive(&RelayMessage::Response(response.encode()));
+            }
+        }
+    }
+
+    fn responses(&self, requests: &[U256]) -> Vec<Bytes> {
+        self.on_block();
+        self.store.lock().responses(&requests.iter().copied().collect())
     }
 }

@@ -3,8 +3,9 @@
 //! Each gateway has its own share for each owner that it serves, and only displaces its own messages from it. If the
 //! whole store is full, the owner that uses the most memory loses the oldest message of its gateway that uses the most.
 //! Creating many streams or gateway keys therefore gains an owner nothing.
-use alloy_primitives::{Address, B256, U64};
-use pervade_rpc::{RelayedMessage, RelayedMessages};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use pervade_gateway::service::GatewayResponse;
+use pervade_link::{Hello, Relayed};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum memory of all messages in bytes.
@@ -13,27 +14,44 @@ pub(super) const STORE_BYTES_MAX: usize = 64 << 20;
 pub(super) const SENDER_BYTES_MAX: usize = 8 << 20;
 /// The memory that a message counts for in addition to its body, in bytes. It also bounds the number of messages.
 pub(super) const MESSAGE_OVERHEAD_BYTES: usize = 4 << 10;
-/// The maximum memory of the messages in one response, in bytes.
+/// The same for a response, of which a gateway can have thousands open. Its list of gateways counts too.
+pub(super) const RESPONSE_OVERHEAD_BYTES: usize = 512;
+/// The maximum memory of the messages in one page, in bytes.
 pub(super) const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// A message that passed validation.
 pub(super) struct VerifiedMessage {
-    /// The owner of the stream.
+    /// The owner of the stream, or the requester.
     pub(super) owner: Address,
+    /// The gateways of the stream or request.
+    pub(super) gateways: Vec<Address>,
+    pub(super) sender: Address,
+    /// The request, if the message is a response.
+    pub(super) request: Option<U256>,
+    pub(super) signed_at_ms: u64,
     /// The digest that the sender signed.
     pub(super) digest: B256,
     /// The last time at which the message is returned, in Unix milliseconds.
     pub(super) expires_ms: u64,
-    pub(super) message: RelayedMessage,
+    pub(super) message: Relayed,
 }
 
 impl VerifiedMessage {
     fn bytes(&self) -> usize {
-        self.message.body.len() + MESSAGE_OVERHEAD_BYTES
+        match &self.message {
+            Relayed::Stream(message) => message.body.len() + MESSAGE_OVERHEAD_BYTES,
+            Relayed::Response(encoded) => encoded.len() + RESPONSE_OVERHEAD_BYTES + size_of_val(&*self.gateways),
+        }
     }
 
-    fn key(&self) -> (U64, B256) {
-        (self.message.sent_at_ms, self.digest)
+    fn key(&self) -> (u64, B256) {
+        (self.signed_at_ms, self.digest)
+    }
+
+    fn is_for(&self, gateway: &Hello) -> bool {
+        self.sender != gateway.account
+            && self.gateways.contains(&gateway.account)
+            && (self.request.is_some() || gateway.serves(self.owner))
     }
 }
 
@@ -51,10 +69,13 @@ impl<K, V> Default for Share<K, V> {
 
 /// The cursors of a gateway's messages. They are ordered by the signed time, so that replaying old messages cannot
 /// displace newer ones.
-type SenderShare = Share<(U64, B256), u64>;
+type SenderShare = Share<(u64, B256), u64>;
 
+#[derive(Default)]
 pub(super) struct MessageStore {
     messages: BTreeMap<u64, VerifiedMessage>,
+    /// The expiry and the cursor of each message.
+    expiries: BTreeSet<(u64, u64)>,
     /// The messages by owner and sender.
     owners: Share<Address, Share<Address, SenderShare>>,
     /// The cursor of the newest message.
@@ -62,19 +83,18 @@ pub(super) struct MessageStore {
 }
 
 impl MessageStore {
-    /// Creates an empty store. Its cursors start at the time in microseconds, so they keep growing across restarts.
-    pub(super) fn new(now_ms: u64) -> Self {
-        Self { messages: BTreeMap::new(), owners: Share::default(), cursor: now_ms.saturating_mul(1_000) }
+    pub(super) fn cursor(&self) -> u64 {
+        self.cursor
     }
 
     /// Stores a message. Returns `false` if it is a duplicate or was evicted at once.
     pub(super) fn insert(&mut self, new: VerifiedMessage, now_ms: u64) -> bool {
-        while let Some((&cursor, oldest)) = self.messages.first_key_value()
-            && oldest.expires_ms < now_ms
+        while let Some(&(expires_ms, cursor)) = self.expiries.first()
+            && expires_ms < now_ms
         {
             self.remove(cursor);
         }
-        let (owner, sender) = (new.owner, new.message.sender);
+        let (owner, sender) = (new.owner, new.sender);
         let of_owner = self.owners.items.entry(owner).or_default();
         let of_sender = of_owner.items.entry(sender).or_default();
         if of_sender.items.contains_key(&new.key()) {
@@ -85,6 +105,7 @@ impl MessageStore {
         for bytes in [&mut of_sender.bytes, &mut of_owner.bytes, &mut self.owners.bytes] {
             *bytes += new.bytes();
         }
+        self.expiries.insert((new.expires_ms, self.cursor));
         self.messages.insert(self.cursor, new);
         while let Some(cursor) = self.next_eviction(owner, sender) {
             self.remove(cursor);
@@ -108,34 +129,49 @@ impl MessageStore {
 
     fn remove(&mut self, cursor: u64) {
         let Some(removed) = self.messages.remove(&cursor) else { return };
+        self.expiries.remove(&(removed.expires_ms, cursor));
         let Some(of_owner) = self.owners.items.get_mut(&removed.owner) else { return };
-        let Some(of_sender) = of_owner.items.get_mut(&removed.message.sender) else { return };
+        let Some(of_sender) = of_owner.items.get_mut(&removed.sender) else { return };
         of_sender.items.remove(&removed.key());
         for bytes in [&mut of_sender.bytes, &mut of_owner.bytes, &mut self.owners.bytes] {
             *bytes -= removed.bytes();
         }
         if of_sender.items.is_empty() {
-            of_owner.items.remove(&removed.message.sender);
+            of_owner.items.remove(&removed.sender);
         }
         if of_owner.items.is_empty() {
             self.owners.items.remove(&removed.owner);
         }
     }
 
-    /// Returns a page of the messages of `streams` after `cursor`. An unknown cursor starts from the oldest message.
-    pub(super) fn read(&self, streams: &BTreeSet<B256>, cursor: u64, now_ms: u64) -> RelayedMessages {
-        let first = if cursor > self.cursor { 0 } else { cursor + 1 };
+    /// Returns a page of the messages for a gateway after `cursor`, and advances it.
+    pub(super) fn read(&self, gateway: &Hello, cursor: &mut u64, now_ms: u64) -> Vec<Relayed> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
-        for (cursor, stored) in self.messages.range(first..) {
-            if stored.expires_ms < now_ms || !streams.contains(&stored.message.stream) {
-                continue;
+        for (next, stored) in self.messages.range(*cursor + 1..) {
+            if stored.expires_ms >= now_ms && stored.is_for(gateway) {
+                bytes += stored.bytes();
+                if bytes > PAGE_BYTES_MAX {
+                    break;
+                }
+                messages.push(stored.message.clone());
             }
-            bytes += stored.bytes();
-            if bytes > PAGE_BYTES_MAX {
-                return RelayedMessages { messages, cursor: U64::from(cursor - 1), has_more: true };
-            }
-            messages.push(stored.message.clone());
+            *cursor = *next;
         }
-        RelayedMessages { messages, cursor: U64::from(self.cursor), has_more: false }
+        messages
+    }
+
+    /// Returns each gateway's latest response to each of the requests.
+    pub(super) fn responses(&self, requests: &BTreeSet<U256>) -> Vec<Bytes> {
+        let stamp = |encoded: &Bytes| GatewayResponse::decode(encoded).map(|one| (one.attempt, one.observed_at_ms));
+        let mut latest = BTreeMap::new();
+        for stored in self.messages.values().filter(|stored| stored.request.is_some_and(|id| requests.contains(&id))) {
+            if let Relayed::Response(encoded) = &stored.message {
+                let known = latest.entry((stored.request, stored.sender)).or_insert(encoded);
+                if stamp(encoded) > stamp(known) {
+                    *known = encoded;
+                }
+            }
+        }
+        latest.into_values().cloned().collect()
     }
 }

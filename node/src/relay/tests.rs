@@ -8,6 +8,8 @@ use alloy_signer_local::PrivateKeySigner;
 
 const NOW_MS: u64 = 1_700_000_000_000;
 const DOMAIN: SigningDomain = SigningDomain { chain_id: 7, genesis_hash: B256::repeat_byte(7) };
+/// A gateway of every stream and request in the store.
+const READER: Address = Address::repeat_byte(0xff);
 const THING: B256 = B256::repeat_byte(0x71);
 /// The number of empty messages that fit in a sender's share.
 const SHARE: u64 = (SENDER_BYTES_MAX / MESSAGE_OVERHEAD_BYTES) as u64;
@@ -29,7 +31,7 @@ fn signed(number: u8, sent_at_ms: u64, bytes: usize) -> SignedStreamMessage {
 
 fn sender_of(message: &SignedStreamMessage) -> Result<Address, RelayError> {
     let validator = Validator { domain: DOMAIN, now_ms: NOW_MS, block_ms: 0 };
-    validator.validate(message, |thing| Ok((thing == THING).then(stream))).map(|verified| verified.message.sender)
+    validator.validate(message, |thing| Ok((thing == THING).then(stream))).map(|verified| verified.sender)
 }
 
 /// Returns an empty message that was sent `age_ms` ago. Each owner has one stream.
@@ -37,21 +39,69 @@ fn stored(owner: u8, sender: u8, age_ms: u64) -> VerifiedMessage {
     let (stream, sender) = (B256::repeat_byte(owner), Address::repeat_byte(sender));
     let message = RelayedMessage { stream, sender, sent_at_ms: U64::from(NOW_MS - age_ms), body: Default::default() };
     let expires_ms = NOW_MS - age_ms + RELAY_LIFETIME_MS;
-    VerifiedMessage { owner: Address::repeat_byte(owner), digest: B256::ZERO, expires_ms, message }
+    VerifiedMessage {
+        owner: Address::repeat_byte(owner),
+        gateways: vec![sender, READER],
+        sender,
+        request: None,
+        signed_at_ms: NOW_MS - age_ms,
+        digest: B256::ZERO,
+        expires_ms,
+        message: Relayed::Stream(message),
+    }
+}
+
+pub(super) fn response(request: u64, attempt: u32, bytes: usize) -> GatewayResponse {
+    GatewayResponse {
+        request: U256::from(request),
+        request_hash: B256::ZERO,
+        attempt,
+        code: 0,
+        result: vec![0; bytes].into(),
+        observed_at_ms: 0,
+        signature: vec![0; 65].into(),
+    }
+}
+
+fn stored_response(sender: u8, response: &GatewayResponse) -> VerifiedMessage {
+    let (request, message) = (Some(response.request), Relayed::Response(response.encode()));
+    VerifiedMessage { request, message, digest: response.digest(DOMAIN), expires_ms: u64::MAX, ..stored(1, sender, 0) }
 }
 
 /// Reads all pages of an owner's stream, and returns the sender and age of each message.
 fn read_all(store: &MessageStore, owner: u8, mut cursor: u64, now_ms: u64) -> Vec<(u8, u64)> {
     let mut all = Vec::new();
+    let reader = Hello { account: READER, tenants: Some(vec![Address::repeat_byte(owner)]), ..Hello::default() };
     loop {
-        let page = store.read(&[B256::repeat_byte(owner)].into(), cursor, now_ms);
-        assert!(page.messages.len() * MESSAGE_OVERHEAD_BYTES <= PAGE_BYTES_MAX);
-        all.extend(page.messages.iter().map(|message| (message.sender[0], NOW_MS - message.sent_at_ms.to::<u64>())));
-        if !page.has_more {
+        let page = store.read(&reader, &mut cursor, now_ms);
+        assert!(page.len() * MESSAGE_OVERHEAD_BYTES <= PAGE_BYTES_MAX);
+        if page.is_empty() {
             return all;
         }
-        cursor = page.cursor.to();
+        all.extend(page.iter().filter_map(|message| match message {
+            Relayed::Stream(message) => Some((message.sender[0], NOW_MS - message.sent_at_ms.to::<u64>())),
+            Relayed::Response(_) => None,
+        }));
     }
+}
+
+#[test]
+fn keeps_latest_response_and_ignores_duplicates() {
+    let mut store = MessageStore::default();
+    for (sender, request, attempt, is_new) in
+        [(1, 1, 1, true), (1, 1, 1, false), (1, 1, 3, true), (1, 1, 2, true), (2, 1, 1, true), (2, 2, 1, true)]
+    {
+        assert_eq!(store.insert(stored_response(sender, &response(request, attempt, 0)), NOW_MS), is_new);
+    }
+    assert_eq!(store.responses(&[U256::ONE].into()), [3, 1].map(|attempt| response(1, attempt, 0).encode()));
+}
+
+#[test]
+fn messages_reach_only_the_other_gateways_that_they_name() {
+    let mut store = MessageStore::default();
+    assert!(store.insert(stored(1, 1, 0), NOW_MS) && store.insert(stored_response(1, &response(1, 1, 0)), NOW_MS));
+    let count = |account| store.read(&Hello { account, ..Hello::default() }, &mut 0, NOW_MS).len();
+    assert_eq!([READER, Address::repeat_byte(1), Address::repeat_byte(2)].map(count), [2, 0, 0]);
 }
 
 #[test]
@@ -93,24 +143,20 @@ fn accepts_only_recent_messages_from_the_gateways_of_the_stream() {
 }
 
 #[test]
-fn cursor_returns_each_message_once_even_after_a_restart() {
-    let mut store = MessageStore::new(NOW_MS);
+fn cursor_returns_each_message_once() {
+    let mut store = MessageStore::default();
     assert!(store.insert(stored(1, 1, 5), NOW_MS) && store.insert(stored(2, 1, 4), NOW_MS));
     assert!(!store.insert(stored(1, 1, 5), NOW_MS), "a duplicate is ignored");
-    let cursor = store.read(&[B256::repeat_byte(1)].into(), 0, NOW_MS).cursor.to();
+    let cursor = store.cursor();
     assert!(store.insert(stored(1, 2, 9), NOW_MS));
     assert_eq!(read_all(&store, 1, 0, NOW_MS), [(1, 5), (2, 9)]);
     assert_eq!(read_all(&store, 1, cursor, NOW_MS), [(2, 9)]);
-    for restarted_ms in [NOW_MS + 1, NOW_MS - 1] {
-        let mut store = MessageStore::new(restarted_ms);
-        store.insert(stored(1, 3, 0), NOW_MS);
-        assert_eq!(read_all(&store, 1, cursor, NOW_MS), [(3, 0)]);
-    }
 }
 
 #[test]
 fn messages_expire_and_are_freed() {
-    let mut store = MessageStore::new(NOW_MS);
+    let mut store = MessageStore::default();
+    store.insert(stored_response(1, &response(1, 1, 0)), NOW_MS);
     store.insert(stored(1, 1, 1), NOW_MS);
     assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS - 1), [(1, 1)]);
     assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS), []);
@@ -120,7 +166,7 @@ fn messages_expire_and_are_freed() {
 
 #[test]
 fn flooding_gateway_displaces_only_its_own_oldest_messages() {
-    let mut store = MessageStore::new(NOW_MS);
+    let mut store = MessageStore::default();
     store.insert(stored(1, 1, 50_000), NOW_MS);
     (1..=SHARE).rev().for_each(|age| assert!(store.insert(stored(1, 2, age), NOW_MS)));
     assert_eq!(read_all(&store, 1, 0, NOW_MS).len() as u64, SHARE + 1, "nothing is evicted at the limit");
@@ -132,7 +178,7 @@ fn flooding_gateway_displaces_only_its_own_oldest_messages() {
 
 #[test]
 fn owner_with_many_gateway_keys_cannot_crowd_out_another() {
-    let mut store = MessageStore::new(NOW_MS);
+    let mut store = MessageStore::default();
     (0..SHARE).for_each(|age| assert!(store.insert(stored(1, 1, age), NOW_MS)));
     for sender in 0..200 {
         for age in 0..100 {

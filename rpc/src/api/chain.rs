@@ -7,6 +7,7 @@ use crate::{
     filters::Filters,
     heavy::Heavy,
     limits::FILTER_IDLE_MAX,
+    link::Contacts,
     private::TombstoneCache,
 };
 use alloy_consensus::Header;
@@ -44,6 +45,7 @@ pub(crate) struct Api {
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
     pub(crate) tombstones: TombstoneCache,
+    pub(crate) gateways: Contacts,
     /// The catalog of things, if the explorer is enabled.
     pub(crate) catalog: Option<CatalogHandle>,
     pub(crate) namespaces: Namespaces,
@@ -78,8 +80,8 @@ impl Api {
         let heavy = Heavy::new(clients.heavy_queue().clone());
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
-        let tombstones = TombstoneCache::default();
-        Self { context, limits, clients, heavy, filters, tips, tombstones, catalog, namespaces, describe }
+        let (tombstones, gateways) = (TombstoneCache::default(), Contacts::default());
+        Self { context, limits, clients, heavy, filters, tips, tombstones, gateways, catalog, namespaces, describe }
     }
 
     pub(crate) fn storage(&self) -> &Storage {

@@ -5,7 +5,7 @@ mod logs;
 mod things;
 
 pub(crate) use logs::events;
-pub(crate) use things::{instances, title};
+pub(crate) use things::{instances, things_of_gateway, title};
 
 use crate::api::Module;
 use alloy_primitives::U256;

@@ -60,6 +60,9 @@ struct ThingFilter {
     private_stream: Option<B256>,
     /// Matches the things that this account currently owns.
     owner: Option<Address>,
+    /// Matches the things and fleets that name this gateway, without their instances.
+    #[serde(skip)]
+    gateway: Option<Address>,
     /// Matches the things with exactly this ID.
     id: Option<String>,
     /// Matches the things whose ID contains this string, ignoring case.
@@ -147,8 +150,18 @@ fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
     }
 }
 
+/// Returns a page of the things and fleets that name a gateway, and the next cursor.
+pub(crate) fn things_of_gateway(
+    api: &Api,
+    gateway: Address,
+    cursor: Option<U256>,
+) -> Result<(Vec<B256>, Option<U256>), RpcError> {
+    let page = page(api, ThingFilter { gateway: Some(gateway), cursor: cursor.map(Number), ..ThingFilter::default() })?;
+    Ok((page.things.iter().map(|listed| listed.thing).collect(), page.next))
+}
+
 fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
-    let ThingFilter { owner, id, text, cursor, limit, .. } = filter;
+    let ThingFilter { owner, gateway, id, text, cursor, limit, .. } = filter;
     if text.as_ref().is_some_and(|text| text.len() > Rules::LATEST.limits.thing_id_bytes_max) {
         return Err(RpcError::argument(
             0,
@@ -159,6 +172,7 @@ fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
         api,
         view: api.storage().latest_view(),
         owner,
+        gateway,
         id,
         text: text.unwrap_or_default().to_lowercase(),
         limit: limit.map_or(THINGS_MAX, |Number64(limit)| limit.clamp(1, THINGS_MAX)),
@@ -223,6 +237,7 @@ struct PageBuilder<'a> {
     api: &'a Api,
     view: StateView,
     owner: Option<Address>,
+    gateway: Option<Address>,
     id: Option<String>,
     text: String,
     limit: u64,
@@ -238,7 +253,12 @@ impl PageBuilder<'_> {
         walk(self.api, &registrations(self.owner, None), cursor, |_, receipts, (transaction, position, _)| {
             let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
             let Some(id) = log.and_then(|log| log.topics().get(1)).copied() else { return Ok(true) };
-            if !seen.insert(id) {
+            // The next log marks an instance, which saves reading the state for each device of a large fleet.
+            let next = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position + 1));
+            let is_instance = next.is_some_and(|next| {
+                next.address == THINGS_ADDRESS && next.topics().starts_with(&[IThings::Enrolled::SIGNATURE_HASH, id])
+            });
+            if (is_instance && self.gateway.is_some()) || !seen.insert(id) {
                 return Ok(true);
             }
             // The log contains the ID, so things that do not match the search string need no state read.
@@ -309,7 +329,8 @@ impl PageBuilder<'_> {
         let Some(record) = record.filter(|record| self.has_text(&record.id)) else {
             return Ok(());
         };
-        if self.owner.is_none_or(|owner| owner == record.owner) && is_wanted(&record)? {
+        let is_named = self.gateway.is_none_or(|gateway| record.fleet.is_none() && record.gateways.contains(&gateway));
+        if is_named && self.owner.is_none_or(|owner| owner == record.owner) && is_wanted(&record)? {
             self.things.push(summary(self.api, &mut self.entries, id, record)?);
         }
         Ok(())

@@ -14,6 +14,7 @@ use alloy_consensus::Header;
 use alloy_primitives::Address;
 use alloy_sol_types::SolCall;
 use jsonrpsee::server::RegisterMethodError;
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_evm_ext::{CallEnvironment, CallOutcome, CallRequest};
 use pervade_storage::StateView;
 use serde_json::json as value;
@@ -70,6 +71,22 @@ impl<'a> PreparedCall<'a> {
 
 fn call(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     output(PreparedCall::read(api, arguments)?.run(pervade_evm_ext::call)?.outcome)
+}
+
+/// Calls a view function of the Things precompile after a block. Returns `None` if it reverts.
+pub(crate) fn view_things<C: SolCall>(
+    api: &Api,
+    header: &Header,
+    view: &StateView,
+    call: &C,
+) -> Result<Option<C::Return>, RpcError> {
+    let request = CallRequest { to: Some(THINGS_ADDRESS), input: call.abi_encode().into(), ..CallRequest::default() };
+    let (state, block) = (StateArguments::default(), BlockArguments::default());
+    let call = PreparedCall { request, header: header.clone(), view: view.clone(), api, state, block };
+    Ok(match call.run(pervade_evm_ext::call)?.outcome {
+        CallOutcome::Success { output } => C::abi_decode_returns(&output).ok(),
+        CallOutcome::Revert { .. } | CallOutcome::Halt { .. } => None,
+    })
 }
 
 /// Runs a call at the head if it needs little gas.

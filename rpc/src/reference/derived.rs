@@ -1,7 +1,7 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
     AggregatePage, BillPage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage,
-    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RelayedMessages,
+    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing,
     RequestPage, ThingPage, TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
@@ -25,7 +25,6 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<PrivateDisclosures>();
     generator.subschema_for::<PrivateStatus>();
     generator.subschema_for::<RegisteredThing>();
-    generator.subschema_for::<RelayedMessages>();
     generator.subschema_for::<RequestPage>();
     generator.subschema_for::<ThingPage>();
     generator.subschema_for::<TypedDataDomain>();

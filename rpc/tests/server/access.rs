@@ -66,7 +66,6 @@ async fn unknown_namespace_is_a_configuration_error() {
         cluster: None,
         control: None,
         operator: None,
-        responses: None,
         relay: None,
         gateway: None,
         sinks: None,

@@ -97,7 +97,6 @@ impl TestNode {
             cluster: None,
             control: None,
             operator: None,
-            responses: None,
             relay: None,
             gateway: None,
             sinks: None,

@@ -98,7 +98,6 @@ async fn replaces_stale_socket_but_not_other_files() {
         cluster: None,
         control: None,
         operator: None,
-        responses: None,
         relay: None,
         gateway: None,
         sinks: None,

@@ -24,6 +24,7 @@ const LAYERS: [&str; 26] = [
     "pervade-contracts",
     "pervade-light",
     "pervade-rpc-types",
+    "pervade-link",
     "pervade-client",
     "pervade-chainspec",
     "pervade-storage",
@@ -72,6 +73,7 @@ const STANDALONE: [(&str, &[&str]); 15] = [
             "pervade-private-streams",
             "pervade-fs",
             "pervade-tls",
+            "pervade-link",
         ],
     ),
     (

@@ -10,7 +10,7 @@ pub use replace::ReplaceArgs;
 use clap::{ArgGroup, Args, Subcommand};
 use pervade_gateway::{
     JOURNAL_MEGABYTES_DEFAULT, Tenant,
-    service::{Gateway, StatusBoard, http_node},
+    service::{Gateway, Link, NodeDialer, StatusBoard},
 };
 use pervade_node::{
     NodeError,
@@ -105,7 +105,9 @@ async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
     let keystore = args.key.as_deref().ok_or_else(|| missing("key"))?;
     let journal_dir = args.journal_dir.as_deref().ok_or_else(|| missing("journal-dir"))?;
     let key = keys::read_keystore(keystore, &keys::read_password(args.password.as_deref())?)?;
-    let node = http_node(&args.rpc).map_err(|error| NodeError::Gateway(Box::new(error)))?;
+    let node = NodeDialer::new(&Vec::from_iter(args.rpc.split(',').map(str::to_owned)), None, &[])
+        .map(Link::new)
+        .map_err(|error| NodeError::Gateway(Box::new(error)))?;
     let status = StatusBoard::default();
     if let Some(addr) = args.metrics {
         metrics::install();

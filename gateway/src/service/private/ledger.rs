@@ -138,13 +138,8 @@ impl Ledger for NodeLedger<'_> {
     }
 
     async fn finish(&mut self) -> bool {
-        #[derive(Deserialize)]
-        struct Receipt {
-            status: U64,
-        }
         let Some(Sent { hash, finished, .. }) = self.last.take() else { return false };
         let _ = finished.await;
-        let receipt = self.context.chain.rpc::<Option<Receipt>>("eth_getTransactionReceipt", json!([hash])).await;
-        receipt.is_ok_and(|receipt| receipt.is_some_and(|receipt| !receipt.status.is_zero()))
+        self.context.chain.receipt(hash).await.is_ok_and(|receipt| receipt.is_some_and(|receipt| receipt.is_success))
     }
 }

@@ -3,30 +3,36 @@ use super::{ServiceState, Session, TransactionPurpose, unless_disk_failed};
 use crate::{
     GatewayError,
     service::{
-        chain::{RequestStatus, ThingsLog, is_command},
+        chain::{RequestStatus, ThingRequest, ThingsLog, is_command},
         keys::KeyCache,
-        limits::{JOBS_MAX, LOG_BLOCKS_MAX},
+        limits::JOBS_MAX,
         transactions::Replacement,
     },
 };
-use alloy_primitives::U256;
+use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings};
-use std::collections::BTreeSet;
+use pervade_contracts::{IFleetCommands, IThings};
+use pervade_link::Update;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The rejection code for a payload that the mapping cannot decode.
 pub(super) const UNDECODABLE: u16 = 5;
 
 impl Session {
     /// Processes the blocks that were added since the last call.
-    pub(super) async fn process_blocks(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (from, to) = (self.processed_block.saturating_add(1), self.head.number.to::<u64>());
+    pub(super) async fn process_blocks(
+        &mut self,
+        state: &mut ServiceState,
+        update: Update,
+    ) -> Result<(), GatewayError> {
+        let to = update.head.number;
+        self.streams.reader.add(self.processed_block, (!update.has_gap).then_some(update.batches));
         if let Some(commands) = &state.commands {
             commands.see_block(to);
         }
-        let applied = match to.saturating_sub(from) < LOG_BLOCKS_MAX {
-            true => self.apply_logs(state, from, to).await,
-            false => Ok(false),
+        let applied = match update.has_gap {
+            false => self.apply_logs(state, update.logs, update.requests).await,
+            true => Ok(false),
         };
         match applied {
             Ok(true) => {}
@@ -42,14 +48,9 @@ impl Session {
             Err(error) => return Err(error),
         }
         self.processed_block = to;
-        let balance = self.chain.balance(state.own).await?;
-        self.status.update(|status| status.balance = balance);
-        self.transactions.set_balance(balance);
-        for purpose in self.transactions.advance(&self.chain, &self.head).await? {
-            match purpose {
-                TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
-                TransactionPurpose::Report | TransactionPurpose::Custody(_) | TransactionPurpose::Commit { .. } => {}
-            }
+        self.see_account(state, &update.head);
+        for purpose in self.transactions.advance(&self.chain, &self.head, update.head.nonce).await? {
+            self.on_finished(purpose);
         }
         for Replacement { replaced, replacement } in self.transactions.take_replacements() {
             state.usage.replace(replaced, replacement);
@@ -63,34 +64,33 @@ impl Session {
         Ok(())
     }
 
-    /// Applies the logs of blocks `from` to `to`. Returns `true` on success.
-    async fn apply_logs(&mut self, state: &mut ServiceState, from: u64, to: u64) -> Result<bool, GatewayError> {
-        let kinds = [
-            IThings::Requested::SIGNATURE_HASH,
-            IThings::StatusChanged::SIGNATURE_HASH,
-            IFleetCommands::DevicesUpdated::SIGNATURE_HASH,
-            IThings::Published::SIGNATURE_HASH,
-            IThings::MessageRejected::SIGNATURE_HASH,
-            IThings::MinTrustLevelSet::SIGNATURE_HASH,
-            IThings::ThingRegistered::SIGNATURE_HASH,
-            IThings::Enrolled::SIGNATURE_HASH,
-            IThings::ThingUpdated::SIGNATURE_HASH,
-            IThings::ThingTransferred::SIGNATURE_HASH,
-            IThings::KeyRotated::SIGNATURE_HASH,
-            IThings::GatewaysAssigned::SIGNATURE_HASH,
-            IThings::ThingRetired::SIGNATURE_HASH,
-            IPrivateStreams::PrivateStreamRegistered::SIGNATURE_HASH,
-            IPrivateStreams::DefinitionUpdated::SIGNATURE_HASH,
-            IPrivateStreams::Erased::SIGNATURE_HASH,
-        ];
+    /// Handles a transaction that has been included, replaced or rejected.
+    pub(super) fn on_finished(&mut self, purpose: TransactionPurpose) {
+        match purpose {
+            TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
+            TransactionPurpose::Report | TransactionPurpose::Custody(_) | TransactionPurpose::Commit { .. } => {}
+        }
+    }
+
+    /// Applies the logs of an update. Returns `true` on success.
+    async fn apply_logs(
+        &mut self,
+        state: &mut ServiceState,
+        logs: Vec<ThingsLog>,
+        requests: Vec<ThingRequest>,
+    ) -> Result<bool, GatewayError> {
+        let mut requests: BTreeMap<B256, _> = requests.into_iter().map(|new| (new.request_id.into(), new)).collect();
         let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
-        for log in self.chain.logs(from, to, &kinds).await? {
+        for log in logs {
             let (Some(kind), Some(subject)) = (log.topics.first().copied(), log.topics.get(1).copied()) else {
                 continue;
             };
             match kind {
                 IThings::Requested::SIGNATURE_HASH => {
-                    let mut request = self.chain.request(subject.into()).await?;
+                    let mut request = match requests.remove(&subject) {
+                        None => self.chain.request(subject.into()).await?,
+                        pushed => pushed,
+                    };
                     // Another gateway may be sending it. The logs that follow show that, and close it again.
                     if let Some(shared) = request.as_mut().filter(|found| is_command(found) && found.gateways.len() > 1)
                         && !shared.is_open()

@@ -8,6 +8,7 @@ mod private;
 mod sending;
 mod streams;
 mod tenants;
+mod updates;
 
 use super::{
     admission::{AttemptSlots, EvictedJobs, Jobs},
@@ -20,7 +21,8 @@ use super::{
     intake::Destinations,
     job::{JobAction, JobTime},
     keys::KeyCache,
-    limits::{BUSY_POLL, IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
+    limits::{IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
+    link::Mirror,
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
     ownership::Ownership,
@@ -43,9 +45,6 @@ use parking_lot::Mutex;
 use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use streams::Streams;
 use tokio::{sync::oneshot, task::JoinSet};
-
-/// The maximum number of requests per `pervade_getResponses` call.
-const RESPONSES_PAGE: usize = 256;
 
 /// The purpose of one of the gateway's transactions.
 #[derive(Debug)]
@@ -86,6 +85,7 @@ pub(super) struct ServiceState {
     funds: FundsMonitor,
     ownership: Ownership,
     usage: Usage,
+    sent: sending::SentHistory,
 }
 
 impl ServiceState {
@@ -112,6 +112,7 @@ impl ServiceState {
             fleets: Fleets::default(),
             private: PrivateStreams::new(),
             funds: FundsMonitor::default(),
+            sent: sending::SentHistory::new(),
         }
     }
 }
@@ -136,6 +137,7 @@ pub(super) struct Session {
     listed: (Instant, Option<U256>),
     keys: KeyCache,
     streams: Streams,
+    following: updates::Following,
 }
 
 impl Session {
@@ -148,7 +150,12 @@ impl Session {
     ) -> Result<Self, GatewayError> {
         let chain = Chain::open(node).await?;
         state.journal.bind(chain.domain.genesis_hash).await?;
-        let head = chain.head().await?;
+        // The lists below cover the blocks so far.
+        let first = chain.pushed(Mirror::take_update)?.map(|update| update.head);
+        let head = match &first {
+            Some(head) => head.into(),
+            None => chain.head().await?,
+        };
         state.journal.see_block(head.timestamp.to());
         let transactions = Transactions::open(&chain, &head, key.clone(), state.bindings.fees()).await?;
         let now = Instant::now();
@@ -166,7 +173,11 @@ impl Session {
             listed: (now, None),
             keys: KeyCache::default(),
             streams: Streams::default(),
+            following: updates::Following::default(),
         };
+        if let Some(head) = &first {
+            session.see_account(state, head);
+        }
         session.open_private(state);
         // A new journal must follow the chain from before its first message.
         unless_disk_failed(session.open_publisher(state).await)?;
@@ -195,13 +206,9 @@ impl Session {
     pub(super) async fn step(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
         let (mut ended, mut commit) = (Vec::new(), None);
         let is_healthy = state.journal.summary().failure.is_none();
-        let delay = match self.transactions.waiting() {
-            0 => IDLE,
-            _ => BUSY_POLL,
-        };
         tokio::select! {
             () = self.chain.wait_for_activity() => {}
-            () = tokio::time::sleep(delay.min(self.streams.delay())) => {}
+            () = tokio::time::sleep(IDLE.min(self.streams.delay())) => {}
             Some(done) = state.running.join_next() => ended.push(done),
             Some(()) = async { state.commands.as_mut()?.attempt_ended().await } => {}
             () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
@@ -217,23 +224,13 @@ impl Session {
             state.on_looked_up(id, lookup);
         }
         state.usage.renew(Instant::now());
-        self.check_allowances(state).await?;
         for done in ended {
             self.attempt_ended(state, done);
         }
         unless_disk_failed(self.check_entries(state).await)?;
-        if self.chain.head_number().await? != self.head.number {
-            self.head = self.chain.head().await?;
-            state.journal.see_block(self.head.timestamp.to());
-            if self.clock.see(self.head.timestamp.to(), Instant::now()) {
-                // The clock was ahead, so requests may have been dropped as expired by mistake.
-                self.has_more = true;
-            }
-            self.process_blocks(state).await?;
-        }
+        self.receive(state).await?;
         unless_disk_failed(self.run_commands(state).await)?;
         self.drive_private(state, commit).await?;
-        self.collect_responses(state).await?;
         self.run_jobs(state).await?;
         unless_disk_failed(self.drive_streams(state).await)?;
         unless_disk_failed(state.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
@@ -263,7 +260,7 @@ impl Session {
         if !self.has_more {
             state.jobs.retain(|id, _| open.contains(id));
         }
-        Ok(())
+        self.list_responses(state).await
     }
 
     /// Fetches one page of open requests and readmits the evicted ones that are due.
@@ -278,29 +275,7 @@ impl Session {
         self.listed = (now.own, next);
         let open = self.served_requests(state, page).await?;
         state.evicted.readmit(&mut state.jobs, open, own, now);
-        Ok(())
-    }
-
-    /// Collects the responses of other gateways.
-    async fn collect_responses(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let request_ids: Vec<_> =
-            state.jobs.values().filter(|job| job.needs_responses()).map(|job| job.request.request_id).collect();
-        let now_ms = self.now().chain.saturating_mul(1_000);
-        for page in request_ids.chunks(RESPONSES_PAGE) {
-            for message in self.chain.responses(page).await? {
-                let Some(response) =
-                    GatewayResponse::decode(&message).filter(|response| response.is_acceptable(now_ms))
-                else {
-                    continue;
-                };
-                let job = state.jobs.get_mut(&response.request);
-                let Some(job) = job.filter(|job| job.request.request_hash == response.request_hash) else { continue };
-                if let Some(gateway) = response.signer(self.chain.domain).filter(|gateway| *gateway != state.own) {
-                    job.record_response(gateway, response);
-                }
-            }
-        }
-        Ok(())
+        self.list_responses(state).await
     }
 
     /// Performs the due actions of all jobs.

@@ -3,14 +3,21 @@ use super::{ServiceState, Session, TransactionPurpose};
 use crate::{
     GatewayError, Tenant,
     service::{
-        aggregation::Report, funds::FundsMonitor, limits::IN_FLIGHT_REQUESTS_MAX, response::GatewayResponse,
-        status::count_report, transactions::Call, usage::Reservation,
+        aggregation::Report,
+        funds::FundsMonitor,
+        limits::{COMMAND_ESTIMATES_MAX, COMMANDS_MAX, IN_FLIGHT_REQUESTS_MAX, RECEIPTS_MAX},
+        response::GatewayResponse,
+        status::count_report,
+        transactions::{Call, gas_limit},
+        usage::Reservation,
     },
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
-use pervade_contracts::{Custody, IThings, digest};
+use pervade_contracts::{Custody, IThings, batch, digest};
+use pervade_link::{RelayMessage, ToNode};
+use schnellru::{ByLength, LruMap};
 use std::time::Instant;
 
 /// The fields that identify a transaction in the log.
@@ -23,15 +30,57 @@ pub(super) struct TransactionLabel {
     pub(super) tenant: Tenant,
 }
 
+/// The knowledge about earlier transactions that saves calls to the node.
+pub(super) struct SentHistory {
+    /// The batches that have not been seen on chain yet, by hash.
+    pub(super) batches: LruMap<B256, Bytes>,
+    estimates: LruMap<CommandShape, u64>,
+    /// The commands for which a function has been called, with its selector.
+    commands: LruMap<(U256, Bytes), ()>,
+}
+
+/// The properties on which the gas of a command's claim or report depends.
+#[derive(PartialEq, Eq, Hash)]
+struct CommandShape {
+    selector: Bytes,
+    input_bytes: usize,
+    requester: Address,
+}
+
+impl SentHistory {
+    pub(super) fn new() -> Self {
+        Self {
+            batches: LruMap::new(ByLength::new(RECEIPTS_MAX as u32)),
+            estimates: LruMap::new(ByLength::new(COMMAND_ESTIMATES_MAX)),
+            commands: LruMap::new(ByLength::new(2 * COMMANDS_MAX as u32)),
+        }
+    }
+}
+
 impl Session {
     pub(super) async fn broadcast(&self, response: &GatewayResponse) -> Result<(), GatewayError> {
-        match self.chain.broadcast(&response.encode()).await {
-            Err(GatewayError::Rpc { message, .. }) => {
-                tracing::info!(request = %response.request, reason = message, "node rejected the gateway response");
-                Ok(())
-            }
-            result => result,
+        self.chain.notify(ToNode::Relay(RelayMessage::Response(response.encode()))).await
+    }
+
+    /// Returns the gas limit for the claim or report of a command that has no other gateway and no mapping. It is twice
+    /// the estimate for a similar one. If the call has to be repeated, it is estimated again.
+    async fn command_gas(&self, state: &mut ServiceState, id: U256, call: &Call) -> Result<Option<u64>, GatewayError> {
+        let request = state.commands.as_ref().and_then(|commands| commands.backlog.get(id)).map(|(request, _)| request);
+        let Some(request) = request.filter(|request| request.gateways.len() == 1 && request.mapping_id.is_zero())
+        else {
+            return Ok(None);
+        };
+        let selector = Bytes::copy_from_slice(call.input.get(..4).unwrap_or_default());
+        let is_repeated = state.sent.commands.peek(&(id, selector.clone())).is_some();
+        state.sent.commands.insert((id, selector.clone()), ());
+        let shape = CommandShape { selector, input_bytes: call.input.len(), requester: request.requester };
+        let known = state.sent.estimates.get(&shape).map(|estimate| gas_limit(estimate.saturating_mul(2)));
+        if let Some(gas) = known.filter(|gas| !is_repeated && *gas <= self.transactions.gas_max(&self.head)) {
+            return Ok(Some(gas));
         }
+        let estimate = self.chain.estimate_gas(state.own, call.to, &call.input).await?;
+        state.sent.estimates.insert(shape, estimate);
+        Ok(Some(gas_limit(estimate)))
     }
 
     /// Returns whether a transaction for a request may be sent. Some capacity is reserved for device messages.
@@ -132,10 +181,15 @@ impl Session {
     pub(super) async fn send(
         &mut self,
         state: &mut ServiceState,
-        call: Call,
+        mut call: Call,
         purpose: TransactionPurpose,
         label: TransactionLabel,
     ) -> Result<B256, GatewayError> {
+        if call.gas.is_none() && matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody(_)) {
+            call.gas = self.command_gas(state, label.id, &call).await?;
+        } else if let Ok(ingest) = IThings::ingestCall::abi_decode(&call.input) {
+            state.sent.batches.insert(batch::hash(&ingest.batch), ingest.batch);
+        }
         let hash = self.transactions.send(&self.chain, &self.head, call, purpose).await?;
         tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
         count_report("sent");

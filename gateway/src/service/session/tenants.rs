@@ -10,8 +10,7 @@ use crate::{
     },
 };
 use alloy_primitives::U256;
-use pervade_contracts::IThings;
-use std::{collections::BTreeMap, time::Instant};
+use std::collections::BTreeMap;
 
 impl Session {
     /// Returns the open requests that this gateway serves, and the tenant of each.
@@ -81,20 +80,11 @@ impl Session {
         }
     }
 
-    /// Reads the allowances of the tenants that must pay for their messages.
-    pub(super) async fn check_allowances(&self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        for owner in state.usage.allowances_to_check(Instant::now()) {
-            let allowance = self.chain.view(&IThings::allowanceOfCall { owner, gateway: state.own }).await?;
-            state.usage.set_allowance(owner, allowance.available);
-        }
-        Ok(())
-    }
-
     /// Charges the transactions that are no longer pending to their tenants.
     pub(super) async fn settle_gas(&self, state: &mut ServiceState) -> Result<(), GatewayError> {
         for hash in state.usage.pending() {
             if !self.transactions.is_own(hash) {
-                state.usage.settle(hash, self.chain.unrefunded_gas(hash).await?);
+                state.usage.settle(hash, self.chain.receipt(hash).await?.map(|receipt| receipt.unrefunded_gas));
             }
         }
         Ok(())

@@ -3,6 +3,8 @@ mod assignments;
 mod shares;
 mod task;
 
+pub(super) use assignments::StoredThing;
+
 use super::{
     chain::{Chain, RegisteredThing},
     intake::Destinations,
@@ -211,19 +213,24 @@ impl SubscriptionManager {
         self.things.get(&thing).map(|subscribed| subscribed.registered.gateways.as_slice()).unwrap_or_default()
     }
 
-    /// Looks up all registered things in the background, canceling any earlier scan. Subscribed things and the
+    /// Looks up the things that name this gateway in the background, canceling any earlier scan. Subscribed things and the
     /// `known` private streams are looked up too, because they may have been retired.
     pub(crate) fn scan_all(&mut self, chain: Chain, known: Vec<B256>) {
         self.chain.send_replace(Some(chain.clone()));
         let (own, found, ownership) = (self.own, self.looked_up.clone(), self.ownership.clone());
         let mut first: BTreeSet<_> = self.things.keys().chain(&self.assignments.stored).copied().chain(known).collect();
         let (mut cursor, mut has_more) = (None, true);
+        let public = self.things.iter().filter(|(_, subscribed)| subscribed.private.is_none());
+        let known = public.map(|(id, subscribed)| (*id, pervade_link::fingerprint(&subscribed.registered))).collect();
         let scan = tokio::spawn(async move {
+            let mut current = BTreeSet::from_iter(chain.unchanged(known).await.unwrap_or_default());
             first.extend(private_streams(&chain, own).await);
             let mut things = Vec::from_iter(first);
             loop {
                 for thing in things {
-                    look_up(&chain, &ownership, own, thing, &found).await;
+                    if current.insert(thing) {
+                        look_up(&chain, &ownership, own, thing, &found).await;
+                    }
                 }
                 if !has_more {
                     return;

@@ -38,7 +38,7 @@ impl NodeRpc for ScriptedNode {
             "eth_blockNumber" | "eth_getTransactionCount" | "eth_estimateGas" => json!("0x1"),
             "eth_sendRawTransaction" => json!(B256::ZERO),
             "pervade_getRequests" => json!({ "requests": [] }),
-            "pervade_getThings" => json!({ "things": [] }),
+            "link_things" => json!([[], null]),
             "pervade_getGatewayStreams" => json!({ "streams": [STREAM] }),
             "pervade_getThing" => {
                 json!(RegisteredThing { gateways: self.gateways.clone(), private: true, ..Default::default() })

@@ -2,21 +2,18 @@
 use crate::{
     GatewayError,
     service::{
-        chain::{BUSY, ChainHead, ThingsLog},
+        chain::ThingsLog,
         diagnosis::RejectedMessage,
-        limits::{CLOCK_SKEW_MAX, FOREIGN_STREAMS_MAX, LOG_BLOCKS_MAX, STREAM_BATCHES_MAX},
+        limits::{CLOCK_SKEW_MAX, PUSHED_BATCHES_MAX, STREAM_BATCHES_MAX},
         publisher::{Exception, Ingested, Input, Start},
         session::{ServiceState, Session},
     },
 };
-use alloy_primitives::{Address, B256, Bytes, U64};
+use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolCall, SolEvent};
-use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{
-    ISemantics, IThings,
-    batch::{self, Batch},
-};
-use schnellru::{ByLength, LruMap};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{ISemantics, IThings, batch::Batch};
+use pervade_link::{BatchPage, IngestedBatch};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,105 +22,96 @@ use std::collections::{BTreeMap, BTreeSet};
 const TOO_EARLY: u16 = 3;
 const WRONG_STREAM: u16 = 7;
 
-pub(super) struct BlockReader {
-    /// The number of blocks to request next. It adapts to the number of batches in them.
-    blocks: u64,
-    /// The streams that do not include this gateway or belong to none of its tenants. Their batches are not fetched.
-    foreign: LruMap<B256, ()>,
+/// The pushed batches that the publisher has not read yet.
+#[derive(Default)]
+pub(crate) struct BlockReader {
+    /// The block after which `batches` is complete, if there is one.
+    after: Option<u64>,
+    batches: Vec<IngestedBatch>,
 }
 
-impl Default for BlockReader {
-    fn default() -> Self {
-        Self { blocks: LOG_BLOCKS_MAX, foreign: LruMap::new(ByLength::new(FOREIGN_STREAMS_MAX)) }
+impl BlockReader {
+    /// Adds the batches of the blocks after `previous`, or notes that they are unknown.
+    pub(crate) fn add(&mut self, previous: u64, batches: Option<Vec<IngestedBatch>>) {
+        match batches.filter(|_| self.batches.len() < PUSHED_BATCHES_MAX) {
+            Some(batches) => {
+                self.after.get_or_insert(previous);
+                self.batches.extend(batches);
+            }
+            None => *self = Self::default(),
+        }
+    }
+
+    /// Removes the next page of batches after `cursor`, if the node has pushed them.
+    fn take(&mut self, cursor: u64, head: u64) -> Option<BatchPage> {
+        self.after.filter(|after| *after <= cursor)?;
+        self.batches.retain(|batch| batch.block > cursor);
+        let until = self.batches.get(STREAM_BATCHES_MAX - 1).map_or(head, |last| last.block);
+        self.after = Some(until);
+        Some(BatchPage::Found { until, batches: self.batches.extract_if(.., |batch| batch.block <= until).collect() })
     }
 }
 
 impl Session {
     /// Adds the next blocks after `input.block` to the input.
-    pub(super) async fn read_blocks(&mut self, state: &ServiceState, input: &mut Input) -> Result<(), GatewayError> {
-        let (from, head) = (input.block + 1, self.head.number.to::<u64>());
-        if from > head {
+    pub(super) async fn read_blocks(
+        &mut self,
+        state: &mut ServiceState,
+        input: &mut Input,
+    ) -> Result<(), GatewayError> {
+        let (cursor, head) = (input.block, self.head.number.to::<u64>());
+        if cursor >= head {
             return Ok(());
         }
-        let oldest = self.chain.oldest_log_block().await?;
-        if oldest > from {
-            tracing::warn!(from, oldest, "node has pruned unread blocks; marking possible duplicates");
-            let first: ChainHead = self.chain.rpc("eth_getBlockByNumber", json!([U64::from(oldest), false])).await?;
-            let time_ms =
-                first.timestamp.to::<u64>().saturating_add(2 * CLOCK_SKEW_MAX.as_secs()).saturating_mul(1_000);
-            input.block = oldest - 1;
-            input.gap = Some(Start { block: input.block, time_ms: time_ms.min(state.journal.now_ms()) });
-            return Ok(());
-        }
-        let mut to = head.min(input.block + self.streams.reader.blocks);
-        let kinds = [
-            IThings::BatchIngested::SIGNATURE_HASH,
-            IThings::MessageRejected::SIGNATURE_HASH,
-            ISemantics::ValueRejected::SIGNATURE_HASH,
-        ];
-        let filter = json!({
-            "fromBlock": U64::from(from), "toBlock": U64::from(to),
-            "address": [THINGS_ADDRESS, SEMANTICS_ADDRESS], "topics": [kinds],
-        });
-        let logs: Vec<ThingsLog> = match self.chain.rpc("eth_getLogs", json!([filter])).await {
-            Ok(logs) => logs,
-            // The node is busy, or the blocks have too many logs for one response.
-            Err(GatewayError::Rpc { code, .. }) if to > from || code == BUSY => {
-                self.streams.reader.blocks = (to - from).div_ceil(2).max(1);
-                return Ok(());
-            }
-            Err(error) => return Err(error),
+        let page = match self.streams.reader.take(cursor, head) {
+            Some(page) => page,
+            None => self.chain.rpc("link_batches", json!([cursor, self.streams.reader.after.unwrap_or(head)])).await?,
         };
-        for logs in logs.chunk_by(|first, second| first.transaction_hash == second.transaction_hash) {
-            let Some(log) = logs.iter().find(|log| log.topics.first() == Some(&kinds[0])) else { continue };
-            if log.block_number.to::<u64>() > to {
-                break;
+        match page {
+            BatchPage::Found { until, batches } => {
+                for batch in batches {
+                    input.batches.extend(self.read_batch(state, batch).await?);
+                }
+                input.block = until;
             }
-            input.batches.extend(self.read_batch(state, log, logs).await?);
-            if input.batches.len() >= STREAM_BATCHES_MAX {
-                to = log.block_number.to();
+            BatchPage::Pruned { oldest, timestamp } => {
+                tracing::warn!(cursor, oldest, "node has pruned unread blocks; marking possible duplicates");
+                let time_ms = timestamp.saturating_add(2 * CLOCK_SKEW_MAX.as_secs()).saturating_mul(1_000);
+                input.block = oldest.saturating_sub(1);
+                input.gap = Some(Start { block: input.block, time_ms: time_ms.min(state.journal.now_ms()) });
             }
         }
-        if to < head {
-            self.streams.reader.blocks = (2 * (to - input.block)).min(LOG_BLOCKS_MAX);
-        }
-        input.block = to;
         Ok(())
     }
 
-    /// Returns the batch of a `BatchIngested` log, unless its stream is foreign. `logs` are those of its transaction.
+    /// Decodes a batch, unless its owner is no longer a tenant. It is downloaded only if an earlier process has sent it
+    /// or the node has left it out.
     async fn read_batch(
-        &mut self,
-        state: &ServiceState,
-        log: &ThingsLog,
-        logs: &[ThingsLog],
+        &self,
+        state: &mut ServiceState,
+        found: IngestedBatch,
     ) -> Result<Option<Ingested>, GatewayError> {
         #[derive(Deserialize)]
         struct Transaction {
             input: Bytes,
         }
-        let [_, stream, submitter] = log.topics[..] else { return Ok(None) };
-        if self.streams.reader.foreign.get(&stream).is_some() {
-            return Ok(None);
+        let IngestedBatch { transaction, hash, submitter, encoded, rejections, .. } = found;
+        let (method, mut encoded) = ("eth_getTransactionByHash", state.sent.batches.remove(&hash).or(encoded));
+        if encoded.is_none() {
+            let Transaction { input } = self.chain.rpc(method, json!([transaction])).await?;
+            encoded = IThings::ingestCall::abi_decode(&input).ok().map(|call| call.batch);
         }
-        let method = "eth_getTransactionByHash";
-        let transaction: Transaction = self.chain.rpc(method, json!([log.transaction_hash])).await?;
-        let call = IThings::ingestCall::abi_decode(&transaction.input).ok();
-        let decoded = call.and_then(|call| Some((Batch::decode(&call.batch).ok()?, batch::hash(&call.batch))));
-        let (batch, hash) = decoded.ok_or_else(|| {
-            let reason = format!("transaction {} has a BatchIngested log but no batch", log.transaction_hash);
+        let batch = encoded.and_then(|encoded| Batch::decode(&encoded).ok()).ok_or_else(|| {
+            let reason = format!("transaction {transaction} has a BatchIngested log but no batch");
             GatewayError::Node { method, reason }
         })?;
-        if !batch.stream.gateways.contains(&state.own)
-            || state.bindings.tenants().principal(batch.stream.owner).is_err()
-        {
-            self.streams.reader.foreign.insert(stream, ());
+        if state.bindings.tenants().principal(batch.stream.owner).is_err() {
             return Ok(None);
         }
-        let exceptions = logs.iter().filter_map(exception).collect();
-        let ingested = Ingested { batch, hash, submitter: Address::from_word(submitter), exceptions };
-        if ingested.submitter == state.own {
-            self.explain_rejected_values(&ingested, logs);
+        let exceptions = rejections.iter().filter_map(exception).collect();
+        let ingested = Ingested { batch, hash, submitter, exceptions };
+        if submitter == state.own {
+            self.explain_rejected_values(&ingested, &rejections);
         }
         Ok(Some(ingested))
     }

@@ -12,11 +12,12 @@ use crate::{
     service::{
         chain::TrustLevel,
         limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
+        link::check_not_behind,
         ownership::OwnedThing,
         publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start, Unrouted},
     },
 };
-use alloy_primitives::{Address, B256, U64};
+use alloy_primitives::{Address, B256};
 use blocks::BlockReader;
 use pervade_contracts::batch::Stream;
 use pervade_rpc_types::{HoldReason, StreamStatus};
@@ -45,12 +46,11 @@ pub(super) struct Streams {
     admitted: Option<u64>,
     /// The first nonce since the publisher was loaded. Earlier transactions may carry batches that it does not know.
     first_nonce: u64,
-    reader: BlockReader,
+    pub(super) reader: BlockReader,
     routes: BTreeMap<B256, FutureRoute>,
     progress: Option<FutureProgress>,
     finished: Vec<BatchId>,
     outcomes: Vec<SignedOutcome>,
-    relay_cursor: U64,
     pub(super) has_more: bool,
     has_messages: bool,
     /// The time at which the next batch is due.
@@ -106,6 +106,7 @@ impl Session {
         let open =
             move |transaction: &mut Transaction<'_>| Publisher::open(transaction, &accounts, sign, start, now_ms);
         let publisher = Box::new(state.journal.transact(open).await?);
+        check_not_behind(self.head.number.to(), publisher.cursor())?;
         self.streams = Streams {
             admitted: Some(publisher.admitted()),
             publisher: Some(publisher),
@@ -176,7 +177,11 @@ impl Session {
         self.head.timestamp.to::<u64>().saturating_mul(1_000)
     }
 
-    async fn gather_input(&mut self, state: &ServiceState, publisher: &mut Publisher) -> Result<Input, GatewayError> {
+    async fn gather_input(
+        &mut self,
+        state: &mut ServiceState,
+        publisher: &mut Publisher,
+    ) -> Result<Input, GatewayError> {
         let mut input = Input { block: publisher.cursor(), ..Input::default() };
         if publisher.wants_blocks() {
             self.read_blocks(state, &mut input).await?;
@@ -189,7 +194,7 @@ impl Session {
             input.finished = std::mem::take(&mut self.streams.finished);
             input.heads = self.look_up_heads(publisher.wanted_heads()).await?;
         }
-        input.messages = self.receive_relayed(state, publisher).await?;
+        input.messages = self.receive_relayed(state, publisher)?;
         input.capacity = self.capacity(state);
         (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
         (input.now_ms, input.delay_ms) = (state.journal.now_ms(), state.bindings.batch_delay_ms());

@@ -10,9 +10,9 @@ use crate::{
 use alloy_primitives::{Address, B256, FixedBytes, Signature, U64, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_contracts::{BatchConfirmation, SigningDomain, StreamMessage, digest, limits::RELAY_STREAMS_MAX};
-use pervade_rpc_types::{RelayedMessage, RelayedMessages, SignedStreamMessage};
-use serde_json::{Value, json};
+use pervade_contracts::{BatchConfirmation, SigningDomain, StreamMessage, digest};
+use pervade_link::{RelayMessage, ToNode};
+use pervade_rpc_types::{RelayedMessage, SignedStreamMessage};
 
 /// Signs a digest. That fails with negligible probability, and then yields a signature that nobody accepts.
 fn sign(key: &PrivateKeySigner, digest: B256) -> FixedBytes<65> {
@@ -43,36 +43,19 @@ impl Session {
         let signed = StreamMessage { stream, thing, sentAtMs: sent_at_ms, bodyHash: keccak256(&body) };
         let signature = sign(&self.key, digest(&signed, self.chain.domain));
         let message = SignedStreamMessage { stream, thing, sent_at_ms: U64::from(sent_at_ms), body, signature };
-        match self.chain.rpc::<Value>("pervade_sendStreamMessage", json!([message])).await {
-            Err(GatewayError::Rpc { message, .. }) => {
-                tracing::debug!(%stream, reason = message, "node rejected a message to other gateways");
-                Ok(())
-            }
-            result => result.map(drop),
-        }
+        self.chain.notify(ToNode::Relay(RelayMessage::Stream(message))).await
     }
 
     /// Returns the new messages of other gateways.
-    pub(super) async fn receive_relayed(
-        &mut self,
+    pub(super) fn receive_relayed(
+        &self,
         state: &ServiceState,
         publisher: &Publisher,
     ) -> Result<Vec<Incoming>, GatewayError> {
-        let mut streams = publisher.shared_streams();
-        streams.truncate(RELAY_STREAMS_MAX);
-        if streams.is_empty() {
+        if publisher.shared_streams().is_empty() {
             return Ok(Vec::new());
         }
-        let params = json!([streams, self.streams.relay_cursor]);
-        let page: RelayedMessages = match self.chain.rpc("pervade_getStreamMessages", params).await {
-            Err(GatewayError::Rpc { message, .. }) => {
-                tracing::debug!(reason = message, "node did not return the messages of other gateways");
-                return Ok(Vec::new());
-            }
-            page => page?,
-        };
-        self.streams.relay_cursor = page.cursor;
-        self.streams.has_more |= page.has_more;
+        let messages = self.chain.pushed(|mirror| mirror.stream_messages.take())?;
         let oldest_ms = state.journal.now_ms().saturating_sub(PEER_MESSAGE_AGE_MAX.as_secs() * 1_000);
         let decode = |RelayedMessage { stream, sender, body, .. }| {
             let message = PeerMessage::decode(&body)?;
@@ -84,8 +67,8 @@ impl Session {
             }
             Some(Incoming { stream, sender, message })
         };
-        let is_wanted = |one: &RelayedMessage| one.sender != state.own && one.sent_at_ms.to::<u64>() >= oldest_ms;
-        Ok(page.messages.into_iter().filter(is_wanted).filter_map(decode).collect())
+        let is_wanted = |one: &RelayedMessage| one.sent_at_ms.to::<u64>() >= oldest_ms;
+        Ok(messages.into_iter().filter(is_wanted).filter_map(decode).collect())
     }
 }
 

@@ -3,6 +3,7 @@ use crate::{
     GatewayError,
     service::{
         chain::ThingsLog,
+        limits::CLOCK_SKEW_MAX,
         publisher::{Screening, SignedMember, SignedOutcome},
         session::{ServiceState, Session, TransactionPurpose},
         status::count_messages,
@@ -37,6 +38,7 @@ impl Session {
             } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, self.chain.domain) {
                 Screening::Passed
             } else {
+                self.following.until_seconds = state.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;
                 Screening::Mismatch
             });
             // Signature verification is slow, so yield to other tasks.

@@ -57,7 +57,6 @@ impl NodeRpc for ScriptedNode {
                 json!(pervade_rpc_types::TypedDataDomain::default())
             }
             "eth_maxPriorityFeePerGas" => json!("0x1"),
-            "eth_getBalance" => json!(U64::MAX),
             "pervade_getThing" => {
                 let key = SigningKey::from_bytes(&[self.key.load(Ordering::Relaxed); 32]).verifying_key();
                 json!(RegisteredThing {
@@ -71,25 +70,9 @@ impl NodeRpc for ScriptedNode {
                 let time = U64::from(self.time.load(Ordering::Relaxed));
                 json!({ "number": "0x3e8", "timestamp": time, "baseFeePerGas": "0x1" })
             }
-            "eth_blockNumber" => json!("0x3e8"),
             "eth_getTransactionCount" => json!("0x0"),
             "pervade_getRequests" => json!({ "requests": [], "next": null }),
-            "pervade_getThings" => json!({ "things": [], "next": null }),
-            "eth_capabilities" => json!({}),
-            "eth_getLogs" if params[0]["topics"][0].is_array() => {
-                let kinds: Vec<B256> = serde_json::from_value(params[0]["topics"][0].clone()).unwrap();
-                let is_rotated = self.is_rotated.swap(false, Ordering::Relaxed);
-                let rotated =
-                    kinds.into_iter().filter(|kind| is_rotated && *kind == IThings::KeyRotated::SIGNATURE_HASH);
-                let log = |kind: B256| {
-                    json!({
-                        "topics": [kind, self.thing], "data": "0x",
-                        "blockNumber": "0x3e9", "transactionHash": B256::ZERO,
-                    })
-                };
-                rotated.map(log).collect()
-            }
-            "eth_getLogs" => json!([]),
+            "link_things" => json!([[], null]),
             "eth_call" => {
                 let data: Bytes = serde_json::from_value(params[0]["data"].clone()).unwrap();
                 json!(Bytes::from(view(&data).ok_or_else(rejected)?))
@@ -224,7 +207,14 @@ impl SessionFixture {
     async fn see_block(&mut self, time: u64) {
         self.node.time.store(time, Ordering::Relaxed);
         self.session.head = self.session.chain.head().await.unwrap();
-        self.session.process_blocks(&mut self.state).await.unwrap();
+        let topics = vec![IThings::KeyRotated::SIGNATURE_HASH, self.node.thing];
+        let rotated = pervade_link::ThingsLog { topics, ..Default::default() };
+        let logs = Vec::from_iter(self.node.is_rotated.swap(false, Ordering::Relaxed).then_some(rotated));
+        let head = pervade_link::Head { number: 1_000, balance: U256::MAX, ..Default::default() };
+        self.session
+            .process_blocks(&mut self.state, pervade_link::Update { head, logs, ..Default::default() })
+            .await
+            .unwrap();
     }
 
     /// Publishes the due messages and returns the total number of transactions sent.

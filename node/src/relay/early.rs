@@ -5,7 +5,7 @@
 //!
 //! Each of the chain's gateways has its own bucket, which only responses signed by that gateway can fill. All other
 //! signers, including gateways that only a thing's owner has named, share one bucket.
-use super::size;
+use super::store::RESPONSE_OVERHEAD_BYTES;
 use alloy_primitives::{Address, U256};
 use pervade_gateway::service::GatewayResponse;
 use std::collections::BTreeMap;
@@ -44,6 +44,10 @@ impl EarlyResponses {
     }
 }
 
+fn size(response: &GatewayResponse) -> usize {
+    response.result.len() + RESPONSE_OVERHEAD_BYTES
+}
+
 impl Bucket {
     fn insert(&mut self, signer: Address, response: GatewayResponse) {
         self.bytes += size(&response);
@@ -62,7 +66,7 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::responses::{RESPONSE_OVERHEAD_BYTES, tests::response};
+    use crate::relay::tests::response;
 
     const GATEWAYS: [Address; 2] = [Address::repeat_byte(1), Address::repeat_byte(2)];
     const UNKNOWN_SIGNER: Address = Address::repeat_byte(9);

@@ -3,18 +3,26 @@
 //! Nothing is stored on disk. The node's transaction pool is durable, so it reports which nonces are in use after a
 //! restart. A stuck transaction is resubmitted and eventually replaced with a higher fee, even if an earlier process
 //! sent it. If that fee is out of reach for its gas limit, it is canceled, so that its work can be done in smaller parts.
+//!
+//! Once the node has accepted a transaction, the next ones are sent without waiting for its replies. After a rejection,
+//! the sender waits for each reply again, so that its callers learn the reason.
 use super::{
     chain::{Chain, ChainHead},
     fees::{PRICING, Prices},
     limits::{IN_FLIGHT_MAX, REPLACE_AFTER, REPLACE_AFTER_BLOCKS, RESUBMIT_AFTER},
+    link::PendingReply,
     publisher::Hold,
+    status::count_report,
 };
 use crate::{GatewayError, config::FeeSettings};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::{Account, Fees, KeyError, Secp256k1Key, SignedTransaction};
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Instant,
+};
 
 /// The gas of a plain transfer, which is used to fill a stuck nonce.
 const TRANSFER_GAS: u64 = 21_000;
@@ -68,6 +76,13 @@ pub(crate) struct Replacement {
     pub(crate) replacement: B256,
 }
 
+/// A transaction that the node has rejected after [`Transactions::send`] had returned.
+#[derive(Debug)]
+pub(crate) struct Rejected<P> {
+    pub(crate) hash: B256,
+    pub(crate) purpose: Option<P>,
+}
+
 /// The transaction sender for the gateway's account. Each transaction is tagged with a purpose `P`.
 #[derive(Debug)]
 pub(crate) struct Transactions<P> {
@@ -80,6 +95,11 @@ pub(crate) struct Transactions<P> {
     /// The account's balance in wei, if it is known.
     balance: Option<u128>,
     replacements: Vec<Replacement>,
+    /// Whether the node has accepted the last transaction to which it has replied.
+    is_pipelining: bool,
+    /// The outstanding replies with the nonces of their transactions, oldest first.
+    replies: VecDeque<(u64, PendingReply)>,
+    rejected: Vec<Rejected<P>>,
 }
 
 impl<P> Transactions<P> {
@@ -107,6 +127,9 @@ impl<P> Transactions<P> {
             prices: Prices::new(fees),
             balance: None,
             replacements: Vec::new(),
+            is_pipelining: false,
+            replies: VecDeque::new(),
+            rejected: Vec::new(),
         })
     }
 
@@ -206,12 +229,21 @@ impl<P> Transactions<P> {
             None => gas_limit(chain.estimate_gas(self.account(), to, &input).await?),
         };
         let call = pervade_client::Call { to: TxKind::Call(to), value: U256::ZERO, input, gas_limit: gas.min(GAS_MAX) };
+        // The node would reject a transaction beyond the funds or its fee cap.
+        self.is_pipelining &= call.gas_limit <= self.gas_max(head);
+        self.collect_replies(chain).await?;
         let (mut nonce, mut corrections) = (self.next, 0..CORRECTIONS_MAX);
         loop {
             let fees = self.prices.offer(base_fee(head), call.gas_limit, self.funds(nonce))?;
             let signed = self.account.sign(&call, nonce, fees).map_err(signing_error)?;
-            match chain.send(&signed.raw).await {
-                Ok(_) => {}
+            let sent = match chain.link().filter(|_| self.is_pipelining) {
+                Some(link) => {
+                    link.pipeline(nonce, &signed.raw).await.map(|reply| self.replies.push_back((nonce, reply)))
+                }
+                None => chain.send(&signed.raw).await.map(drop),
+            };
+            match sent {
+                Ok(()) => self.is_pipelining = true,
                 Err(error) if is_already_known(&error) => {}
                 // Another sender is using the account, or the pool lost transactions. Resynchronize the nonce with the
                 // node.
@@ -230,18 +262,56 @@ impl<P> Transactions<P> {
         }
     }
 
-    /// Returns the purposes of newly included transactions and resubmits a stuck one.
+    /// Processes the replies that have arrived. If pipelining has stopped, it waits for all of them.
+    async fn collect_replies(&mut self, chain: &Chain) -> Result<(), GatewayError> {
+        let known = self.rejected.len();
+        while let Some((nonce, reply)) =
+            self.replies.pop_front_if(|(_, reply)| !self.is_pipelining || reply.has_arrived())
+        {
+            match reply.wait().await {
+                Ok(_) => {}
+                Err(error) if is_already_known(&error) => {}
+                Err(error @ GatewayError::Rpc { .. }) => {
+                    tracing::info!(nonce, %error, "node rejected a transaction");
+                    count_report("rejected");
+                    self.is_pipelining = false;
+                    self.prices.learn(&error);
+                    let sent = self.in_flight.remove(&nonce);
+                    self.rejected.extend(sent.map(|sent| Rejected { hash: sent.signed.hash, purpose: sent.purpose }));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if self.rejected.len() > known {
+            self.next = chain.nonce_pending(self.account()).await?.max(self.included);
+            // The pool has lost any others from that nonce on.
+            let lost = self.in_flight.split_off(&self.next).into_values();
+            self.rejected.extend(lost.map(|sent| Rejected { hash: sent.signed.hash, purpose: sent.purpose }));
+        }
+        Ok(())
+    }
+
+    /// Returns the pipelined transactions that the node has rejected since the last call.
     ///
     /// # Errors
     /// Returns an error if a call to the node fails.
-    pub(crate) async fn advance(&mut self, chain: &Chain, head: &ChainHead) -> Result<Vec<P>, GatewayError> {
-        if self.waiting() == 0 {
-            return Ok(Vec::new());
-        }
-        let before = self.included;
-        // Use the block whose logs were processed. A later block could include transactions whose logs have not been
-        // seen.
-        self.included = chain.nonce_at(self.account(), head.number).await?;
+    pub(crate) async fn take_rejected(&mut self, chain: &Chain) -> Result<Vec<Rejected<P>>, GatewayError> {
+        self.collect_replies(chain).await?;
+        Ok(std::mem::take(&mut self.rejected))
+    }
+
+    /// Returns the purposes of newly included transactions and resubmits a stuck one. `nonce` is the account's next
+    /// nonce after `head`, whose logs must have been processed.
+    ///
+    /// # Errors
+    /// Returns an error if a call to the node fails.
+    pub(crate) async fn advance(
+        &mut self,
+        chain: &Chain,
+        head: &ChainHead,
+        nonce: u64,
+    ) -> Result<Vec<P>, GatewayError> {
+        let before = std::mem::replace(&mut self.included, nonce);
         self.next = self.next.max(self.included);
         let waiting = self.in_flight.split_off(&self.included);
         let done = std::mem::replace(&mut self.in_flight, waiting);
@@ -250,16 +320,21 @@ impl<P> Transactions<P> {
         }
         let is_priced_out = |sent: &PendingTransaction<P>| sent.fees.max_fee_per_gas < base_fee(head);
         let priced_out = self.in_flight.iter().filter(|(_, sent)| is_priced_out(sent)).map(|(nonce, _)| *nonce);
-        for nonce in priced_out.collect::<Vec<_>>() {
+        for nonce in priced_out.filter(|nonce| !self.is_on_its_way(*nonce)).collect::<Vec<_>>() {
             self.replace(chain, head, nonce, None).await?;
         }
         self.resubmit_oldest(chain, head).await?;
         Ok(done.into_values().filter_map(|sent| sent.purpose).collect())
     }
 
+    /// Returns whether a transaction has had no reply yet. On a slow link, another copy would only queue up behind it.
+    pub(crate) fn is_on_its_way(&self, nonce: u64) -> bool {
+        self.replies.iter().any(|(sent, _)| *sent == nonce)
+    }
+
     /// Resubmits the oldest pending transaction, which blocks all later ones, and eventually replaces it.
     async fn resubmit_oldest(&mut self, chain: &Chain, head: &ChainHead) -> Result<(), GatewayError> {
-        if self.waiting() == 0 {
+        if self.waiting() == 0 || self.is_on_its_way(self.included) {
             return Ok(());
         }
         let (now, first, block) = (Instant::now(), self.included, head.number.to::<u64>());
@@ -353,90 +428,4 @@ fn is_underpriced(error: &GatewayError) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::service::NodeRpc;
-    use alloy_primitives::U64;
-    use pervade_rpc_types::{HoldReason, TypedDataDomain};
-    use serde_json::{
-        Value, json,
-        value::{RawValue, to_raw_value},
-    };
-    use std::sync::Arc;
-
-    /// A node that accepts every transaction and includes none.
-    struct IdleNode;
-
-    #[async_trait::async_trait]
-    impl NodeRpc for IdleNode {
-        async fn call(&self, method: &'static str, _: Value) -> Result<Box<RawValue>, GatewayError> {
-            let response = match method {
-                "pervade_signingDomain" => {
-                    json!(TypedDataDomain { chain_id: 1, ..Default::default() })
-                }
-                "eth_sendRawTransaction" => json!(B256::ZERO),
-                "eth_maxPriorityFeePerGas" => json!("0x5"),
-                _ => json!("0x0"),
-            };
-            Ok(to_raw_value(&response).unwrap())
-        }
-
-        async fn wait_for_activity(&self) {}
-    }
-
-    fn head(number: u64, base_fee: u64) -> ChainHead {
-        ChainHead {
-            number: U64::from(number),
-            timestamp: U64::ZERO,
-            base_fee_per_gas: Some(U256::from(base_fee)),
-            nonce: Default::default(),
-        }
-    }
-
-    /// Returns a sender with two pending transactions of a million gas at a base fee of 10 wei.
-    async fn pending(balance: u64) -> (Chain, Transactions<()>) {
-        let chain = Chain::open(Arc::new(IdleNode)).await.unwrap();
-        let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap();
-        let mut transactions = Transactions::open(&chain, &head(0, 10), key, FeeSettings::default()).await.unwrap();
-        transactions.set_balance(U256::from(balance));
-        for _ in 0..2 {
-            transactions.send(&chain, &head(0, 10), Call::things(Bytes::new(), Some(1_000_000)), ()).await.unwrap();
-        }
-        (chain, transactions)
-    }
-
-    /// Returns the gas limit, maximum fee and tip of each pending transaction.
-    fn offers(transactions: &Transactions<()>) -> Vec<(u64, u128, u128)> {
-        let sent = transactions.in_flight.values();
-        sent.map(|sent| (sent.call.gas_limit, sent.fees.max_fee_per_gas, sent.fees.max_priority_fee_per_gas)).collect()
-    }
-
-    #[tokio::test]
-    async fn replaces_all_transactions_that_are_priced_out() {
-        let (chain, mut transactions) = pending(u64::MAX).await;
-        for (base_fee, offer, replacements) in [(40, (1_000_000, 40, 0), 0), (41, (1_000_000, 165, 1), 2)] {
-            transactions.advance(&chain, &head(1, base_fee)).await.unwrap();
-            assert_eq!((offers(&transactions), transactions.take_replacements().len()), (vec![offer; 2], replacements));
-        }
-    }
-
-    #[tokio::test]
-    async fn cancels_transaction_whose_replacement_is_unaffordable() {
-        let (chain, mut transactions) = pending(80_000_000).await;
-        assert_eq!(transactions.constraint(&head(1, 100)).unwrap().reason, HoldReason::Funds);
-        transactions.advance(&chain, &head(1, 100)).await.unwrap();
-        assert_eq!((offers(&transactions), transactions.count(|()| true)), (vec![(TRANSFER_GAS, 401, 1); 2], 2));
-    }
-
-    #[tokio::test]
-    async fn outbids_others_only_if_blocks_pass_the_transaction_over() {
-        let (chain, mut transactions) = pending(u64::MAX).await;
-        transactions.stall = Some(Stall { since: Instant::now().checked_sub(REPLACE_AFTER).unwrap(), block: 0 });
-        for (block, first) in
-            [(REPLACE_AFTER_BLOCKS - 1, (1_000_000, 40, 0)), (REPLACE_AFTER_BLOCKS, (1_000_000, 80, 5))]
-        {
-            transactions.advance(&chain, &head(block, 10)).await.unwrap();
-            assert_eq!(offers(&transactions), [first, (1_000_000, 40, 0)]);
-        }
-    }
-}
+mod tests;

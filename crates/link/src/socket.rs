@@ -1,0 +1,230 @@
+//! Carries a [`Channel`] over a WebSocket.
+//!
+//! A message is JSON, cut into parts, so that a slow link shows progress during a large one. Each part is one binary
+//! WebSocket message: a byte of flags, then the data. The compressed parts of one direction form a single DEFLATE stream
+//! (RFC 1951) that is flushed after each part, so that recurring names and values cost a few bits.
+use crate::Channel;
+use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress};
+use futures_util::{SinkExt, StreamExt};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{io, time::Duration};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    time::timeout,
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{Message, protocol::WebSocketConfig},
+};
+
+/// The WebSocket subprotocol, which includes the version of the messages.
+pub const PROTOCOL: &str = "pervade-gateway.1";
+/// The time without a message after which either side sends a keepalive.
+pub const KEEPALIVE: Duration = Duration::from_secs(25);
+/// The time without data after which either side closes the link.
+pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The maximum size of a part before compression.
+const PART_BYTES_MAX: usize = 16 << 10;
+/// The maximum size of a WebSocket message, which leaves space for a part that compression has enlarged.
+const FRAME_BYTES_MAX: usize = 2 * PART_BYTES_MAX;
+/// The lowest level that finds the repetitions between messages.
+const COMPRESSION: Compression = Compression::new(3);
+const COMPRESSED: u8 = 1;
+const LAST: u8 = 2;
+
+/// A message of one direction.
+pub trait Wire: Serialize + DeserializeOwned {
+    /// The message that only shows that the sender is alive.
+    const KEEPALIVE: Self;
+
+    /// Returns whether the message must not be compressed. Otherwise a tenant who sees the lengths of packets could
+    /// test guesses of another's private data.
+    fn is_private(&self) -> bool;
+}
+
+/// An account of the memory that the messages of a link use.
+pub trait Meter: Sync {
+    /// Charges bytes of an incoming message.
+    ///
+    /// # Errors
+    /// Returns an error to close the link.
+    fn received(&self, bytes: usize) -> io::Result<()>;
+    /// Releases bytes of an outgoing message.
+    fn sent(&self, bytes: usize);
+}
+
+/// The meter of a gateway, which has only one link.
+pub struct Unmetered;
+
+impl Meter for Unmetered {
+    fn received(&self, _: usize) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sent(&self, _: usize) {}
+}
+
+/// Returns the settings of a link's WebSocket.
+pub fn socket_config() -> WebSocketConfig {
+    let limit = Some(FRAME_BYTES_MAX);
+    WebSocketConfig::default().read_buffer_size(PART_BYTES_MAX).max_message_size(limit).max_frame_size(limit)
+}
+
+/// Exchanges messages until the other end of the channel is dropped. An incoming one has at most `bytes_max` bytes.
+///
+/// # Errors
+/// Returns an error if the connection ends, stays silent or carries invalid data.
+pub async fn pump<Out: Wire, In: Wire>(
+    socket: WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    Channel { sender, mut receiver }: Channel<In, Out>,
+    bytes_max: usize,
+    meter: &impl Meter,
+) -> io::Result<()> {
+    let (mut sink, mut source) = socket.split();
+    let write = async {
+        let mut encoder = Encoder::new();
+        while let Some(message) = timeout(KEEPALIVE, receiver.recv()).await.unwrap_or(Some(Out::KEEPALIVE)) {
+            let (json, flags) = (serde_json::to_vec(&message)?, if message.is_private() { 0 } else { COMPRESSED });
+            drop(message);
+            let mut parts = json.chunks(PART_BYTES_MAX).peekable();
+            while let Some(part) = parts.next() {
+                let frame = encoder.frame(part, if parts.peek().is_none() { flags | LAST } else { flags })?;
+                sink.send(Message::binary(frame)).await.map_err(io::Error::other)?;
+                meter.sent(part.len());
+            }
+        }
+        Ok(())
+    };
+    let read = async {
+        let mut decoder = Decoder::new(bytes_max);
+        loop {
+            let next = timeout(SILENCE_MAX, source.next()).await;
+            let next = next.map_err(|_| io::Error::other(format!("no data for {} seconds", SILENCE_MAX.as_secs())))?;
+            let frame = match next.transpose().map_err(io::Error::other)? {
+                Some(Message::Binary(frame)) => frame,
+                Some(Message::Ping(_) | Message::Pong(_)) => continue,
+                _ => return Err(io::Error::other("the connection was closed")),
+            };
+            if let Some(json) = decoder.push(&frame, meter)? {
+                // If the other end is gone, `write` still sends its last messages.
+                let message = serde_json::from_slice(&json)?;
+                let _ = sender.send(message).await;
+            }
+            // A small read can hold many parts that are expensive to decode.
+            tokio::task::coop::consume_budget().await;
+        }
+    };
+    tokio::select! {
+        ended = write => ended,
+        ended = read => ended,
+    }
+}
+
+struct Encoder(Compress);
+
+impl Encoder {
+    fn new() -> Self {
+        Self(Compress::new(COMPRESSION, false))
+    }
+
+    fn frame(&mut self, part: &[u8], flags: u8) -> io::Result<Vec<u8>> {
+        let mut frame = Vec::with_capacity(FRAME_BYTES_MAX);
+        frame.push(flags);
+        if flags & COMPRESSED == 0 {
+            frame.extend_from_slice(part);
+        } else {
+            self.0.compress_vec(part, &mut frame, FlushCompress::Sync)?;
+        }
+        Ok(frame)
+    }
+}
+
+struct Decoder {
+    stream: Decompress,
+    message: Vec<u8>,
+    bytes_max: usize,
+}
+
+impl Decoder {
+    fn new(bytes_max: usize) -> Self {
+        Self { stream: Decompress::new(false), message: Vec::new(), bytes_max }
+    }
+
+    /// Adds a frame, and returns the message that it completes.
+    fn push(&mut self, frame: &[u8], meter: &impl Meter) -> io::Result<Option<Vec<u8>>> {
+        let (flags, data) = frame.split_first().ok_or_else(|| io::Error::other("a frame is empty"))?;
+        let part = if flags & COMPRESSED == 0 { data.to_vec() } else { self.inflate(data)? };
+        if part.len() > PART_BYTES_MAX || self.message.len() + part.len() > self.bytes_max {
+            return Err(io::Error::other(format!(
+                "a part is too large, or a message exceeds {} bytes",
+                self.bytes_max
+            )));
+        }
+        meter.received(part.len())?;
+        self.message.extend_from_slice(&part);
+        Ok((flags & LAST != 0).then(|| std::mem::take(&mut self.message)))
+    }
+
+    /// Decompresses a part, and stops one byte after its limit.
+    fn inflate(&mut self, mut data: &[u8]) -> io::Result<Vec<u8>> {
+        let mut part = Vec::with_capacity(PART_BYTES_MAX + 1);
+        // A call can return at the end of the decompressor's window, with output still pending.
+        loop {
+            let (read, written) = (self.stream.total_in(), part.len());
+            self.stream.decompress_vec(data, &mut part, FlushDecompress::Sync)?;
+            if (self.stream.total_in(), part.len()) == (read, written) || part.len() > PART_BYTES_MAX {
+                return Ok(part);
+            }
+            data = data.get((self.stream.total_in() - read) as usize..).unwrap_or_default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Call, ToNode, channel};
+    use alloy_primitives::keccak256;
+    use serde_json::value::to_raw_value;
+    use tokio_tungstenite::tungstenite::protocol::Role;
+
+    #[test]
+    fn parts_of_any_size_survive_many_windows() {
+        let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new(PART_BYTES_MAX));
+        for round in 0..300_usize {
+            let words = (0..).flat_map(|word: usize| keccak256((round * (word % (round + 1))).to_be_bytes()).0);
+            let part: Vec<u8> = words.take(PART_BYTES_MAX - round * round * 31 % PART_BYTES_MAX).collect();
+            let frame = encoder.frame(&part, if round % 7 == 6 { LAST } else { LAST | COMPRESSED }).unwrap();
+            assert!(decoder.push(&frame, &Unmetered).unwrap() == Some(part), "round {round}");
+        }
+    }
+
+    #[test]
+    fn limits_the_size_of_parts_and_messages() {
+        for (bytes, bytes_max, fits) in
+            [(PART_BYTES_MAX + 1, usize::MAX, false), (1 << 20, usize::MAX, false), (50, 100, true), (50, 99, false)]
+        {
+            let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new(bytes_max));
+            let mut push = || decoder.push(&encoder.frame(&vec![0; bytes], COMPRESSED).unwrap(), &Unmetered).is_ok();
+            assert_eq!(push() && push(), fits, "{bytes} {bytes_max}");
+        }
+    }
+
+    #[tokio::test]
+    async fn compresses_repetitions_unless_they_are_private() {
+        let ((near, far), (gateway, node)) = (tokio::io::duplex(1_024), channel(1));
+        let near = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
+        let mut far = WebSocketStream::from_raw_socket(far, Role::Server, None).await;
+        tokio::spawn(pump(near, node, 0, &Unmetered));
+        let mut send = async |method: &str| {
+            let call = Call { id: 1, method: method.to_owned(), params: to_raw_value(&[7]).unwrap(), nonce: None };
+            gateway.sender.send(ToNode::Call(call)).await.unwrap();
+            far.next().await.unwrap().unwrap().into_data()
+        };
+        let golden = [&[2][..], br#"{"call":{"id":1,"method":"pervade_submitPrivateBatch","params":[7]}}"#].concat();
+        assert_eq!(send("pervade_submitPrivateBatch").await, golden);
+        let (first, repeated) = (send("eth_call").await, send("eth_call").await);
+        assert_eq!(first[0], 3);
+        assert!(repeated.len() < first.len() / 2, "{} and {} bytes", first.len(), repeated.len());
+    }
+}

@@ -1,0 +1,113 @@
+//! The queries with which a gateway resumes after it was disconnected.
+use super::interests::{Interests, events};
+use crate::{
+    RpcError,
+    api::{Api, Json, json},
+    browse::things_of_gateway,
+    limits::{LOG_INDEX_BLOCKS, LOG_INDEX_PAGE},
+    things::registered_thing,
+};
+use alloy_consensus::Transaction;
+use alloy_primitives::{B256, U256};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_link::{BatchPage, Call, fingerprint};
+use pervade_storage::{LogFilter, Receipt, RecoveredBlock};
+use serde::de::DeserializeOwned;
+use std::time::{Duration, Instant};
+
+/// The time after which a search returns what it has found.
+const PAGE_TIME_MAX: Duration = Duration::from_secs(1);
+/// The number of batches after which a page ends with the current block.
+const PAGE_BATCHES_MAX: usize = 16;
+/// The maximum size of the batches and requests in a page or an update. The gateway asks for further ones singly.
+pub(super) const CONTENT_BYTES_MAX: usize = 2 << 20;
+
+pub(super) fn run(api: &Api, interests: &Interests, call: &Call) -> Result<Json, RpcError> {
+    match call.method.as_str() {
+        "link_things" => {
+            let (started, [mut cursor]) = (Instant::now(), params::<[Option<U256>; 1]>(call)?);
+            loop {
+                let (things, next) = things_of_gateway(api, interests.hello.account, cursor)?;
+                if !things.is_empty() || next.is_none() || started.elapsed() > PAGE_TIME_MAX {
+                    return json(&(things, next));
+                }
+                cursor = next;
+            }
+        }
+        "link_changed" => json(&changed(api, interests, params(call)?)?),
+        "link_batches" => json(&batches(api, interests, params(call)?)?),
+        "link_receipt" => {
+            let [hash]: [B256; 1] = params(call)?;
+            let Some(at) = api.storage().transaction_location(&hash)? else { return json(&()) };
+            let found = api.storage().block(at.block_number)?.zip(api.storage().receipts(at.block_number)?);
+            json(&found.and_then(|(block, receipts)| receipt(&block, &receipts, at.index as usize)))
+        }
+        method => Err(RpcError::MethodNotFound { method: method.chars().take(64).collect() }),
+    }
+}
+
+fn params<T: DeserializeOwned>(call: &Call) -> Result<T, RpcError> {
+    serde_json::from_str(call.params.get()).map_err(|error| RpcError::argument(0, error.to_string()))
+}
+
+/// Watches things, and returns those that may no longer have the given fingerprint.
+fn changed(api: &Api, interests: &Interests, known: Vec<(B256, B256)>) -> Result<Vec<B256>, RpcError> {
+    known.iter().for_each(|(thing, _)| interests.watch(*thing));
+    let (started, view, mut changed) = (Instant::now(), api.storage().latest_view(), Vec::new());
+    for (thing, expected) in known {
+        if started.elapsed() > PAGE_TIME_MAX
+            || registered_thing(api, &view, thing)?.is_none_or(|found| fingerprint(&found) != expected)
+        {
+            changed.push(thing);
+        }
+    }
+    Ok(changed)
+}
+
+/// Returns the first page of the gateway's batches in the blocks after `until`, up to `last`.
+fn batches(api: &Api, interests: &Interests, [mut until, last]: [u64; 2]) -> Result<BatchPage, RpcError> {
+    let (storage, started) = (api.storage(), Instant::now());
+    let (oldest, last) = (storage.first_block(), last.min(storage.head().number()));
+    if oldest > until.saturating_add(1) {
+        let timestamp = storage.header(oldest)?.ok_or(RpcError::HeaderNotFound)?.timestamp;
+        return Ok(BatchPage::Pruned { oldest, timestamp });
+    }
+    let filter =
+        LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![vec![IThings::BatchIngested::SIGNATURE_HASH]] };
+    let (mut batches, mut budget) = (Vec::new(), CONTENT_BYTES_MAX);
+    while until < last && started.elapsed() <= PAGE_TIME_MAX {
+        let end = last.min(until + LOG_INDEX_BLOCKS);
+        let numbers = storage.blocks_with_logs(&filter, until + 1, end, LOG_INDEX_PAGE)?;
+        for &number in &numbers {
+            let (block, receipts) =
+                storage.block(number)?.zip(storage.receipts(number)?).ok_or(RpcError::HeaderNotFound)?;
+            for (index, receipt) in receipts.iter().enumerate() {
+                batches.extend(interests.batch(&block, index, receipt, &mut budget));
+            }
+            until = number;
+            if batches.len() >= PAGE_BATCHES_MAX || started.elapsed() > PAGE_TIME_MAX {
+                return Ok(BatchPage::Found { until, batches });
+            }
+        }
+        if numbers.len() < LOG_INDEX_PAGE {
+            until = end;
+        }
+    }
+    Ok(BatchPage::Found { until, batches })
+}
+
+pub(super) fn receipt(block: &RecoveredBlock, receipts: &[Receipt], index: usize) -> Option<pervade_link::Receipt> {
+    let (transaction, receipt) = (block.block.body.transactions.get(index)?, receipts.get(index)?);
+    let before = receipts.get(..index)?.last().map_or(0, |previous| previous.cumulative_gas_used);
+    let refunds = events::<IThings::GatewayRefunded>(receipt);
+    let wei = refunds.fold(U256::ZERO, |sum, refund| sum.saturating_add(refund.value));
+    let price = U256::from(transaction.effective_gas_price(block.header().base_fee_per_gas));
+    let refunded = wei.checked_div(price).unwrap_or_default().saturating_to();
+    Some(pervade_link::Receipt {
+        hash: *transaction.tx_hash(),
+        is_success: receipt.status.coerce_status(),
+        unrefunded_gas: receipt.cumulative_gas_used.saturating_sub(before).saturating_sub(refunded),
+    })
+}
