@@ -6,6 +6,7 @@ use crate::commands::{
     datadir::DatadirCommand,
     device::DeviceCommand,
     devnet::DevnetArgs,
+    explain::ExplainArgs,
     export::ExportArgs,
     fund::FundArgs,
     gateway::GatewayArgs,
@@ -118,6 +119,8 @@ pub enum Command {
     /// Manage things as their owner: add them to the registry, grant access and watch their data
     #[command(subcommand)]
     Thing(ThingCommand),
+    /// Find out why nothing is happening: follow a thing, trigger or request to the first stage that fails
+    Explain(ExplainArgs),
     /// Manage fleets: groups of similar devices that share one subscription
     #[command(subcommand)]
     Fleet(FleetCommand),

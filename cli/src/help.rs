@@ -7,7 +7,7 @@ pub(crate) const WIDTH_MAX: usize = 120;
 /// The headings and their commands, in the order in which they are shown.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["devnet", "status"]),
-    ("Connect devices", &["thing", "fleet", "mapping", "gateway", "device"]),
+    ("Connect devices", &["thing", "fleet", "mapping", "explain", "gateway", "device"]),
     ("Write and use contracts", &["new-contract", "agreement", "tables", "register-abi"]),
     ("Share and verify readings", &["readings", "sink", "private", "verify"]),
     ("Set up and govern a network", &["keys", "genesis", "testnet", "member", "governance", "fund"]),

@@ -45,6 +45,7 @@ mod debug;
 mod errors;
 mod eth;
 mod events;
+mod explain;
 mod explorer;
 mod filters;
 mod gateway;

@@ -1,6 +1,6 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
-    admin, api::Module, browse, catalog, customer, database, debug, eth, events, gateway, meters, modules, net,
+    admin, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters, modules, net,
     observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things, trace,
     txpool, web3,
 };
@@ -26,6 +26,7 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     meters::register(&mut module)?;
     customer::register(&mut module)?;
     browse::register(&mut module)?;
+    explain::register(&mut module)?;
     catalog::register(&mut module)?;
     receipt_proof::register(&mut module)?;
     proof_bundle::register(&mut module)?;

@@ -23,7 +23,10 @@ const PAGE_DEVICES_MAX: usize = 4_096;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "pervade_signingDomain", 0, |api, _| json(&signing_domain(api)))?;
-    state(module, "pervade_getThing", 2, 1, |api, arguments| json(&thing(api, arguments)?))?;
+    state(module, "pervade_getThing", 2, 1, |api, arguments| {
+        let name = arguments.required(0)?;
+        json(&find_thing(api, &api.view(block(arguments, 1)?)?, name, arguments.has_private_role())?)
+    })?;
     state(module, "pervade_getRequest", 2, 1, |api, arguments| {
         let Number(id) = arguments.required(0)?;
         let view = api.view(block(arguments, 1)?)?;
@@ -35,14 +38,17 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 
 /// Returns a thing. A private stream always has its on-chain ID and no description, so that a client with the role
 /// `private`, such as a gateway, cannot mistake it for a public thing and publish its details.
-fn thing(api: &Api, arguments: &Arguments<'_>) -> Result<Option<RegisteredThing>, RpcError> {
-    let name: B256 = arguments.required(0)?;
-    let view = api.view(block(arguments, 1)?)?;
-    let registered = |name| things::thing(api.spec(), &view, view.number(), name);
-    if let Some(found) = registered_thing(api, &view, name)? {
+pub(crate) fn find_thing(
+    api: &Api,
+    view: &StateView,
+    name: B256,
+    has_private_role: bool,
+) -> Result<Option<RegisteredThing>, RpcError> {
+    let registered = |name| things::thing(api.spec(), view, view.number(), name);
+    if let Some(found) = registered_thing(api, view, name)? {
         return Ok(Some(found));
     }
-    let Some(private) = PrivateView::if_available(api, arguments.has_private_role()) else { return Ok(None) };
+    let Some(private) = PrivateView::if_available(api, has_private_role) else { return Ok(None) };
     let Some((stream, id)) = private.device(name)? else { return Ok(None) };
     registered(stream)?
         .map(|record| thing_response(name, ThingRecord { id, fleet: Some(stream), ..record }))

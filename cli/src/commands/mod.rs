@@ -6,6 +6,7 @@ pub mod checkpoint;
 pub mod datadir;
 pub mod device;
 pub mod devnet;
+pub mod explain;
 pub mod export;
 pub mod fund;
 pub mod gateway;
@@ -140,6 +141,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Completions(args) => reference::completions(&args),
         Command::Man(args) => reference::man(&args),
         Command::Thing(command) => thing::run(command),
+        Command::Explain(args) => explain::run(&args),
         Command::Fleet(command) => thing::fleet::run(command),
         Command::Agreement(command) => agreement::run(&command),
         Command::Private(command) => private::run(&command),

@@ -91,7 +91,7 @@ pub(crate) fn events<E: SolEvent>(
 /// reached.
 ///
 /// Returns the position from which to resume, or `None` if the search reached the start of the chain.
-pub(super) fn walk(
+pub(crate) fn walk(
     api: &Api,
     query: &LogQuery,
     cursor: Option<Number>,

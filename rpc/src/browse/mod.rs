@@ -4,7 +4,7 @@
 mod logs;
 mod things;
 
-pub(crate) use logs::events;
+pub(crate) use logs::{events, walk};
 pub(crate) use things::{instances, things_of_gateway, title};
 
 use crate::api::Module;
@@ -21,7 +21,7 @@ const BLOCKS_MAX: usize = 1_024;
 
 /// The end of a page, as a block number and a log index. The next page starts with the preceding log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct LogPageCursor {
+pub(crate) struct LogPageCursor {
     block: u64,
     log: u64,
 }

@@ -133,6 +133,20 @@ impl HistoryArguments {
         Self { cursor: Some(Data(cursor)), ..self }
     }
 
+    /// Selects the retained readings of a thing, a fleet or one of its devices.
+    pub(super) fn of_thing(thing: &pervade_rpc_types::RegisteredThing, has_private_role: bool) -> Self {
+        let all = Self {
+            has_private_role,
+            private: thing.private,
+            from_block: Some(BlockNumber::Earliest),
+            ..Self::default()
+        };
+        match thing.private_fleet || pervade_contracts::fleet::split_placeholder(&thing.id).is_some() {
+            true => Self { fleet: Names(vec![thing.thing]), ..all },
+            false => Self { source: Names(vec![thing.thing]), ..all },
+        }
+    }
+
     pub(super) fn with_subject(self, subject: B256) -> Self {
         Self { subject: Names(vec![subject]), ..self }
     }

@@ -1,18 +1,18 @@
 //! Adds to indexed observations their provenance: the block, transaction and log with which a client can prove them.
-use crate::{RpcError, api::Api};
+use crate::{RpcError, api::Api, private::latest_state};
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, B256, U64};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use pervade_evm_ext::{canonical::value_json, mapping};
-use pervade_rpc_types::{ObservationEntry, ObservedValue, SourceLog, TimeSource, TrustLevel};
+use pervade_rpc_types::{ObservationEntry, ObservedValue, REPLAY_DESCRIPTION, SourceLog, TimeSource, TrustLevel};
 use pervade_storage::{
     IndexedObservation, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageError, Transaction,
     TransactionLocation,
 };
 use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The JSON names of the observation origins, in declaration order.
 const ORIGINS: [&str; 4] = ["observed", "event", "call", "translation"];
@@ -26,6 +26,8 @@ const IRI_CACHE_MAX: usize = 1_024;
 pub(crate) struct EntryBuilder {
     /// The property IRIs of each mapping.
     iris: BTreeMap<B256, BTreeMap<B256, String>>,
+    /// Those of the mappings in `iris` that mark replayed messages.
+    replays: BTreeSet<B256>,
     /// The transaction of the previous entry. A batch has hundreds of observations.
     last: Option<Provenance>,
 }
@@ -142,6 +144,7 @@ impl EntryBuilder {
             source: record.source,
             fleet: record.fleet,
             possible_duplicate: record.possible_duplicate,
+            replayed: self.replays.contains(&record.mapping_id),
             trust_level: TrustLevel::from_abi(record.trust_level).filter(|level| *level != TrustLevel::None),
             mapping_id: record.mapping_id,
             observation: ObservedValue {
@@ -167,6 +170,11 @@ impl EntryBuilder {
             let stored = mapping(api.spec(), api.storage().latest_view(), mapping_id)?;
             if self.iris.len() >= IRI_CACHE_MAX {
                 self.iris.clear();
+                self.replays.clear();
+            }
+            let document = latest_state(api).mapping_documents(mapping_id)?.into_iter().next().unwrap_or_default();
+            if String::from_utf8_lossy(&document).contains(&format!(r#""description":"{REPLAY_DESCRIPTION}"#)) {
+                self.replays.insert(mapping_id);
             }
             let iris = stored.map(|stored| stored.iris().map(|(id, iri)| (id, iri.to_owned())).collect());
             self.iris.insert(mapping_id, iris.unwrap_or_default());

@@ -18,8 +18,8 @@ use crate::{
 };
 use arguments::{NAMES, PAGE, RANGE};
 use jsonrpsee::server::RegisterMethodError;
-use pervade_rpc_types::{Aggregate, AggregatePage, ObservationPage};
-use pervade_storage::ObservationAggregate;
+use pervade_rpc_types::{Aggregate, AggregatePage, HistoryGap, ObservationPage, RegisteredThing};
+use pervade_storage::{Direction, IndexedObservation, ObservationAggregate, ObservationOrder};
 use std::num::NonZeroU64;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -39,6 +39,19 @@ fn observations(api: &Api, arguments: &HistoryArguments) -> Result<Json, RpcErro
     let ((order, direction), mut history) = (arguments.order()?, arguments.history(api)?);
     let found = history.search(Search { order, direction, limit: arguments.limit(), from_time_ms: None, shares: 1 })?;
     page(&mut *history, found)
+}
+
+/// Returns the newest readings of a thing, a fleet or one of its devices, and the gaps among them.
+pub(crate) fn recent(
+    api: &Api,
+    has_private_role: bool,
+    thing: &RegisteredThing,
+    limit: usize,
+) -> Result<(Vec<IndexedObservation>, Vec<HistoryGap>), RpcError> {
+    let mut history = HistoryArguments::of_thing(thing, has_private_role).history(api)?;
+    let (order, direction) = (ObservationOrder::Chain, Direction::Backward);
+    let found = history.search(Search { order, direction, limit, from_time_ms: None, shares: 1 })?.items;
+    Ok((found.into_iter().map(|found| found.observation).collect(), history.coverage()?.gaps.unwrap_or_default()))
 }
 
 fn latest_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {

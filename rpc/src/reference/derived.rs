@@ -20,6 +20,7 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<EventPage>();
     generator.subschema_for::<GatewayStreams>();
     generator.subschema_for::<ObservationPage>();
+    generator.subschema_for::<pervade_rpc_types::PathExplanation>();
     generator.subschema_for::<PrivateStaging>();
     generator.subschema_for::<PrivateDefinition>();
     generator.subschema_for::<PrivateDisclosures>();

@@ -179,7 +179,7 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
         None => describe_and_register(args).await?,
     };
     connect(&account, thing, args).await?;
-    println!("\nWatch its data: pervade thing watch {}", args.id);
+    println!("\nWatch its data: pervade thing watch {0}\nIf none comes:  pervade explain {0}", args.id);
     Ok(())
 }
 

@@ -95,7 +95,7 @@ async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<N
 }
 
 /// Returns the mappings that the properties and events of a Thing Description name.
-fn mappings(description: &str) -> BTreeSet<B256> {
+pub(super) fn mappings(description: &str) -> BTreeSet<B256> {
     let document: Value = serde_json::from_str(description).unwrap_or_default();
     let mut found = BTreeSet::new();
     for affordances in [&document["properties"], &document["events"]].into_iter().filter_map(Value::as_object) {

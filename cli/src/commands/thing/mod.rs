@@ -14,6 +14,7 @@ mod plant;
 mod presets;
 mod private;
 mod rejections;
+mod replay;
 mod show;
 mod transfer;
 mod watch;
@@ -57,6 +58,8 @@ pub enum ThingCommand {
     Bills(meters::BillsArgs),
     /// Print a line for the node's --rpc.keys file, with a new key that can read only these devices
     Credential(meters::CredentialArgs),
+    /// Publish the messages that gateways have kept because they could not be decoded, after you have fixed the mapping
+    Replay(replay::ReplayArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
     /// Write a property through the chain and show the outcome. Fails unless the device confirms it
@@ -170,6 +173,7 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::List(args) => show::list(&args).await,
             ThingCommand::Show(args) => show::show(&args).await.map(drop),
             ThingCommand::Watch(args) => watch::run(&args).await,
+            ThingCommand::Replay(args) => Box::pin(replay::run(&args)).await,
             ThingCommand::Latest(args) => history::latest(&args).await,
             ThingCommand::History(args) => history::history(&args).await,
             ThingCommand::Consumption(args) => meters::consumption(&args).await,

@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256, U64};
 use clap::Args;
 use pervade_gateway::Thing as Description;
 use pervade_node::NodeError;
-use pervade_rpc_types::{ObservationPage, TimeSource};
+use pervade_rpc_types::{ObservationPage, PathExplanation, StageProblem, TimeSource};
 use serde_json::json;
 
 /// The number of recent observations in which `show` looks for replaced times.
@@ -95,6 +95,12 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     gateway_problems.new_since(&Default::default()).iter().for_each(|line| print_field("problem", line));
     if let Some(problem) = time_problem(&node, name).await {
         print_field("problem", &problem);
+    }
+    // A client that may not call the method still gets the rest.
+    let path: PathExplanation = node.call("pervade_explain", json!([{ "thing": name }])).await.unwrap_or_default();
+    let of_triggers = path.stages.into_iter().skip_while(|stage| stage.name != "matched");
+    for StageProblem { reason, fix } in of_triggers.filter_map(|stage| stage.problem) {
+        print_field("problem", &format!("{reason}; {fix}").replace(char::is_control, " "));
     }
     Ok(name)
 }

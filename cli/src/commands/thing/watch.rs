@@ -270,8 +270,9 @@ pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
         _ => String::new(),
     };
     let duplicate = if entry.possible_duplicate { "  [possible duplicate]" } else { "" };
+    let replayed = if entry.replayed { "  [replayed]" } else { "" };
     let (value, unit) = (&observation.value, &observation.unit);
-    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{duplicate}")
+    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{replayed}{duplicate}")
 }
 
 #[cfg(test)]

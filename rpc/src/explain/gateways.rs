@@ -1,0 +1,178 @@
+//! The stages that happen in gateways.
+use super::{PathBuilder, problem, thing::Device};
+use crate::gateway::contacts;
+use alloy_primitives::Address;
+use pervade_rpc_types::{GatewayStatus, IntakeStatus, MessageRejection, SourceState, StageProblem, TrustLevel};
+
+/// The maximum number of a gateway's rejections that become notes.
+const REJECTIONS_MAX: usize = 4;
+
+/// Adds the stage `connected`, and returns the status of the gateways that are connected to this node. A gateway of
+/// another node counts as a failure unless the chain shows that `has_worked`.
+pub(super) fn connect(
+    path: &mut PathBuilder<'_>,
+    gateways: &[Address],
+    owner: Address,
+    has_worked: bool,
+    check: impl Fn(&GatewayStatus) -> Option<StageProblem>,
+) -> Vec<GatewayStatus> {
+    let (contacts, mut statuses, mut problems, mut unknown) = (contacts(path.api), Vec::new(), Vec::new(), Vec::new());
+    for gateway in gateways {
+        match contacts.iter().find(|contact| contact.status.account == *gateway) {
+            None => unknown.extend(problem(
+                format!("gateway {gateway} has not contacted this node"),
+                "start it, assign another with `pervade thing add --gateway`, or ask the node that it uses",
+            )),
+            Some(contact) if !contact.connected => problems.extend(problem(
+                format!("gateway {gateway} has lost its connection to this node"),
+                "check that it is running and can reach the node",
+            )),
+            Some(contact) if contact.status.tenant_of(owner).is_none() => problems.extend(problem(
+                format!("gateway {gateway} does not serve the owner {owner}"),
+                "add the owner to `tenants` in the gateway's configuration",
+            )),
+            Some(contact) => {
+                problems.extend(check(&contact.status));
+                statuses.push(contact.status.clone());
+            }
+        }
+    }
+    let working = gateways.len() - problems.len() - unknown.len();
+    let is_unknown = working == 0 && has_worked && !unknown.is_empty();
+    let mut problems = problems.into_iter().chain(unknown);
+    let failure = match gateways {
+        [] => problem("no gateway is assigned", "run `pervade thing add` with --gateway"),
+        _ if working == 0 && !is_unknown => problems.next(),
+        _ => None,
+    };
+    problems.for_each(|StageProblem { reason, fix }| path.note(format!("{reason}; {fix}")));
+    path.stage(
+        "connected",
+        (!is_unknown).then_some(working as u64),
+        format!("of {} gateways", gateways.len()),
+        failure,
+    );
+    statuses
+}
+
+/// Returns the reason why a gateway sends no transactions for an owner.
+pub(super) fn blocked(status: &GatewayStatus, owner: Address) -> Option<StageProblem> {
+    let reasons = [&status.problem, &status.journal.problem].into_iter();
+    reasons.chain(status.tenant_of(owner).map(|tenant| &tenant.problem)).find_map(|reason| held_back(status, reason))
+}
+
+fn held_back(status: &GatewayStatus, text: &str) -> Option<StageProblem> {
+    let (reason, fix) =
+        text.split_once("; ").unwrap_or((text, "the gateway continues by itself once that is resolved"));
+    problem(format!("gateway {} is held back: {reason}", status.account), fix).filter(|_| !text.is_empty())
+}
+
+/// The reports of a device's gateways.
+#[derive(Default)]
+pub(super) struct Reports(Vec<GatewayStatus>);
+
+impl Reports {
+    /// Adds the stages `connected` and `received`.
+    pub(super) fn gather(path: &mut PathBuilder<'_>, device: &Device) -> Self {
+        let thing = &device.thing;
+        let reports =
+            Self(connect(path, &thing.gateways, thing.owner, device.has_data(), |status| unsubscribed(status, device)));
+        let received = reports.counts(device).map(|counts| counts.received);
+        let failure = if thing.offline {
+            problem("the broker has reported the device as offline", "check its power and its network")
+        } else if (received == Some(0) || (thing.fleet.is_some() && reports.rejections(device).next().is_none()))
+            && !device.has_data()
+        {
+            let fix = "check that the device is sending, and that the description has exactly its topic or URL";
+            problem("no message has arrived", fix)
+                .filter(|_| !path.has_failed() && reports.uncommitted(device).is_none())
+        } else {
+            None
+        };
+        let whose = if thing.fleet.is_some() { " of the whole fleet" } else { "" };
+        path.stage("received", received, format!("messages{whose} since the gateway started"), failure);
+        for MessageRejection { messages, reason, device, .. } in reports.rejections(device).take(REJECTIONS_MAX) {
+            let origin =
+                if device.is_empty() || *device == thing.id { String::new() } else { format!(" from {device}") };
+            path.note(format!("{messages} rejected so far{origin}: {reason}"));
+        }
+        for status in &reports.0 {
+            let IntakeStatus { dead_letters, evicted, replayed, .. } =
+                status.intake.get(&device.source()).cloned().unwrap_or_default();
+            if [dead_letters, evicted, replayed] != [0; 3] {
+                let gateway = status.account;
+                path.note(format!(
+                    "dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted"
+                ));
+            }
+        }
+        reports
+    }
+
+    /// Returns the counts of the gateway that has received the most.
+    pub(super) fn counts(&self, device: &Device) -> Option<&IntakeStatus> {
+        self.0.iter().filter_map(|status| status.intake.get(&device.source())).max_by_key(|counts| counts.received)
+    }
+
+    fn rejections<'a>(&'a self, device: &'a Device) -> impl Iterator<Item = &'a MessageRejection> {
+        let all = self.0.iter().flat_map(|status| &status.rejections).filter(|it| it.thing == device.source());
+        all.filter(|it| device.thing.fleet.is_none() || it.device == device.thing.id)
+    }
+
+    /// Returns the reason why a gateway could not use the device's latest message.
+    pub(super) fn undecoded(&self, device: &Device) -> Option<StageProblem> {
+        let reason = match device.thing.fleet {
+            // The rejections of a private fleet name no device.
+            Some(_) if !device.thing.private => {
+                &self.rejections(device).find(|it| it.last_at > device.last_commit_time)?.reason
+            }
+            _ => &self.counts(device).filter(|counts| !counts.problem.is_empty())?.problem,
+        };
+        let fix = match device.thing.trust_level {
+            TrustLevel::None | TrustLevel::Device if !device.thing.private => {
+                "correct the device, or accept unsigned messages with `pervade thing add --min-trust gateway`"
+            }
+            _ => {
+                "try a payload with `pervade mapping run --explain`, or draft a mapping with `pervade mapping init`. Then repeat \
+                 `pervade thing add`, and publish the kept messages with `pervade thing replay`"
+            }
+        };
+        problem(reason, fix)
+    }
+
+    /// Returns the reason why the gateways do not publish the device's messages.
+    pub(super) fn uncommitted(&self, device: &Device) -> Option<StageProblem> {
+        let thing = &device.thing;
+        let of = |status: &GatewayStatus| {
+            if let Some(waiting) = status.waiting.values().find(|waiting| waiting.fleet == thing.thing) {
+                let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`";
+                return problem(format!("device {} is not enrolled, so its messages are dropped", waiting.id), fix);
+            }
+            let mut streams = status.streams.iter().filter(|stream| stream.id == device.stream);
+            streams.find_map(|stream| held_back(status, &stream.problem)).or_else(|| blocked(status, thing.owner))
+        };
+        self.0.iter().map(of).collect::<Option<Vec<_>>>()?.into_iter().next()
+    }
+}
+
+fn unsubscribed(status: &GatewayStatus, device: &Device) -> Option<StageProblem> {
+    let (source, gateway) = (device.source(), status.account);
+    if let Some(error) = status.subscription_errors.iter().find(|error| error.thing == source) {
+        let fix = "correct the address with `pervade thing add`, or the gateway's allow list and credentials; \
+                   `pervade gateway try` tests them";
+        return problem(format!("gateway {gateway} cannot subscribe to {}: {}", error.affordance, error.reason), fix);
+    }
+    if status.sources.iter().any(|it| it.thing == source && it.state != SourceState::Connected) {
+        return problem(format!("gateway {gateway} is still connecting to the source"), "ask again in a few seconds");
+    }
+    if status.intake.contains_key(&source) {
+        return None;
+    }
+    let private =
+        status.streams.iter().filter(|stream| stream.id == source).find_map(|it| held_back(status, &it.problem));
+    let fix =
+        "unless the thing is new or only for requests, add a form with \"op\": \"observeproperty\" to its description";
+    private.or_else(|| {
+        problem(format!("gateway {gateway} has no subscription for it"), fix).filter(|_| !device.has_data())
+    })
+}

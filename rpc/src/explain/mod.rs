@@ -1,0 +1,87 @@
+//! `pervade_explain`, which follows the path from a device to a contract and names the first stage that fails.
+//!
+//! It combines the state, the recent history and the reports of the node's gateways. It reads private data only through
+//! the checks of the methods that serve it.
+mod gateways;
+mod matching;
+mod request;
+mod thing;
+mod trigger;
+
+use crate::{
+    RpcError,
+    api::{Api, Module, heavy, json},
+    browse::walk,
+    eth::LogQuery,
+    private::decode_log,
+};
+use alloy_primitives::{B256, hex};
+use alloy_sol_types::{Revert, SolError, SolEvent};
+use jsonrpsee::server::RegisterMethodError;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::explain_revert;
+use pervade_rpc_types::{ExplainTarget, PathExplanation, PathStage, StageProblem};
+use pervade_storage::LogFilter;
+
+pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    heavy(module, "pervade_explain", 1, |api, arguments| {
+        let mut path =
+            PathBuilder { api, has_private_role: arguments.has_private_role(), found: PathExplanation::default() };
+        match arguments.required(0)? {
+            ExplainTarget::Thing(name) => thing::explain(&mut path, name)?,
+            ExplainTarget::Trigger(id) => trigger::explain(&mut path, id)?,
+            ExplainTarget::Request(id) => request::explain(&mut path, id)?,
+        }
+        json(&path.found)
+    })
+}
+
+struct PathBuilder<'a> {
+    api: &'a Api,
+    has_private_role: bool,
+    found: PathExplanation,
+}
+
+impl PathBuilder<'_> {
+    /// Adds a stage. Its problem becomes a note if an earlier stage has failed.
+    fn stage(&mut self, name: &str, count: Option<u64>, counted: impl Into<String>, mut problem: Option<StageProblem>) {
+        if let Some(StageProblem { reason, fix }) = problem.take_if(|_| self.has_failed()) {
+            self.note(format!("{reason}; {fix}"));
+        }
+        self.found.stages.push(PathStage { name: name.into(), count, counted: counted.into(), problem });
+    }
+
+    fn note(&mut self, text: impl Into<String>) {
+        self.found.notes.push(text.into());
+    }
+
+    fn has_failed(&self) -> bool {
+        self.found.stages.iter().any(|stage| stage.problem.is_some())
+    }
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "it is the result of the checks that find a problem")]
+fn problem(reason: impl Into<String>, fix: impl Into<String>) -> Option<StageProblem> {
+    Some(StageProblem { reason: reason.into(), fix: fix.into() })
+}
+
+/// Returns the newest events of the Things precompile with these indexed arguments, each with its block number.
+fn newest<E: SolEvent>(api: &Api, indexed: &[&[B256]], limit: usize) -> Result<Vec<(u64, E)>, RpcError> {
+    let topics = [vec![E::SIGNATURE_HASH]].into_iter().chain(indexed.iter().map(|values| values.to_vec())).collect();
+    let (query, mut events) = (LogQuery::over_all(LogFilter { addresses: vec![THINGS_ADDRESS], topics }), Vec::new());
+    walk(api, &query, None, |block, receipts, (transaction, position, _)| {
+        let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
+        events.extend(log.and_then(decode_log).map(|event| (block.number(), event)));
+        Ok(events.len() < limit)
+    })?;
+    Ok(events)
+}
+
+/// Describes the end of an action or a callback, given its revert data.
+fn failed_call(output: &[u8]) -> String {
+    if output.is_empty() {
+        return "ran out of gas, or reverted without a reason".into();
+    }
+    let reason = explain_revert(output).or_else(|| Revert::abi_decode(output).ok().map(|revert| revert.reason));
+    format!("reverted with {}", reason.unwrap_or_else(|| hex::encode_prefixed(output)))
+}

@@ -1,0 +1,215 @@
+//! The stages from the chain to a trigger's contract.
+use super::{
+    PathBuilder, failed_call,
+    matching::{Matcher, needs_readings},
+    newest, problem,
+    thing::Device,
+};
+use crate::{RpcError, api::Api, private::latest_state};
+use alloy_primitives::{B256, U256};
+use pervade_contracts::IThings::{
+    ActionFailed, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus, TriggerSuspended, Triggered,
+    triggerOfReturn,
+};
+use pervade_evm_ext::{canonical::value_json, things};
+use pervade_rpc_types::StageProblem;
+use pervade_storage::ObservationRecord;
+
+/// The number of a thing's newest triggers that are examined.
+const TRIGGERS_MAX: usize = 16;
+/// The number of newest calls that are examined, for all triggers together.
+const CALLS_MAX: usize = 64;
+/// The symbols of `IThings.Comparison`.
+const COMPARISONS: [&str; 6] = ["<", "<=", "==", "!=", ">=", ">"];
+/// The stages, and what each counts.
+const STAGES: [(&str, &str); 3] =
+    [("matched", "of those readings"), ("fired", "times"), ("delivered", "of the recent firings")];
+
+/// A trigger's result in one stage.
+#[derive(Default)]
+struct Finding {
+    count: Option<u64>,
+    fault: Option<StageProblem>,
+    /// The reason why nothing has happened although nothing may be wrong.
+    idle: Option<StageProblem>,
+}
+
+struct Watch {
+    id: U256,
+    state: triggerOfReturn,
+    /// The device of a private trigger.
+    tag: Option<B256>,
+    is_approved: bool,
+}
+
+pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), RpcError> {
+    let api = path.api;
+    let watch = Watch::load(api, id)?.ok_or_else(|| RpcError::argument(0, format!("trigger {id} does not exist")))?;
+    let config = &watch.state.trigger;
+    let mut device = Device::load(path, watch.tag.unwrap_or(config.thing))?;
+    if device.is_none() && watch.tag.is_some() {
+        path.note("this node shows no message of the trigger's device, so the first stages are those of its fleet");
+        if let Some(fleet) = Device::load(path, config.thing)? {
+            fleet.explain(path, false)?;
+        }
+    }
+    device.take_if(|_| matches!(config.kind, TriggerKind::AtTime | TriggerKind::Every));
+    if let Some(device) = &device {
+        device.explain(path, needs_readings(config))?;
+    }
+    if !config.otherThing.is_zero() {
+        path.note(format!("the trigger also depends on thing {}", config.otherThing));
+    }
+    let matcher = device.as_ref().map(|device| Matcher::new(api, device)).transpose()?;
+    for ((name, counted), Finding { count, fault, idle }) in
+        STAGES.into_iter().zip(watch.examine(api, matcher.as_ref(), CALLS_MAX)?)
+    {
+        path.stage(name, count, counted, fault.or(idle.filter(|_| !path.has_failed())));
+    }
+    Ok(())
+}
+
+/// Adds the stages of the triggers that watch a device and have not ended.
+pub(super) fn explain_all(path: &mut PathBuilder<'_>, device: &Device) -> Result<(), RpcError> {
+    let (api, mut totals, mut ids) = (path.api, <[Finding; 3]>::default(), Vec::new());
+    let created = newest::<TriggerCreated>(api, &[&[], &[device.thing.thing, device.source()]], TRIGGERS_MAX)?;
+    let matcher = Matcher::new(api, device)?;
+    for (_, event) in &created {
+        let is_relevant = |watch: &Watch| {
+            let is_other = device.thing.fleet.is_some() && watch.tag.is_some_and(|tag| tag != device.thing.thing);
+            !is_other && !matches!(watch.state.status, TriggerStatus::Ended)
+        };
+        let Some(watch) = Watch::load(api, event.triggerId)?.filter(is_relevant) else { continue };
+        ids.push(watch.id.to_string());
+        for (index, (total, finding)) in
+            totals.iter_mut().zip(watch.examine(api, Some(&matcher), CALLS_MAX / created.len())?).enumerate()
+        {
+            // Several triggers can match the same reading.
+            total.count = [total.count, finding.count].into_iter().flatten().reduce(if index == 0 {
+                u64::max
+            } else {
+                u64::saturating_add
+            });
+            let is_first = finding.fault.is_some() && total.fault.is_none();
+            let Some(StageProblem { reason, fix }) = finding.fault.or(finding.idle) else { continue };
+            match is_first {
+                true => total.fault = problem(format!("trigger {}: {reason}", watch.id), fix),
+                false => path.note(format!("trigger {}: {reason}", watch.id)),
+            }
+        }
+    }
+    if ids.is_empty() {
+        path.note("no trigger on it was found; `pervade thing alarm` creates one");
+        return Ok(());
+    }
+    STAGES
+        .into_iter()
+        .zip(totals)
+        .for_each(|((name, counted), total)| path.stage(name, total.count, counted, total.fault));
+    path.note(format!("triggers examined: {}", ids.join(", ")));
+    Ok(())
+}
+
+impl Watch {
+    fn load(api: &Api, id: U256) -> Result<Option<Self>, RpcError> {
+        let view = api.storage().latest_view();
+        let Some(state) = things::trigger(api.spec(), &view, view.number(), id)? else { return Ok(None) };
+        let private = latest_state(api).trigger(id)?;
+        let is_approved = private.as_ref().is_none_or(|private| private.approved_at != 0);
+        Ok(Some(Self { id, state, tag: private.map(|private| private.terms.device), is_approved }))
+    }
+
+    fn examine(&self, api: &Api, matcher: Option<&Matcher<'_>>, calls_max: usize) -> Result<[Finding; 3], RpcError> {
+        let (config, firings) = (&self.state.trigger, self.state.firings);
+        let created = newest::<TriggerCreated>(api, &[&[self.id.into()]], 1)?.pop().map_or(0, |(block, _)| block);
+        let (readings, idle) = matcher.map(|matcher| matcher.filter(config, created)).unwrap_or_default();
+        let fault = self.inactivity(api)?.or_else(|| matcher?.mistake(config));
+        let is_waiting = firings == 0 && fault.is_none() && idle.is_none();
+        let matched = Finding {
+            count: readings.as_ref().map(|all| all.len() as u64),
+            fault,
+            idle: idle.filter(|_| needs_readings(config)),
+        };
+        let fix = match self.tag {
+            Some(_) => "if it should have fired, check the agents of both parties with `pervade private status`",
+            None => "if it should have fired, check its limit, exponent, duration and times",
+        };
+        let idle = problem(unmet(config, &readings.unwrap_or_default()), fix).filter(|_| is_waiting);
+        Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(api, calls_max)?])
+    }
+
+    /// Returns the reason why the trigger evaluates nothing.
+    fn inactivity(&self, api: &Api) -> Result<Option<StageProblem>, RpcError> {
+        let triggerOfReturn { owner, status, firings, trigger, .. } = &self.state;
+        let is_complete =
+            *firings > 0 && (*firings == u64::from(trigger.maxFirings) || matches!(trigger.kind, TriggerKind::AtTime));
+        Ok(match status {
+            TriggerStatus::Ended if is_complete => None,
+            TriggerStatus::Ended => problem(
+                "it was deleted or has expired, or its thing was retired or transferred",
+                "create a new trigger",
+            ),
+            _ if !self.is_approved => {
+                problem("the stream's owner has not approved it", "the owner runs `pervade private approve`")
+            }
+            TriggerStatus::Suspended => match newest::<TriggerSuspended>(api, &[&[self.id.into()]], 1)?
+                .pop()
+                .map(|(_, it)| it.reason)
+            {
+                Some(SuspensionReason::NotAuthorized) => problem(
+                    format!("it is suspended, because {owner} has no watch grant or may not run scheduled calls"),
+                    "run `pervade thing grant`, and then call resumeTrigger",
+                ),
+                Some(_) => problem(
+                    format!("it is suspended, because {owner} is out of funds or quota"),
+                    "call resumeTrigger with a value",
+                ),
+                None => problem("it is suspended", "give its contract funds and a watch grant, and call resumeTrigger"),
+            },
+            _ => None,
+        })
+    }
+
+    fn delivery(&self, api: &Api, calls_max: usize) -> Result<Finding, RpcError> {
+        let (config, id) = (&self.state.trigger, [B256::from(self.id)]);
+        let mut calls = newest::<Triggered>(api, &[&id], calls_max)?;
+        calls.retain(|(_, call)| call.firing.number != 0);
+        let base_fee = u128::from(api.storage().head().header().base_fee_per_gas.unwrap_or_default());
+        let fault = match calls.first() {
+            _ if self.state.pending_ > 0 && config.maxFeePerGas < base_fee => problem(
+                format!("its calls are postponed, because the base fee of {base_fee} wei exceeds its maxFeePerGas"),
+                "wait for the fee to fall, or create the trigger again with a higher cap",
+            ),
+            Some((block, call)) if !call.succeeded => {
+                let output = newest::<ActionFailed>(api, &[&id], 1)?.pop().map(|(_, it)| it.output).unwrap_or_default();
+                let fix = format!(
+                    "correct the contract, or check the selector {} and the actionGas of {}",
+                    config.action, config.actionGas
+                );
+                problem(format!("in block {block}, its action {}", failed_call(&output)), fix)
+            }
+            _ => None,
+        };
+        let idle = problem(format!("{} calls are queued", self.state.pending_), "wait for the next blocks");
+        let count = calls.iter().filter(|(_, call)| call.succeeded).count() as u64;
+        Ok(Finding { count: Some(count), fault, idle: idle.filter(|_| self.state.pending_ > 0) })
+    }
+}
+
+/// Describes a condition that has not fired, next to the readings that it has seen.
+fn unmet(config: &Trigger, readings: &[&ObservationRecord]) -> String {
+    let values = || readings.iter().filter_map(|reading| value_json(reading).parse::<f64>().ok());
+    let has_limit = matches!(config.kind, TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Exposure);
+    match (readings.first(), values().reduce(f64::min).zip(values().reduce(f64::max))) {
+        (Some(ObservationRecord { unit, .. }), Some((low, high))) if has_limit => {
+            let comparison = COMPARISONS.get(config.comparison as usize).unwrap_or(&"?");
+            let limit = format!("{}e{}", config.threshold, config.exponent).parse().unwrap_or(f64::NAN);
+            let limit = format!("{limit} {unit}");
+            format!(
+                "it waits for values {comparison} {}, and the readings range from {low} to {high}",
+                limit.trim_end()
+            )
+        }
+        _ => "its condition has not been met".into(),
+    }
+}
