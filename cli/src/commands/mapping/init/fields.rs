@@ -142,18 +142,30 @@ fn record(fields: &mut Vec<Field>, field: Field, value: Option<&DocumentValue>) 
     }
 }
 
-/// Adds the scalars of a JSON value to `fields`.
-pub(super) fn collect(value: &DocumentValue, at: Field, fields: &mut Vec<Field>) {
-    match value {
-        DocumentValue::Object(members) if !members.is_empty() => {
-            for (name, value) in members {
-                collect(value, describe(&at, name, members), fields);
+/// Adds to `fields` the scalars of the values that the examples have at one place. They are visited together, so that
+/// all arrays at a place are addressed in one way and no two selectors find the same value.
+pub(super) fn collect(found: Vec<(Field, &DocumentValue)>, fields: &mut Vec<Field>) {
+    let arrays: Vec<_> = found.iter().filter_map(|(_, value)| value.as_array()).filter(|it| !it.is_empty()).collect();
+    let key = KEYS.iter().find(|key| arrays.iter().all(|elements| distinct(elements.iter(), key) == elements.len()));
+    let (time, mut children) = (series_time(&arrays), Vec::new());
+    for (at, value) in found {
+        match value {
+            DocumentValue::Object(members) if !members.is_empty() => {
+                children.extend(members.iter().map(|(name, value)| (describe(&at, name, members), value)));
             }
+            DocumentValue::Array(elements) if !elements.is_empty() => {
+                let field = |index, element| element_field(&at, index, element, key.copied(), time.as_ref());
+                children.extend(elements.iter().enumerate().map(|(index, element)| (field(index, element), element)));
+            }
+            DocumentValue::Null | DocumentValue::Object(_) | DocumentValue::Array(_) => record(fields, at, None),
+            scalar => record(fields, at, Some(scalar)),
         }
-        DocumentValue::Array(elements) if !elements.is_empty() => collect_elements(elements, &at, fields),
-        DocumentValue::Null | DocumentValue::Object(_) | DocumentValue::Array(_) => record(fields, at, None),
-        scalar => record(fields, at, Some(scalar)),
     }
+    let (mut order, mut places) = (BTreeMap::new(), BTreeMap::<usize, Vec<_>>::new());
+    for (index, child) in children.into_iter().enumerate() {
+        places.entry(*order.entry(child.0.path.clone()).or_insert(index)).or_default().push(child);
+    }
+    places.into_values().for_each(|found| collect(found, fields));
 }
 
 /// Returns the field of a member, with the unit that its neighbors state.
@@ -194,29 +206,36 @@ pub(super) fn apply_common_units(fields: &mut [Field]) {
     }
 }
 
-/// Addresses the elements of an array by their time, or else by their name, or else by their position.
-fn collect_elements(elements: &[DocumentValue], at: &Field, fields: &mut Vec<Field>) {
-    let distinct = |key: &str| {
-        let values = elements.iter().filter_map(|element| element.get(key));
-        let scalars = values.filter(|value| value.as_text().is_some() || value.as_number().is_some());
-        scalars.map(json::write).collect::<BTreeSet<_>>().len()
-    };
-    let mut own = Vec::new();
-    elements.iter().take(1).for_each(|first| collect(first, Field::at("@"), &mut own));
-    own.retain(|field| field.label.len() == 1 && distinct(&field.name) == elements.len());
-    let is_one_kind = KEYS.iter().all(|key| distinct(key) <= 1) && at.series.is_none();
-    let series = time(&own).filter(|_| is_one_kind).map(|time| Series { path: at.path.clone(), time });
-    let key = KEYS.iter().find(|key| distinct(key) == elements.len());
-    for (index, element) in elements.iter().enumerate() {
-        let field = match key.and_then(|key| Some((key, element.get(key)?))) {
-            Some((key, name)) => {
-                let literal = json::write(name);
-                at.step(&format!("[?@.{key}=={literal}]"), name.as_text().unwrap_or(&literal))
-            }
-            None if series.is_some() => Field { path: "@".to_owned(), series: series.clone(), ..at.clone() },
-            None => Field { is_positional: true, ..at.step(&format!("[{index}]"), &index.to_string()) },
-        };
-        collect(element, field, fields);
+/// Returns the number of different texts and numbers that elements have as a member.
+fn distinct<'a>(elements: impl Iterator<Item = &'a DocumentValue>, member: &str) -> usize {
+    let values = elements.filter_map(|element| element.get(member));
+    let scalars = values.filter(|value| value.as_text().is_some() || value.as_number().is_some());
+    scalars.map(json::write).collect::<BTreeSet<_>>().len()
+}
+
+/// Returns the rule for the time of an element, if all arrays are series of one kind of record.
+fn series_time(arrays: &[&[DocumentValue]]) -> Option<Value> {
+    let members = arrays.first()?.first()?.as_object()?.iter();
+    let unique =
+        members.filter(|(name, _)| arrays.iter().all(|elements| distinct(elements.iter(), name) == elements.len()));
+    let own: Vec<_> =
+        unique.map(|(name, value)| Field { values: vec![value.clone()], ..Field::at("@").member(name) }).collect();
+    time(&own).filter(|_| KEYS.iter().all(|key| distinct(arrays.iter().copied().flatten(), key) <= 1))
+}
+
+/// Addresses an element of an array by its name, or else by its time, or else by its position.
+fn element_field(at: &Field, index: usize, element: &DocumentValue, key: Option<&str>, time: Option<&Value>) -> Field {
+    match (key.and_then(|key| Some((key, element.get(key)?))), time) {
+        (Some((key, name)), _) => {
+            let literal = json::write(name);
+            at.step(&format!("[?@.{key}=={literal}]"), name.as_text().unwrap_or(&literal))
+        }
+        (None, Some(time)) if at.series.is_none() => Field {
+            path: "@".to_owned(),
+            series: Some(Series { path: at.path.clone(), time: time.clone() }),
+            ..at.clone()
+        },
+        _ => Field { is_positional: true, ..at.step(&format!("[{index}]"), &index.to_string()) },
     }
 }
 

@@ -142,14 +142,11 @@ impl Proposal {
     /// Sets the time and the subject of a JSON mapping, and returns the other fields.
     fn read_json(&mut self, documents: &[DocumentValue], examples: &Examples) -> Result<Vec<Field>, String> {
         let (mut all, mut decoded) = (Vec::new(), Vec::new());
-        for document in documents {
-            fields::collect(document, Field::at("$"), &mut all);
-            for path in DECODED {
-                let value = path.split('.').try_fold(document, |value, name| value.get(name));
-                if let Some(value) = value.filter(|value| value.as_object().is_some_and(|it| !it.is_empty())) {
-                    fields::collect(value, Field::at(&format!("$.{path}")), &mut decoded);
-                }
-            }
+        fields::collect(documents.iter().map(|document| (Field::at("$"), document)).collect(), &mut all);
+        for path in DECODED {
+            let values = documents.iter().filter_map(|it| path.split('.').try_fold(it, |value, name| value.get(name)));
+            let objects = values.filter(|value| value.as_object().is_some_and(|it| !it.is_empty()));
+            fields::collect(objects.map(|value| (Field::at(&format!("$.{path}")), value)).collect(), &mut decoded);
         }
         if let Some(name) = documents.iter().find_map(envelope_of).filter(|_| decoded.is_empty()) {
             return Err(format!(

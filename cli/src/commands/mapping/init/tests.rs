@@ -97,6 +97,20 @@ fn combines_examples_and_reads_arrays_of_another_length_or_order() {
 }
 
 #[test]
+fn examples_with_different_array_shapes_map_each_value_once() {
+    let shapes = [
+        r#"[{"type":"a","ts":1797609600,"v":7}]"#,
+        r#"[{"type":"a","ts":1797609600,"v":7},{"type":"a","ts":1797609660,"v":8}]"#,
+        r#"[{"type":"a","ts":1797609600,"v":7},{"type":"b","ts":1797609600,"v":8}]"#,
+        r#"[{"v":7},{"v":8}]"#,
+    ];
+    for (first, second) in shapes.iter().flat_map(|first| shapes.map(|second| (*first, second))) {
+        let found = readings(&proposed_with(&[first, second], None, &[]).unwrap(), first);
+        assert_eq!(found.iter().filter(|line| line.ends_with("=7")).count(), 1, "{first} {second}: {found:?}");
+    }
+}
+
+#[test]
 fn lists_the_values_that_exceed_a_model() {
     let unmapped = |count| proposed(&json!(vec![1; count]).to_string()).report.concat().matches("not mapped").count();
     assert_eq!([PROPERTIES_MAX, PROPERTIES_MAX + 1].map(unmapped), [0, 1]);
