@@ -109,6 +109,7 @@ export interface ObservationEntry {
   fleet?: Hex;
   /** Whether the gateway could not rule out that the message had already been published. */
   possibleDuplicate: boolean;
+  replayed?: boolean;
   /** The strength of the proof that the observation came from the thing. */
   trustLevel?: "none" | "gateway" | "quorum" | "device";
   gateway?: Hex;

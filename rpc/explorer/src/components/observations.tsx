@@ -11,6 +11,7 @@ export function ObservationTime({ entry }: { entry: ObservationEntry }) {
     <>
       <Time ms={observedAt(entry)} />
       {entry.observation.timeSource === "fallback" && <small title="The device's time is ambiguous, missing or implausible."> (substitute time)</small>}
+      {entry.replayed && <small title="The owner had this message decoded again after correcting the mapping."> (replayed)</small>}
       {entry.possibleDuplicate && <small title="After a fault, the gateway could not rule out that this message had already been published."> (possible duplicate)</small>}
     </>
   );

@@ -8,6 +8,7 @@ import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { call, NodeError } from "../rpc";
 import { Empty, DetailList, Panel, QueryView, RelativeTime, Time } from "../components/layout";
+import { Explanation } from "../components/explanation";
 import { Account, Thing, TransactionHash } from "../components/names";
 import { STATUS_LABELS, RequestOperation, RequestStatus, Requests } from "../components/requests";
 import { Reading } from "../components/properties";
@@ -99,6 +100,7 @@ export function RequestView({ id }: { id: bigint }) {
       <QueryView query={query}>
         {(found) => (found.request ? <Details {...found} request={found.request} /> : <Empty>Request {count(id)} does not exist.</Empty>)}
       </QueryView>
+      {query.value?.request && <Explanation target={{ request: toHex(id) }} />}
     </>
   );
 }

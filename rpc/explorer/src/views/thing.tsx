@@ -19,6 +19,7 @@ import { ObservationList, ObservationTime, ObservationValue } from "../component
 import { AlarmCount, StatusBadge, ThingList } from "../components/thing-list";
 import { Track } from "../components/track";
 import { Waiting } from "../components/waiting";
+import { Explanation } from "../components/explanation";
 import { link } from "../router";
 import type { Hex, Log, ObservationEntry, ObservationPage, ThingRecord } from "../types";
 import type { Trigger } from "../describe/triggers";
@@ -69,6 +70,7 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
         <div>
           <Triggers query={triggers} />
           <Grants record={fleet} />
+          <Explanation target={{ thing: fleet.thing }} />
         </div>
         <Details thing={fleet} enrollment={fleet.private ? undefined : quota && (quota[0] > 0 ? `Gateways may enroll ${plural(quota[0], "more device")}` : "New devices wait for approval")} />
       </div>
@@ -107,6 +109,7 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
         </div>
         <div>
           <Details thing={thing} />
+          <Explanation target={{ thing: thing.thing }} />
           <OtherSources thing={thing.thing} />
         </div>
       </div>

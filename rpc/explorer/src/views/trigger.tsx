@@ -1,10 +1,12 @@
 /** The trigger list and the trigger view, which displays a trigger's condition and firings. */
+import { toHex } from "viem";
 import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
 import { count, dateTime, ether, plural } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { NodeError } from "../rpc";
 import { Empty, DetailList, Panel, QueryView, Badge, Time } from "../components/layout";
+import { Explanation, Mismatch } from "../components/explanation";
 import { Account, TransactionHash, TriggerNumber } from "../components/names";
 import type { Hex, Log } from "../types";
 import { STATUS, type Trigger, condition, describeFiring, suspensionReason } from "../describe/triggers";
@@ -34,6 +36,7 @@ export function TriggerView({ id }: { id: bigint }) {
       <QueryView query={query}>
         {({ found, logs }) => (found ? <Details trigger={found} logs={logs} /> : <Empty>Trigger {count(id)} does not exist.</Empty>)}
       </QueryView>
+      {query.value?.found && <Explanation target={{ trigger: toHex(id) }} />}
     </>
   );
 }
@@ -108,7 +111,7 @@ export const TriggerRows = ({ triggers }: { triggers: { id: bigint; trigger: Tri
   <ul class="rows">
     {triggers.map(({ id, trigger: [owner, terms, status, firings] }) => (
       <li key={id}>
-        <span><TriggerNumber id={id} /> of <Account address={owner as Hex} />: {condition(terms)}</span>
+        <span><TriggerNumber id={id} /> of <Account address={owner as Hex} />: {condition(terms)}{status === STATUS.active && firings === 0n && <Mismatch id={id} />}</span>
         <span class="aside"><TriggerStatus status={status} /><small class="line">fired {plural(Number(firings), "time")}</small></span>
       </li>
     ))}

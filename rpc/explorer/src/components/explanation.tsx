@@ -1,0 +1,50 @@
+/** The stages between a device and a contract, as `pervade explain` prints them. */
+import { toHex } from "viem";
+import { count } from "../format";
+import { useQuery } from "../live";
+import { call } from "../rpc";
+import type { Hex } from "../types";
+import { Badge, DetailList, Panel, QueryView } from "./layout";
+
+/** The refresh interval. What a gateway reports changes without a block. */
+const REFRESH_MS = 5_000;
+
+type Target = { thing: Hex } | { trigger: Hex } | { request: Hex };
+
+interface PathExplanation {
+  stages: { name: string; count: number | null; counted: string; problem: { reason: string; fix: string } | null }[];
+  notes: string[];
+}
+
+const useExplanation = (target: Target, everyMs = 0) => useQuery(`explain ${JSON.stringify(target)}`, () => call<PathExplanation>("pervade_explain", [target]), false, everyMs);
+const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+const withCode = (text: string) => text.split("`").map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part));
+
+export function Explanation({ target }: { target: Target }) {
+  return (
+    <Panel title="Diagnosis">
+      <QueryView query={useExplanation(target, REFRESH_MS)}>
+        {({ stages, notes }) => (
+          <div class="diagnosis">
+            <DetailList
+              items={stages.map((stage) => [
+                capitalized(stage.name),
+                <>
+                  {stage.count === null ? "not known to this node" : `${count(stage.count)} ${stage.counted}`}{" "}
+                  {stage.problem && <><Badge tone="bad">stops here</Badge><p>Reason: {withCode(stage.problem.reason)}</p><p>Fix: {withCode(stage.problem.fix)}</p></>}
+                </>,
+              ])}
+            />
+            {notes.map((note) => <p class="note" key={note}>{withCode(capitalized(note))}</p>)}
+          </div>
+        )}
+      </QueryView>
+    </Panel>
+  );
+}
+
+/** Points out a trigger that its device's readings do not match. */
+export function Mismatch({ id }: { id: bigint }) {
+  const problem = useExplanation({ trigger: toHex(id) }).value?.stages.find(({ name }) => name === "matched")?.problem;
+  return problem ? <small class="line diagnosis">Matches nothing: {problem.reason}</small> : null;
+}
