@@ -1,7 +1,9 @@
 //! Runs small versions of the gateway scenarios. The `gateway` binary runs them at full size.
 mod commands;
+mod dead_letters;
 mod delivery;
 mod devices;
+mod explain;
 mod flaws;
 mod offline;
 mod parity;

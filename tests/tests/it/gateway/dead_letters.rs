@@ -1,0 +1,113 @@
+//! Corrects a mapping and replays the messages that it could not decode, using `pervade` commands.
+use super::explain::{explained, fails, mapping, start};
+use alloy_primitives::{Address, B256, I256, keccak256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IMeasurements::{
+    MeasurementTerms, approveMeasurementCall, createMeasurementCall, outcomeOfCall,
+};
+use pervade_tests::gateway::{CliTestbed, GatewayProcess, allow, gateway_key, now_ms, printed_id, wait_until};
+use serde_json::{Value, json};
+
+/// Waits for `count` readings, and returns the value of each, whether it is replayed, and whether it precedes `time_ms`.
+async fn readings(testbed: &CliTestbed, field: &str, id: B256, count: usize, time_ms: u64) -> eyre::Result<Value> {
+    let mut found = Vec::new();
+    wait_until("the readings", async || {
+        let page = testbed.node.rpc.call("pervade_getObservations", json!([{ field: id }])).await?;
+        found = page["observations"].as_array().cloned().unwrap_or_default();
+        Ok(found.len() >= count)
+    })
+    .await?;
+    let row = |entry: &Value| -> eyre::Result<Value> {
+        let time: alloy_primitives::U64 = serde_json::from_value(entry["observation"]["timeMs"].clone())?;
+        Ok(json!([entry["observation"]["value"], entry["replayed"] == true, time.to::<u64>() <= time_ms]))
+    };
+    found.iter().map(row).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_by_a_quorum_survives_a_kill_is_marked_and_changes_no_outcome() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = &start(dir.path()).await?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port());
+    let mut remote = GatewayProcess::start(&dir.path().join("remote"), 2, testbed.node.rpc.url(), &config).await?;
+    let embedded: Address =
+        serde_json::from_value(testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?["account"].take())?;
+    let flags = format!("--min-trust quorum --gateway {embedded} --gateway {}", gateway_key(2).address());
+    let add =
+        |member| testbed.run(&format!("thing add urn:x:a --mqtt BROKER/a {flags} {}", mapping(dir.path(), member)?));
+    add("wrong")?;
+    explained(testbed, "urn:x:a", |output| output.contains("connected  2 ")).await?;
+    let start_time = now_ms() / 1_000 - 600;
+    let dated = |value: u64, slot: u64| json!({"v": value, "ts": (start_time + 60 * slot) * 1_000}).to_string();
+    for payload in [dated(50, 0), json!({"v": 51}).to_string(), "{}".into()] {
+        testbed.publish("a", payload).await?;
+    }
+    explained(testbed, "urn:x:a", |output| output.matches("3 kept").count() == 2).await?;
+    wait_until("an empty journal", async || Ok(remote.status().await?["messages"] == 0)).await?;
+    let received_ms = now_ms();
+    remote.kill()?;
+
+    // A measurement locks the description, so the order precedes it. It takes effect once the quorum is back.
+    let added = add("v")?;
+    assert!(testbed.run("thing replay urn:x:a")?.contains("2 replayed since its start, 1 still kept"));
+    let (thing, mut owner) = (printed_id(&added, "thing")?, testbed.client().await?);
+    let terms = MeasurementTerms {
+        supplier: owner.address(),
+        customer: Address::repeat_byte(1),
+        thing,
+        mappingId: printed_id(&added, "mapping")?,
+        startTime: start_time,
+        endTime: start_time + 3_600,
+        interval: 60,
+        graceSeconds: 60,
+        ..MeasurementTerms::at_most(keccak256("urn:level"), I256::ONE)
+    };
+    owner.things(&createMeasurementCall { terms }).await?;
+    owner.things(&approveMeasurementCall { measurement: 1 }).await?;
+    remote.restart().await?;
+    readings(testbed, "source", thing, 2, 0).await?;
+    testbed.publish("a", dated(52, 1)).await?;
+    let expected = json!([[50, true, true], [51, true, true], [52, false, true]]);
+    assert_eq!(readings(testbed, "source", thing, 3, received_ms).await?, expected);
+    assert_eq!(owner.view(THINGS_ADDRESS, &outcomeOfCall { measurement: 1 }).await?.exposedSeconds, 60);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_letters_stay_private_and_are_erased_with_their_device() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut testbed = start(dir.path()).await?;
+    let add = |member| {
+        mapping(dir.path(), member)
+            .map(|flag| "fleet add urn:x:{{N}} --private --mqtt BROKER/p/{{N}} ".to_owned() + &flag)
+    };
+    let stream = printed_id(&testbed.run(&add("wrong")?)?, "fleet")?;
+    for (device, payload) in [("a", r#"{"v":1,"marked":1}"#), ("b", r#"{"v":2}"#), ("a", r#"{"marked":1}"#)] {
+        testbed.publish(&format!("p/marked-{device}"), payload).await?;
+    }
+    explained(&testbed, "urn:x:{{N}}", |output| output.contains("3 kept")).await?;
+    fails(&testbed, "urn:x:marked-a", "decoded", "matches no rule").await?;
+    let files = || std::fs::read_dir(dir.path().join("node/gateway/dead-letters"));
+    let mut visible = testbed.node.rpc.call("pervade_getGateways", json!([])).await?.to_string() + &testbed.node.log();
+    for file in files()? {
+        visible += &std::fs::read_to_string(file?.path())?;
+    }
+    assert!(!visible.contains("marked") && !visible.contains(&alloy_primitives::hex::encode("marked")));
+
+    let received_ms = now_ms();
+    testbed.run("private erase urn:x:{{N}} --device urn:x:marked-b --yes")?;
+    explained(&testbed, "urn:x:{{N}}", |output| output.contains("2 kept")).await?;
+    testbed.restart().await?;
+    wait_until("the node", async || {
+        Ok(testbed.node.rpc.call("pervade_privateStatus", json!([])).await?["isSynced"] == true)
+    })
+    .await?;
+    testbed.run(&add("v")?)?;
+    testbed.publish("p/marked-a", r#"{"v":3}"#).await?;
+    readings(&testbed, "fleet", stream, 1, 0).await?;
+    testbed.run("thing replay urn:x:{{N}}")?;
+    assert_eq!(readings(&testbed, "fleet", stream, 2, received_ms).await?, json!([[3, false, false], [1, true, true]]));
+    explained(&testbed, "urn:x:marked-a", |output| output.contains("No stage fails")).await?;
+    testbed.run("thing remove urn:x:{{N}}")?;
+    wait_until("the erasure", async || Ok(files()?.next().is_none())).await
+}

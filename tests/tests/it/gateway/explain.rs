@@ -1,0 +1,210 @@
+//! Makes mistakes all along the path, and checks that `pervade explain` names the stage and the cause of each.
+use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
+use pervade_contracts::IThings::{self, Trigger, TriggerKind};
+use pervade_tests::gateway::{
+    BrokerProtocol, CliTestbed, GatewayProcess, SimulatedDevice, allow, gateway_key, now_ms, printed_id, wait_until,
+};
+use serde_json::json;
+use std::{fs, path::Path};
+
+/// A contract that forwards calls to the Things precompile. Called by the precompile, it succeeds only for the selector
+/// `0x00000001`.
+const FORWARDER: &str = "60218060095f395ff35f3560e01c600114601f57365f5f375f5f365f346171015af1601f575f5ffd5b00";
+const ACCEPTED: [u8; 4] = [0, 0, 0, 1];
+const CONFIG: &str = "[private]\ncommit_ms = 200\n[[allow]]\nscheme = 'mqtt'\nhost = '127.0.0.1'\nport = 1\n\
+    path = '/**'\ntenants = ['*']\noperations = ['subscribe', 'read']\n";
+
+/// Writes a mapping that reads the level from a member, and returns the flag that names it.
+pub(super) fn mapping(dir: &Path, member: &str) -> eyre::Result<String> {
+    let properties =
+        json!([{"iri": "urn:level", "maximum": 100}, {"iri": "urn:unused"}, {"iri": "urn:text", "kind": "Text"}]);
+    let time = json!({"path": "$.ts", "format": "unix-ms", "optional": true});
+    let rules = json!([{"property": "urn:level", "value": format!("$.{member}"), "time": time}]);
+    let file = dir.join(format!("{member}.json"));
+    let model = json!({"iri": "urn:tank", "properties": properties});
+    fs::write(&file, json!({"format": "Json", "model": model, "observations": rules}).to_string())?;
+    Ok(format!("--mapping {}", file.display()))
+}
+
+/// Waits until the explanation of `target` satisfies `is_expected`.
+pub(super) async fn explained(
+    testbed: &CliTestbed,
+    target: &str,
+    is_expected: impl Fn(&str) -> bool,
+) -> eyre::Result<()> {
+    let mut output = String::new();
+    let waited = wait_until("the explanation", async || {
+        output = testbed.run(&format!("explain {target}")).unwrap_or_else(|error| error.to_string());
+        Ok(is_expected(&output))
+    });
+    let waited = waited.await;
+    println!("$ pervade explain {target}\n{output}");
+    waited
+}
+
+pub(super) async fn fails(testbed: &CliTestbed, target: &str, stage: &str, cause: &str) -> eyre::Result<()> {
+    explained(testbed, target, |output| {
+        let field = |label| output.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default().trim();
+        field("fails at") == stage && field("reason").contains(cause) && !field("fix").is_empty()
+    })
+    .await
+}
+
+pub(super) async fn start(dir: &Path) -> eyre::Result<CliTestbed> {
+    CliTestbed::start_with(dir, BrokerProtocol::Mqtt, CONFIG).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_each_mistake_between_a_device_and_the_chain() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, mapping) = (&start(dir.path()).await?, mapping(dir.path(), "v")?);
+    let add = |flags: &str| testbed.run(&format!("thing add urn:x:a --mqtt {flags}"));
+    let expect = async |stage: &str, cause: &str| fails(testbed, "urn:x:a", stage, cause).await;
+    add("mqtt://127.0.0.1:2/a --no-check")?;
+    expect("connected", "allow").await?;
+    add("mqtt://127.0.0.1:1/a --no-check")?;
+    expect("connected", "Connection refused").await?;
+    add("BROKER/a --login --no-check")?;
+    expect("connected", "credential").await?;
+    add("BROKER/a")?;
+    testbed.publish("A", r#"{"v":1}"#).await?;
+    expect("received", "no message has arrived").await?;
+    testbed.publish("a", r#"{"v":1}"#).await?;
+    expect("decoded", "has no mapping").await?;
+    let thing = printed_id(&add(&format!("BROKER/a {mapping}"))?, "thing")?;
+    for (payload, cause) in [
+        (r#"{"V":1}"#.to_owned(), r#"matches no rule of the mapping: {"V":1}"#),
+        ("v=1".to_owned(), "malformed payload"),
+        (r#"{"v":101}"#.to_owned(), "101 is above 100"),
+        (json!({"v": 1, "ts": now_ms() + 3_600_000}).to_string(), "the device's clock"),
+        (json!({"v": 1, "image": "a".repeat(100_000)}).to_string(), "exceeds the chain's limit"),
+    ] {
+        testbed.publish("a", payload).await?;
+        expect("decoded", cause).await?;
+    }
+    testbed.publish("a", r#"{"v":1}"#).await?;
+    let healthy = ["received   7 ", "decoded    1 ", "committed  1 ", "No stage fails", "5 kept"];
+    explained(testbed, "urn:x:a", |output| healthy.iter().all(|line| output.contains(line))).await?;
+
+    let mut owner = testbed.client().await?;
+    owner.things(&IThings::setMinTrustLevelCall { thing, minimum: IThings::TrustLevel::None }).await?;
+    let device = SimulatedDevice::new(&owner, "signer");
+    device.register(&mut owner, &json!({}), &[]).await?;
+    let forged = IThings::Message { sequence: 2, ..device.signed(1, now_ms(), B256::ZERO, b"") };
+    owner.things(&IThings::publishBatchCall { messages: vec![forged] }).await?;
+    fails(testbed, &device.urn(), "committed", "signature").await?;
+    testbed.run(&format!("fleet add urn:y:{{{{N}}}} --mqtt BROKER/fleet/{{{{N}}}} {mapping}"))?;
+    testbed.publish("fleet/new", r#"{"v":1}"#).await?;
+    fails(testbed, "urn:y:{{N}}", "committed", "urn:y:new is not enrolled").await?;
+    testbed.publish("a", r#"{"v":1}"#).await?;
+    expect("decoded", "must be signed").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_each_mistake_at_a_remote_gateway() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, mapping) = (&start(dir.path()).await?, mapping(dir.path(), "v")?);
+    testbed.run(&format!("thing add urn:x:a --mqtt BROKER/a {mapping} --gateway {}", gateway_key(2).address()))?;
+    let expect = async |stage: &str, cause: &str| fails(testbed, "urn:x:a", stage, cause).await;
+    expect("connected", "has not contacted this node").await?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "[fees]\nmax_per_gas = 1\n";
+    let mut gateway = GatewayProcess::start(&dir.path().join("remote"), 2, testbed.node.rpc.url(), &config).await?;
+    expect("received", "no message has arrived").await?;
+    testbed.publish("a", "{}").await?;
+    expect("decoded", "matches no rule").await?;
+    testbed.publish("a", r#"{"v":1}"#).await?;
+    expect("committed", "base fee").await?;
+    gateway.kill()?;
+    expect("connected", "has lost its connection").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, mapping) = (&start(dir.path()).await?, mapping(dir.path(), "v")?);
+    let added = testbed.run(&format!("thing add urn:x:a --mqtt BROKER/a {mapping}"))?;
+    let away = printed_id(&testbed.run("thing add urn:x:away --mqtt mqtt://127.0.0.1:1/a --no-check")?, "thing")?;
+    let (thing, model, other) = (printed_id(&added, "thing")?, printed_id(&added, "model")?, B256::repeat_byte(7));
+    let mut owner = testbed.client().await?;
+    let contract = owner.deploy(FORWARDER, Vec::new(), U256::ZERO).await?;
+    let grant = |thing, operations| IThings::grantCall { thing, consumer: contract, operations, expiry: u64::MAX };
+    owner.things(&grant(thing, 15)).await?;
+    owner.things(&grant(away, 15)).await?;
+    owner.call(contract, &IThings::fundCall { account: contract }, parse_ether("100")?).await?;
+    let (property, comparison, fee) = (keccak256("urn:level"), IThings::Comparison::Greater, 100_000_000_000);
+    let right = || Trigger {
+        thing,
+        model,
+        property,
+        comparison,
+        ..Trigger::new(TriggerKind::Threshold, ACCEPTED, 100_000, fee)
+    };
+    let mistakes = [
+        (Trigger { property: keccak256("level"), ..right() }, "matched", "the model has no property"),
+        (Trigger { model: other, ..right() }, "matched", "does not use the model"),
+        (Trigger { mappingId: other, ..right() }, "matched", "does not use the mapping"),
+        (Trigger { minTrustLevel: IThings::TrustLevel::Quorum, ..right() }, "matched", "reach only gateway"),
+        (Trigger { property: keccak256("urn:text"), ..right() }, "matched", "the type of urn:text"),
+        (Trigger { property: keccak256("urn:unused"), ..right() }, "matched", "has a value for its property"),
+        (Trigger { subject: other, ..right() }, "matched", "no reading has the subject"),
+        (Trigger { startTime: now_ms() / 1_000 + 3_600, ..right() }, "matched", "outside its period"),
+        (
+            Trigger { threshold: I256::ONE, exponent: 2, ..right() },
+            "fired",
+            "> 100, and the readings range from 5 to 5",
+        ),
+        (Trigger { action: [9; 4].into(), ..right() }, "delivered", "its action ran out of gas, or reverted"),
+    ];
+    let triggers = [right()].into_iter().chain(mistakes.iter().map(|(trigger, ..)| trigger.clone()));
+    owner
+        .call_all(contract, &triggers.map(|trigger| IThings::createTriggerCall { trigger }).collect::<Vec<_>>())
+        .await?;
+    testbed.publish("a", r#"{"v":5}"#).await?;
+    explained(testbed, "--trigger 1", |output| output.contains("delivered  1 ") && output.contains("No stage fails"))
+        .await?;
+    for ((_, stage, cause), id) in mistakes.iter().zip(2..) {
+        fails(testbed, &format!("--trigger {id}"), stage, cause).await?;
+    }
+    fails(testbed, "urn:x:a", "matched", "trigger 6: ").await?;
+    assert!(testbed.run("thing show urn:x:a")?.contains("problem    trigger 6: "));
+
+    let read = || IThings::Request {
+        thing,
+        operation: IThings::Operation::ReadProperty,
+        affordance: "state".into(),
+        input: Default::default(),
+        mappingId: B256::ZERO,
+        aggregation: IThings::Aggregation::Gateway,
+        minGateways: 1,
+        deadline: now_ms() / 1_000 + 600,
+        maxAttempts: 1,
+        maxResultBytes: 256,
+        onResult: ACCEPTED.into(),
+        onFailure: ACCEPTED.into(),
+        callbackGas: 100_000,
+        maxFeePerGas: fee,
+    };
+    let mistakes = [
+        (IThings::Request { thing: away, ..read() }, "received", "Connection refused"),
+        (IThings::Request { maxResultBytes: 1, ..read() }, "decoded", "too large"),
+        (
+            IThings::Request { onResult: [9; 4].into(), ..read() },
+            "delivered",
+            "the callback ran out of gas, or reverted",
+        ),
+    ];
+    let requests = [read()].into_iter().chain(mistakes.iter().map(|(request, ..)| request.clone()));
+    owner.call_all(contract, &requests.map(|request_| IThings::requestCall { request_ }).collect::<Vec<_>>()).await?;
+    explained(testbed, "--request 1", |output| output.contains("No stage fails")).await?;
+    for ((_, stage, cause), id) in mistakes.iter().zip(2..) {
+        fails(testbed, &format!("--request {id}"), stage, cause).await?;
+    }
+    owner.things(&IThings::assignGatewaysCall { thing: away, gateways: vec![Address::repeat_byte(1)] }).await?;
+    owner
+        .call(contract, &IThings::requestCall { request_: IThings::Request { thing: away, ..read() } }, U256::ZERO)
+        .await?;
+    fails(testbed, "--request 5", "connected", "has not contacted this node").await?;
+    owner.things(&grant(thing, 0)).await?;
+    testbed.publish("a", r#"{"v":6}"#).await?;
+    fails(testbed, "--trigger 1", "matched", "has no watch grant").await
+}
