@@ -28,8 +28,8 @@ use tokio::sync::mpsc;
 
 /// The maximum size of all files.
 const STORED_BYTES_MAX: u64 = 64 << 20;
-/// The number of letters that wait for the disk at which further ones hold up their subscriptions.
-const QUEUED_MAX: usize = 256;
+/// The maximum number of letters that share a sync.
+const BATCH_MAX: usize = 256;
 
 /// A message as its subscription delivered it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +90,8 @@ impl Shared {
 #[derive(Clone)]
 pub(crate) struct DeadLetters {
     shared: Arc<Shared>,
-    queue: mpsc::Sender<((OwnedSource, Record), Acknowledge)>,
+    /// Each letter holds back an acknowledgment, so the window of its connection bounds the queue.
+    queue: mpsc::UnboundedSender<((OwnedSource, Record), Acknowledge)>,
 }
 
 impl DeadLetters {
@@ -100,14 +101,14 @@ impl DeadLetters {
         let journal = journal.or(temporary.as_ref().map(tempfile::TempDir::path)).unwrap_or(Path::new(""));
         let (directory, (store, private_streams)) = (journal.join("dead-letters"), Default::default());
         let shared = Arc::new(Shared { directory, status, store, private_streams });
-        let (queue, mut queued) = mpsc::channel(QUEUED_MAX);
+        let (queue, mut queued) = mpsc::unbounded_channel();
         let letters = Self { shared: shared.clone(), queue };
         tokio::spawn(async move {
             let _temporary = temporary;
             // Opening the store puts its counts into the status. After a failure, the next use tries again.
             let _ = shared.with_store(|_| Ok(())).await;
             let mut batch = Vec::new();
-            while queued.recv_many(&mut batch, QUEUED_MAX).await > 0 {
+            while queued.recv_many(&mut batch, BATCH_MAX).await > 0 {
                 let (records, acks): (Vec<_>, Vec<Acknowledge>) = std::mem::take(&mut batch).into_iter().unzip();
                 if shared.with_store(|store| store.add(records)).await.is_ok() {
                     count_messages("dead-letter", acks.len());
@@ -118,8 +119,8 @@ impl DeadLetters {
         letters
     }
 
-    /// Returns an acknowledgment that first stores a letter. Waits while the disk is behind.
-    pub(crate) async fn before(
+    /// Returns an acknowledgment that first stores a letter.
+    pub(crate) fn before(
         &self,
         ack: Acknowledge,
         feed: &Feed,
@@ -130,11 +131,11 @@ impl DeadLetters {
             Some(private) => encrypt(private.salt, &letter).map(Content::Encrypted),
             None => Some(Content::Message(letter)),
         };
-        let (of, permit) =
-            (OwnedSource { owner: feed.owner, source: feed.source }, self.queue.clone().reserve_owned().await);
+        let (of, queue) = (OwnedSource { owner: feed.owner, source: feed.source }, self.queue.clone());
         Box::new(move || {
-            if let (Some(content), Ok(permit)) = (content, permit) {
-                permit.send(((of, Record { possible_duplicate, content }), ack));
+            if let Some(content) = content {
+                // Sending fails only if the runtime has stopped.
+                let _ = queue.send(((of, Record { possible_duplicate, content }), ack));
             }
         })
     }

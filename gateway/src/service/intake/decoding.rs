@@ -92,7 +92,7 @@ impl Intake {
 
     /// Returns the acknowledgment of a journaled message, which first stores a dead letter if the message needs one. The
     /// message was sent within `window`. It is published even without readings, because it shows that its device is alive.
-    pub(super) async fn acknowledgment(
+    pub(super) fn acknowledgment(
         &self,
         message: InboundMessage,
         decoded: &Decoded,
@@ -114,7 +114,7 @@ impl Intake {
         let may_count = !self.to.journal.is_clock_set()
             || verdict != DeliveryStatus::New
             || matches!(decoded, Decoded::TooLarge | Decoded::Unknown);
-        self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count).await
+        self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)
     }
 
     /// Counts a message that is published, and reports it if it yields no readings.
@@ -150,7 +150,7 @@ impl Intake {
     }
 
     /// Refuses a message that is too large if its sender learns of that, and keeps any other as a dead letter.
-    pub(super) async fn reject(&self, message: InboundMessage, arrived_ms: u64, cause: Unpublishable) {
+    pub(super) fn reject(&self, message: InboundMessage, arrived_ms: u64, cause: Unpublishable) {
         let Unpublishable { reason, is_too_large, is_packed } = cause;
         self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
         self.count(reason);
@@ -163,7 +163,7 @@ impl Intake {
             // The journal has no record of the message by which a repetition could be recognized.
             let may_repeat =
                 delivery != Delivery::First || matches!(identity.id, MessageId::Offset(_) | MessageId::Keyed(_));
-            settle = self.to.dead_letters.before(settle, &self.feed, letter, may_repeat).await;
+            settle = self.to.dead_letters.before(settle, &self.feed, letter, may_repeat);
         }
         settle();
     }

@@ -146,7 +146,7 @@ impl Intake {
         if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
             let (reason, is_too_large) =
                 (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
-            return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true }).await;
+            return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
         }
         let decoded = self.decode(&message, arrived_ms).await;
         let parts = if let Decoded::Usable(parts) = &decoded { parts.clone() } else { Vec::new() };
@@ -161,9 +161,7 @@ impl Intake {
             Err(reason) => {
                 let is_too_large =
                     is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
-                return self
-                    .reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false })
-                    .await;
+                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false });
             }
         };
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
@@ -213,7 +211,7 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         (state.arrived_at_ms, state.complete_until_ms) = (arrived_ms, self.gaps.complete_until_ms());
         let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
-        let acknowledge = self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms).await;
+        let acknowledge = self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms);
         let (feed, unsynced) = (self.feed.clone(), self.unsynced.clone());
         let on_synced = Box::new(move || {
             acknowledge();

@@ -79,6 +79,14 @@ impl StreamTask {
             thing.filter(|thing| thing.registered.gateways.contains(&context.own))
         else {
             self.deliver(Lookup::Undefined).await;
+            if context.dead_letters.private_streams().contains(&stream) {
+                // This fails on a node that has not reached the registration yet, but not for a retired stream.
+                context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(node_hold)?;
+                context.dead_letters.erase_all(stream).await.map_err(node_hold)?;
+                context
+                    .status
+                    .reject(stream, "the stream no longer names this gateway, so its dead letters were erased");
+            }
             if is_registered && self.wait_for_change().await? {
                 return Ok(None);
             }
@@ -159,7 +167,6 @@ impl StreamTask {
         if journal.private_backlog(stream).is_some_and(|backlog| is_later(backlog.last_ms)) {
             return Err(node_hold("the stream does not name this gateway; waiting for a later block to confirm that"));
         }
-        self.context.dead_letters.erase_all(stream).await.map_err(node_hold)?;
         let messages = self.publisher.discard().await?;
         if messages > 0 {
             count_messages("rejected", messages as usize);
