@@ -34,9 +34,28 @@ pub(crate) async fn report_status(link: Option<&Link>, board: &StatusBoard) {
     }
 }
 
+/// The number of a thing's failed messages that are reported at once, for someone who is setting it up.
+const PROMPT_FAILURES_MAX: u64 = 8;
+
 /// Returns the parts of a status that steady traffic does not change.
 fn outline(status: &GatewayStatus) -> impl PartialEq {
     let lists =
         [status.subscription_errors.len(), status.rejections.len(), status.failures.len(), status.waiting.len()];
-    (&status.sources, status.subscriptions, status.problem.is_empty(), &status.journal.problem, lists)
+    let intake = status.intake.values().map(|counts| {
+        let first = [counts.failed, counts.dead_letters].map(|count| count.min(PROMPT_FAILURES_MAX));
+        (
+            first,
+            counts.received > counts.failed,
+            counts.failed < PROMPT_FAILURES_MAX && counts.problem.is_empty(),
+            counts.replayed_until_ms,
+        )
+    });
+    // Lack of capacity comes and goes with the traffic.
+    let held = status
+        .streams
+        .iter()
+        .filter_map(|stream| stream.held_back)
+        .filter(|reason| *reason != pervade_rpc_types::HoldReason::Capacity);
+    let stages = (intake.collect::<Vec<_>>(), held.min());
+    (&status.sources, status.subscriptions, status.problem.is_empty(), &status.journal.problem, lists, stages)
 }
