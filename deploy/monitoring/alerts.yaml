@@ -164,6 +164,31 @@ groups:
           summary: "Too few gateways confirm the messages of the gateway of {{ $labels.instance }}"
           description: "The messages stay in the journal. Check that the other gateways are running and can reach the devices."
           runbook: docs/reference/delivery.md
+      - alert: PervadeSourceFailing
+        expr: pervade_gateway_source_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} cannot reach {{ $labels.affordance }} of {{ $labels.thing }}"
+          description: "`pervade gateway list` shows the reason."
+          runbook: docs/how-to/remote-site.md
+      - alert: PervadeRemoteSourceFailing
+        expr: pervade_linked_gateway_sources_failing > 0 and time() - pervade_linked_gateway_last_contact_seconds < 120
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway {{ $labels.gateway }} cannot reach {{ $value }} of its sources"
+          description: "`pervade gateway list` on {{ $labels.instance }} shows the reasons."
+          runbook: docs/how-to/remote-site.md
+      # The gateway may have failed over, and a node forgets it in a restart. A retired gateway alerts for a day.
+      - alert: PervadeGatewaySilent
+        expr: 300 < time() - max by (job, gateway) (max_over_time(pervade_linked_gateway_last_contact_seconds[1d])) < 86400
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "No node has had contact with the gateway {{ $labels.gateway }} for five minutes"
+          description: "If it is running, it collects readings until its journal is full. Commands do not reach it."
+          runbook: docs/how-to/remote-site.md
       - alert: PervadeGatewayUnfunded
         expr: pervade_gateway_unfunded == 1
         for: 1m

@@ -219,6 +219,33 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeAgreementAtRisk", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a failing source
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_source_failing{job="pervade", instance="a", thing="0x1"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, thing) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, thing) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [{ labels: '{alertname="PervadeSourceFailing", thing="0x1"}', value: 1 }] }
+
+  - name: a failing source of a gateway that has failed over
+    interval: 1m
+    input_series:
+      - { series: 'pervade_linked_gateway_sources_failing{job="pervade", instance="a", gateway="0x1"}', values: '1x20' }
+      - { series: 'pervade_linked_gateway_last_contact_seconds{job="pervade", instance="a", gateway="0x1"}', values: '0x20' }
+      - { series: 'pervade_linked_gateway_sources_failing{job="pervade", instance="b", gateway="0x1"}', values: '0x3 1x17' }
+      - { series: 'pervade_linked_gateway_last_contact_seconds{job="pervade", instance="b", gateway="0x1"}', values: '0+60x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [{ labels: '{alertname="PervadeRemoteSourceFailing", instance="b"}', value: 1 }] }
+
+  - name: a silent gateway whose node has restarted
+    interval: 1m
+    input_series:
+      - { series: 'pervade_linked_gateway_last_contact_seconds{job="pervade", instance="a", gateway="0x1"}', values: '0+60x3 stale' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, gateway) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, gateway) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [{ labels: '{alertname="PervadeGatewaySilent", gateway="0x1"}', value: 1 }] }
+
   - name: a failing sink
     interval: 1m
     input_series:

@@ -49,6 +49,7 @@ mod rejections;
 mod response;
 mod rotation;
 mod session;
+mod sources;
 mod status;
 mod subscriptions;
 mod transactions;

@@ -1,5 +1,8 @@
 //! The gateway's status, as returned by `pervade_gatewayStatus`, and its metrics.
-use super::limits::{FAILURES_SHOWN_MAX, REJECTIONS_SHOWN_MAX, WAITING_SHOWN_MAX};
+use super::{
+    limits::{FAILURES_SHOWN_MAX, REJECTIONS_SHOWN_MAX, WAITING_SHOWN_MAX},
+    sources::Sources,
+};
 use crate::Tenant;
 use alloy_primitives::B256;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
@@ -11,12 +14,16 @@ use std::sync::Arc;
 
 /// A shared handle to the gateway's status. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct StatusBoard(Arc<Mutex<GatewayStatus>>);
+pub struct StatusBoard(Arc<Mutex<GatewayStatus>>, Sources);
 
 impl StatusBoard {
     /// Returns a snapshot of the status.
     pub fn get(&self) -> GatewayStatus {
-        self.0.lock().clone()
+        GatewayStatus { sources: self.1.list(), ..self.0.lock().clone() }
+    }
+
+    pub(super) fn sources(&self) -> &Sources {
+        &self.1
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut GatewayStatus)) {
@@ -121,6 +128,8 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_attempts_running", "Running attempts");
     describe_gauge!("pervade_gateway_transactions_waiting", "Pending transactions of the gateway");
     describe_gauge!("pervade_gateway_subscriptions", "Active subscriptions to properties and events");
+    describe_gauge!("pervade_gateway_source_failing", "1 if the subscription cannot reach its source, else 0");
+    describe_counter!("pervade_gateway_node_calls_total", "Calls to the node whose reply was awaited, by method");
     describe_gauge!("pervade_gateway_messages_waiting", "Device messages that are not on chain yet");
     describe_gauge!("pervade_gateway_unfunded", "1 if the account could not pay for the last transaction, else 0");
     describe_gauge!("pervade_gateway_tenant_gas_used", "Gas charged to the tenant in the current period");

@@ -1,5 +1,6 @@
 //! `pervade gateway`: runs a standalone gateway against any node, or tests the connection to a device.
 pub(super) mod allowance;
+mod list;
 mod probe;
 mod replace;
 
@@ -7,6 +8,7 @@ pub use allowance::AllowanceArgs;
 pub use probe::TryArgs;
 pub use replace::ReplaceArgs;
 
+use crate::remote::{Remote, RemoteArgs};
 use clap::{ArgGroup, Args, Subcommand};
 use pervade_gateway::{
     JOURNAL_MEGABYTES_DEFAULT, Tenant,
@@ -77,6 +79,8 @@ pub struct GatewayArgs {
 pub enum GatewayCommand {
     /// Test one exchange with a device without a chain: show the selected form, whether it is allowed, and the response
     Try(TryArgs),
+    /// Show the last contact, the backlog and the failing sources of each gateway of a node
+    List(RemoteArgs),
     /// As the owner of things, set or show how much a gateway may charge you for the gas of their messages
     Allowance(AllowanceArgs),
     /// As the owner of things, move all of them and your allowance to a gateway's new key
@@ -93,6 +97,7 @@ pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
         Some(GatewayCommand::Try(args)) => super::block_on(probe::run(args))?,
         Some(GatewayCommand::Replace(args)) => super::block_on(replace::run(args))?,
         Some(GatewayCommand::Allowance(args)) => super::block_on(allowance::run(args))?,
+        Some(GatewayCommand::List(args)) => super::block_on(list::run(&Remote::new(&args.rpc)))?,
         None => super::block_on(serve(args))?,
     }
 }

@@ -162,6 +162,7 @@ impl Link {
 #[async_trait]
 impl NodeRpc for Link {
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
+        metrics::counter!("pervade_gateway_node_calls_total", "method" => method).increment(1);
         self.start(method, &params, None).await?.wait().await
     }
 

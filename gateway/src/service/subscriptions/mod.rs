@@ -11,6 +11,7 @@ use super::{
     limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
     ownership::{OwnedThing, Ownership},
     private::PrivateFeed,
+    sources::SourceEntry,
     status::{StatusBoard, SubscriptionError},
 };
 use crate::{
@@ -71,6 +72,7 @@ pub(crate) struct Feed {
     pub(crate) private: Option<Arc<PrivateFeed>>,
     /// The name of the subscription in the status and the log. For a private stream, it is only a number.
     pub(crate) label: String,
+    pub(crate) state: SourceEntry,
 }
 
 /// The result of looking up a thing.
@@ -398,6 +400,7 @@ impl SubscriptionManager {
                 is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
                 private: private.cloned(),
+                state: self.status.sources().add(id, label.clone()),
                 label,
             });
             let subscription_task = SubscriptionTask {

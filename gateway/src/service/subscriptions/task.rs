@@ -12,6 +12,7 @@ use crate::{
     },
 };
 use alloy_primitives::Address;
+use pervade_rpc_types::SourceState;
 use serde::Deserialize;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -80,10 +81,12 @@ impl SubscriptionTask {
                 Ok(messages) => messages,
                 Err(failure) => {
                     feed.complete_until_ms.store(u64::MAX, Ordering::Relaxed);
+                    feed.state.set(SourceState::Failing);
                     return self.warn(&failure, &mut throttle);
                 }
             };
             self.forward(messages, &mut throttle, &mut intake, in_progress.take()).await;
+            feed.state.set(SourceState::Failing);
             tokio::time::sleep(self.delay).await;
         }
     }
@@ -105,6 +108,7 @@ impl SubscriptionTask {
                 if throttle.is_outage {
                     self.clear_error(throttle);
                 }
+                self.feed.state.set(SourceState::Connected);
                 intake.on_connected(started_ms).await;
             }
             was_connected = is_connected;
@@ -118,6 +122,9 @@ impl SubscriptionTask {
                     continue;
                 }
                 Err(_) => {
+                    if started.elapsed() > ATTEMPT_TIMEOUT {
+                        self.feed.state.set(SourceState::Failing);
+                    }
                     intake.on_disconnected();
                     continue;
                 }
@@ -137,6 +144,7 @@ impl SubscriptionTask {
                     // A bad message is not an outage. Otherwise anyone who can publish to the topic could make valid
                     // messages look old.
                     if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed) {
+                        self.feed.state.set(SourceState::Failing);
                         intake.on_disconnected();
                     }
                     self.warn(&failure, throttle);
@@ -149,6 +157,7 @@ impl SubscriptionTask {
 
     fn clear_error(&self, throttle: &mut LogThrottle) {
         if std::mem::take(throttle).logged.is_some() {
+            self.feed.state.set(SourceState::Connected);
             self.to.status.clear_subscription_errors(self.feed.source, Some(&self.feed.label));
         }
     }
