@@ -5,6 +5,7 @@ use pervade_client::{ClientError, KeyError, outbox::OutboxError};
 use pervade_consensus::ConsensusError;
 use pervade_evm_ext::BlockError;
 use pervade_gateway::GatewayError;
+use pervade_host::SecretError;
 use pervade_light::LightError;
 use pervade_p2p::NetworkError;
 use pervade_storage::StorageError;
@@ -25,6 +26,9 @@ pub enum NodeError {
     /// The data has a protocol version that this build does not support.
     #[error(transparent)]
     UpgradeRequired(#[from] UpgradeRequired),
+    /// A keystore, password or other secret cannot be read or written.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
     /// A setting is out of range or conflicts with another.
     #[error("--{setting}: {reason}")]
     Setting {

@@ -55,7 +55,8 @@ pub fn bindings(
     tenants: &[Tenant],
     webhooks: Option<SocketAddr>,
 ) -> Result<Bindings, NodeError> {
-    Bindings::new(config(file, allow, tenants, webhooks)?, SystemResolver).map_err(invalid)
+    Bindings::new(GatewayConfig::from_flags(file, allow, tenants, webhooks).map_err(invalid)?, SystemResolver)
+        .map_err(invalid)
 }
 
 /// Creates the protocol bindings of the embedded gateway. On a development network, the allowed URLs serve anyone by
@@ -69,7 +70,9 @@ pub(crate) fn embedded_bindings(settings: &GatewaySettings, is_dev: bool) -> Res
     if is_dev && tenants.is_empty() {
         tenants.push(Tenant::Anyone);
     }
-    let mut config = config(settings.config.as_deref(), &settings.allow.0, &tenants, settings.webhooks)?;
+    let mut config =
+        GatewayConfig::from_flags(settings.config.as_deref(), &settings.allow.0, &tenants, settings.webhooks)
+            .map_err(invalid)?;
     if is_dev {
         config.remove_default_budget();
     }
@@ -88,22 +91,6 @@ pub async fn open_journal(directory: &Path, megabytes: u64, account: Address) ->
     // After a crash, opening reads the whole journal.
     let opened = tokio::task::spawn_blocking(move || Journal::open(&directory, megabytes, account)).await;
     opened.unwrap_or_else(|error| Err(JournalError::Storage(error.to_string()))).map_err(|error| invalid(error.into()))
-}
-
-fn config(
-    file: Option<&Path>,
-    allow: &[String],
-    tenants: &[Tenant],
-    webhooks: Option<SocketAddr>,
-) -> Result<GatewayConfig, NodeError> {
-    let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
-    for url in allow {
-        config.allow_url(url, tenants).map_err(invalid)?;
-    }
-    if let Some(address) = webhooks {
-        config.listen_for_webhooks(address, tenants).map_err(invalid)?;
-    }
-    Ok(config)
 }
 
 fn invalid(error: GatewayError) -> NodeError {

@@ -6,17 +6,15 @@ use crate::{NodeError, health::Health, pacing::unix_seconds, shutdown::Shutdown,
 use axum::{
     Router,
     extract::{Request, State},
-    http::{
-        StatusCode,
-        header::{CONTENT_TYPE, HOST},
-    },
+    http::{StatusCode, header::HOST},
     middleware::{Next, from_fn},
     response::{IntoResponse, Response},
     routing::get,
 };
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use pervade_gateway::service::{StatusBoard, describe_metrics};
+use pervade_gateway::service::describe_metrics;
+use pervade_host::process_gauges;
 use pervade_rpc::{
     RpcLimits,
     clients::{Clients, serve_pages},
@@ -25,7 +23,6 @@ use pervade_rpc::{
 use pervade_storage::{ExecutedBlock, Storage};
 use pervade_txpool::TxPool;
 use std::{
-    fs,
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
@@ -39,8 +36,6 @@ const SECONDS_BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1
 const UPKEEP_PERIOD: Duration = Duration::from_secs(10);
 /// The maximum number of connections to the metrics server.
 pub(crate) const CONNECTIONS_MAX: u32 = 64;
-/// The number of clock ticks per second in `/proc` (`USER_HZ`).
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The global recorder. In tests, several nodes in one process share it.
 static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
@@ -277,37 +272,6 @@ fn disk_gauges(datadir: &Path) {
     }
 }
 
-/// Updates the `process_*` gauges. They are read from `/proc`, so they are absent on platforms other than Linux.
-fn process_gauges() {
-    if let Some(bytes) = resident_bytes() {
-        gauge!("process_resident_memory_bytes").set(bytes);
-    }
-    if let Some(seconds) = cpu_seconds() {
-        gauge!("process_cpu_seconds_total").set(seconds);
-    }
-    if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-        gauge!("process_open_fds").set(entries.count() as f64);
-    }
-}
-
-/// Returns the resident memory in bytes from `VmRSS` in `/proc/self/status`, which is in kilobytes (proc(5)).
-fn resident_bytes() -> Option<f64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kilobytes: f64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kilobytes * 1024.0)
-}
-
-/// Returns the CPU time from fields 14 and 15 of `/proc/self/stat`, which are in clock ticks (proc(5)). The process
-/// name in parentheses may contain spaces.
-fn cpu_seconds() -> Option<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let user: f64 = fields.next()?.parse().ok()?;
-    let system: f64 = fields.next()?.parse().ok()?;
-    Some((user + system) / TICKS_PER_SECOND)
-}
-
 /// Serves `/metrics`, `/health` and `/ready` until the node stops. Returns the bound address and the server task.
 ///
 /// # Errors
@@ -332,37 +296,6 @@ pub async fn serve(
         )
         .with_state(source);
     Ok((bound, tokio::spawn(serve_router(listener, router, shutdown))))
-}
-
-/// Serves `/metrics`, `/status`, `/health` and `/ready` for a standalone gateway until shutdown. A restart would not
-/// bring back its node or its disk, so only readiness depends on them. Returns the bound address.
-///
-/// # Errors
-/// Returns an error if the address cannot be bound.
-pub async fn serve_gateway(addr: SocketAddr, status: StatusBoard, shutdown: Shutdown) -> Result<SocketAddr, NodeError> {
-    let bind_failed = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
-    let listener = TcpListener::bind(addr).await.map_err(bind_failed)?;
-    let bound = listener.local_addr().map_err(bind_failed)?;
-    let ready = |State(status): State<StatusBoard>| async move {
-        let status = status.get();
-        let starting = (status.protocol_version == 0).then(|| "waiting for the node".to_owned());
-        let problem = [status.problem, status.journal.problem].into_iter().find(|problem| !problem.is_empty());
-        let problem = problem.or(starting).unwrap_or_default();
-        let code = if problem.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        (code, problem)
-    };
-    let json = |State(status): State<StatusBoard>| async move {
-        let text = serde_json::to_string(&status.get()).unwrap_or_default();
-        ([(CONTENT_TYPE, "application/json")], text)
-    };
-    let router = Router::new()
-        .route("/metrics", get(|| async { text() }))
-        .route("/status", get(json))
-        .route("/health", get(|| async { "ok\n" }))
-        .route("/ready", get(ready))
-        .with_state(status);
-    tokio::spawn(serve_router(listener, router, shutdown));
-    Ok(bound)
 }
 
 pub(crate) async fn serve_router(listener: TcpListener, router: Router, shutdown: Shutdown) {

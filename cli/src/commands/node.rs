@@ -212,7 +212,7 @@ fn open_dev(config: &NodeConfig, network: DevNetwork) -> Result<OpenedChain, Nod
 }
 
 fn read_key(file: &Path, password: Option<&Path>) -> Result<PrivateKeySigner, NodeError> {
-    read_keystore(file, &read_password(password)?)
+    Ok(read_keystore(file, &read_password(password)?)?)
 }
 
 /// Returns the node's role for the given chain and validator key.

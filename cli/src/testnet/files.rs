@@ -169,7 +169,7 @@ fn secret() -> String {
 fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), NodeError> {
     let password = secret();
     write_new(password_file, format!("{password}\n").as_bytes(), 0o600)?;
-    write_keystore(keystore, key, &password)
+    Ok(write_keystore(keystore, key, &password)?)
 }
 
 fn genesis(

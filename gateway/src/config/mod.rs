@@ -46,6 +46,7 @@
 //! Each binding may have a section of its own, such as `[[broker]]` for MQTT. File paths are relative to the directory of the configuration file.
 mod batch;
 mod credential;
+mod flags;
 mod private;
 
 pub(crate) use credential::CredentialEntry;

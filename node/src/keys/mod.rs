@@ -2,13 +2,10 @@
 //!
 //! A keystore file is never readable by other users (mode 0600), and it appears under its final name only after it is
 //! complete and synced to disk. This module never prints or logs a secret.
-mod keystore;
-mod password;
 mod secret;
 
-pub use keystore::{read_keystore, stored_address, write_keystore};
-pub use password::{read_new_password, read_password};
-pub(crate) use secret::check_mode;
+pub(crate) use pervade_host::check_mode;
+pub use pervade_host::{read_keystore, read_new_password, read_password, stored_address, write_keystore};
 pub use secret::{read_api_keys, read_token_issuer};
 
 use alloy_primitives::{Address, Bytes};

@@ -1,39 +1,11 @@
-//! Reads files that contain secrets. Only the owner and the group may have read access to them.
+//! Reads the files with which the RPC server authenticates its clients.
 use crate::NodeError;
+use pervade_host::read_secret;
 use pervade_rpc::{ApiKey, TokenIssuer};
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::{fs, path::Path};
 
-/// The forbidden permission bits: any access by others, and write access by the group.
-const FORBIDDEN_MODE: u32 = 0o027;
-/// The maximum size of a secret file in bytes.
-const SECRET_BYTES_MAX: u64 = 64 * 1024;
 /// The minimum length of an API key in characters, so that it cannot be guessed.
 const API_KEY_LENGTH_MIN: usize = 16;
-
-/// Reads a secret file.
-///
-/// # Errors
-/// Returns an error if the file is unreadable, too large, or accessible to other users.
-pub(crate) fn read_secret(file: &Path, field: &'static str) -> Result<String, NodeError> {
-    check_mode(file, field)?;
-    if fs::metadata(file).map_err(NodeError::file("read", file))?.len() > SECRET_BYTES_MAX {
-        return Err(invalid(file, field, "the file is too large for a secret".into()));
-    }
-    fs::read_to_string(file).map_err(NodeError::file("read", file))
-}
-
-/// Checks the permissions of a secret file.
-///
-/// # Errors
-/// Returns an error if the file is missing, accessible to other users, or writable by the group.
-pub(crate) fn check_mode(file: &Path, field: &'static str) -> Result<(), NodeError> {
-    let mode = fs::metadata(file).map_err(NodeError::file("read", file))?.permissions().mode();
-    if mode & FORBIDDEN_MODE == 0 {
-        return Ok(());
-    }
-    let reason = format!("permissions are too open (mode {:04o}): run chmod 600 {}", mode & 0o7777, file.display());
-    Err(invalid(file, field, reason))
-}
 
 /// Reads the JSON-RPC API keys, one per line and each followed by its roles: `KEY read,send`. Empty lines and lines
 /// that start with `#` are ignored.
@@ -83,6 +55,7 @@ fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
 mod tests {
     use super::*;
     use pervade_rpc::Roles;
+    use std::os::unix::fs::PermissionsExt;
 
     fn secret_file(text: &str, mode: u32) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().unwrap();

@@ -17,9 +17,10 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 26] = [
+const LAYERS: [&str; 28] = [
     "pervade-fs",
     "pervade-tls",
+    "pervade-host",
     "pervade-rules",
     "pervade-contracts",
     "pervade-light",
@@ -38,6 +39,7 @@ const LAYERS: [&str; 26] = [
     "pervade-consensus",
     "pervade-private-streams",
     "pervade-gateway",
+    "pervade-gatewayd",
     "pervade-sinks",
     "pervade-rpc",
     "pervade-node",
@@ -189,6 +191,16 @@ fn protocol_crates_link_neither_evm_nor_database() {
                 !links(name, library),
                 "{name} links {library}; see `cargo tree --package {name} --invert {library}`"
             );
+        }
+    }
+}
+
+#[test]
+fn gateway_program_links_none_of_the_libraries_of_a_node() {
+    for (package, expected) in [("pervade-cli", true), ("pervade-gatewayd", false)] {
+        let crates = tree(&["--edges", "normal", "--package", package]);
+        for library in ["revm", "rocksdb", "libp2p"] {
+            assert_eq!(crates.iter().any(|line| line.starts_with(library)), expected, "{package}: {library}");
         }
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn run(args: &RotateArgs) -> Result<(), NodeError> {
 fn load_or_create_key(dir: &Path) -> Result<PrivateKeySigner, NodeError> {
     let (keystore, password) = (dir.join(KEYSTORE_FILE), dir.join(PASSWORD_FILE));
     if keystore.exists() {
-        return read_keystore(&keystore, &read_password(Some(&password))?);
+        return Ok(read_keystore(&keystore, &read_password(Some(&password))?)?);
     }
     std::fs::create_dir_all(dir).map_err(NodeError::file("create", dir))?;
     if !password.exists() {

@@ -1,6 +1,6 @@
 //! Reads and writes keystore files. Every field is validated before the file is decrypted.
 use super::secret::check_mode;
-use crate::NodeError;
+use crate::SecretError;
 use alloy_primitives::{Address, hex};
 use alloy_signer_local::PrivateKeySigner;
 use k256::elliptic_curve::rand_core::OsRng;
@@ -24,7 +24,7 @@ const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is not a valid version 3 keystore, or the password is wrong.
-pub fn read_keystore(file: &Path, password: &str) -> Result<PrivateKeySigner, NodeError> {
+pub fn read_keystore(file: &Path, password: &str) -> Result<PrivateKeySigner, SecretError> {
     let json = read_json(file)?;
     KeystoreValidator { file, json: &json }.check()?;
     let signer = PrivateKeySigner::decrypt_keystore(file, password).map_err(|e| {
@@ -46,7 +46,7 @@ pub fn read_keystore(file: &Path, password: &str) -> Result<PrivateKeySigner, No
 ///
 /// # Errors
 /// Returns an error if the file cannot be read or is not a valid version 3 keystore.
-pub fn stored_address(file: &Path) -> Result<Option<Address>, NodeError> {
+pub fn stored_address(file: &Path) -> Result<Option<Address>, SecretError> {
     let json = read_json(file)?;
     KeystoreValidator { file, json: &json }.check()?;
     Ok(address_field(&json))
@@ -56,50 +56,56 @@ pub fn stored_address(file: &Path) -> Result<Option<Address>, NodeError> {
 ///
 /// # Errors
 /// Returns an error if the file exists or cannot be written.
-pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) -> Result<(), NodeError> {
+pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) -> Result<(), SecretError> {
     if file.exists() {
         return Err(invalid(file, "file", "already exists: choose another path or move the file".into()));
     }
     let name = file.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| invalid(file, "file", "is not a valid file name".into()))?;
     let parent = file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(parent).map_err(NodeError::file("create", parent))?;
+    fs::create_dir_all(parent).map_err(SecretError::file("create", parent))?;
 
     // The keystore library creates a world-readable file, so let it write into a private directory.
     let private = parent.join(format!(".{name}.{}", std::process::id()));
-    DirBuilder::new().mode(0o700).create(&private).map_err(NodeError::file("create", &private))?;
+    DirBuilder::new().mode(0o700).create(&private).map_err(SecretError::file("create", &private))?;
     let written = encrypt_in(&private, name, signer, password, file);
     let linked = written.and_then(|()| {
         // Unlike a rename, a hard link fails if the target exists.
-        fs::hard_link(private.join(name), file).map_err(NodeError::file("create", file))?;
-        File::open(parent).and_then(|dir| dir.sync_all()).map_err(NodeError::file("sync", parent))
+        fs::hard_link(private.join(name), file).map_err(SecretError::file("create", file))?;
+        File::open(parent).and_then(|dir| dir.sync_all()).map_err(SecretError::file("sync", parent))
     });
-    let removed = fs::remove_dir_all(&private).map_err(NodeError::file("remove", &private));
+    let removed = fs::remove_dir_all(&private).map_err(SecretError::file("remove", &private));
     linked.and(removed)
 }
 
-fn encrypt_in(dir: &Path, name: &str, signer: &PrivateKeySigner, password: &str, file: &Path) -> Result<(), NodeError> {
+fn encrypt_in(
+    dir: &Path,
+    name: &str,
+    signer: &PrivateKeySigner,
+    password: &str,
+    file: &Path,
+) -> Result<(), SecretError> {
     let secret = signer.to_bytes();
     PrivateKeySigner::encrypt_keystore(dir, &mut OsRng, secret, password, Some(name))
         .map_err(|e| invalid(file, "crypto", e.to_string()))?;
     let path = dir.join(name);
-    fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(NodeError::file("protect", file))?;
+    fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(SecretError::file("protect", file))?;
     let mut json = read_json(&path)?;
     if let Some(object) = json.as_object_mut() {
         // geth and other tools store the address without the 0x prefix.
         object.insert("address".into(), Value::String(hex::encode(signer.address())));
     }
-    fs::write(&path, json.to_string()).map_err(NodeError::file("write", file))?;
-    File::open(&path).and_then(|f| f.sync_all()).map_err(NodeError::file("sync", file))
+    fs::write(&path, json.to_string()).map_err(SecretError::file("write", file))?;
+    File::open(&path).and_then(|f| f.sync_all()).map_err(SecretError::file("sync", file))
 }
 
-fn read_json(file: &Path) -> Result<Value, NodeError> {
+fn read_json(file: &Path) -> Result<Value, SecretError> {
     check_mode(file, "file")?;
-    let bytes = fs::metadata(file).map_err(NodeError::file("read", file))?.len();
+    let bytes = fs::metadata(file).map_err(SecretError::file("read", file))?.len();
     if bytes > KEYSTORE_BYTES_MAX {
         return Err(invalid(file, "file", format!("has {bytes} bytes, which is too large for a keystore")));
     }
-    let text = fs::read(file).map_err(NodeError::file("read", file))?;
+    let text = fs::read(file).map_err(SecretError::file("read", file))?;
     serde_json::from_slice(&text).map_err(|e| invalid(file, "file", format!("is not valid JSON: {e}")))
 }
 
@@ -107,8 +113,8 @@ fn address_field(json: &Value) -> Option<Address> {
     json.get("address")?.as_str()?.parse().ok()
 }
 
-fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
-    NodeError::Key { file: file.to_owned(), field: field.to_owned(), reason }
+fn invalid(file: &Path, field: &str, reason: String) -> SecretError {
+    SecretError::Invalid { file: file.to_owned(), field: field.to_owned(), reason }
 }
 
 /// Validates the JSON of a keystore, because the keystore library does not check lengths or parameters.
@@ -118,7 +124,7 @@ struct KeystoreValidator<'a> {
 }
 
 impl KeystoreValidator<'_> {
-    fn check(&self) -> Result<(), NodeError> {
+    fn check(&self) -> Result<(), SecretError> {
         if !self.json.is_object() {
             return Err(invalid(self.file, "file", "is not a JSON object".into()));
         }
@@ -151,7 +157,7 @@ impl KeystoreValidator<'_> {
         Ok(())
     }
 
-    fn value(&self, path: &str) -> Result<&Value, NodeError> {
+    fn value(&self, path: &str) -> Result<&Value, SecretError> {
         let mut value = self.json;
         for key in path.split('.') {
             value = value.get(key).ok_or_else(|| invalid(self.file, path, "is missing".into()))?;
@@ -159,11 +165,11 @@ impl KeystoreValidator<'_> {
         Ok(value)
     }
 
-    fn text(&self, path: &str) -> Result<&str, NodeError> {
+    fn text(&self, path: &str) -> Result<&str, SecretError> {
         self.value(path)?.as_str().ok_or_else(|| invalid(self.file, path, "is not a string".into()))
     }
 
-    fn one_of(&self, path: &str, known: &[&str]) -> Result<&str, NodeError> {
+    fn one_of(&self, path: &str, known: &[&str]) -> Result<&str, SecretError> {
         let value = self.text(path)?;
         if known.contains(&value) {
             return Ok(value);
@@ -171,7 +177,7 @@ impl KeystoreValidator<'_> {
         Err(invalid(self.file, path, format!("`{value}` is not supported: expected {}", known.join(", "))))
     }
 
-    fn number(&self, path: &str, min: u64, max: u64) -> Result<u64, NodeError> {
+    fn number(&self, path: &str, min: u64, max: u64) -> Result<u64, SecretError> {
         match self.value(path)?.as_u64() {
             Some(number) if (min..=max).contains(&number) => Ok(number),
             Some(number) if min == max => Err(invalid(self.file, path, format!("is {number}, not {min}"))),
@@ -180,7 +186,7 @@ impl KeystoreValidator<'_> {
         }
     }
 
-    fn bytes(&self, path: &str, length: usize) -> Result<(), NodeError> {
+    fn bytes(&self, path: &str, length: usize) -> Result<(), SecretError> {
         let bytes = hex::decode(self.text(path)?).map_err(|e| invalid(self.file, path, e.to_string()))?;
         if bytes.len() != length {
             return Err(invalid(self.file, path, format!("is {} bytes long, not {length}", bytes.len())));

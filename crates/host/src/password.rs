@@ -1,6 +1,6 @@
 //! Reads passwords from the first line of a file or from the terminal.
 use super::secret::read_secret;
-use crate::NodeError;
+use crate::SecretError;
 use console::Term;
 use std::path::Path;
 
@@ -11,7 +11,7 @@ const PASSWORD_BYTES_MAX: usize = 4096;
 ///
 /// # Errors
 /// Returns an error if the file is unreadable or empty, or if there is neither a file nor a terminal.
-pub fn read_password(file: Option<&Path>) -> Result<String, NodeError> {
+pub fn read_password(file: Option<&Path>) -> Result<String, SecretError> {
     match file {
         Some(file) => password_from_file(file),
         None => prompt_for_password("Password: "),
@@ -22,7 +22,7 @@ pub fn read_password(file: Option<&Path>) -> Result<String, NodeError> {
 ///
 /// # Errors
 /// Returns the errors of [`read_password`], or an error if the two entries differ.
-pub fn read_new_password(file: Option<&Path>) -> Result<String, NodeError> {
+pub fn read_new_password(file: Option<&Path>) -> Result<String, SecretError> {
     if let Some(file) = file {
         return password_from_file(file);
     }
@@ -33,9 +33,12 @@ pub fn read_new_password(file: Option<&Path>) -> Result<String, NodeError> {
     Ok(password)
 }
 
-fn password_from_file(file: &Path) -> Result<String, NodeError> {
-    let invalid =
-        |reason: &str| NodeError::Key { file: file.to_owned(), field: "password".into(), reason: reason.to_owned() };
+fn password_from_file(file: &Path) -> Result<String, SecretError> {
+    let invalid = |reason: &str| SecretError::Invalid {
+        file: file.to_owned(),
+        field: "password".into(),
+        reason: reason.to_owned(),
+    };
     let text = read_secret(file, "password")?;
     if text.len() > PASSWORD_BYTES_MAX {
         return Err(invalid("the file is too large for a password"));
@@ -46,14 +49,14 @@ fn password_from_file(file: &Path) -> Result<String, NodeError> {
     }
 }
 
-fn prompt_for_password(prompt: &str) -> Result<String, NodeError> {
+fn prompt_for_password(prompt: &str) -> Result<String, SecretError> {
     let terminal = Term::stderr();
     if !terminal.is_term() {
         return Err(invalid("cannot prompt without a terminal; specify a password file"));
     }
-    terminal.write_str(prompt).and_then(|()| terminal.read_secure_line()).map_err(NodeError::file("read", "terminal"))
+    terminal.write_str(prompt).and_then(|()| terminal.read_secure_line()).map_err(SecretError::file("read", "terminal"))
 }
 
-fn invalid(reason: &str) -> NodeError {
-    NodeError::Setting { setting: "password", reason: reason.to_owned() }
+fn invalid(reason: &'static str) -> SecretError {
+    SecretError::Prompt(reason)
 }

@@ -1,0 +1,41 @@
+//! The `pervade-gateway` binary.
+use clap::Parser;
+use pervade_gatewayd::RunArgs;
+use std::{
+    error::Error,
+    io::{IsTerminal, stderr},
+    process::ExitCode,
+};
+use tokio::signal::unix::{SignalKind, signal};
+use tracing_subscriber::EnvFilter;
+
+#[derive(Parser)]
+#[command(name = "pervade-gateway", version, about = "Connect the devices of a site to the nodes of a Pervade chain")]
+struct Cli {
+    #[command(flatten)]
+    run: RunArgs,
+    /// Log level, or filters such as info,pervade_gateway=debug
+    #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "warn,opcua=off,pervade=info")]
+    log: String,
+}
+
+fn main() -> ExitCode {
+    let Err(error) = run(&Cli::parse()) else { return ExitCode::SUCCESS };
+    eprintln!("pervade-gateway: {error}");
+    ExitCode::FAILURE
+}
+
+#[tokio::main(worker_threads = 2)]
+async fn run(cli: &Cli) -> Result<(), Box<dyn Error>> {
+    let filter = EnvFilter::try_new(&cli.log).map_err(|error| format!("--log: {error}"))?;
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(stderr);
+    log.with_ansi(stderr().is_terminal()).with_target(false).init();
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let stop = async {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    };
+    Ok(Box::pin(pervade_gatewayd::run(&cli.run, stop)).await?)
+}

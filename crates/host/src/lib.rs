@@ -1,0 +1,51 @@
+//! The services of the host that both the node and the gateway need: keystores, passwords and process metrics.
+//!
+//! A file with a secret is never readable by other users. This crate never prints or logs a secret.
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+mod keystore;
+mod password;
+mod process;
+mod secret;
+
+pub use keystore::{read_keystore, stored_address, write_keystore};
+pub use password::{read_new_password, read_password};
+pub use process::process_gauges;
+pub use secret::{check_mode, read_secret};
+
+use std::{io, path::PathBuf};
+
+/// An error in reading or writing a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// A file has the wrong content or permissions.
+    #[error("{}: {field}: {reason}", file.display())]
+    Invalid {
+        /// The path of the file.
+        file: PathBuf,
+        /// The field or setting.
+        field: String,
+        /// The problem and how to fix it.
+        reason: String,
+    },
+    /// A file operation failed.
+    #[error("cannot {action} {}: {source}", path.display())]
+    File {
+        /// The operation, as a verb.
+        action: &'static str,
+        /// The path of the file.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The password could not be entered.
+    #[error("--password: {0}")]
+    Prompt(&'static str),
+}
+
+impl SecretError {
+    fn file(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |source| Self::File { action, path, source }
+    }
+}

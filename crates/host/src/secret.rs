@@ -1,0 +1,37 @@
+//! Reads files that contain secrets. Only the owner and the group may have read access to them.
+use crate::SecretError;
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+
+/// The forbidden permission bits: any access by others, and write access by the group.
+const FORBIDDEN_MODE: u32 = 0o027;
+/// The maximum size of a secret file in bytes.
+const SECRET_BYTES_MAX: u64 = 64 * 1024;
+
+/// Reads a secret file.
+///
+/// # Errors
+/// Returns an error if the file is unreadable, too large, or accessible to other users.
+pub fn read_secret(file: &Path, field: &'static str) -> Result<String, SecretError> {
+    check_mode(file, field)?;
+    if fs::metadata(file).map_err(SecretError::file("read", file))?.len() > SECRET_BYTES_MAX {
+        return Err(invalid(file, field, "the file is too large for a secret".into()));
+    }
+    fs::read_to_string(file).map_err(SecretError::file("read", file))
+}
+
+/// Checks the permissions of a secret file.
+///
+/// # Errors
+/// Returns an error if the file is missing, accessible to other users, or writable by the group.
+pub fn check_mode(file: &Path, field: &'static str) -> Result<(), SecretError> {
+    let mode = fs::metadata(file).map_err(SecretError::file("read", file))?.permissions().mode();
+    if mode & FORBIDDEN_MODE == 0 {
+        return Ok(());
+    }
+    let reason = format!("permissions are too open (mode {:04o}): run chmod 600 {}", mode & 0o7777, file.display());
+    Err(invalid(file, field, reason))
+}
+
+fn invalid(file: &Path, field: &str, reason: String) -> SecretError {
+    SecretError::Invalid { file: file.to_owned(), field: field.to_owned(), reason }
+}
