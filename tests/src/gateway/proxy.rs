@@ -1,5 +1,13 @@
 //! A TCP proxy that simulates an unreliable link between a gateway and a server.
-use std::{io, net::SocketAddr, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -18,6 +26,7 @@ pub struct LinkProxy {
     pub port: u16,
     is_up: watch::Sender<bool>,
     delay: watch::Sender<Duration>,
+    bytes: Arc<AtomicU64>,
     task: JoinHandle<()>,
 }
 
@@ -39,20 +48,27 @@ impl LinkProxy {
         let listen_port = listener.local_addr()?.port();
         let (is_up, states) = watch::channel(true);
         let (delay, delays) = watch::channel(Duration::ZERO);
+        let bytes = Arc::<AtomicU64>::default();
+        let counter = bytes.clone();
         let task = tokio::spawn(async move {
             while let Ok((inbound, _)) = listener.accept().await {
                 // While the link is cut, new connections are closed immediately.
                 if *states.borrow() {
-                    tokio::spawn(forward(inbound, port, states.clone(), delays.clone()));
+                    tokio::spawn(forward(inbound, port, states.clone(), delays.clone(), counter.clone()));
                 }
             }
         });
-        Ok(Self { port: listen_port, is_up, delay, task })
+        Ok(Self { port: listen_port, is_up, delay, bytes, task })
     }
 
     /// Closes all connections, and keeps closing new ones until the link is restored.
     pub fn cut(&self) {
         self.is_up.send_replace(false);
+    }
+
+    /// Returns the number of bytes that have been forwarded in both directions.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Delays the data in each direction.
@@ -71,24 +87,32 @@ async fn forward(
     port: u16,
     mut states: watch::Receiver<bool>,
     delay: watch::Receiver<Duration>,
+    counter: Arc<AtomicU64>,
 ) {
     let Ok(mut outbound) = TcpStream::connect(("127.0.0.1", port)).await else { return };
     // Disable Nagle's algorithm so that the proxy adds no delay.
     let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
     let ((from_client, to_client), (from_server, to_server)) = (inbound.split(), outbound.split());
+    let (up, down) = (copy(from_client, to_server, &delay, &counter), copy(from_server, to_client, &delay, &counter));
     tokio::select! {
         // Either side may close the connection first.
-        _ = futures_util::future::try_join(copy(from_client, to_server, &delay), copy(from_server, to_client, &delay)) => {}
+        _ = futures_util::future::try_join(up, down) => {}
         _ = states.wait_for(|is_up| !is_up) => {}
     }
 }
 
 /// Copies one direction of a connection, with a bounded number of reads in transit.
-async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: &watch::Receiver<Duration>) -> io::Result<()> {
+async fn copy(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    delay: &watch::Receiver<Duration>,
+    counter: &AtomicU64,
+) -> io::Result<()> {
     let (sender, mut in_transit) = mpsc::channel::<(Instant, Vec<u8>)>(256);
     let read = async move {
         let mut buffer = vec![0; 8_192];
         while let length @ 1.. = from.read(&mut buffer).await? {
+            counter.fetch_add(length as u64, Ordering::Relaxed);
             let due = Instant::now() + *delay.borrow();
             sender.send((due, buffer[..length].to_vec())).await.map_err(io::Error::other)?;
         }

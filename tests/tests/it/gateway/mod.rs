@@ -5,6 +5,7 @@ mod delivery;
 mod devices;
 mod explain;
 mod flaws;
+mod link;
 mod offline;
 mod parity;
 mod permissions;

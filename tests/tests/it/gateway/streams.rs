@@ -49,10 +49,13 @@ impl Deployment {
     async fn settled_values(&self, count: usize) -> eyre::Result<Vec<i64>> {
         wait_until("the messages", async || Ok(values(&self.testbed, self.thing).await?.len() >= count)).await?;
         for gateway in &self.gateways {
+            // A gateway that has just started needs a moment to receive what the broker has queued.
+            let is_connected = async || Ok(gateway.status().await?["sources"][0]["state"] == "connected");
+            wait_until("the broker", is_connected).await?;
             let head = self.testbed.node.rpc.call("eth_blockNumber", json!([])).await?;
             let head = serde_json::from_value::<U256>(head)?.to::<u64>();
-            // A gateway that has just started needs a moment to connect to the broker.
-            let is_done = |status: Value| status["messages"] == 0 && status["head"].as_u64() > Some(head + 5);
+            self.testbed.node.wait_for_height(head + 6, std::time::Duration::from_secs(60)).await?;
+            let is_done = |status: Value| status["messages"] == 0;
             wait_until("an empty journal", async || Ok(is_done(gateway.status().await?))).await?;
         }
         values(&self.testbed, self.thing).await
