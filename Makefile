@@ -142,7 +142,7 @@ conformance-iot: build ## Run third-party test suites for IoT formats: make conf
 WORKLOADS ?= transfers,erc20
 RUNS ?= 5
 BENCHES = scaling components compare cluster gateway client scheduled gas explorer fleet
-.PHONY: bench bench-all bench-build bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
+.PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
 # An older `pervade` binary to compare with, and further options of `bench speed`, `fleet` and `fleet-private`.
 BASELINE ?=
 BENCH_OPTIONS ?=
@@ -184,6 +184,9 @@ bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls wait
 bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/maxperf/gateway throughput
 
+bench-site: test-deps maxperf ## Measure the traffic, writes and delays of a gateway at a remote site, next to BASELINE
+	tests/site/bench.py $(BASELINE) $(TARGET_DIR)/maxperf/pervade $(BENCH_OPTIONS)
+
 # The duration of the soak test.
 MINUTES ?= 30
 bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
@@ -206,7 +209,7 @@ bench-client: deps ## Measure the code size, heap and stack of the C SDK
 	sdk/c/check.sh
 
 ##@ Building
-.PHONY: build release maxperf dist sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help help-all
+.PHONY: build release maxperf dist dist-arm64 sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help help-all
 # Includes the tests, because a different set of targets would rebuild the dependencies with different features.
 build: deps ## Build all binaries and tests
 	$(TEST_CARGO) build $(TEST_FLAGS) --bins --tests --examples
@@ -214,12 +217,25 @@ build: deps ## Build all binaries and tests
 release: deps ## Build the release binary
 	cargo build --package pervade-cli --release
 
-maxperf: deps ## Build target/maxperf/pervade with whole-program optimization
-	cargo build --package pervade-cli --profile maxperf
+maxperf: deps ## Build target/maxperf/pervade and pervade-gateway with whole-program optimization
+	cargo build --package pervade-cli --package pervade-gatewayd --profile maxperf
 
 dist: maxperf ## Build the tarball, Debian package, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist
 	@scripts/dist.sh
+
+ARM = aarch64-unknown-linux-gnu
+dist-arm64: deps ## Cross-compile the gateway's Debian package for 64-bit ARM into target/arm64
+	@command -v aarch64-linux-gnu-gcc > /dev/null || { echo "install crossbuild-essential-arm64"; exit 1; }
+	@scripts/install-deps.sh --dist
+	[ -d "$$(rustc --print target-libdir --target $(ARM))" ] || rustup target add $(ARM)
+	CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc CXX=aarch64-linux-gnu-g++ \
+		cargo build --locked --package pervade-gatewayd --profile maxperf --target $(ARM)
+	mkdir -p $(TARGET_DIR)/arm64
+	aarch64-linux-gnu-strip -o $(TARGET_DIR)/arm64/pervade-gateway $(TARGET_DIR)/$(ARM)/maxperf/pervade-gateway
+	scripts/materials.sh /dev/null $(TARGET_DIR)/arm64/NOTICES
+	NOTICES=$(TARGET_DIR)/arm64/NOTICES DEB_HOST_ARCH=arm64 \
+		scripts/deb.sh $(TARGET_DIR)/arm64/pervade-gateway "$$(cargo pkgid pervade-gatewayd | sed 's/.*@//')" $(TARGET_DIR)/arm64
 
 # The SDKs to package.
 SDKS ?= rust javascript python

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packages the maxperf binary into target/dist: a tarball, a Debian package, an SBOM (CycloneDX) and checksums. `make
+# Packages the maxperf binaries into target/dist: a tarball, two Debian packages, an SBOM (CycloneDX) and checksums. `make
 # dist` builds the binary first. The same binary and commit always produce identical packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -15,7 +15,9 @@ trap 'rm -rf "$work"' EXIT
 
 files=$work/$name
 mkdir -p "$files/completions"
-strip --strip-all --remove-section=.comment -o "$files/pervade" "$binary"
+for program in pervade pervade-gateway; do
+  strip --strip-all --remove-section=.comment -o "$files/$program" "$target/maxperf/$program"
+done
 "$binary" completions bash > "$files/completions/pervade"
 "$binary" completions zsh > "$files/completions/_pervade"
 "$binary" completions fish > "$files/completions/pervade.fish"
@@ -30,7 +32,9 @@ tar --create --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --num
   gzip -9 --no-name > "$out/$name.tar.gz"
 
 if command -v dpkg-shlibdeps > /dev/null; then
-  DEBEMAIL=${DEBEMAIL:-$(git log -1 --format=%ce)} NOTICES=$files/THIRD-PARTY-NOTICES scripts/deb.sh "$files/pervade" "$version" "$out"
+  for program in pervade pervade-gateway; do
+    DEBEMAIL=${DEBEMAIL:-$(git log -1 --format=%ce)} NOTICES=$files/THIRD-PARTY-NOTICES scripts/deb.sh "$files/$program" "$version" "$out"
+  done
 fi
 
 (cd "$out" && sha256sum -- * > "$work/sums" && mv "$work/sums" SHA256SUMS)

@@ -42,10 +42,10 @@ tar xf target/dist/*.tar.gz -C /tmp
 stat -c '%s bytes' /tmp/pervade-*/pervade
 
 step 'test the package'
-tests/fresh/package.sh target/dist/*.deb
+tests/fresh/package.sh target/dist/pervade_*.deb
 # Removing the package leaves its keys and blocks in place.
 rm -r /etc/pervade /var/lib/pervade
-tests/fresh/services.sh target/dist/*.deb
+tests/fresh/services.sh target/dist/pervade_*.deb
 
 step 'make test'
 make test
