@@ -1,0 +1,295 @@
+#!/usr/bin/env python3
+"""Measures a gateway at a remote site: its traffic, writes, CPU time and delays. Prints one column per build.
+
+Each build gets a development node, Mosquitto and a proxy that counts and delays the link. Its gateway is the
+`pervade-gateway` next to its binary, or else `pervade gateway`. Every phase fails unless all of its messages reach the chain.
+"""
+import argparse
+import contextlib
+import json
+import os
+import queue
+import random
+import re
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.request
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+MAPPING = ROOT / "contracts/models/climate/json-sensor.mapping.json"
+OWNER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"
+THINGS = f"0x{0x7101:040x}"
+# The proxy sees only payloads. A segment also has IP and TCP headers, a TLS record and an acknowledgment.
+SEGMENT_BYTES, SEGMENT_OVERHEAD = 1400, 52 + 22 + 52
+DAY = 86_400
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return probe.getsockname()[1]
+
+
+def background(work, *arguments):
+    threading.Thread(target=work, args=arguments, daemon=True).start()
+
+
+def until(what, condition, seconds=300):
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError):
+            if result := condition():
+                return result
+        time.sleep(0.05)
+    sys.exit(f"timed out waiting for {what}")
+
+
+class Link:
+    """A TCP proxy with a delay in each direction."""
+
+    def __init__(self, target):
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port, self.target = self.listener.getsockname()[1], target
+        self.bytes, self.delay, self.is_up, self.sockets, self.connected_at = 0, 0, True, [], 0
+        background(self.accept)
+
+    def accept(self):
+        while True:
+            near = self.listener.accept()[0]
+            if not self.is_up:
+                near.close()
+                continue
+            far = socket.create_connection(("127.0.0.1", self.target))
+            if not self.sockets:
+                self.connected_at = time.monotonic()
+            for source, sink in (near, far), (far, near):
+                source.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                self.sockets.append(source)
+                transit = queue.Queue()
+                background(self.read, source, transit)
+                background(self.write, sink, transit)
+
+    def read(self, source, transit):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65_536):
+                self.bytes += len(data) + SEGMENT_OVERHEAD * -(-len(data) // SEGMENT_BYTES)
+                transit.put((time.monotonic() + self.delay, data))
+        transit.put(None)
+
+    @staticmethod
+    def write(sink, transit):
+        with contextlib.suppress(OSError):
+            for due, data in iter(transit.get, None):
+                time.sleep(max(0, due - time.monotonic()))
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+
+    def cut(self):
+        self.is_up = False
+        while self.sockets:
+            with contextlib.suppress(OSError):
+                self.sockets.pop().shutdown(socket.SHUT_RDWR)
+
+
+class Site:
+    """The processes of one build. The node's embedded gateway serves another member's fleet."""
+
+    def __init__(self, binary, block_period, stack):
+        self.binary, self.stack, self.gateway, self.publishers = binary, stack, None, {}
+        own = binary.with_name("pervade-gateway")
+        self.program = [own] if binary.name == "pervade" and own.exists() else [binary, "gateway"]
+        # /tmp can be in memory, where writes are not counted.
+        self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=ROOT / "target")))
+        self.mqtt, self.metrics, port = free_port(), free_port(), free_port()
+        self.url, self.broker, self.link = f"http://127.0.0.1:{port}", f"mqtt://127.0.0.1:{self.mqtt}", Link(port)
+        (self.dir / "broker.conf").write_text(
+            f"listener {self.mqtt} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\nset_tcp_nodelay true\nlog_type error\n")
+        self.spawn("mosquitto", "-c", "broker.conf")
+        self.spawn(binary, "-q", "node", "--dev", "--datadir", "node", "--dev.period", block_period, "--dev.gaslimit", 200_000_000,
+                   "--http.port", port, "--ws.port", port, "--gateway.allow", self.broker)
+        until("the node", lambda: self.rpc("eth_chainId"))
+        (self.dir / "password").touch(0o600)
+        (self.dir / "password").write_text("bench\n")
+        self.cli("keys", "new", "key.json", "--password", "password")
+        self.account = "0x" + json.loads((self.dir / "key.json").read_text())["address"]
+        self.transact(self.account, "0x", ether=1_000)
+
+    def spawn(self, *command, **options):
+        process = subprocess.Popen(list(map(str, command)), cwd=self.dir, text=True, **options)
+        self.stack.callback(lambda: (process.kill(), process.wait()))
+        return process
+
+    def cli(self, *arguments):
+        environment = {**os.environ, "PERVADE_RPC": self.url}
+        return subprocess.check_output([self.binary, *map(str, arguments)], cwd=self.dir, env=environment, text=True)
+
+    def rpc(self, method, *params):
+        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
+        response = json.load(urllib.request.urlopen(urllib.request.Request(self.url, body, {"content-type": "application/json"})))
+        return response["result"] if "result" in response else sys.exit(f"{method}: {response}")
+
+    def transact(self, to, data, ether=0):
+        sent = self.rpc("eth_sendTransaction", {"from": OWNER, "to": to, "data": data, "value": hex(ether * 10**18)})
+        return until("a receipt", lambda: self.rpc("eth_getTransactionReceipt", sent))
+
+    def call(self, to, signature, *words, ether=0):
+        selector = self.rpc("web3_sha3", "0x" + signature.encode().hex())[:10]
+        self.transact(to, selector + "".join(word[2:].rjust(64, "0") for word in words), ether)
+
+    def add_fleet(self, name, *options):
+        self.cli("fleet", "add", f"urn:{name}:{{{{ID}}}}", "--mqtt", f"{self.broker}/{name}", "--device-field", "$.id",
+                 "--mapping", MAPPING, "--admit", 100_000, *options)
+
+    def add_thing(self, name, *options):
+        printed = self.cli("thing", "add", f"urn:{name}", "--gateway", self.account, "--no-check", *options)
+        return re.search(r"^thing .*(0x[0-9a-f]{64})", printed, re.M)[1]
+
+    def start_gateway(self, delay_ms):
+        if self.gateway:
+            self.gateway.terminate()
+            self.gateway.wait()
+        # The builds without a program of their own have no such setting.
+        batch = f"[batch]\ndelay_ms = {delay_ms}\n" if len(self.program) == 1 and delay_ms else ""
+        (self.dir / "gateway.toml").write_text(f"{batch}[[tenant]]\naccount = '{OWNER}'\ngas = 1_000_000_000_000\n")
+        self.gateway, self.sent = self.spawn(
+            *self.program, "--rpc", f"http://127.0.0.1:{self.link.port}", "--key", "key.json", "--password", "password",
+            "--journal-dir", "journal", "--config", "gateway.toml", "--allow", self.broker, "--tenants", OWNER,
+            "--metrics", f"127.0.0.1:{self.metrics}", env={**os.environ, "RUST_LOG": "error"}), 0
+        until("the subscriptions", lambda: (status := self.status())["subscriptions"] == 2 and not status["lookups"])
+
+    def page(self, name):
+        return urllib.request.urlopen(f"http://127.0.0.1:{self.metrics}/{name}").read().decode()
+
+    def status(self):
+        return json.loads(self.page("status"))
+
+    def publish(self, topic, count, devices=1, seconds=0):
+        """Publishes messages of 55 bytes, evenly over a period."""
+        if topic not in self.publishers:
+            command = "mosquitto_pub", "-h", "127.0.0.1", "-p", self.mqtt, "-q", 1, "-t", topic, "-l", "--nodelay"
+            self.publishers[topic] = self.spawn(*command, stdin=subprocess.PIPE).stdin
+        started = time.monotonic()
+        for number in range(count):
+            values = f'"temperature":{random.uniform(10, 30):.2f},"humidity":{random.uniform(30, 70):.1f}'
+            print(f'{{"id":"room-{number % devices:05}",{values}}}', file=self.publishers[topic], flush=True)
+            time.sleep(max(0, started + seconds * (number + 1) / count - time.monotonic()))
+        if topic != "other":
+            self.sent += count
+
+    def drain(self):
+        until(f"{self.sent} published messages", lambda: f'{{outcome="published"}} {self.sent}\n' in self.page("metrics"))
+
+    def proc(self, name, field):
+        return int(re.search(rf"^{field}:\s*(\d+)", Path(f"/proc/{self.gateway.pid}/{name}").read_text(), re.M)[1])
+
+    def cost(self, work):
+        """Returns the bytes on the link, the bytes written and the CPU seconds of the gateway during `work`."""
+        def counters():
+            ticks = Path(f"/proc/{self.gateway.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
+            return self.link.bytes, self.proc("io", "write_bytes"), sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+        before = counters()
+        work()
+        return [after - start for start, after in zip(before, counters())]
+
+
+def small_site(site, options):
+    period, settle = options.period, min(options.period, 20)
+    site.start_gateway(period * 1_000)
+    # A device's first message enrolls it, and its second has it looked up.
+    for _ in range(2):
+        site.publish("site", 10, 10)
+        site.drain()
+    time.sleep(settle)
+    yield "Small site, idle: MB a day", site.cost(lambda: time.sleep(period))[0] * DAY / period / 1e6
+    yield "Small site: MiB of memory", site.proc("status", "VmRSS") / 1024
+
+    def one_period():
+        site.publish("site", 10, 10, period)
+        site.drain()
+    traffic, written, _ = site.cost(one_period)
+    yield "Small site: MB a day", traffic * DAY / period / 1e6
+    yield "Small site: MB written a day", written * DAY / period / 1e6
+    background(site.publish, "other", options.devices, options.devices, period)
+    yield "Small site, another member is busy: MB a day", site.cost(one_period)[0] * DAY / period / 1e6
+    site.link.cut()
+    until("the outage", lambda: site.status()["problem"])
+    site.link.is_up = True
+    reconnect = lambda: (until("the link", lambda: not site.status()["problem"]), time.sleep(settle / 4))
+    yield f"Reconnection with {options.devices:,} foreign devices: kB", site.cost(reconnect)[0] / 1e3
+
+
+def large_site(site, options):
+    count, devices = options.messages, options.devices
+    site.start_gateway(0)
+    site.publish("site", devices, devices)
+    site.drain()
+    _, written, cpu = site.cost(lambda: (site.publish("site", count, devices, count / options.rate), site.drain()))
+    yield f"At {options.rate:,}/s: bytes written per message", written / count
+    yield f"At {options.rate:,}/s: µs of CPU per message", cpu / count * 1e6
+
+    commands, site.link.delay = queue.Queue(), 0.025
+    valve = site.spawn("mosquitto_sub", "-h", "127.0.0.1", "-p", site.mqtt, "-t", "valve", stdout=subprocess.PIPE)
+    background(lambda: [commands.put(time.monotonic()) for _ in valve.stdout])
+
+    def reflex():
+        started = time.monotonic()
+        site.publish("sensor", 1)
+        return (commands.get(timeout=300) - started) * 1e3
+    yield "50 ms away: ms from reading to contract to device", statistics.median(time.sleep(1) or reflex() for _ in range(9))
+    site.drain()
+    site.link.cut()
+    site.publish("site", count, devices)
+    until("the backlog", lambda: site.status()["messages"] == count)
+    site.link.is_up = True
+    until("the first batch", lambda: site.status()["messages"] < count)
+    yield f"50 ms away: ms for the same behind {count:,} messages", reflex()
+    site.drain()
+    yield "50 ms away: messages/s of a backlog", count / (time.monotonic() - site.link.connected_at)
+
+
+def measure(binary, phase, block_period, options):
+    with contextlib.ExitStack() as stack:
+        site = Site(binary.resolve(), block_period, stack)
+        site.add_fleet("other")
+        site.add_fleet("site", "--gateway", site.account, "--no-check")
+        sensor = site.add_thing("sensor", "--mqtt", f"{site.broker}/sensor", "--mapping", MAPPING)
+        form = {"href": f"{site.broker}/valve", "op": "writeproperty"}
+        (site.dir / "valve.json").write_text(json.dumps({
+            "@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "urn:valve", "title": "Valve", "security": "none",
+            "securityDefinitions": {"none": {"scheme": "nosec"}}, "properties": {"open": {"type": "boolean", "forms": [form]}}}))
+        valve = site.add_thing("valve", "--description", "valve.json")
+        contract = site.transact(None, "0x" + (ROOT / "tests/contracts/Reflex.hex").read_text().strip())["contractAddress"]
+        for thing in sensor, valve:
+            site.call(THINGS, "grant(bytes32,address,uint8,uint64)", thing, contract, "0xf", hex(2**64 - 1))
+        site.call(THINGS, "fund(address)", contract, ether=100)
+        site.call(contract, "connect(bytes32,bytes32)", sensor, valve, ether=100)
+        results = {"Program: MB": site.program[0].stat().st_size / 1e6}
+        for name, value in phase(site, options):
+            print(f"{binary}: {name}: {value:,.1f}", file=sys.stderr)
+            results[name] = value
+        return results
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binaries", nargs="+", type=Path, help="the `pervade` binary of each build")
+    parser.add_argument("--period", type=int, default=60, help="seconds between the messages of each of the small site's ten devices")
+    parser.add_argument("--devices", type=int, default=2_000, help="devices of the large site and of the other member")
+    parser.add_argument("--messages", type=int, default=10_000, help="messages under load and in the backlog")
+    parser.add_argument("--rate", type=int, default=1_000, help="messages per second under load")
+    options = parser.parse_args()
+    os.environ["PATH"] += ":/usr/sbin"
+    (ROOT / "target").mkdir(exist_ok=True)
+    columns = [measure(binary, small_site, "1s", options) | measure(binary, large_site, "50ms", options) for binary in options.binaries]
+    print("| |", " | ".join(map(str, options.binaries)), "|\n" + "|---" * (len(columns) + 1) + "|")
+    for name in columns[0]:
+        print(f"| {name} |", " | ".join(f"{column[name]:,.1f}" for column in columns), "|")
+
+
+if __name__ == "__main__":
+    main()
