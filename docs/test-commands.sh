@@ -29,6 +29,7 @@ stop_node() {
 trap 'stop_node; rm -rf "$work"' EXIT
 mkdir "$work/bin"
 ln -s "$binary" "$work/bin/pervade"
+ln -s "${binary%/*}/pervade-gateway" "$work/bin/"
 venv=${PERVADE_CLIENTS_VENV:-$root/tests/clients/.venv}
 clients=$root/tests/clients
 for tool in "$clients"/node_modules/@foundry-rs/*/bin/*; do ln -s "$tool" "$work/bin/"; done
