@@ -88,3 +88,34 @@ async fn a_second_command_adds_to_a_meter_with_a_hundred_registers() -> eyre::Re
     assert_eq!(printed(&add(2, "--register door=holding:0,bit=8 --replace")?, "removed"), "r0,");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_command_adds_a_topic_or_a_polled_url() -> eyre::Result<()> {
+    use std::io::{BufRead, BufReader, Write};
+    let (dir, device) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0")?);
+    let address = device.local_addr()?;
+    std::thread::spawn(move || {
+        for mut client in device.incoming().flatten() {
+            let _ = BufReader::new(&client).lines().map_while(Result::ok).find(String::is_empty);
+            let _ = client.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 7\r\n\r\n{\"c\":3}");
+        }
+    });
+    let rule = pervade_tests::gateway::allow("http", "127.0.0.1", "127.0.0.1", address.port());
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, &rule).await?;
+    let add = |name: &str, source: &str| {
+        let mapping = super::explain::mapping(dir.path(), name)?;
+        testbed.run(&format!("thing add urn:example:esp --property {name} {source} {mapping}"))
+    };
+    add("a", "--mqtt BROKER/a --drop-repeats")?;
+    add("b", "--mqtt BROKER/b")?;
+    let added = add("c", &format!("--http http://{address}/status --interval 86400"))?;
+    values(&testbed, &added, 1).await?;
+    let telegram = json!({"a": 1, "ts": UNIX_EPOCH.elapsed()?.as_secs() * 1_000}).to_string();
+    for payload in [telegram.as_str(), telegram.as_str(), r#"{"a":4}"#] {
+        testbed.publish("a", payload).await?;
+    }
+    values(&testbed, &added, 3).await?;
+    testbed.publish("b", r#"{"b":2}"#).await?;
+    assert_eq!(json!(values(&testbed, &added, 4).await?), json!([3, 1, 4, 2]));
+    Ok(())
+}
