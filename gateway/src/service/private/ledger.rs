@@ -18,8 +18,7 @@ use async_trait::async_trait;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrivateStreams;
 use pervade_private_streams::{DeviceMessage, encode_messages};
-use pervade_rpc_types::{PrivateBatchHeader, PrivateSubmission};
-use serde::Deserialize;
+use pervade_rpc_types::{PrivateBatchHeader, PrivateStaging, PrivateSubmission};
 use serde_json::json;
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 use tokio::sync::oneshot;
@@ -82,19 +81,12 @@ impl Ledger for NodeLedger<'_> {
     }
 
     async fn stage(&mut self, sequence: u64, mut messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, Hold> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Staging {
-            #[serde(flatten)]
-            header: PrivateBatchHeader,
-            #[serde(default)]
-            not_enrolled: BTreeSet<String>,
-        }
         let (stream, gateway, count) = (self.stream, self.context.own, messages.len());
         let encoded = encode_messages(&messages).into();
         let params = json!([PrivateSubmission { stream, gateway, sequence: U64::from(sequence), messages: encoded }]);
-        let Staging { header, not_enrolled } =
+        let PrivateStaging { header, not_enrolled } =
             self.context.chain.rpc("pervade_submitPrivateBatch", params).await.map_err(node_hold)?;
+        let not_enrolled = BTreeSet::from_iter(not_enrolled);
         messages.retain(|message| !not_enrolled.contains(&message.device_id));
         if messages.len() < count {
             count_messages("unenrolled", count - messages.len());
