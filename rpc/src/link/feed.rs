@@ -25,7 +25,11 @@ use std::{
 };
 
 /// The events whose first argument is a request.
-const REQUEST_EVENTS: &[B256] = &[IThings::Requested::SIGNATURE_HASH, IThings::StatusChanged::SIGNATURE_HASH, IFleetCommands::DevicesUpdated::SIGNATURE_HASH];
+const REQUEST_EVENTS: &[B256] = &[
+    IThings::Requested::SIGNATURE_HASH,
+    IThings::StatusChanged::SIGNATURE_HASH,
+    IFleetCommands::DevicesUpdated::SIGNATURE_HASH,
+];
 /// The events that change the thing in their first argument.
 const THING_EVENTS: &[B256] = &[
     IThings::MinTrustLevelSet::SIGNATURE_HASH,
@@ -241,7 +245,11 @@ impl Scan<'_> {
         if self.update.invalidates {
             *shared = Shared::default();
         }
-        for (thing, consumer) in self.update.requests.iter().map(|request| (request.thing, request.requester)) {
+        let addressed = self.update.requests.iter().flat_map(|request| {
+            let instances = request.devices.iter().filter(move |_| !request.private).map(|listed| listed.device);
+            std::iter::once(request.thing).chain(instances).map(move |thing| (thing, request.requester))
+        });
+        for (thing, consumer) in addressed {
             if shared.bytes >= SHARED_BYTES_MAX || !shared.grants.insert((thing, consumer)) {
                 continue;
             }

@@ -81,7 +81,8 @@ impl Mirror {
         let (pending, bytes) = self.pending.get_or_insert_default();
         let logs = update.logs.iter().chain(update.batches.iter().flat_map(|batch| &batch.rejections));
         let batches = update.batches.iter().map(|batch| batch.encoded.as_ref().map_or(0, |encoded| encoded.len()));
-        let requests = update.requests.iter().map(|request| request.input.len());
+        let requests =
+            update.requests.iter().map(|request| request.input.len() + size_of_val(request.devices.as_slice()));
         *bytes +=
             logs.map(|log| log.data.len()).chain(batches).chain(requests).map(|data| data + ITEM_BYTES).sum::<usize>();
         if pending.has_gap || update.has_gap || *bytes > PUSHED_BYTES_MAX {

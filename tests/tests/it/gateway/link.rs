@@ -114,7 +114,7 @@ async fn traffic_depends_only_on_the_site_and_its_node_sees_its_faults() -> eyre
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_need_no_round_trips() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut site = CommandSite::start(dir.path(), &[ActuatorProtocol::Mqtt], 1).await?;
+    let mut site = CommandSite::start(dir.path(), &[ActuatorProtocol::Mqtt], 1, 2).await?;
     site.actuators[0].wake().await?;
     let mut totals = Vec::new();
     for _ in 0..5 {
