@@ -65,7 +65,7 @@ fn cause(code: u16, is_read: bool) -> Option<(&'static str, &'static str, &'stat
         (7, _) => {
             ("received", "the request is invalid or not allowed", "check it against the gateway's [[allow]] rules")
         }
-        (1, false) => ("received", "the outcome of the command is unknown", CHECK),
+        (1, false) => ("received", "the outcome of the command is unknown, or differs between its devices", CHECK),
         (9, false) => ("received", "a newer write has replaced it", "see that request"),
         (_, false) => ("received", "the command was handed over, but not confirmed", CHECK),
         (1, true) => ("received", "the device did not respond in time", TRY),

@@ -19,6 +19,7 @@ use alloy_primitives::{Address, B256, Bytes};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn};
 use pervade_rpc_types::REPLAY_DESCRIPTION;
+use pervade_semantics::WorkCounter;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use std::{
@@ -154,6 +155,12 @@ impl Intake {
         let is_plain_thing = self.feed.private.is_none() && !self.feed.is_fleet;
         while let Ok(signed) = envelope::read(&message.body, self.feed.source) {
             message.body = (is_plain_thing && signed.thing == self.feed.source).then_some(signed.payload.0)?;
+        }
+        // A meter's key is bound to its mapping, so the chain would reject the record and the letter would be lost.
+        let read =
+            self.feed.decoder.get()?.read(B256::ZERO, &message.body, letter.arrived_at_ms, &mut WorkCounter::default());
+        if read.is_ok_and(|decoded| decoded.signed.is_some()) {
+            return None;
         }
         let Decoded::Usable(parts) = self.decode(&message, letter.arrived_at_ms).await else { return None };
         Some((self.convert(&mut message, &parts, letter.arrived_at_ms).ok()??, parts))
