@@ -65,7 +65,8 @@ impl Session {
     /// Returns the gas limit for the claim or report of a command that has no other gateway and no mapping. It is twice
     /// the estimate for a similar one. If the call has to be repeated, it is estimated again.
     async fn command_gas(&self, state: &mut ServiceState, id: U256, call: &Call) -> Result<Option<u64>, GatewayError> {
-        let request = state.commands.as_ref().and_then(|commands| commands.backlog.get(id)).map(|(request, _)| request);
+        let request =
+            state.commands.as_ref().and_then(|commands| commands.backlog.get(id.into())).map(|(request, _)| request);
         let Some(request) = request.filter(|request| request.gateways.len() == 1 && request.mapping_id.is_zero())
         else {
             return Ok(None);
