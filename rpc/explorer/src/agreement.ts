@@ -2,6 +2,7 @@
 import type { Abi } from "viem";
 import { decodeFunctionResult, encodeFunctionData, keccak256, parseAbi, toHex } from "viem/utils";
 import coldChain from "../../../tests/contracts/ColdChain.hex";
+import metered from "../../../tests/contracts/Metered.hex";
 import { THINGS, readPrecompile, topic } from "./chain";
 import { modelOfMapping, properties } from "./components/properties";
 import { unlessReverted } from "./directory";
@@ -16,12 +17,13 @@ const abi: Abi = parseAbi([
   "function payment() view returns (address, uint128, uint128)",
   "function credit(address) view returns (uint256)",
   "function amountFor((uint64 exposedSeconds, uint64 gapSeconds, uint64 arrivalTime)) view returns (uint256)",
+  "function collateral() view returns (uint128)",
   "function allowedSeconds() view returns (uint32)",
   "function penaltyPerSecond() view returns (uint128)",
 ]);
 
 /** The creation code of this release's templates. */
-const TEMPLATES = { "cold-chain": coldChain };
+const TEMPLATES = { "cold-chain": coldChain, metered };
 const PHASES = ["Offered", "Accepted", "Funded", "Settled"] as const;
 const STAGES = ["Proposed", "Measuring", "Grace", "Stating", "Collecting", "Ruling", "Final", "Canceled"] as const;
 const ROLES = ["supplier", "customer", "arbiter"] as const;
@@ -78,5 +80,10 @@ export async function readAgreement(address: Hex) {
   });
   const parties = await Promise.all(ROLES.slice(0, isPrivate ? 3 : 2).map(party));
   const penalty = template === "cold-chain" ? { free: await view<number>("allowedSeconds"), perSecond: await view<bigint>("penaltyPerSecond") } : undefined;
-  return { terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
+  const total = await unlessReverted(read<{ meters: Hex }>("totalTermsOf"));
+  const metering = total && {
+    meters: await cached(`meters ${total.meters}`, () => readPrecompile<readonly { key: Hex }[]>(THINGS, "metersOf", [total.meters])),
+    collateral: await view<bigint>("collateral"),
+  };
+  return { metering, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
 }

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { type Agreement, type Priced, readAgreement } from "../agreement";
 import { STATES } from "../describe/triggers";
-import { count, decimal, ether, formatQuantity, propertyName, span } from "../format";
+import { count, decimal, ether, formatQuantity, plural, propertyName, span } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { Badge, DetailList, Panel, QueryView, Time } from "./layout";
@@ -64,7 +64,7 @@ function next({ stage, phase, deadline }: Agreement): ComponentChildren {
 }
 
 function conditions(agreement: Agreement): Item[] {
-  const { terms, property, penalty } = agreement;
+  const { terms, property, penalty, metering } = agreement;
   const points = terms.destination.map(point);
   const limit = property && `${propertyName(property.iri, terms.property)} is ${STATES[terms.comparison]} ${formatQuantity(terms.threshold, terms.exponent, property.unit)}`;
   return [
@@ -72,6 +72,8 @@ function conditions(agreement: Agreement): Item[] {
     ["Subject", BigInt(terms.subject) !== 0n && <span class="code">{terms.subject}</span>],
     ["Mapping", <span class="code">{terms.mappingId}</span>],
     ["Breach", limit && `Each slot of ${span(terms.interval)} that lacks readings, or in which the ${limit}`],
+    ["Meters", metering && <>{plural(metering.meters.length, "meter")}, billed by the tariff that <code>pervade agreement show</code> prints</>],
+    ["Collateral", metering && <>{amount(agreement, metering.collateral)}, which is the most that the supplier can owe</>],
     ["Arrival", points.length > 0 && (points.length === 1 ? `Within ${count(terms.radiusMeters)} m of ${points[0]}` : `In the polygon ${points.join(", ")}`)],
     ["Period", <>{at(terms.startTime)} until {at(terms.endTime)}, and {span(terms.graceSeconds)} for stored readings</>],
     ["Price", <>At most {amount(agreement, agreement.price)}</>],
@@ -80,11 +82,12 @@ function conditions(agreement: Agreement): Item[] {
 }
 
 function trust(agreement: Agreement): Item[] {
-  const { terms, template, isPrivate } = agreement;
-  const unsigned = warning(`No key is pinned, so the supplier ${isPrivate ? "" : "and the device's gateways "}can invent or omit readings.`);
+  const { terms, template, isPrivate, metering } = agreement;
+  const keyless = (metering?.meters ?? [terms]).filter(({ key }) => key === "0x").length;
+  const unsigned = warning(`No key is pinned${metering ? ` for ${plural(keyless, "meter")}` : ""}, so the supplier ${isPrivate ? "" : "and the device's gateways "}can invent or omit readings.`);
   return [
     ["Code", template ? `This release's ${template} template` : warning("This is not a known deployment of a template, and may pay anything. Review its source and constructor.")],
-    ["Readings", terms.key === "0x" ? unsigned : <>Both parties trust that only the device can use the key <span class="code">{terms.key}</span></>],
+    ["Readings", keyless > 0 ? unsigned : metering ? "Both parties trust that only the meters can use their pinned keys." : <>Both parties trust that only the device can use the key <span class="code">{terms.key}</span></>],
     ["Token", BigInt(agreement.token) !== 0n && "Both parties trust whoever controls the token."],
     ["Disputes", isPrivate && <>Both parties trust the arbiter, which sees the readings and decides if their nodes do not agree within {span(terms.responseSeconds)}. A party that is wrong pays it {amount(agreement, agreement.fee)}.</>],
   ];
