@@ -17,7 +17,7 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 28] = [
+const LAYERS: [&str; 29] = [
     "pervade-fs",
     "pervade-tls",
     "pervade-host",
