@@ -236,8 +236,8 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
     assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![2]));
     let topics = [IThings::Published::SIGNATURE_HASH, fixture.thing, B256::with_last_byte(1)];
     for (hash, remaining) in [(B256::ZERO, 1), (fixture.state.usage.pending()[0], 0)] {
-        let log = json!({ "topics": topics, "data": "0x", "blockNumber": "0x1", "transactionHash": hash });
-        fixture.session.on_message_log(&serde_json::from_value(log).unwrap());
+        let log = pervade_link::ThingsLog { topics: topics.to_vec(), data: Bytes::new(), transaction_hash: hash };
+        fixture.session.on_message_log(&log);
         assert_eq!(fixture.remaining().await.len(), remaining);
     }
 }
