@@ -3,7 +3,7 @@ use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER,
     bundled_mappings::{bundled, define},
     gateway_attestation::{attest, message, sensor},
-    harness, send, trigger,
+    harness_of, send, trigger,
 };
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolEvent;
@@ -12,6 +12,7 @@ use pervade_contracts::{
     IMeasurements::{self, MeasurementTerms},
     ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
+    ProtocolVersion,
     batch::{self, Batch, Entry, Stream},
 };
 use pervade_evm_ext::test_utils::Harness;
@@ -36,7 +37,7 @@ struct Station {
 
 impl Station {
     fn new() -> Self {
-        let mut harness = harness();
+        let mut harness = harness_of(ProtocolVersion::LATEST);
         harness.evm.ctx.block.timestamp = U256::from(END);
         let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
         let mut station = Self { harness, thing, mapping: B256::ZERO };
