@@ -363,11 +363,4 @@ mod tests {
         shutdown.trigger();
         server.await.unwrap();
     }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn reads_process_memory_and_cpu_time() {
-        assert!(resident_bytes().unwrap() > 100_000.0);
-        assert!(cpu_seconds().unwrap() >= 0.0);
-    }
 }

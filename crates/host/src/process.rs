@@ -35,3 +35,14 @@ fn cpu_seconds() -> Option<f64> {
     let system: f64 = fields.next()?.parse().ok()?;
     Some((user + system) / TICKS_PER_SECOND)
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_process_memory_and_cpu_time() {
+        assert!(resident_bytes().unwrap() > 100_000.0);
+        assert!(cpu_seconds().unwrap() >= 0.0);
+    }
+}
