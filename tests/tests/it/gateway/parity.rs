@@ -80,3 +80,25 @@ async fn backlog_gives_the_same_exports_and_complete_bundles_on_both_paths_despi
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn device_beyond_the_quota_waits_for_its_enrollment_on_both_paths() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
+    for (path, flags) in PATHS.into_iter().zip(["--admit 1", "--admit 1 --private"]) {
+        let (fleet, mapping) = (format!("urn:{path}:{{{{N}}}}"), "models/climate/json-sensor.mapping.json");
+        testbed.run(&format!("fleet add {fleet} --mqtt BROKER/{path}/{{{{N}}}} --mapping {mapping} {flags}"))?;
+        for (device, label) in [("first", "\ndevice "), ("a", "\nwaiting ")] {
+            testbed.publish(&format!("{path}/{device}"), r#"{"temperature":1}"#).await?;
+            wait_until(label, async || Ok(testbed.run(&format!("fleet show {fleet}"))?.contains(label))).await?;
+        }
+        assert!(export(&testbed, path, "--from 1h")?.0.is_empty());
+        testbed.run(&format!("fleet enroll {fleet} --waiting"))?;
+        wait_until("a reading of the enrolled device", async || {
+            testbed.publish(&format!("{path}/a"), r#"{"temperature":2}"#).await?;
+            Ok(export(&testbed, path, "--from 1h")?.0.iter().any(|reading| reading[1] == "2.00"))
+        })
+        .await?;
+    }
+    Ok(())
+}
