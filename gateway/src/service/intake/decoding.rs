@@ -5,7 +5,7 @@ use super::{
     split::{self, Fit},
 };
 use crate::{
-    Delivery, InboundMessage, MessageId,
+    Delivery, InboundMessage, Journal, MessageId,
     service::{
         dead_letters::{Acknowledge, Letter},
         diagnosis::with_advice,
@@ -47,7 +47,7 @@ pub(super) struct Unpublishable {
     pub(super) is_packed: bool,
 }
 
-fn decode(feed: &Feed, body: &[u8], arrived_ms: u64) -> Decoded {
+fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journal) -> Decoded {
     let signed = envelope::read(body, feed.source).ok();
     let (payload, time_ms) = match &signed {
         Some(signed) if signed.mappingId == feed.mapping => (&signed.payload[..], signed.observedAtMs),
@@ -61,6 +61,8 @@ fn decode(feed: &Feed, body: &[u8], arrived_ms: u64) -> Decoded {
     if signed.is_none() && !result.as_ref().is_ok_and(|decoded| decoded.rejected.is_empty()) {
         match split::fit(mapping, payload) {
             Fit::Whole => {}
+            // A clock that is behind would put all of their readings in the future.
+            Fit::Parts(found) if !journal.is_clock_set() => return Decoded::Usable(found),
             Fit::Parts(found) => parts = found,
             Fit::TooLarge => return Decoded::TooLarge,
         }
@@ -84,10 +86,12 @@ impl Intake {
             return Decoded::Usable(Vec::new());
         }
         if message.body.len() <= INLINE_BYTES_MAX {
-            return decode(&self.feed, &message.body, arrived_ms);
+            return decode(&self.feed, &message.body, arrived_ms, &self.to.journal);
         }
-        let (feed, body) = (self.feed.clone(), message.body.clone());
-        tokio::task::spawn_blocking(move || decode(&feed, &body, arrived_ms)).await.unwrap_or(Decoded::Unknown)
+        let (feed, body, journal) = (self.feed.clone(), message.body.clone(), self.to.journal.clone());
+        tokio::task::spawn_blocking(move || decode(&feed, &body, arrived_ms, &journal))
+            .await
+            .unwrap_or(Decoded::Unknown)
     }
 
     /// Returns the acknowledgment of a journaled message, which first stores a dead letter if the message needs one. The
@@ -111,7 +115,7 @@ impl Intake {
         let acknowledge: Acknowledge = Box::new(move || ack_handle.accept());
         let Some(letter) = letter else { return acknowledge };
         // Without a clock, the gateway may find a timestamp implausible that the chain accepts.
-        let may_count = !self.to.journal.is_clock_set()
+        let may_count = (!self.to.journal.is_clock_set() && matches!(decoded, Decoded::Invalid(_)))
             || verdict != DeliveryStatus::New
             || matches!(decoded, Decoded::TooLarge | Decoded::Unknown);
         self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)

@@ -103,3 +103,11 @@ async fn private_letters_need_the_secret_and_keep_what_cannot_be_unpacked() {
     letters.erase_all(B256::ZERO).await.unwrap();
     assert!(letters.private_streams().is_empty());
 }
+
+#[tokio::test]
+async fn a_backlog_is_split_although_the_clock_is_not_set() {
+    let directory = tempfile::tempdir().unwrap();
+    let rule = json!({"each": "$", "value": "@.v", "time": {"path": "@.ts", "format": "unix-s"}});
+    let backlog = json!(vec![json!({"v": 1, "ts": u32::MAX}); 300]).to_string();
+    assert_eq!(receive(directory.path(), feed(rule), &[backlog.as_bytes()]).await.journal.all().await.len(), 2);
+}
