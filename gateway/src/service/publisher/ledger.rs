@@ -259,7 +259,9 @@ impl Ledger {
     pub(super) fn needs_flag(&self, source: B256, pending: &Pending, has_peers: bool) -> bool {
         let doubts = self.doubts(source);
         let state = doubts.apply(*pending).state;
-        state.is_doubtful || (has_peers && state.is_uncovered) || (doubts.arrived_ms > 0 && pending.state.is_uncovered)
+        // Without other gateways, only the batches from before a restore are remembered, and can be forgotten.
+        let is_forgotten = |known: &SourceState| doubts.arrived_ms > 0 && state.earliest_ms < known.horizon_ms;
+        state.is_doubtful || (state.is_uncovered && (has_peers || self.sources.get(&source).is_some_and(is_forgotten)))
     }
 
     pub(super) fn doubts(&self, source: B256) -> Doubts {
