@@ -1,8 +1,8 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
-    admin, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters, modules, net,
-    observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things, trace,
-    txpool, web3,
+    admin, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters, modules,
+    net, observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things,
+    trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 

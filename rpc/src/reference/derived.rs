@@ -1,8 +1,8 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
     AggregatePage, BillPage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage,
-    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing,
-    RequestPage, ThingPage, TypedDataDomain,
+    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RequestPage, ThingPage,
+    TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
