@@ -86,7 +86,7 @@ impl Haystack {
         }
         self.add("a file name", place.as_bytes());
         let is_decoded = path.with_file_name("CURRENT").is_file();
-        match fs::read(path) {
+        match fs::read(path).map(without_padding) {
             Ok(bytes) if is_decoded || str::from_utf8(&bytes).is_ok() => self.add(place, bytes),
             Ok(bytes) => self.add_inflated(&place, bytes),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -137,6 +137,16 @@ impl Haystack {
         ensure!(!markers.is_empty() && missing.is_empty(), "the search does not find {missing:?}");
         Ok(())
     }
+}
+
+/// Shortens the zeros at the end of a preallocated file, which would take most of the time of a search. More of them
+/// remain than any marker has.
+fn without_padding(mut bytes: Vec<u8>) -> Vec<u8> {
+    const PAGE: usize = 4_096;
+    while bytes.ends_with(&[0; 2 * PAGE]) {
+        bytes.truncate(bytes.len() - PAGE);
+    }
+    bytes
 }
 
 /// Returns the concatenated output of the DEFLATE streams at all offsets.
