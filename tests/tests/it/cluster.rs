@@ -67,9 +67,13 @@ async fn four_validators_survive_a_kill_and_serve_a_follower() {
     }
     cluster.assert_same_block(included).await.unwrap();
 
+    // A validator that created its sign state after block 1 sits out the next two heights. This is the second one.
+    let hash = transfer(cluster.node(0), 1).await;
+    cluster.node(3).wait_for_receipt(&hash, WAIT).await.unwrap();
+
     // Three of four validators keep deciding blocks, and the killed one catches up after a restart.
     cluster.kill(2).unwrap();
-    let hash = transfer(cluster.node(0), 1).await;
+    let hash = transfer(cluster.node(0), 2).await;
     cluster.node(1).wait_for_receipt(&hash, WAIT).await.unwrap();
     cluster.start(&[2]).await.unwrap();
     cluster.node(2).wait_for_receipt(&hash, WAIT).await.unwrap();
@@ -77,7 +81,7 @@ async fn four_validators_survive_a_kill_and_serve_a_follower() {
     // A new follower syncs from genesis and forwards transactions.
     let follower = cluster.follower("follower").await.unwrap();
     follower.wait_for_receipt(&hash, WAIT).await.unwrap();
-    let hash = transfer(&follower, 2).await;
+    let hash = transfer(&follower, 3).await;
     for index in 0..4 {
         cluster.node(index).wait_for_receipt(&hash, WAIT).await.unwrap();
     }
