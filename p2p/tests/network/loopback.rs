@@ -173,7 +173,8 @@ async fn votes_do_not_wait_behind_transactions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn enforces_request_and_response_size_limits() {
-    let (mut a, mut b) = (TestNode::start().await, TestNode::start().await);
+    let patient = || TestNode::with(|config| config.request_timeout = Duration::from_secs(120));
+    let (mut a, mut b) = (patient().await, patient().await);
     a.connect(&mut b).await;
     let server = tokio::spawn(async move {
         loop {

@@ -3,7 +3,7 @@
 use pervade_tests::crash::{CrashKind, CrashReport, CrashRun};
 use std::time::Duration;
 
-/// The maximum startup time after a crash.
+/// The maximum startup time after a crash. Only the slow tests check it, because they have the machine to themselves.
 const START_MAX: Duration = Duration::from_secs(2);
 
 async fn crash(kind: CrashKind, rounds: usize, seed: u64) -> CrashReport {
@@ -25,14 +25,14 @@ fn assert_nothing_lost(report: &CrashReport, rounds: usize) {
     );
     assert_eq!(report.rounds, rounds);
     assert!(report.acknowledged.0 > 0 && report.acknowledged.1 > 0, "the load made no progress: {}", report.summary());
-    assert!(report.slowest_start() < START_MAX, "{}", report.summary());
 }
 
 fn power_loss() -> CrashKind {
     CrashKind::PowerLoss { ignore_syncs_of: None }
 }
 
-/// Asserts that the test detects data loss within `rounds` when syncs of the given files are ignored.
+/// Asserts that the test detects data loss within `rounds` when syncs of the given files are ignored. A random
+/// power loss can spare the unsynced data, and the series ends at the first one that does not.
 async fn assert_loss_detected(ignored: &str, rounds: usize) {
     let kind = CrashKind::PowerLoss { ignore_syncs_of: Some(ignored.to_owned()) };
     let report = crash(kind, rounds, random_seed()).await;
@@ -51,20 +51,24 @@ async fn power_loss_under_load_loses_nothing_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn detects_missing_sync_of_database_log() {
-    assert_loss_detected("db/*.log", 10).await;
+    assert_loss_detected("db/*.log", 40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn detects_missing_sync_of_pool_journal() {
-    assert_loss_detected("txpool/*", 10).await;
+    assert_loss_detected("txpool/*", 40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_kill_9_fifty_times_loses_nothing_acknowledged() {
-    assert_nothing_lost(&crash(CrashKind::Kill, 50, random_seed()).await, 50);
+    let report = crash(CrashKind::Kill, 50, random_seed()).await;
+    assert_nothing_lost(&report, 50);
+    assert!(report.slowest_start() < START_MAX, "{}", report.summary());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_power_loss_fifty_times_loses_nothing_acknowledged() {
-    assert_nothing_lost(&crash(power_loss(), 50, random_seed()).await, 50);
+    let report = crash(power_loss(), 50, random_seed()).await;
+    assert_nothing_lost(&report, 50);
+    assert!(report.slowest_start() < START_MAX, "{}", report.summary());
 }
