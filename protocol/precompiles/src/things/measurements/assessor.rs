@@ -7,10 +7,13 @@ use super::{
 };
 use crate::{
     Frame,
-    things::{Result, private::Decoder},
+    things::{
+        Result,
+        private::{Decoder, Unmetered},
+    },
 };
 use alloy_primitives::{B256, U256};
-use pervade_attestation::{CountingMeter, KeyType};
+use pervade_attestation::KeyType;
 use pervade_contracts::{
     IMeasurements::{MeasurementFault, MeasurementTerms, Outcome},
     ITotals::{self, Total},
@@ -152,7 +155,7 @@ impl Assessor {
             let time_ms = EventTime::of_message(claimed, message.time_ms).ms;
             return Some((None, time(time_ms), decode(time_ms)?.observations));
         };
-        let (signer, meter) = (Signer { tag, key, domain: self.domain }, &mut CountingMeter::default());
+        let (signer, meter) = (Signer { tag, key, domain: self.domain }, &mut Unmetered(self.rules));
         let readings =
             pervade_readings::read(message, Some(signer), self.rules, meter, |_, time_ms| decode(time_ms)).ok()?;
         let signed = readings.signed?;

@@ -1,7 +1,7 @@
 //! [`Decoder`]: decodes private messages in the same way on chain and off chain.
 use crate::{Frame, PrecompileError, meter::GasMeter, semantics::PayloadDecoder, things::Result};
 use alloy_primitives::B256;
-use pervade_attestation::{AttestationLimits, CountingMeter, Exhausted, Work};
+use pervade_attestation::{AttestationLimits, Exhausted, Work};
 use pervade_contracts::{Rules, SigningDomain, private::MessageRef};
 use pervade_readings::{DeviceKey, MessageFault, Readings, Signer};
 use pervade_semantics::{DecodedPayload, Error, EventTime, Meter};
@@ -22,7 +22,17 @@ impl fmt::Debug for Decoder {
 }
 
 /// A meter that charges nothing. The limits of the mapping still bound the work.
-struct Unmetered(&'static Rules);
+pub(in crate::things) struct Unmetered(pub(in crate::things) &'static Rules);
+
+impl pervade_attestation::Meter for Unmetered {
+    fn spend(&mut self, _work: Work) -> std::result::Result<(), Exhausted> {
+        Ok(())
+    }
+
+    fn limits(&self) -> &'static AttestationLimits {
+        &self.0.attestation
+    }
+}
 
 impl Meter for Unmetered {
     fn spend(&mut self, _work: u64) -> std::result::Result<(), Error> {
@@ -100,7 +110,7 @@ impl Decoder {
         message: MessageRef<'_>,
     ) -> std::result::Result<Readings, MessageFault> {
         let signer = key.map(|key| Signer { tag, key, domain: self.domain });
-        pervade_readings::read(message, signer, self.rules, &mut CountingMeter::default(), |_, time_ms| {
+        pervade_readings::read(message, signer, self.rules, &mut Unmetered(self.rules), |_, time_ms| {
             self.decode(tag, time_ms, message.payload, time_ms / 1_000).ok()
         })
     }

@@ -27,6 +27,7 @@ pub use super::triggers::private::{
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
+pub(super) use decoder::Unmetered;
 pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
 pub(super) use holds::{Hold, Holder};
 pub use readers::{Reader, Scope, readers, scope};
