@@ -21,7 +21,7 @@ use crate::{
     account::{Account, AccountArgs},
     remote::Remote,
 };
-use alloy_primitives::{B256, Bytes, U256};
+use alloy_primitives::{B256, Bytes, U64, U256};
 use alloy_sol_types::SolCall;
 use args::{ListArgs, ProposalArgs, ShowArgs, VoteArgs};
 use ballot::Ballot;
@@ -29,12 +29,15 @@ use change::GovernanceChange;
 use pervade_chainspec::{ValidatorConfig, params::GOVERNANCE_ADDRESS};
 use pervade_contracts::IGovernance::{self, ProposalStatus};
 use pervade_node::{NodeError, dev};
-use std::time::{SystemTime, UNIX_EPOCH};
+use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The number of recent closed proposals that `list` shows without `--all`.
 const CLOSED_SHOWN: usize = 5;
 /// The number of recent proposals that `pervade status` checks.
 const PENDING_MAX: usize = 50;
+/// The time between two requests for the latest block.
+const HEAD_POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Runs `pervade governance`.
 ///
@@ -107,7 +110,7 @@ async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
         quorum::ensure_quorum(&voter.node, &ballot.change).await?;
     }
     let call = IGovernance::voteCall { proposalId: args.proposal, support: !args.against };
-    voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    let receipt = voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
     print_field("voted", if args.against { "against it" } else { "for it" });
     let ballot = ballot::load_details(&voter.node, args.proposal, now_s()).await?;
     print_ballot(&ballot);
@@ -115,9 +118,21 @@ async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
         && ballot.change.key().and_then(ballot::key_account) == Some(voter.address())
     {
         // The old validator set decides one more block. This transaction produces that block now, so the old key's node
-        // can be stopped.
-        voter.transact(voter.address(), U256::ZERO, Bytes::new()).await?;
+        // can be stopped. If that block comes without it, there may be no further one until the new key's node runs.
+        tokio::select! {
+            sent = voter.transact(voter.address(), U256::ZERO, Bytes::new()) => drop(sent?),
+            decided = wait_for_block_after(&voter.node, &receipt) => decided?,
+        }
         print_field("next", "the new key is now active: start its node");
+    }
+    Ok(())
+}
+
+async fn wait_for_block_after(node: &Remote, receipt: &Value) -> Result<(), NodeError> {
+    let number = serde_json::from_value::<U64>(receipt["blockNumber"].clone());
+    let number = number.map_err(|_| node.error("the receipt does not contain a block number".into()))?;
+    while node.call::<U64>("eth_blockNumber", json!([])).await? <= number {
+        tokio::time::sleep(HEAD_POLL_PERIOD).await;
     }
     Ok(())
 }
