@@ -8,8 +8,6 @@ pub const TRANSACTION_GAS_MAX: u64 = 1 << 24;
 pub const RELAY_BODY_BYTES_MAX: usize = Rules::LATEST.limits.batch_bytes_max + 1_024;
 /// The time after which a relayed message expires, in milliseconds. Its time may also lie this far in the future.
 pub const RELAY_LIFETIME_MS: u64 = 60_000;
-/// The maximum number of streams in one call to `pervade_getStreamMessages`.
-pub const RELAY_STREAMS_MAX: usize = 1_024;
 /// The fixed Unix time, in seconds, that gateways use as "now" when they decode a response with a mapping.
 ///
 /// With a fixed time, all gateways get the same result even for relative timestamps such as "5 s ago". The chain then
