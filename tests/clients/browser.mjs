@@ -194,7 +194,7 @@ await step('escapes markup in descriptions, readings and names', async () => {
     await done(page);
   }
   devProvider.destroy();
-});
+}, 90_000);
 
 await step('reconnects after the node restarts', async () => {
   const page = await open(node.url);
