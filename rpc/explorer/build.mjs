@@ -15,7 +15,7 @@ import { keccak256 } from "viem/utils";
 const here = dirname(fileURLToPath(import.meta.url));
 const published = resolve(here, "bundle");
 /** The maximum total size of all files after gzip compression. */
-const BYTES_MAX = 450_000;
+const BYTES_MAX = 400_000;
 
 /** An esbuild plugin that resolves `import abi from ".../IThings.sol"` to the interface's ABI. */
 const solidity = {
