@@ -133,7 +133,8 @@ for file in "${documents[@]}"; do
             echo "ok      ${file#"$root"/} block $index, $((SECONDS - started)) s"
         else
             failed=$((failed + 1))
-            echo "FAILED  ${file#"$root"/} block $index" && cat "$script" "$directory/output"
+            echo "FAILED  ${file#"$root"/} block $index" && tail -4 "$directory/output"
+            echo "The block and its whole output:" && cat "$script" "$directory/output"
         fi
     done
     cd "$started_in"
