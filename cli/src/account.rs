@@ -6,6 +6,7 @@ use alloy_sol_types::SolCall;
 use clap::Args;
 use pervade_chainspec::params::{DEV_CHAIN_ID, THINGS_ADDRESS};
 use pervade_client::{Call, ClientError, PricingPolicy, Secp256k1Key, TransactionSender};
+use pervade_contracts::limits::TRANSACTION_GAS_MAX;
 use pervade_node::{NodeError, dev::mnemonic_accounts, keys};
 use serde_json::{Value, json};
 use std::{
@@ -15,6 +16,8 @@ use std::{
 
 /// The maximum time to wait for a transaction to be included.
 const BLOCK_TIME_MAX: Duration = Duration::from_secs(90);
+/// The maximum number of times that a transaction is sent if it fails in its block.
+const ATTEMPTS_MAX: usize = 3;
 /// Twice the base fee, and 20% more gas than estimated.
 const PRICING: PricingPolicy = PricingPolicy { gas_margin_divisor: 5, ..PricingPolicy::DEFAULT };
 
@@ -128,21 +131,32 @@ impl Account {
             .ok_or_else(|| self.node.error(format!("transaction {} created no contract", receipt["transactionHash"])))
     }
 
+    /// The state can change between the estimate and the block. A transaction that fails there has no effect, so it is
+    /// estimated again: that yields either the reason for the revert, or the gas for another attempt.
     async fn submit(&self, to: TxKind, value: U256, input: Bytes) -> Result<Value, NodeError> {
-        // Estimate at the current time, because the latest block of an idle chain can be old.
-        let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
         let failed = |error: ClientError| self.node.error(describe_error(&error, to == TxKind::Call(THINGS_ADDRESS)));
         let client = self.node.client(BLOCK_TIME_MAX)?;
         let sender = TransactionSender::new(&client, PRICING);
-        let mut call = Call { to, value, input, gas_limit: 0 };
-        call.gas_limit = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
-        let fees = sender.suggested_fees().await.map_err(failed)?;
-        let signed = sender.sign(&self.signer, &call, fees).await.map_err(failed)?;
-        let receipt = sender.submit_and_wait(&signed.raw).await.map_err(failed)?;
-        match receipt["status"].as_str() {
-            Some("0x1") => Ok(receipt),
-            _ => Err(self.node.error(format!("transaction {} reverted", receipt["transactionHash"]))),
+        let (mut call, mut receipt) = (Call { to, value, input, gas_limit: 0 }, Value::Null);
+        for _ in 0..ATTEMPTS_MAX {
+            // Estimate at the current time, because the latest block of an idle chain can be old.
+            let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
+            let estimate = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
+            // The state may have changed back, so another attempt gets more gas in any case.
+            call.gas_limit = estimate.max(call.gas_limit * 2).min(TRANSACTION_GAS_MAX);
+            let fees = sender.suggested_fees().await.map_err(failed)?;
+            let signed = sender.sign(&self.signer, &call, fees).await.map_err(failed)?;
+            receipt = sender.submit_and_wait(&signed.raw).await.map_err(failed)?;
+            match receipt["status"].as_str() {
+                Some("0x1") => return Ok(receipt),
+                Some("0x0") => {}
+                _ => return Err(self.node.error(format!("the receipt of {} has no status", signed.hash))),
+            }
         }
+        Err(self.node.error(format!(
+            "the transaction passed its dry run but reverted {ATTEMPTS_MAX} times; pass {} to debug_traceTransaction",
+            receipt["transactionHash"]
+        )))
     }
 
     /// Returns the SDK account, for callers that sign many transactions and manage the nonces themselves.

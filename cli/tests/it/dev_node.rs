@@ -1,9 +1,9 @@
 //! End-to-end tests of a development node over HTTP.
 use crate::network::{raw, transfer};
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig};
-use pervade_cli::commands::node::open;
+use pervade_cli::{account::Account, commands::node::open, remote::Remote};
 use pervade_node::{
     NodeError,
     config::{NodeConfig, NodeOptions},
@@ -107,6 +107,28 @@ async fn includes_transfer() {
     assert_eq!(node.call("eth_getBalance", json!([to, "latest"])).await, "0x1");
     assert_eq!(node.call("txpool_status", json!([])).await["pending"], "0x0");
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transaction_survives_a_change_between_its_estimate_and_its_block() {
+    // A contract skips its body if the condition holds: NUMBER == 1 in the first estimate, or GASPRICE == 0 in all.
+    let (first_estimate, all_estimates, store, revert) = ("436001", "3a6000", "434355", "5f5ffd");
+    for (condition, body, expected, nonce) in [
+        (first_estimate, store, r#""status":"0x1""#, "0x3"),
+        (first_estimate, revert, "eth_estimateGas: execution reverted", "0x2"),
+        (all_estimates, revert, "reverted 3 times", "0x4"),
+    ] {
+        let node = RunningNode::start(None, "0").await;
+        let key = crate::network::network(1).accounts.remove(0);
+        let account = Account::with_key(Remote::new(format!("http://{}", node.http)), key).await.unwrap();
+        let code = format!("6b{condition}14600a57{body}5b005f52600c6014f3");
+        let contract = account.deploy(code.parse().unwrap()).await.unwrap();
+        let result = account.transact(contract, U256::ZERO, Bytes::new()).await;
+        let text = result.map_or_else(|error| error.to_string(), |receipt| receipt.to_string());
+        assert!(text.contains(expected), "{text}");
+        assert_eq!(node.call("eth_getTransactionCount", json!([account.address(), "latest"])).await, nonce);
+        node.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
