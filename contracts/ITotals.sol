@@ -106,6 +106,9 @@ interface ITotals is IPrecompile {
     function declareExchange(uint64 measurement, Exchange calldata exchange) external;
     /// @notice States the totals of all private meters, by the rules of submitStatement. Nodes call this automatically.
     function submitTotals(uint64 measurement, Total[] calldata totals) external;
+    /// @notice Lets the creator of final totals start the time for corrections, which does not count halts of the chain. The deadline
+    /// of IMeasurements.progressOf is zero again once that time is up. It can be up to 30 days.
+    function openCorrections(uint64 measurement, uint32 correctionSeconds) external;
     function tariffOf(bytes32 id) external view returns (Tariff memory);
     function metersOf(bytes32 id) external view returns (Meter[] memory);
     function totalTermsOf(uint64 measurement) external view returns (TotalTerms memory);

@@ -13,7 +13,7 @@ contract Metered is Escrow {
     /// @param correctionLimit The most by which a correction can change a bill. This much is held back while it is possible.
     /// @param billingUnit The amount of the token to which bills are rounded, such as one cent.
     /// @param divisor The total that is worth one billing unit.
-    /// @param correctionSeconds The time for corrections after the last meter is billed.
+    /// @param correctionSeconds The time for corrections after the last meter is billed. Halts of the chain do not count.
     struct Billing { uint128 collateral; uint128 correctionLimit; uint96 billingUnit; uint96 divisor; uint32 correctionSeconds; }
 
     struct Bill { int128 amount; ITotals.Quality quality; bool isCorrected; }
@@ -26,8 +26,8 @@ contract Metered is Escrow {
     bytes32 public meters;
     uint128 public correctionLimit;
     uint32 public correctionSeconds;
-    /// @notice The end of the time for corrections, or zero until all meters are billed.
-    uint64 public correctionDeadline;
+    /// @notice Whether all meters are billed.
+    bool public isBilled;
     uint96 public billingUnit;
     uint96 public divisor;
     /// @notice The number of doubtful bills without a correction.
@@ -46,7 +46,7 @@ contract Metered is Escrow {
     event Corrected(uint64 indexed measurement, bytes32 indexed device, uint32 meter, int128 amount);
     event ExchangeProposed(address indexed party, ITotals.Exchange exchange);
 
-    /// @notice The billingUnit and the divisor must not be zero.
+    /// @notice The billingUnit and the divisor must not be zero, and correctionSeconds must be at most 30 days.
     error InvalidBilling();
     /// @notice Meter {meter} has no doubtful bill that can still be corrected.
     error NotCorrectable(uint32 meter);
@@ -56,7 +56,7 @@ contract Metered is Escrow {
     constructor(ITotals.TotalTerms memory terms, Payment memory payment_, Billing memory billing)
         Escrow(TOTALS.createTotal(terms), terms.supplier, terms.customer, terms.arbiter, payment_, billing.collateral)
     {
-        if (billing.billingUnit == 0 || billing.divisor == 0) revert InvalidBilling();
+        if (billing.billingUnit == 0 || billing.divisor == 0 || billing.correctionSeconds > 30 days) revert InvalidBilling();
         (meters, billingUnit, divisor) = (terms.meters, billing.billingUnit, billing.divisor);
         (correctionLimit, correctionSeconds) = (billing.correctionLimit, billing.correctionSeconds);
     }
@@ -76,7 +76,7 @@ contract Metered is Escrow {
     /// @notice Bills up to `count` more meters of a funded agreement whose totals are final. Anyone can call this.
     function bill(uint32 count) external {
         if (!_isFunded()) revert WrongPhase(phase());
-        if (correctionDeadline != 0) return;
+        if (isBilled) return;
         ITotals.Meter[] memory list = TOTALS.metersOf(meters);
         ITotals.Total[] memory totals = TOTALS.totalsOf(measurement, uint32(_bills.length), count);
         emit BillingTerms(measurement, address(payment.token), billingUnit, divisor, MEASUREMENTS.progressOf(measurement).closedAt);
@@ -87,7 +87,8 @@ contract Metered is Escrow {
             if (totals[i].quality == ITotals.Quality.Doubtful) ++doubtful;
             emit Billed(measurement, list[meter].device, meter, totals[i].amount, amount, totals[i].quality);
         }
-        if (_bills.length == list.length) correctionDeadline = uint64(block.timestamp) + correctionSeconds;
+        isBilled = _bills.length == list.length;
+        if (isBilled && doubtful != 0 && correctionSeconds != 0) TOTALS.openCorrections(measurement, correctionSeconds);
     }
 
     /// @notice Proposes the amount of a doubtful bill. It replaces the fallback if the other party proposes the same in time.
@@ -114,8 +115,13 @@ contract Metered is Escrow {
         return _bills;
     }
 
+    /// @notice Returns the earliest end of the time for corrections, or zero if that time is not running.
+    function correctionDeadline() public view returns (uint64) {
+        return isBilled && doubtful != 0 ? MEASUREMENTS.progressOf(measurement).deadline : 0;
+    }
+
     function areBillsFinal() public view returns (bool) {
-        return correctionDeadline != 0 && (doubtful == 0 || block.timestamp >= correctionDeadline);
+        return isBilled && correctionDeadline() == 0;
     }
 
     /// @notice Returns the bill for a total, rounded half away from zero to the billing unit.
@@ -137,7 +143,7 @@ contract Metered is Escrow {
     }
 
     function _decided() internal view override returns (Range memory) {
-        return correctionDeadline == 0 ? Range(0, _pot()) : _range(sum, areBillsFinal() ? 0 : doubtful);
+        return isBilled ? _range(sum, areBillsFinal() ? 0 : doubtful) : Range(0, _pot());
     }
 
     /// @dev Returns the supplier's share for a sum of bills of which `open` can still be corrected.

@@ -30,6 +30,7 @@ alloy_sol_types::sol! {
         function bill(uint32 count) external;
         function proposeCorrection(uint32 meter, int128 amount) external;
         function bills() external view returns (Bill[] memory);
+        function isBilled() external view returns (bool);
         function areBillsFinal() external view returns (bool);
         function billingUnit() external view returns (uint96);
         function divisor() external view returns (uint96);

@@ -105,7 +105,7 @@ impl Escrow<'_> {
         print_field("billing", &format!("{unit} for each {divisor} of a weighted total; all members see the bills"));
         let limit = self.amount(U256::from(self.view(&Metered::correctionLimitCall {}).await?));
         let time = match self.view(&Metered::correctionDeadlineCall {}).await? {
-            0 => format!("for {}", format_duration(self.view(&Metered::correctionSecondsCall {}).await?.into())),
+            0 => format!("for {} after the billing", format_duration(self.view(&Metered::correctionSecondsCall {}).await?.into())),
             deadline => format!("until {}", format_time(deadline)),
         };
         print_field(

@@ -14,7 +14,7 @@ const GAS_MAX = 12_000_000n;
 async function billAll(contract, count) {
   // Only a revert has data.
   if (!(await contract.bill.staticCall(0).then(() => true, (error) => (error.data?.length > 2 ? false : Promise.reject(error))))) return false;
-  while ((await contract.correctionDeadline()) === 0n) {
+  while (!(await contract.isBilled())) {
     if (count > 1 && (await contract.bill.estimateGas(count).catch(() => GAS_MAX)) >= GAS_MAX) count = Math.ceil(count / 2);
     else await send(contract.bill, [count]);
   }

@@ -13,6 +13,7 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
         ),
         (0x105f_0d13, "endorse(uint256,(uint64,bool)[])"),
         (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
+        (0x20af_65b4, "openCorrections(uint64,uint32)"),
         (0x2212_3beb, "countReadings(bytes32)"),
         (0x33ed_b720, "claimSilence(uint256,uint64)"),
         (0x495c_e037, "updateDefinition(bytes32,bytes32)"),

@@ -284,6 +284,11 @@ impl Measurement {
             Stage::Stating | Stage::Collecting => self.terms.responseSeconds,
             _ => return self.save(frame, 0),
         };
+        self.start_deadline(frame, seconds)
+    }
+
+    /// Stores the stage, with a deadline that is `seconds` of uptime from now.
+    pub(super) fn start_deadline(&mut self, frame: &mut Frame<'_>, seconds: u32) -> Result<()> {
         let clock = Clock::load(frame)?;
         self.deadline = clock.set_deadline(frame, seconds)?;
         self.save(frame, clock.earliest_time(self.deadline))
@@ -349,6 +354,7 @@ pub(in crate::things) fn check_deadline(frame: &mut Frame<'_>, id: u64) -> Resul
         _ if !clock.has_passed(measurement.deadline) => {
             return measurement.save(frame, clock.earliest_time(measurement.deadline));
         }
+        Stage::Final => return measurement.save(frame, 0),
         Stage::Grace if measurement.is_private() => Stage::Stating,
         Stage::Grace => Stage::Final,
         Stage::Stating => Stage::Collecting,

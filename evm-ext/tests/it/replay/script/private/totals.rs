@@ -60,7 +60,13 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OTHER, declare.clone());
     let read = |measurement| totals::totalsOfCall { measurement, first: 0, count: 9 };
     chain.send(OTHER, read(measurement)).gives("WrongStage");
+    let open = |seconds: usize| totals::openCorrectionsCall { measurement, correctionSeconds: seconds as u32 };
+    chain.send(OTHER, open(5)).gives("WrongStage");
     run(chain, 700);
+    chain.send(OWNER, open(5)).gives("NotAuthorized");
+    chain.send(OTHER, open(2_592_001)).gives("Limit.ResponseSeconds");
+    chain.send(OTHER, open(5));
+    run(chain, 40);
     chain.send(OTHER, declare).gives("WrongStage");
     let expected = vec![Total { amount: 7 * 50 - 2 * 30 + 3 * 15, quality: Quality::Doubtful }];
     assert_eq!(chain.get(OTHER, read(measurement)), expected);

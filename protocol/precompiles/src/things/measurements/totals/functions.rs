@@ -2,7 +2,7 @@
 use super::{Metering, definitions, require};
 use crate::{
     Access, Frame, PrecompileError,
-    error::not_authorized,
+    error::{limit_exceeded, not_authorized},
     slots::word,
     things::{
         Result,
@@ -18,6 +18,7 @@ use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IMeasurements::{MeasurementFault, Stage},
+    IPrecompile::Limit,
     ITotals::{self as abi, Total, TotalFault},
 };
 
@@ -30,6 +31,7 @@ pub(in crate::things::measurements) fn call(frame: &mut Frame<'_>, selector: [u8
         abi::createTotalCall::SELECTOR => frame.dispatch(Write, create),
         abi::declareExchangeCall::SELECTOR => frame.dispatch(Write, declare_exchange),
         abi::submitTotalsCall::SELECTOR => frame.dispatch(Write, submit_totals),
+        abi::openCorrectionsCall::SELECTOR => frame.dispatch(Write, open_corrections),
         abi::tariffOfCall::SELECTOR => {
             frame.dispatch(View, |frame, call: abi::tariffOfCall| definitions::tariff(frame, call.id))
         }
@@ -51,6 +53,12 @@ fn load(frame: &mut Frame<'_>, id: u64) -> Result<Measurement> {
     require(measurement.terms.is_total(), TotalFault::Kind).map(|()| measurement)
 }
 
+/// Loads a total that the caller has created.
+fn load_own(frame: &mut Frame<'_>, id: u64) -> Result<Measurement> {
+    let (measurement, caller) = (load(frame, id)?, frame.call().caller);
+    if caller == measurement.creator { Ok(measurement) } else { Err(not_authorized(caller)) }
+}
+
 fn create(frame: &mut Frame<'_>, call: abi::createTotalCall) -> Result<u64> {
     let metering = Metering::new(frame, call.terms.clone(), Vec::new())?;
     let members = metering.check(frame)?;
@@ -61,10 +69,7 @@ fn create(frame: &mut Frame<'_>, call: abi::createTotalCall) -> Result<u64> {
 }
 
 fn declare_exchange(frame: &mut Frame<'_>, call: abi::declareExchangeCall) -> Result<abi::declareExchangeReturn> {
-    let (measurement, caller) = (load(frame, call.measurement)?, frame.call().caller);
-    if caller != measurement.creator {
-        return Err(not_authorized(caller));
-    }
+    let measurement = load_own(frame, call.measurement)?;
     measurement.require_stage(matches!(measurement.stage, Stage::Measuring | Stage::Grace))?;
     let mut metering = Metering::load(frame, measurement.id)?;
     metering.declare(frame, call.exchange.clone())?;
@@ -84,6 +89,17 @@ fn submit_totals(frame: &mut Frame<'_>, call: abi::submitTotalsCall) -> Result<a
     frame.emit(THINGS_ADDRESS, &event)?;
     measurement.state(frame, role, word(hash))?;
     Ok(abi::submitTotalsReturn {})
+}
+
+fn open_corrections(frame: &mut Frame<'_>, call: abi::openCorrectionsCall) -> Result<abi::openCorrectionsReturn> {
+    let mut measurement = load_own(frame, call.measurement)?;
+    measurement.require_stage(measurement.stage == Stage::Final)?;
+    let maximum = private::rule(frame.rules().limits.response_seconds_max)?;
+    if call.correctionSeconds > maximum {
+        return Err(limit_exceeded(Limit::ResponseSeconds, maximum));
+    }
+    frame.charge(private::rule(frame.rules().gas.measurement_timers)?)?;
+    measurement.start_deadline(frame, call.correctionSeconds).map(|()| abi::openCorrectionsReturn {})
 }
 
 fn stated(frame: &mut Frame<'_>, measurement: &Measurement, role: Role) -> Result<Vec<Total>> {

@@ -118,12 +118,13 @@ fn loss(seed: u64, has_keys: bool, has_fallback: bool) -> i128 {
         }
         game.follow_protocol(honest);
     }
-    for seconds in [0, CORRECTION_SECONDS.into()] {
+    for seconds in [1, CORRECTION_SECONDS.into()] {
         (0..8).for_each(|_| drop(game.attack()));
         game.community.trip.withdraw(hostile);
         game.community.escrow(honest, &Metered::billCall { count: 2 }).unwrap();
         game.community.trip.block(seconds);
     }
+    game.community.end_corrections();
     let gain = game.community.gain(honest);
     let trip = &mut game.community.trip;
     trip.withdraw_all();

@@ -20,7 +20,7 @@ fn correct(community: &mut Community, party: Address, meter: u32, amount: i128) 
 
 #[test]
 fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
-    for (visibility, seconds) in [(Public, 59), (Public, 60), (Private, 59), (Private, 60)] {
+    for (visibility, seconds) in [(Public, 59), (Public, 66), (Private, 59), (Private, 66)] {
         let community = &mut with_reset(visibility);
         assert_eq!(community.close(), [bill(1_200, Quality::Measured), bill(1_100, Quality::Doubtful)]);
         assert_eq!([SUPPLIER, CUSTOMER].map(|party| community.gain(party)), [1_300, -3_300]);
@@ -32,10 +32,27 @@ fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
         for (party, amount) in [(SUPPLIER, 2_100), (SUPPLIER, 2_100), (CUSTOMER, 100), (SUPPLIER, 1_200)] {
             assert!(correct(community, party, 1, amount));
         }
-        community.trip.block(seconds);
+        (0..seconds).for_each(|_| community.trip.block(1));
         assert_eq!(correct(community, CUSTOMER, 1, 1_200), seconds < 60);
         assert_eq!(community.trip.withdraw_all(), if seconds < 60 { [1_100, 900, 0] } else { [1_000, 1_000, 0] });
         assert!(!correct(community, SUPPLIER, 1, 1_300));
+    }
+}
+
+#[test]
+fn neither_a_halt_nor_one_proposer_ends_the_time_for_corrections() {
+    let delays: [fn(&mut Trip); 2] = [
+        |trip| [3_600, 5, 5, 5, 5, 5, 5].into_iter().for_each(|seconds| trip.block(seconds)),
+        |trip| (0..50).for_each(|_| trip.block_of(validator(0), 5)),
+    ];
+    for delay in delays {
+        let community = &mut with_reset(Public);
+        community.close();
+        assert!(correct(community, CUSTOMER, 1, 1_200));
+        delay(&mut community.trip);
+        community.trip.block_of(validator(1), 1);
+        assert!(correct(community, SUPPLIER, 1, 1_200));
+        assert_eq!(community.gain(SUPPLIER), 2_400);
     }
 }
 
@@ -88,7 +105,7 @@ fn the_undisputed_part_is_paid_before_the_arbiter_decides() {
     assert_eq!(community.trip.withdraw_all(), [DEPOSIT + 1_300, DEPOSIT - 3_800, 0]);
     community.trip.things(ARBITER, &truth).unwrap();
     community.escrow(RELAYER, &Metered::billCall { count: 2 }).unwrap();
-    community.trip.block(CORRECTION_SECONDS.into());
+    community.end_corrections();
     assert_eq!(community.trip.withdraw_all(), [1_000, 1_500 + FEE, FEE]);
 }
 

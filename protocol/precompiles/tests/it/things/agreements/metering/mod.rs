@@ -268,10 +268,19 @@ impl Community {
         }
         self.run_to(Stage::Final);
         let count = if self.trip.visibility == Public { 10 } else { 250 };
-        while self.view(self.trip.escrow, &Metered::correctionDeadlineCall {}) == 0 {
+        while !self.view(self.trip.escrow, &Metered::isBilledCall {}) {
             self.escrow(RELAYER, &Metered::billCall { count }).unwrap();
         }
         self.view(self.trip.escrow, &Metered::billsCall {})
+    }
+
+    /// Lets the time for corrections run out.
+    fn end_corrections(&mut self) {
+        let is_final = (0..1_000).any(|_| {
+            self.trip.block(5);
+            self.view(self.trip.escrow, &Metered::areBillsFinalCall {})
+        });
+        assert!(is_final, "the bills are not final");
     }
 
     fn exchange(&mut self, exchange: Exchange) {
