@@ -92,6 +92,7 @@ interface ITotals is IPrecompile {
     event TotalApproved(uint64 indexed measurement, bytes32 indexed thing);
     event MeterExchanged(uint64 indexed measurement, Exchange exchange);
     event TotalsSubmitted(uint64 indexed measurement, uint32 indexed member, bytes32 totalsHash);
+    event TotalsReported(uint64 indexed measurement, uint32 first, Total[] totals);
 
     /// @notice The total is invalid. {fault}.
     error InvalidTotal(TotalFault fault);
@@ -117,4 +118,6 @@ interface ITotals is IPrecompile {
     function statedTotalsOf(uint64 measurement, Role role) external view returns (Total[] memory);
     /// @notice Returns the final totals of up to `count` meters. Each public one costs about 5,500 gas per window and register.
     function totalsOf(uint64 measurement, uint32 first, uint32 count) external view returns (Total[] memory);
+    /// @notice Like totalsOf, but also emits the totals, so that a receipt proves them without trust in the caller.
+    function reportTotals(uint64 measurement, uint32 first, uint32 count) external returns (Total[] memory);
 }

@@ -78,7 +78,7 @@ contract Metered is Escrow {
         if (!_isFunded()) revert WrongPhase(phase());
         if (isBilled) return;
         ITotals.Meter[] memory list = TOTALS.metersOf(meters);
-        ITotals.Total[] memory totals = TOTALS.totalsOf(measurement, uint32(_bills.length), count);
+        ITotals.Total[] memory totals = TOTALS.reportTotals(measurement, uint32(_bills.length), count);
         emit BillingTerms(measurement, address(payment.token), billingUnit, divisor, MEASUREMENTS.progressOf(measurement).closedAt);
         for (uint256 i; i < totals.length; ++i) {
             (uint32 meter, int128 amount) = (uint32(_bills.length), amountOf(totals[i].amount));

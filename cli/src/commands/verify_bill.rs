@@ -12,9 +12,7 @@ use std::{
     io::{self, Read, Write},
 };
 
-const PROVES_PUBLIC: &str =
-    "The agreement has issued this bill, and it follows from this tariff and from these readings.";
-const PROVES_PRIVATE: &str = "The agreement has issued this bill, and it follows from this tariff and from all readings that were recorded in time.";
+const PROVES: &str = "The agreement has issued this bill, and it follows from this tariff and from all readings that were recorded in time.";
 const DOES_NOT_PROVE: &str = "That these are the parties and prices of your contract, or that the meter measured correctly. Nor that the file \
                               shows every exchange and correction.";
 
@@ -60,7 +58,7 @@ pub(super) fn run(input: impl Read, mut verifier: BundleVerifier, lists: bool) -
     if let Some(amount) = bill.correction {
         print_field("corrected", &format!("to {amount} by both parties, which no readings prove"));
     }
-    print_field("proves", if bill.is_private { PROVES_PRIVATE } else { PROVES_PUBLIC });
+    print_field("proves", PROVES);
     print_field("not proved", DOES_NOT_PROVE);
     if lists {
         // A reader such as `head` closes the output early.

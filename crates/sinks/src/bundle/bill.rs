@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256, Log, U256, keccak256};
 use alloy_sol_types::{SolEvent, SolValue};
 use pervade_contracts::{
     IMeasurements::{MeasurementApproved, MeasurementCreated},
-    ITotals::{self, Exchange, Meter, MeterExchanged, TotalApproved, TotalCreated, TotalTerms},
+    ITotals::{self, Exchange, Meter, MeterExchanged, TotalApproved, TotalCreated, TotalTerms, TotalsReported},
     Metered::{Billed, BillingTerms, Corrected},
     addresses::THINGS_ADDRESS,
 };
@@ -19,8 +19,6 @@ const LACKS_EVENT: BundleError = BundleError::Inconsistent("the proof lacks the 
 pub struct ProvedBill {
     /// The agreement that has issued the bill.
     pub contract: Address,
-    /// Whether the parties have stated the total, so that the readings had to be complete. Otherwise the chain has computed it.
-    pub is_private: bool,
     /// The parties and the mapping.
     pub terms: TotalTerms,
     /// The meter's device at the start of the period.
@@ -85,6 +83,11 @@ impl BundleVerifier {
             (logs.first::<TotalApproved>(THINGS_ADDRESS)?.0, logs.first::<BillingTerms>(contract)?.1);
         let (billed_in, billed) =
             logs.all::<Billed>(contract).find(|(_, it)| it.meter == proof.meter).ok_or(LACKS_EVENT)?;
+        // The chain has computed a public total from all readings, so one that the file leaves out cannot matter.
+        let reported = logs.all::<TotalsReported>(THINGS_ADDRESS).find_map(|(_, it)| {
+            it.totals.get(proof.meter.checked_sub(it.first)? as usize).map(|total| (total.amount, total.quality as u8))
+        });
+        require(reported == Some((billed.total, billed.quality)), "the chain has not reported the bill's total")?;
         let is_defined = [keccak256(&proof.tariff), keccak256(&proof.meters)] == [terms.tariff, terms.meters];
         let meter =
             Vec::<Meter>::abi_decode(&proof.meters).ok().and_then(|all| all.into_iter().nth(proof.meter as usize));
@@ -155,7 +158,6 @@ impl BundleVerifier {
             (sources[0].1.device, billing.token, [unit, divisor], billing.closedAt);
         Ok(ProvedBill {
             contract,
-            is_private,
             terms,
             device,
             tariff,

@@ -66,6 +66,7 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
         (0xe1b0_882c, "withdrawChallenge(bytes32,uint64)"),
         (0xe8da_4188, "approveTrigger(uint256)"),
         (0xea97_7cdd, "defineMeters((bytes32,uint8,bytes)[])"),
+        (0xeb96_a572, "reportTotals(uint64,uint32,uint32)"),
         (0xf2c6_afdb, "submitStatement(uint64,(uint64,uint64,uint64))"),
         (0xf81f_737c, "concludeSilence(uint256,uint32)"),
         (0xf8ba_3f3e, "termsOf(uint64)"),

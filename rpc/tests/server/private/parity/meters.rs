@@ -19,6 +19,7 @@ const STEPS: usize = 46;
 const MODULUS: u64 = 1_000_000;
 /// The half hour at which device 4 replaces device 2.
 const EXCHANGE: usize = 21;
+const TEMPLATE: &str = include_str!("../../../../../tests/contracts/Metered.hex");
 const PUBLIC_ID: &str = "urn:public:meter-{{N}}";
 
 fn time(step: usize) -> u64 {
@@ -92,6 +93,10 @@ impl Community {
 
     /// Funds an agreement for the devices 1 to 3, at a weight of 3 for eight hours and of 7 afterward.
     async fn agree(&self, path: usize) -> Address {
+        self.agree_with(path, TEMPLATE).await
+    }
+
+    async fn agree_with(&self, path: usize, code: &str) -> Address {
         let register = ITotals::Register {
             property: keccak256("urn:t"),
             maxPerHour: 10_000,
@@ -123,7 +128,7 @@ impl Community {
         fixture.send(&ITotals::defineMetersCall { meters }).await;
         let billing =
             Metered::Billing { billingUnit: U96::from(10u64.pow(16)), divisor: U96::from(100), ..Default::default() };
-        let code = hex::decode(include_str!("../../../../../tests/contracts/Metered.hex").trim()).unwrap();
+        let code = hex::decode(code.trim()).unwrap();
         let code = [code, (terms, Agreement::Payment::default(), billing).abi_encode_params()].concat();
         let receipt = fixture.transact(&reader_key(), TxKind::Create, code).await;
         let contract = receipt["contractAddress"].as_str().unwrap().parse().unwrap();
@@ -277,6 +282,21 @@ async fn consumption_and_bills_equal_the_real_use() {
     );
     world.fixture.use_key(CUSTOMER_KEY);
     assert_eq!(world.verify(&world.proof(1, 1).await).unwrap(), real[0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_word_of_a_contract_does_not_prove_a_public_total() {
+    let mut world = Community::new(mapping()).await;
+    // The compiler pushes a selector without its trailing zero bits, and shifts it back.
+    let [reports, reads] = [ITotals::reportTotalsCall::SELECTOR, ITotals::totalsOfCall::SELECTOR].map(u32::from_be_bytes);
+    let push = |it: u32| format!("63{:08x}60{:02x}1b", it >> it.trailing_zeros(), 224 + it.trailing_zeros());
+    let code = TEMPLATE.replace(&push(reports), &push(reads));
+    let contract = world.agree_with(0, &code).await;
+    world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
+    world.deliver(world.mapping, &[reading(1, time(0), 5), reading(1, time(STEPS), 9)]).await;
+    (0..20).for_each(|_| world.fixture.wait(2));
+    world.fixture.send_as(&signer(), contract, &Metered::billCall { count: 3 }).await;
+    assert!(world.verify(&world.proof(0, 1).await).unwrap_err().to_string().contains("has not reported"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

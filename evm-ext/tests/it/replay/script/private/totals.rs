@@ -70,6 +70,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OTHER, declare).gives("WrongStage");
     let expected = vec![Total { amount: 7 * 50 - 2 * 30 + 3 * 15, quality: Quality::Doubtful }];
     assert_eq!(chain.get(OTHER, read(measurement)), expected);
+    assert_eq!(chain.get(OWNER, totals::reportTotalsCall { measurement, first: 0, count: 9 }), expected);
     chain.send(OTHER, outcomeOfCall { measurement }).gives("TotalFault.Kind");
     let state = |totals| totals::submitTotalsCall { measurement: stated, totals };
     chain.send(OWNER, state(Vec::new())).gives("MeasurementFault.Statement");

@@ -44,6 +44,7 @@ pub(in crate::things::measurements) fn call(frame: &mut Frame<'_>, selector: [u8
             .dispatch(View, |frame, call: abi::exchangesOfCall| Ok(Metering::load(frame, call.measurement)?.exchanges)),
         abi::statedTotalsOfCall::SELECTOR => frame.dispatch(View, stated_totals_of),
         abi::totalsOfCall::SELECTOR => frame.dispatch(View, totals_of),
+        abi::reportTotalsCall::SELECTOR => frame.dispatch(Write, report_totals),
         _ => private::call(frame, selector),
     }
 }
@@ -125,4 +126,11 @@ fn totals_of(frame: &mut Frame<'_>, call: abi::totalsOfCall) -> Result<Vec<Total
     }
     let role = if measurement.statement(frame, Role::Arbiter)?.is_some() { Role::Arbiter } else { Role::Supplier };
     Ok(stated(frame, &measurement, role)?.into_iter().skip(first).take(count).collect())
+}
+
+fn report_totals(frame: &mut Frame<'_>, call: abi::reportTotalsCall) -> Result<Vec<Total>> {
+    let abi::reportTotalsCall { measurement, first, count } = call;
+    let totals = totals_of(frame, abi::totalsOfCall { measurement, first, count })?;
+    let event = abi::TotalsReported { measurement, first, totals };
+    frame.emit(THINGS_ADDRESS, &event).map(|()| event.totals)
 }
