@@ -35,7 +35,10 @@ interface ITotals is IPrecompile {
         /// An exchange needs a listed meter, a past time after its previous exchange, and two values for each register.
         Exchange,
         /// Totals have the functions of ITotals, and other measurements have submitStatement and outcomeOf.
-        Kind
+        Kind,
+        /// Several private meters are shared as a whole fleet. Its owner must first make the customer a reader of that, from maxGapSeconds
+        /// before the period until as long after it. Otherwise use a total per meter, or a fleet per customer.
+        Reader
     }
 
     /// @notice One counter of each meter, such as its import.
@@ -64,7 +67,7 @@ interface ITotals is IPrecompile {
     struct Meter { bytes32 device; IThings.KeyType keyType; bytes key; }
 
     /// @notice The other members are those of IMeasurements.MeasurementTerms.
-    /// @param thing A thing or fleet. With more than one meter of a private fleet, the customer reads the whole fleet for the period.
+    /// @param thing A thing or fleet. With more than one meter of a private fleet, the customer must be a reader of the whole fleet.
     /// @param tariff The result of defineTariff.
     /// @param meters The result of defineMeters.
     struct TotalTerms {

@@ -89,7 +89,7 @@ impl Escrow<'_> {
             print_field("warning", "the grace period may end before a meter's first reading after the period");
         }
         if self.is_private() && meters.len() > 1 {
-            print_field("warning", "the customer can read all devices of the fleet for this period");
+            print_field("warning", "the customer, and in a dispute the arbiter, reads the whole fleet for this period");
         }
         print_field(
             "collateral",
@@ -105,7 +105,10 @@ impl Escrow<'_> {
         print_field("billing", &format!("{unit} for each {divisor} of a weighted total; all members see the bills"));
         let limit = self.amount(U256::from(self.view(&Metered::correctionLimitCall {}).await?));
         let time = match self.view(&Metered::correctionDeadlineCall {}).await? {
-            0 => format!("for {} after the billing", format_duration(self.view(&Metered::correctionSecondsCall {}).await?.into())),
+            0 => format!(
+                "for {} after the billing",
+                format_duration(self.view(&Metered::correctionSecondsCall {}).await?.into())
+            ),
             deadline => format!("until {}", format_time(deadline)),
         };
         print_field(

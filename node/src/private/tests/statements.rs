@@ -226,6 +226,7 @@ fn nodes_state_the_totals_of_a_fleet_and_the_arbiter_corrects_a_false_one() {
         graceSeconds: SLOT as u32,
         responseSeconds: RESPONSE as u32,
     };
+    network.grant(READER, None, 0, u64::MAX);
     network.send(READER, &ITotals::defineTariffCall { tariff });
     network.send(READER, &ITotals::defineMetersCall { meters });
     for measurement in [1, 2] {

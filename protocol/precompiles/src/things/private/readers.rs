@@ -115,6 +115,11 @@ impl StreamRecord {
         if is_reader { Ok(()) } else { Err(custom(&abi::NotReader { member })) }
     }
 
+    /// Returns whether the owner has let a member read all devices for all of these Unix seconds.
+    pub(in crate::things) fn shares_all(&self, frame: &mut Frame<'_>, member: u32, times: &Range<u64>) -> Result<bool> {
+        self.has_reader(frame, member, B256::ZERO, |reader| reader.covers(times))
+    }
+
     /// Returns whether a member may read a device's part of a batch, or all of it if `device` is zero.
     pub(super) fn may_read(
         &self,

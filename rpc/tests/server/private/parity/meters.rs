@@ -124,6 +124,7 @@ impl Community {
             graceSeconds: 30,
             responseSeconds: 86_400,
         };
+        fixture.add_reader(None, 0).await;
         fixture.send(&ITotals::defineTariffCall { tariff }).await;
         fixture.send(&ITotals::defineMetersCall { meters }).await;
         let billing =

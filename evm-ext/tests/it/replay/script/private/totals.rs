@@ -42,6 +42,9 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
         responseSeconds: 3_600,
     };
     invalid_terms(chain, &public);
+    let meters = chain.get(OTHER, totals::defineMetersCall { meters: [word(1), word(2)].map(Meter::unsigned).into() });
+    let terms = TotalTerms { thing: stream, meters, ..public.clone() };
+    chain.send(OTHER, totals::createTotalCall { terms }).gives("TotalFault.Reader");
     let [measurement, stated] = [thing, stream].map(|thing| {
         let measurement = chain.get(OTHER, totals::createTotalCall { terms: TotalTerms { thing, ..public.clone() } });
         chain.send(OWNER, approveMeasurementCall { measurement });

@@ -111,7 +111,14 @@ impl Metering {
         require(self.properties.iter().all(is_counter), TotalFault::Counter)?;
         let thing = Thing::load_any(frame, common.thing)?;
         self.check_devices(frame, &thing, &self.meters)?;
-        if thing.is_private() { terms::members(frame, &common) } else { Ok([0; 3]) }
+        if !thing.is_private() {
+            return Ok([0; 3]);
+        }
+        let members @ [_, customer, _] = terms::members(frame, &common)?;
+        // The hold of several meters covers their fleet, which must not reveal more than its owner has chosen to.
+        let is_shared = self.meters.len() == 1
+            || StreamRecord::load(frame, common.thing)?.shares_all(frame, customer, &common.evidence())?;
+        require(is_shared, TotalFault::Reader).map(|()| members)
     }
 
     fn check_devices(&self, frame: &mut Frame<'_>, thing: &Thing, meters: &[Meter]) -> Result<()> {

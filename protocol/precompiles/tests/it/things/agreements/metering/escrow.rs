@@ -133,6 +133,27 @@ fn no_meter_of_a_private_fleet_is_erased_before_the_totals_are_final() {
 }
 
 #[test]
+fn a_total_reveals_no_unlisted_device_that_the_owner_has_not_shared() {
+    let evidence = BEGIN - 15..END + 15;
+    for (meters, times, is_approved) in [
+        (1, 0..0, true),
+        (2, 0..0, false),
+        (2, evidence.start + 1..evidence.end, false),
+        (2, evidence.start..evidence.end - 1, false),
+        (2, evidence, true),
+    ] {
+        let mut community = Community::new(Private, 3);
+        community.offer(short_tariff(FLAT), 0..meters);
+        let (stream, trip) = (community.trip.terms.thing, &mut community.trip);
+        trip.things(SUPPLIER, &share(stream, B256::ZERO, times.clone())).unwrap();
+        let approval = trip.things(SUPPLIER, &abi::approveMeasurementCall { measurement: 1 });
+        assert_eq!(approval.is_ok(), is_approved, "{meters} {times:?}");
+        let readers = trip.harness.as_protocol(THINGS_ADDRESS, |frame| things::private::readers(frame, stream));
+        assert_eq!(readers.unwrap().iter().any(|reader| reader.device.is_zero()), !times.is_empty());
+    }
+}
+
+#[test]
 fn one_transaction_bills_a_meter_under_the_largest_tariff() {
     let tariff = tariff((0..=768).map(|window| BEGIN + 4 * window).collect(), 15, 10_800, 0, &[[2, -1]; 768]);
     let mut community = Community::new(Public, 1).funded(tariff);

@@ -65,6 +65,11 @@ fn counter_model() -> ISemantics::defineModelCall {
     ISemantics::defineModelCall { iri: "urn:meter".into(), properties: REGISTERS.map(property).into() }
 }
 
+/// Returns the call that makes the customer a reader.
+const fn share(stream: B256, device: B256, times: std::ops::Range<u64>) -> IPrivateStreams::setReaderCall {
+    IPrivateStreams::setReaderCall { stream, member: 2, device, fromTime: times.start, toTime: times.end }
+}
+
 /// A fleet with its latest agreement. `trip.terms` has the fleet and its mapping.
 struct Community {
     trip: Trip,
@@ -100,6 +105,7 @@ impl Community {
                 gateways,
             };
             trip.terms.thing = send(harness, SUPPLIER, &stream).unwrap();
+            send(harness, SUPPLIER, &share(trip.terms.thing, B256::ZERO, 0..u64::MAX)).unwrap();
             ids.iter().map(|id| keccak256(&id[0])).collect()
         };
         let meters = names.into_iter().map(Meter::unsigned).collect();
