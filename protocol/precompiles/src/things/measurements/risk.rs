@@ -1,5 +1,8 @@
 //! Finds what endangers a member's share in a measurement, so that its node can raise an alert.
-use super::record::{Measurement, Role};
+use super::{
+    record::{Measurement, Role},
+    totals::Metering,
+};
 use crate::{
     Frame, governance,
     things::{MEASUREMENT_COUNT, Result, private},
@@ -60,8 +63,11 @@ pub fn risk(frame: &mut Frame<'_>, id: u64, member: u32) -> Result<Risk> {
 fn lacks_readings(frame: &mut Frame<'_>, measurement: &Measurement) -> Result<bool> {
     let (terms, interval) = (&measurement.terms, u64::from(measurement.terms.interval));
     let due = frame.call().block_timestamp.saturating_sub(interval.saturating_mul(2));
+    if !measurement.is_private() && terms.is_total() {
+        return Metering::load(frame, measurement.id)?.lacks_readings(&mut measurement.cells(frame), due);
+    }
     if !measurement.is_private() {
-        return Ok(!terms.is_total() && measurement.tally(frame).outcome(due)?.gapSeconds != 0);
+        return Ok(measurement.tally(frame).outcome(due)?.gapSeconds != 0);
     }
     let latest = match private::stream(frame, terms.thing)?.batches {
         0 => 0,

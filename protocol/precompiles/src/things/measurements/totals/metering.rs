@@ -216,6 +216,30 @@ impl Metering {
         Ok(totals)
     }
 
+    /// Returns whether a register has no reading from `due` on, or from the end of the period if that is earlier.
+    pub(in crate::things::measurements) fn lacks_readings(&self, cells: &mut impl Cells, due: u64) -> Result<bool> {
+        let period = self.tariff.period();
+        let due = due.min(period.end);
+        let Some(first) = self.tariff.window_of(due).filter(|_| due >= period.start) else { return Ok(false) };
+        for meter in 0..self.meters.len() {
+            let exchange = self.exchanges.iter().rfind(|exchange| exchange.meter as usize == meter);
+            if exchange.is_some_and(|exchange| exchange.time >= due) {
+                continue;
+            }
+            let source = exchange.map_or(meter, |exchange| self.number_of(&exchange.successor));
+            'registers: for register in 0..self.properties.len() {
+                for window in first..=self.tariff.boundaries.len() {
+                    let readings = window::readings(cells, window_number(source, register, window))?;
+                    if readings.iter().any(|reading| reading.time >= due) {
+                        continue 'registers;
+                    }
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Collects the readings of each source from the time in which it served as this meter.
     fn series(&self, cells: &mut impl Cells, meter: usize, register: usize) -> Result<Series> {
         let (mut series, mut source, mut from) = (Series::default(), meter, 0);

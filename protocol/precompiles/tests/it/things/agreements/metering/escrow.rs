@@ -154,6 +154,26 @@ fn a_total_reveals_no_unlisted_device_that_the_owner_has_not_shared() {
 }
 
 #[test]
+fn the_supplier_is_alerted_while_one_public_meter_is_silent() {
+    use things::measurements::{Risk, risk};
+    let community = &mut Community::new(Public, 3);
+    community.offer(short_tariff(FLAT), 0..2);
+    community.fund();
+    let is_alerted = |community: &mut Community, second, devices: &[usize]| {
+        let time = BEGIN + second;
+        community.trip.block(time - community.trip.now());
+        community.submit(&Vec::from_iter(devices.iter().map(|&device| Sample { device, time, values: [second; 2] })));
+        community.trip.harness.as_protocol(THINGS_ADDRESS, |frame| risk(frame, 1, 1)).unwrap() == Risk::Readings
+    };
+    assert!(!is_alerted(community, 0, &[0, 1]) && !is_alerted(community, 30, &[0]));
+    assert!(is_alerted(community, 31, &[0]) && !is_alerted(community, 50, &[0, 1]));
+    let successor = community.meters[2].clone();
+    community.exchange(Exchange { meter: 1, time: BEGIN + 50, successor, last: vec![50; 2], first: vec![50; 2] });
+    assert!(!is_alerted(community, 80, &[0]) && is_alerted(community, 81, &[0, 1]));
+    assert!(!is_alerted(community, 120, &[0, 2]) && !is_alerted(community, 200, &[1]));
+}
+
+#[test]
 fn one_transaction_bills_a_meter_under_the_largest_tariff() {
     let tariff = tariff((0..=768).map(|window| BEGIN + 4 * window).collect(), 15, 10_800, 0, &[[2, -1]; 768]);
     let mut community = Community::new(Public, 1).funded(tariff);
