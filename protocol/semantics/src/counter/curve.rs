@@ -1,6 +1,6 @@
 //! [`Curve`]: the readings of a counter that are accepted, and the increases between them.
-use super::{Counter, Quality, Reading, Series};
-use std::ops::Range;
+use super::{Counter, Quality, Reading, Series, Tariff};
+use std::{collections::BTreeSet, ops::Range};
 
 /// The maximum number of consecutive dips and spikes that one span passes over.
 const OUTLIERS_MAX: usize = 3;
@@ -10,6 +10,8 @@ const OUTLIERS_MAX: usize = 3;
 pub(super) struct Span {
     from: u64,
     to: u64,
+    /// The value at the start.
+    value: u64,
     increase: u64,
 }
 
@@ -90,6 +92,35 @@ impl Curve {
     }
 }
 
+impl Tariff {
+    /// Returns the curve by which a total bills `series`, in more detail. The other `readings` only divide the increases
+    /// inside of a window, so the consumption of each window and of the period is exactly what the total counts.
+    pub fn curve(&self, counter: &Counter, series: &Series, readings: &[Reading]) -> Curve {
+        let (kept, period) = (self.summarize(series), self.period());
+        let all = Series { readings: readings.to_vec(), exchanges: series.exchanges.clone() };
+        let (billed, outliers) = (counter.curve(&kept), BTreeSet::from_iter(counter.curve(&all).rejected));
+        let (mut spans, mut unused) = (Vec::new(), BTreeSet::from_iter(all.readings));
+        for mut span in billed.spans.into_iter().filter(|span| !span.hides_edge(&period, self.max_gap)) {
+            let next = self.boundaries.get(self.boundaries.partition_point(|boundary| *boundary <= span.from));
+            let end = if next.is_some_and(|boundary| *boundary >= span.to) { span.to } else { span.from };
+            let later = unused.range(Reading { time: span.from.saturating_add(1), value: 0 }..).copied();
+            for reading in Vec::from_iter(later.take_while(|it| it.time < end).filter(|it| !outliers.contains(it))) {
+                if let Some(increase) = counter.increase(Reading { time: span.from, value: span.value }, reading)
+                    && let Some(rest) = span.increase.checked_sub(increase)
+                {
+                    spans.push(Span { to: reading.time, increase, ..span });
+                    span = Span { from: reading.time, to: span.to, value: reading.value, increase: rest };
+                    unused.remove(&reading);
+                }
+            }
+            spans.push(span);
+        }
+        let (mut accepted, rejected) = (BTreeSet::from_iter(kept.readings), BTreeSet::from_iter(billed.rejected));
+        accepted.retain(|reading| !rejected.contains(reading));
+        Curve { spans, rejected: unused.difference(&accepted).copied().collect() }
+    }
+}
+
 /// The best choice of spans up to one reading.
 #[derive(Clone, Copy, Default)]
 struct Choice {
@@ -157,7 +188,7 @@ impl Counter {
         let [first, skipped @ .., last] = readings else { return None };
         let increase = self.increase(*first, *last)?;
         let is_outlier = |reading: &Reading| self.distance(first.value, reading.value).is_none_or(|it| it > increase);
-        skipped.iter().all(is_outlier).then_some(Span { from: first.time, to: last.time, increase })
+        skipped.iter().all(is_outlier).then_some(Span { from: first.time, to: last.time, value: first.value, increase })
     }
 
     /// Removes each run of zeros, however long, after which the counter continues where it was.

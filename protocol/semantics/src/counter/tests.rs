@@ -65,6 +65,24 @@ fn queries_and_totals_apply_the_same_rules() {
 }
 
 #[test]
+fn the_curve_of_a_tariff_adds_up_to_its_total_whatever_the_readings() {
+    let tariff = Tariff { boundaries: vec![hour(0) + 700, hour(8), hour(9)], ..tariff(METER, &[1; 2]) };
+    let mut differences = 0;
+    for case in 0..3u64.pow(9) {
+        // Each reading is true, or part of a small reset, or part of a jump.
+        let value = |index: u32| [1_000, 900, 1_150][(case / 3u64.pow(index) % 3) as usize] + 31 * u64::from(index);
+        let series = hourly(&Vec::from_iter((0..10).map(value)));
+        let (curve, total) = (tariff.curve(&METER, &series, &series.readings), total(&tariff, series.clone()));
+        let hours = (0..9).map(|index| curve.consumption(hour(index).max(hour(0) + 700)..hour(index + 1), 3_600));
+        let (sum, quality) = hours.fold((0, Measured), |sum, it| (sum.0 + it.quantity, sum.1.max(it.quality)));
+        assert_eq!((sum.cast_signed(), quality == Doubtful), (total.0, total.1 == Doubtful), "{series:?}");
+        assert!(case != 0 || (quality == Measured && curve.rejected().is_empty()));
+        differences += usize::from(METER.curve(&series).consumption(tariff.period(), 3_600).quantity != sum);
+    }
+    assert!(differences > 0, "judging all readings must give another result at times");
+}
+
+#[test]
 fn lists_the_rejected_readings() {
     let curve = METER.curve(&hourly(&[100, 101, 0, 102, 9_000, 105, 104, 106]));
     assert_eq!(curve.rejected().iter().map(|reading| reading.value).collect::<Vec<_>>(), [0, 9_000, 104]);
