@@ -8,8 +8,8 @@ import {MockPrivateStreams} from "./MockPrivateStreams.sol";
 /// @title The measurements of the Things mock
 /// @notice The mock does not check terms or evaluate readings. The test approves a measurement and sets its outcome, from any account.
 abstract contract MockMeasurements is MockPrivateStreams {
-    uint64 private _measurements;
-    mapping(uint64 measurement => IMeasurements.Progress) private _progress;
+    uint64 internal _measurements;
+    mapping(uint64 measurement => IMeasurements.Progress) internal _progress;
     mapping(uint64 measurement => IMeasurements.Outcome) public outcomeOf;
 
     // Functions for the contract under test.
@@ -39,7 +39,7 @@ abstract contract MockMeasurements is MockPrivateStreams {
         outcomeOf[measurement] = outcome;
     }
 
-    function _advance(uint64 measurement, IMeasurements.Stage next) private {
+    function _advance(uint64 measurement, IMeasurements.Stage next) internal {
         IMeasurements.Stage stage = _progress[measurement].stage;
         if (stage >= next || stage == IMeasurements.Stage.Final) revert IMeasurements.WrongStage(stage);
         _progress[measurement].stage = next;

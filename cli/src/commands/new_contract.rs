@@ -59,6 +59,7 @@ const LIBRARY: Files = library![
     "test/MockSemantics.sol",
     "test/MockStorage.sol",
     "test/MockThings.sol",
+    "test/MockTotals.sol",
     "test/MockTriggerQueues.sol",
     "test/MockTriggerRules.sol",
     "test/MockTriggers.sol",
