@@ -157,13 +157,11 @@ pub(super) fn proof(api: &Api, arguments: &Arguments<'_>) -> Result<BillProof, R
         blocks: blocks.collect::<Result<_, _>>()?,
         ..ProofBundle::default()
     };
-    let (period, max_gap) = (total.period(), u64::from(total.tariff.maxGapSeconds));
-    let devices = BTreeSet::from_iter(total.sources().filter(|(index, _)| *index == meter).map(|(_, it)| it.device));
-    let readings = devices.into_iter().map(|device| BundleRequest {
+    let readings = total.devices_with(source).into_iter().map(|device| BundleRequest {
         source: Some(device),
         fleet: (target.is_private && device != target.thing).then_some(target.thing),
-        from_time_ms: Some(U64::from(period.start.saturating_sub(max_gap) * 1_000)),
-        to_time_ms: Some(U64::from((period.end + max_gap) * 1_000)),
+        from_time_ms: Some(U64::from(total.evidence().start * 1_000)),
+        to_time_ms: Some(U64::from(total.evidence().end * 1_000)),
         to_block: Some(U64::from(storage.head().number())),
         checkpoint,
         complete: false,

@@ -1,6 +1,7 @@
 //! `pervade_getConsumption`, which returns the increases of counters per hour, day or month.
 use super::{
     PAGE_TIME_MAX, Target,
+    billed::{self, BilledView, Sample},
     periods::{Interval, boundaries},
     totals::Total,
 };
@@ -14,12 +15,12 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_evm_ext::mapping;
-use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, PeriodConsumption, TrustLevel};
+use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption, TrustLevel};
 use pervade_semantics::{
     Property, TimeSource, ValueKind,
     counter::{Counter, Exchange, Quality, Reading, Series},
 };
-use pervade_storage::{Direction, ObservationOrder, ObservationRecord};
+use pervade_storage::{Direction, IndexedObservation, ObservationOrder};
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -81,7 +82,10 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<ConsumptionPa
     let mut run = Run { api, has_private_role, started, property, boundaries, times, totals: Vec::new(), page };
     for measurement in target.totals(api)? {
         run.check_time()?;
-        run.totals.extend(Total::load(api, measurement, &run.times)?);
+        let is_relevant = |total: &Total| devices.iter().take(limit).any(|device| total.source(*device).is_some());
+        if let Some(total) = Total::load(api, measurement, &run.times)?.filter(is_relevant) {
+            run.totals.push(BilledView::new(api, measurement, total)?);
+        }
     }
     for (device, count) in devices.iter().zip(1..) {
         run.add(*device)?;
@@ -103,16 +107,28 @@ struct Run<'a> {
     boundaries: Vec<u64>,
     times: Range<u64>,
     /// The totals that touch the range, newest first.
-    totals: Vec<Total>,
+    totals: Vec<BilledView>,
     page: ConsumptionPage,
 }
 
-/// The readings of one device with the same property, unit and scale.
+/// The readings of one meter with the same property, unit and scale.
 #[derive(Default)]
 struct Register {
-    readings: Vec<Reading>,
+    samples: Vec<Sample>,
     /// The number of observations in the range that cannot count.
     unusable: usize,
+}
+
+/// The limits of a device's counter, and the time in which it has served as a meter.
+struct Installation {
+    counter: Counter,
+    max_gap: u64,
+    service: Range<u64>,
+    exchanges: Vec<Exchange>,
+}
+
+fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
+    one.start.max(other.start)..one.end.min(other.end)
 }
 
 impl Run<'_> {
@@ -130,17 +146,17 @@ impl Run<'_> {
         properties: &[B256],
         times_ms: Range<u64>,
         direction: Direction,
-    ) -> Result<Vec<ObservationRecord>, RpcError> {
+    ) -> Result<Vec<IndexedObservation>, RpcError> {
         let arguments = HistoryArguments::of_device(self.has_private_role, device, properties, times_ms).retained();
         let found = arguments.history(self.api)?.search(Search { direction, limit: MARGIN, ..INSIDE })?;
-        Ok(found.items.into_iter().map(|found| found.observation.record).collect())
+        Ok(found.items.into_iter().map(|found| found.observation).collect())
     }
 
     /// Returns the named property, or else the counters, of the models that a device has used last.
     fn counters(&self, device: B256) -> Result<Vec<Property>, RpcError> {
         let newest = self.nearest(device, self.property.as_slice(), 0..self.times.end * 1_000, Direction::Backward)?;
         let mut found = Vec::new();
-        for id in BTreeSet::from_iter(newest.iter().map(|record| record.mapping_id)) {
+        for id in BTreeSet::from_iter(newest.iter().map(|found| found.record.mapping_id)) {
             let stored = mapping(self.api.spec(), self.api.storage().latest_view(), id)?;
             let all = stored.iter().flat_map(|stored| stored.mapping.model().properties());
             found.extend(all.filter(|it| self.property.map_or(it.is_counter, |named| named == it.id)).cloned());
@@ -148,67 +164,88 @@ impl Run<'_> {
         Ok(found)
     }
 
-    fn add(&mut self, device: B256) -> Result<(), RpcError> {
-        let (counters, times_ms) = (self.counters(device)?, self.times.start * 1_000..self.times.end * 1_000);
-        let ids = Vec::from_iter(BTreeSet::from_iter(counters.iter().map(|property| property.id)));
-        let mut arguments = HistoryArguments::of_device(self.has_private_role, device, &ids, times_ms.clone());
-        if ids.is_empty() {
-            // Missing history must not look like a device without counters.
-            let mut history = arguments.history(self.api)?;
-            history.search(Search { limit: 1, ..INSIDE })?;
-            self.page.gaps.extend(history.coverage()?.gaps.into_iter().flatten());
-            return Ok(());
-        }
-        let totals = Vec::from_iter(self.totals.iter().filter_map(|total| Some((total, total.source(device)?))));
-        let mut registers = BTreeMap::<_, Register>::new();
-        let mut take = |record: ObservationRecord| {
-            let time = record.time_ms / 1_000;
-            let terms = totals
-                .iter()
-                .find(|(total, _)| total.period().contains(&time) && total.register(record.property).is_some());
-            let is_usable = record.kind == ValueKind::Number as u8
-                && record.time_source != TimeSource::Fallback as u8
-                && terms.is_none_or(|(total, (_, meter))| {
-                    total.terms.mappingId == record.mapping_id
-                        && (meter.key.is_empty() || record.trust_level == TrustLevel::Device as u8)
-                });
-            let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
-            let register = registers.entry((position, record.unit, record.exponent)).or_default();
-            match u64::try_from(record.number) {
-                Ok(value) if is_usable => register.readings.push(Reading { time, value }),
-                _ => register.unusable += usize::from(times_ms.contains(&record.time_ms)),
-            }
-        };
-        self.nearest(device, &ids, 0..times_ms.start, Direction::Backward)?.into_iter().for_each(&mut take);
-        self.nearest(device, &ids, times_ms.end..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
+    /// Visits the selected observations, and returns the gaps in that history.
+    fn visit(
+        &self,
+        mut arguments: HistoryArguments,
+        take: &mut impl FnMut(IndexedObservation),
+    ) -> Result<Vec<HistoryGap>, RpcError> {
+        let mut gaps = Vec::new();
         loop {
             self.check_time()?;
             let mut history = arguments.history(self.api)?;
             let found = history.search(INSIDE)?;
-            found.items.into_iter().for_each(|found| take(found.observation.record));
-            self.page.gaps.extend(history.coverage()?.gaps.into_iter().flatten());
-            let Some(next) = found.next else { break };
+            found.items.into_iter().for_each(|found| take(found.observation));
+            gaps.extend(history.coverage()?.gaps.into_iter().flatten());
+            let Some(next) = found.next else { return Ok(gaps) };
             arguments = arguments.with_cursor(next);
         }
+    }
+
+    fn add(&mut self, device: B256) -> Result<(), RpcError> {
+        let (counters, times, has_role) = (self.counters(device)?, self.times.clone(), self.has_private_role);
+        let ids = Vec::from_iter(BTreeSet::from_iter(counters.iter().map(|property| property.id)));
+        let select = |device: B256, times: Range<u64>| {
+            HistoryArguments::of_device(has_role, device, &ids, times.start * 1_000..times.end * 1_000)
+        };
+        if ids.is_empty() {
+            // Missing history must not look like a device without counters.
+            let mut history = select(device, times).history(self.api)?;
+            history.search(Search { limit: 1, ..INSIDE })?;
+            self.page.gaps.extend(history.coverage()?.gaps.into_iter().flatten());
+            return Ok(());
+        }
+        let mut registers = BTreeMap::<_, Register>::new();
+        let mut take = |IndexedObservation { block, record }: IndexedObservation| {
+            let (time, is_signed) = (record.time_ms / 1_000, record.trust_level == TrustLevel::Device as u8);
+            let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
+            let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
+            let register = registers.entry((position, record.unit, record.exponent)).or_default();
+            match u64::try_from(record.number) {
+                Ok(value) if is_usable => {
+                    let (reading, mapping) = (Reading { time, value }, record.mapping_id);
+                    register.samples.push(Sample { device: record.source, reading, mapping, is_signed, block });
+                }
+                _ => register.unusable += usize::from(record.source == device && times.contains(&time)),
+            }
+        };
+        let mut wide = times.clone();
+        for view in self.billing(device) {
+            let context = view.context(&times);
+            wide = wide.start.min(context.start)..wide.end.max(context.end);
+            for other in view.total.devices_with(device).into_iter().filter(|other| *other != device) {
+                self.visit(select(other, context.clone()).retained(), &mut take)?;
+            }
+        }
+        for margin in [wide.start..times.start, times.end..wide.end].into_iter().filter(|it| !it.is_empty()) {
+            self.visit(select(device, margin).retained(), &mut take)?;
+        }
+        self.nearest(device, &ids, 0..wide.start * 1_000, Direction::Backward)?.into_iter().for_each(&mut take);
+        self.nearest(device, &ids, wide.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
+        let gaps = self.visit(select(device, times.clone()), &mut take)?;
+        self.page.gaps.extend(gaps);
         for ((position, unit, exponent), register) in registers {
             let (property, iri) = (counters[position].id, Some(counters[position].iri.clone()));
-            let (values, rejected) = self.consumption(device, property, register);
+            let (values, rejected) = self.consumption(device, property, &register);
             self.page.add(ConsumptionSeries { property, iri, unit, exponent, meters: 1, rejected, values });
         }
         Ok(())
     }
 
-    /// Returns the consumption in each period, and the number of readings that do not count.
-    fn consumption(&self, device: B256, property: B256, register: Register) -> (Vec<PeriodConsumption>, u64) {
-        let mut series = Series { readings: register.readings, exchanges: Vec::new() };
+    /// Returns the totals that bill a device for a part of the range, newest first.
+    fn billing(&self, device: B256) -> impl Iterator<Item = &BilledView> {
+        self.totals.iter().filter(move |view| {
+            view.total.source(device).is_some() && !overlap(&view.total.period(), &self.times).is_empty()
+        })
+    }
+
+    /// Returns what the totals say about a device outside of their periods too. The limits of the newest one prevail.
+    fn installation(&self, device: B256, property: B256) -> Installation {
         let (mut counter, mut max_gap, mut service) = (Counter::UNLIMITED, GAP_SECONDS, 0..u64::MAX);
-        // The limits of the newest total prevail.
-        for total in self.totals.iter().rev() {
+        let mut exchanges = Vec::new();
+        for BilledView { total, .. } in self.totals.iter().rev() {
             let Some(((meter, _), index)) = total.source(device).zip(total.register(property)) else { continue };
-            let limits = &total.tariff.registers[index];
-            counter =
-                Counter { max_per_hour: limits.maxPerHour, resolution: limits.resolution, modulus: limits.modulus };
-            max_gap = total.tariff.maxGapSeconds.into();
+            (counter, max_gap) = (billed::counter(&total.tariff.registers[index]), total.tariff.maxGapSeconds.into());
             for (removed, exchange) in total.exchanges_of(meter) {
                 match (removed == device, exchange.successor.device == device) {
                     (false, false) => continue,
@@ -218,26 +255,44 @@ impl Run<'_> {
                 }
                 let exchange =
                     Exchange { time: exchange.time, last: exchange.last[index], first: exchange.first[index] };
-                if !series.exchanges.contains(&exchange) {
-                    series.exchanges.push(exchange);
+                if !exchanges.contains(&exchange) {
+                    exchanges.push(exchange);
                 }
             }
         }
-        series.readings.retain(|reading| service.contains(&reading.time));
-        let curve = counter.curve(&series);
-        let values = self.boundaries.windows(2).map(|pair| {
-            let period = pair[0].max(service.start)..pair[1].min(service.end);
-            if period.is_empty() {
-                return PeriodConsumption::default();
-            }
-            let found = curve.consumption(period, max_gap);
-            let [estimated, doubtful] =
-                [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(found.quality == it));
-            PeriodConsumption { quantity: U256::from(found.quantity), estimated, doubtful }
+        Installation { counter, max_gap, service, exchanges }
+    }
+
+    /// Returns the consumption in each period, and the number of readings that do not count.
+    fn consumption(&self, device: B256, property: B256, register: &Register) -> (Vec<PeriodConsumption>, u64) {
+        let Installation { counter, max_gap, service, exchanges } = self.installation(device, property);
+        let own = register.samples.iter().filter(|it| it.device == device && service.contains(&it.reading.time));
+        let series = Series { readings: own.map(|it| it.reading).collect(), exchanges };
+        let (unbilled, shown) = (counter.curve(&series), overlap(&service, &self.times));
+        let billed = self.billing(device).filter_map(|view| {
+            view.curve(device, property, &register.samples).map(|(curve, accepted)| (view.total.period(), curve, accepted))
         });
-        let is_reported = |it: &&Reading| {
-            self.times.contains(&it.time) && series.exchanges.iter().all(|exchange| exchange.time != it.time)
+        let billed = Vec::from_iter(billed);
+        let billed_at = |time: u64| billed.iter().find(|(period, ..)| period.contains(&time));
+        let values = self.boundaries.windows(2).map(|pair| {
+            let (mut rest, mut quantity, mut quality) = (overlap(&(pair[0]..pair[1]), &shown), U256::ZERO, Quality::Measured);
+            while !rest.is_empty() {
+                let ends = billed.iter().flat_map(|(period, ..)| [period.start, period.end]);
+                let end = ends.filter(|end| *end > rest.start).fold(rest.end, u64::min);
+                let curve = billed_at(rest.start).map_or(&unbilled, |(_, curve, _)| curve);
+                let part = curve.consumption(rest.start..end, max_gap);
+                (rest.start, quantity, quality) = (end, quantity + U256::from(part.quantity), quality.max(part.quality));
+            }
+            let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(quality == it));
+            PeriodConsumption { quantity, estimated, doubtful }
+        });
+        let outliers = BTreeSet::from_iter(unbilled.rejected().iter().copied());
+        let is_rejected = |it: &Reading| {
+            shown.contains(&it.time)
+                && series.exchanges.iter().all(|exchange| exchange.time != it.time)
+                && billed_at(it.time).map_or_else(|| outliers.contains(it), |(.., accepted)| !accepted.contains(it))
         };
-        (values.collect(), (register.unusable + curve.rejected().iter().filter(is_reported).count()) as u64)
+        let rejected = BTreeSet::from_iter(series.readings.iter().copied().filter(is_rejected));
+        (values.collect(), (register.unusable + rejected.len()) as u64)
     }
 }

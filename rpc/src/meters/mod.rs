@@ -1,7 +1,8 @@
 //! The methods about meters: their consumption, their bills, and the proof of a bill.
 //!
-//! Consumption follows from the history of either store, by the rules that totals use. If a total lists a device, its
-//! limits, mapping, key and exchanges apply, so that a chart agrees with the bill.
+//! Consumption follows from the history of either store, by the rules that totals use. In the period of a total, it is
+//! exactly the quantity that the total counts, so that a chart agrees with the bill.
+mod billed;
 mod bills;
 mod consumption;
 mod periods;

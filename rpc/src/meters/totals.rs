@@ -60,6 +60,18 @@ impl Total {
         boundaries.first().copied().unwrap_or_default()..boundaries.last().copied().unwrap_or_default()
     }
 
+    /// Returns the Unix seconds whose readings can count.
+    pub(super) fn evidence(&self) -> Range<u64> {
+        let (period, max_gap) = (self.period(), u64::from(self.tariff.maxGapSeconds));
+        period.start.saturating_sub(max_gap)..period.end + max_gap
+    }
+
+    /// Returns the devices that have served as the same meter as this one.
+    pub(super) fn devices_with(&self, device: B256) -> BTreeSet<B256> {
+        let meter = self.source(device).map(|(meter, _)| meter);
+        self.sources().filter(|(index, _)| Some(*index) == meter).map(|(_, source)| source.device).collect()
+    }
+
     /// Returns the index of the register with this property.
     pub(super) fn register(&self, property: B256) -> Option<usize> {
         self.tariff.registers.iter().position(|register| register.property == property)

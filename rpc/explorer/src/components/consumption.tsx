@@ -138,7 +138,7 @@ function Bars({ series: { values, unit, exponent, meters, rejected }, starts, la
         </div>
       </div>
       <p class="note">
-        <strong>{text(total)}</strong>{meters > 1 && ` from ${count(meters)} meters`}. {rejected > 0 && `This leaves out ${plural(rejected, "implausible reading")}. `}Striped periods are estimated or incomplete. Times are in {timeZone}.
+        <strong>{text(total)}</strong>{meters > 1 && ` from ${count(meters)} meters`}. {rejected > 0 && `This leaves out ${plural(rejected, "implausible or late reading")}. `}Striped periods are estimated or incomplete. Times are in {timeZone}.
       </p>
       <details>
         <summary>List the periods</summary>

@@ -301,6 +301,32 @@ async fn the_word_of_a_contract_does_not_prove_a_public_total() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn consumption_equals_the_bill_despite_plausible_false_values_and_late_readings() {
+    let mut world = Community::new(mapping()).await;
+    let contract = [world.agree(0).await, world.agree(1).await][0];
+    world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
+    // Device 1 falls back and device 2 jumps ahead, by what is plausible for the window. Device 3 ends early.
+    let value = |device: u32, step: usize| 100 * step as u64 + if step < 30 { 1_000 } else { [200, 9_000, 1_000][device as usize - 1] };
+    let sent = |device: u32, steps: std::ops::RangeInclusive<usize>| Vec::from_iter(steps.map(|step| reading(device, time(step), value(device, step))));
+    for (device, last) in [(1, STEPS), (2, STEPS), (3, 40)] {
+        world.deliver(world.mapping, &sent(device, 0..=last)).await;
+    }
+    (0..20).for_each(|_| world.fixture.wait(2));
+    world.deliver(world.mapping, &sent(3, 41..=STEPS)).await;
+    world.fixture.send_as(&signer(), contract, &Metered::billCall { count: 3 }).await;
+    for (device, quantity) in [(1, 3_800), (2, 12_600), (3, 4_000)] {
+        let billed = world.verify(&world.proof(0, device).await).unwrap();
+        for path in [0, 1] {
+            let source = world.device(path, device);
+            let hours = world.consumption("source", source, "hour").await;
+            let priced = hours.iter().zip(0..).map(|(it, hour)| i128::from(it[0]) * if hour < 8 { 3 } else { 7 });
+            assert_eq!(priced.sum::<i128>(), billed, "device {device}, path {path}");
+            assert_eq!(world.consumption("source", source, "day").await, [[quantity, 0, u64::from(device == 3)]]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn gaps_are_estimated_and_an_undeclared_reset_is_doubtful() {
     let mut world = Community::new(mapping()).await;
     world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
