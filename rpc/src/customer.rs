@@ -12,9 +12,10 @@ use jsonrpsee::{server::RegisterMethodError, types::Params};
 use pervade_evm_ext::things;
 use pervade_rpc_types::CustomerDevice;
 use serde::{Deserialize, de::IgnoredAny};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
-/// The methods that return nothing about other devices than the `source` in their only argument.
+/// The methods that return nothing about other devices than the `source` in their only argument. Each is heavy,
+/// and keeps to [`Arguments::tenancy`].
 const BY_SOURCE: [&str; 8] = [
     "pervade_getAggregates",
     "pervade_getBillProof",
@@ -36,6 +37,11 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         }
         json(&devices)
     })
+}
+
+/// Narrows the optional start and end of a query, in Unix milliseconds, to a tenancy in Unix seconds.
+pub(crate) fn confine([from_ms, to_ms]: [Option<u64>; 2], tenancy: &Range<u64>) -> [u64; 2] {
+    [from_ms.unwrap_or(0), to_ms.unwrap_or(u64::MAX)].map(|ms| ms.clamp(tenancy.start * 1_000, tenancy.end * 1_000))
 }
 
 /// Checks that a call is about one of a customer's devices.

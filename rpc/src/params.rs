@@ -15,6 +15,8 @@ pub(crate) struct Arguments<'a> {
     values: Vec<&'a RawValue>,
     caller: Option<Caller>,
     has_private_role: bool,
+    /// The Unix seconds to which the credential of a customer is limited. Only heavy methods get it.
+    pub(crate) tenancy: Option<std::ops::Range<u64>>,
 }
 
 impl<'a> Arguments<'a> {
@@ -27,7 +29,7 @@ impl<'a> Arguments<'a> {
         if values.len() > max {
             return Err(RpcError::TooManyArguments { max });
         }
-        Ok(Self { values, caller: None, has_private_role: false })
+        Ok(Self { values, caller: None, has_private_role: false, tenancy: None })
     }
 
     /// Attaches the caller.

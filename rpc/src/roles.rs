@@ -1,7 +1,7 @@
 //! API keys and their roles, which determine the methods that a client may call.
 use alloy_primitives::B256;
 use jsonrpsee::Extensions;
-use std::{fmt, str::FromStr};
+use std::{fmt, ops::Range, str::FromStr};
 
 /// A group of methods. Every method belongs to exactly one, and no role includes another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,12 +50,15 @@ impl Role {
 /// The maximum number of devices in a customer's credential.
 const DEVICES_MAX: usize = 16;
 const DEVICE_PREFIX: &str = "device:";
+const PERIOD_PREFIX: &str = "period:";
 
 /// A set of roles such as `read,send`, or the devices of a customer such as `device:0x12…,device:0x34…`.
+/// With `period:FROM-TO` in Unix seconds, a customer sees only that time. `TO` may be empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Roles {
     bits: u8,
     devices: [Option<B256>; DEVICES_MAX],
+    period: Option<[u64; 2]>,
 }
 
 impl Roles {
@@ -65,13 +68,16 @@ impl Roles {
     pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Private.bit());
 
     const fn new(bits: u8) -> Self {
-        Self { bits, devices: [None; DEVICES_MAX] }
+        Self { bits, devices: [None; DEVICES_MAX], period: None }
     }
 
     /// Returns the roles or devices among `names`, or `None` if they are not a valid list. Other names are ignored.
     pub(crate) fn of_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let is_known =
-            |name: &&str| name.starts_with(DEVICE_PREFIX) || Role::ALL.iter().any(|role| role.name() == *name);
+        let is_known = |name: &&str| {
+            name.starts_with(DEVICE_PREFIX)
+                || name.starts_with(PERIOD_PREFIX)
+                || Role::ALL.iter().any(|role| role.name() == *name)
+        };
         Vec::from_iter(names.filter(is_known)).join(",").parse().ok()
     }
 
@@ -81,6 +87,11 @@ impl Roles {
 
     pub(crate) fn devices(&self) -> impl Iterator<Item = B256> {
         self.devices.into_iter().flatten()
+    }
+
+    /// Returns the Unix seconds to which a customer is limited.
+    pub(crate) fn tenancy(&self) -> Option<Range<u64>> {
+        self.period.map(|[from, to]| from..to)
     }
 
     pub(crate) const fn is_customer(&self) -> bool {
@@ -110,13 +121,27 @@ impl FromStr for Roles {
                 );
                 continue;
             }
+            if let Some(text) = name.strip_prefix(PERIOD_PREFIX) {
+                let period = parse_period(text).filter(|_| roles.period.is_none());
+                roles.period = Some(period.ok_or("a key may have one period:FROM-TO, in ascending Unix seconds")?);
+                continue;
+            }
             let role = Role::ALL.into_iter().find(|role| role.name() == name);
             roles.bits |= role
                 .ok_or("list one or more of the roles read, send, debug and private after the key: KEY read,send")?
                 .bit();
         }
+        if roles.period.is_some() && !roles.is_customer() {
+            return Err("only a key with devices can have a period");
+        }
         if roles.is_customer() && roles.bits != 0 { Err("a key has either roles or devices") } else { Ok(roles) }
     }
+}
+
+fn parse_period(text: &str) -> Option<[u64; 2]> {
+    let (from, to) = text.split_once('-')?;
+    let [from, to]: [u32; 2] = [from.parse().ok()?, if to.is_empty() { u32::MAX } else { to.parse().ok()? }];
+    (from < to).then_some([from.into(), to.into()])
 }
 
 /// Returns whether the sender of a call has the role `private`.
@@ -172,6 +197,18 @@ mod tests {
         assert_eq!(Roles::of_names(["admin", &device].into_iter()), list(1).ok());
         for names in [["private", &device], ["private", "device:urn:meter"]] {
             assert_eq!(Roles::of_names(names.into_iter()), None);
+        }
+    }
+
+    #[test]
+    fn a_period_that_cannot_apply_is_never_ignored() {
+        let device = format!("device:{}", B256::repeat_byte(1));
+        let tenancy = |names: &[&str]| Roles::of_names(names.iter().copied()).map(|roles| roles.tenancy());
+        assert_eq!(tenancy(&[&device, "period:5-6"]), Some(Some(5..6)));
+        assert_eq!(tenancy(&["period:5-", &device]), Some(Some(5..u32::MAX.into())));
+        assert_eq!(tenancy(&["read", "period:5-6"]), None);
+        for invalid in ["period:5-5", "period:2027-01-01", "period:0-1800000000000", "period:1-2,period:3-4"] {
+            assert_eq!(tenancy(&[&device, invalid]), None, "{invalid}");
         }
     }
 

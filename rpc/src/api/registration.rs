@@ -1,6 +1,8 @@
 //! Registers methods, each with its cost class.
 use super::chain::{Api, Json};
-use crate::{RpcError, clients::Caller, limits::QUICK_PARAMS_BYTES_MAX, params::Arguments, roles::has_private_role};
+use crate::{
+    Roles, RpcError, clients::Caller, limits::QUICK_PARAMS_BYTES_MAX, params::Arguments, roles::has_private_role,
+};
 use jsonrpsee::{
     Extensions, PendingSubscriptionSink, RpcModule,
     server::{IntoSubscriptionCloseResponse, RegisterMethodError},
@@ -130,7 +132,9 @@ impl Module {
 
 /// Splits the parameters of a call that does not run inline.
 fn arguments<'a>(params: &'a Params<'_>, max: usize, extensions: &Extensions) -> Result<Arguments<'a>, RpcError> {
-    Ok(Arguments::new(params, max)?.with_private_role(has_private_role(extensions)))
+    let mut arguments = Arguments::new(params, max)?.with_private_role(has_private_role(extensions));
+    arguments.tenancy = extensions.get::<Roles>().and_then(Roles::tenancy);
+    Ok(arguments)
 }
 
 /// Registers a method that runs immediately, because it only reads the head, memory or single records.

@@ -4,6 +4,7 @@ use crate::{
     RpcError,
     api::Api,
     browse::events,
+    customer::confine,
     eth::view,
     params::{Arguments, Number64},
     proof_bundle::{link_checkpoint, prove_block, validator_changes},
@@ -40,6 +41,32 @@ struct BillQuery {
     cursor: Option<Number64>,
 }
 
+/// Loads a total, unless it is canceled or its period reaches beyond the tenancy of a customer.
+fn visible_total(api: &Api, arguments: &Arguments<'_>, measurement: u64) -> Result<Option<Total>, RpcError> {
+    let times = arguments.tenancy.clone().unwrap_or(0..u64::MAX);
+    let is_within = |total: &Total| times.start <= total.period().start && total.period().end <= times.end;
+    Ok(Total::load(api, measurement, &times)?.filter(is_within))
+}
+
+/// Parses the request for a proof bundle. That of a customer is narrowed to its tenancy, unless it is for exactly the
+/// readings of one of its bills, which start and end a little outside of the period.
+pub(crate) fn permitted_bundle(api: &Api, arguments: &Arguments<'_>) -> Result<BundleRequest, RpcError> {
+    let request: BundleRequest = arguments.required(0)?;
+    let Some((tenancy, source)) = arguments.tenancy.as_ref().zip(request.source) else { return Ok(request) };
+    let wanted = [request.from_time_ms, request.to_time_ms].map(|time| time.map(|ms| ms.to::<u64>()));
+    let mut granted = confine(wanted, tenancy);
+    if granted.map(Some) != wanted {
+        for measurement in Target::new(api, arguments.has_private_role(), Some(source), None)?.totals(api)? {
+            let total = visible_total(api, arguments, measurement)?.filter(|total| total.source(source).is_some());
+            let needed = total.map(|total| [total.evidence().start * 1_000, total.evidence().end * 1_000]);
+            granted = needed.filter(|needed| needed.map(Some) == wanted).unwrap_or(granted);
+        }
+    }
+    let [from_time_ms, to_time_ms] = granted.map(|ms| Some(U64::from(ms)));
+    // A complete public bundle would have the readings of whole buckets.
+    Ok(BundleRequest { from_time_ms, to_time_ms, complete: false, ..request })
+}
+
 pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<BillPage, RpcError> {
     let BillQuery { source, fleet, cursor } = arguments.required(0)?;
     let totals = Target::new(api, arguments.has_private_role(), source, fleet)?.totals(api)?;
@@ -48,7 +75,7 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<BillPage, Rpc
         if bills.len() >= BILLS_MAX || started.elapsed() > PAGE_TIME_MAX {
             return Ok(BillPage { bills, next: Some(U256::from(measurement)) });
         }
-        let Some(total) = Total::load(api, measurement, &(0..u64::MAX))? else { continue };
+        let Some(total) = visible_total(api, arguments, measurement)? else { continue };
         let meters: Vec<_> = match source {
             Some(device) => total.source(device).into_iter().collect(),
             None => (0..).zip(&total.meters).collect(),
@@ -134,7 +161,7 @@ pub(super) fn proof(api: &Api, arguments: &Arguments<'_>) -> Result<BillProof, R
     if !target.totals(api)?.contains(&measurement) {
         return Err(unknown());
     }
-    let total = Total::load(api, measurement, &(0..u64::MAX))?.ok_or_else(unknown)?;
+    let total = visible_total(api, arguments, measurement)?.ok_or_else(unknown)?;
     let ((meter, _), contract) = (total.source(source).ok_or_else(unknown)?, total.progress.creator);
     let mut receipts = Receipts { api, measurement, found: BTreeMap::new() };
     if !receipts.add(THINGS_ADDRESS, |_: &ITotals::TotalCreated| true)?

@@ -65,7 +65,11 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<ConsumptionPa
     let local = local.map_err(|reason| RpcError::argument(0, reason))?;
     let boundaries: Vec<_> = local.iter().map(|time| time.timestamp().as_second().unsigned_abs()).collect();
     let periods = local.windows(2).map(|pair| pair[0].strftime("%FT%H:%M%:z").to_string()).collect();
-    let times = boundaries[0]..boundaries[boundaries.len() - 1];
+    let tenancy = arguments.tenancy.clone().unwrap_or(0..u64::MAX);
+    let times = overlap(&(boundaries[0]..boundaries[boundaries.len() - 1]), &tenancy);
+    if times.is_empty() {
+        return Ok(ConsumptionPage { periods, ..ConsumptionPage::default() });
+    }
 
     let target = Target::new(api, has_private_role, query.source, query.fleet)?;
     let limit = query.limit.map_or(METERS_MAX, |Number64(limit)| limit.clamp(1, METERS_MAX)) as usize;
@@ -270,18 +274,21 @@ impl Run<'_> {
         let series = Series { readings: own.map(|it| it.reading).collect(), exchanges };
         let (unbilled, shown) = (counter.curve(&series), overlap(&service, &self.times));
         let billed = self.billing(device).filter_map(|view| {
-            view.curve(device, property, &register.samples).map(|(curve, accepted)| (view.total.period(), curve, accepted))
+            view.curve(device, property, &register.samples)
+                .map(|(curve, accepted)| (view.total.period(), curve, accepted))
         });
         let billed = Vec::from_iter(billed);
         let billed_at = |time: u64| billed.iter().find(|(period, ..)| period.contains(&time));
         let values = self.boundaries.windows(2).map(|pair| {
-            let (mut rest, mut quantity, mut quality) = (overlap(&(pair[0]..pair[1]), &shown), U256::ZERO, Quality::Measured);
+            let (mut rest, mut quantity, mut quality) =
+                (overlap(&(pair[0]..pair[1]), &shown), U256::ZERO, Quality::Measured);
             while !rest.is_empty() {
                 let ends = billed.iter().flat_map(|(period, ..)| [period.start, period.end]);
                 let end = ends.filter(|end| *end > rest.start).fold(rest.end, u64::min);
                 let curve = billed_at(rest.start).map_or(&unbilled, |(_, curve, _)| curve);
                 let part = curve.consumption(rest.start..end, max_gap);
-                (rest.start, quantity, quality) = (end, quantity + U256::from(part.quantity), quality.max(part.quality));
+                (rest.start, quantity, quality) =
+                    (end, quantity + U256::from(part.quantity), quality.max(part.quality));
             }
             let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(quality == it));
             PeriodConsumption { quantity, estimated, doubtful }

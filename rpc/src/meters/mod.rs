@@ -8,6 +8,8 @@ mod consumption;
 mod periods;
 mod totals;
 
+pub(crate) use bills::permitted_bundle;
+
 use crate::{
     RpcError,
     api::{Api, Module, heavy, json},

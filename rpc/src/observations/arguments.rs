@@ -4,6 +4,7 @@ use crate::{
     RpcError,
     api::Api,
     block_id::BlockNumber,
+    customer::confine,
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     params::{Arguments, Data, Number64},
     private::{PrivateHistory, ScanCursor, Selection},
@@ -110,11 +111,12 @@ impl HistoryArguments {
             let reason = format!("unknown field `{unknown}`, expected one of {}", accepted.join(", "));
             return Err(RpcError::argument(index, reason));
         }
-        Ok(Self {
-            index,
-            has_private_role: arguments.has_private_role(),
-            ..arguments.optional(index)?.unwrap_or_default()
-        })
+        let mut parsed: Self = arguments.optional(index)?.unwrap_or_default();
+        if let Some(tenancy) = &arguments.tenancy {
+            let wanted = [parsed.from_time_ms, parsed.to_time_ms].map(|time| time.map(|Number64(ms)| ms));
+            [parsed.from_time_ms, parsed.to_time_ms] = confine(wanted, tenancy).map(|ms| Some(Number64(ms)));
+        }
+        Ok(Self { index, has_private_role: arguments.has_private_role(), ..parsed })
     }
 
     /// Selects what a device has reported about itself in a range of event times.

@@ -8,6 +8,7 @@ use crate::{
     commands::{
         block_on,
         readings::{check_anchor, write_bundles, write_synced},
+        time::parse_time,
     },
     remote::Remote,
 };
@@ -72,6 +73,12 @@ pub struct CredentialArgs {
     /// Further devices of the same customer, such as a meter that has been replaced
     #[arg(value_name = "MORE", num_args = 0..16)]
     pub more: Vec<String>,
+    /// Time at which the customer moves in: a UTC date or an RFC 3339 time [default: the whole history]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<u64>,
+    /// Time at which the customer moves out [default: never]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub until: Option<u64>,
 }
 
 /// Returns the start of a query about a device or a fleet.
@@ -195,6 +202,16 @@ pub(super) async fn credential(args: &CredentialArgs) -> Result<(), NodeError> {
     for thing in [&args.name.thing].into_iter().chain(&args.more) {
         let name = NameArgs { thing: thing.clone(), owner: args.name.owner, rpc: args.name.rpc.clone() };
         scopes.push(format!("device:{}", device(&node, &name).await?));
+    }
+    let (from, until) = (args.from.unwrap_or_default() / 1_000, args.until.map(|ms| ms / 1_000));
+    if until.is_some_and(|until| until <= from) {
+        return Err(NodeError::Argument { name: "--until", reason: "it must be after --from".into() });
+    }
+    if from != 0 || until.is_some() {
+        scopes.push(format!("period:{from}-{}", until.map(|until| until.to_string()).unwrap_or_default()));
+    }
+    if args.from.is_none() {
+        eprintln!("this key also shows the readings and bills of earlier customers; --from hides them");
     }
     println!("{} {}", hex::encode(rand::random::<[u8; 16]>()), scopes.join(","));
     Ok(())

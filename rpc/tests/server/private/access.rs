@@ -169,3 +169,31 @@ async fn customer_reads_its_own_device_and_nothing_else() {
     );
     assert!(subscribed.await.unwrap_err().to_string().contains("customer"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenant_reads_nothing_of_the_previous_or_the_next_one() {
+    let mut fixture = Fixture::start(OWNER).await;
+    let (source, move_out_ms) = (fixture.tag(1), MOVE_IN_MS + 3_600_000);
+    fixture.commit(&[(1, MOVE_IN_MS - 2, 1), (1, MOVE_IN_MS - 1, 2), (1, MOVE_IN_MS, 3), (1, move_out_ms, 4)]).await;
+    let first = json!([{"source": source, "limit": "0x1"}]);
+    let cursor = fixture.node.call("pervade_getObservations", first).await["next"].clone();
+    let resumed = ("pervade_getObservations", json!([{"source": source, "cursor": cursor, "fromTimeMs": "0x0"}]));
+    let by_time =
+        calls(source).into_iter().filter(|(_, it)| it[0]["source"].is_string() && it[0]["fromDate"].is_null());
+    for (method, mut params) in by_time.chain([resumed]) {
+        fixture.use_key(GUEST_KEY);
+        let seen = fixture.node.call(method, params.clone()).await;
+        fixture.use_key(PRIVATE_KEY);
+        assert_ne!(seen, fixture.node.call(method, params.clone()).await, "{method}");
+        params[0]["fromTimeMs"] = json!(hex_of(START_MS + MOVE_IN_MS));
+        params[0]["toTimeMs"] = json!(hex_of(START_MS + move_out_ms));
+        assert_eq!(seen, fixture.node.call(method, params).await, "{method}");
+    }
+    fixture.use_key(GUEST_KEY);
+    for (name, after_ms) in [("toTimeMs", MOVE_IN_MS), ("fromTimeMs", move_out_ms)] {
+        let outside = json!([{"source": source, name: hex_of(START_MS + after_ms)}]);
+        assert_eq!(fixture.node.call("pervade_getObservations", outside.clone()).await["observations"], json!([]));
+        let bundle = fixture.node.response("pervade_getProofBundle", outside).await.to_string();
+        assert!(!bundle.contains(&hex::encode(r#""t":"#)), "{bundle}");
+    }
+}

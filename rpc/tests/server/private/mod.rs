@@ -45,6 +45,11 @@ const READER: u32 = 2;
 const ARBITER: Address = Address::repeat_byte(0xab);
 /// The credential of a customer who has device 1.
 const CUSTOMER_KEY: &str = "key-of-a-customer";
+/// The same for a tenancy of 23 hours, which starts [`MOVE_IN_MS`] after [`START_MS`].
+const TENANT_KEY: &str = "key-of-a-later-tenant";
+/// The same for the first of those hours.
+const GUEST_KEY: &str = "key-of-a-guest-for-an-hour";
+const MOVE_IN_MS: u64 = 26 * 3_600_000;
 const PRIVATE_KEY: &str = "key-with-private-role";
 const OTHER_KEY: &str = "key-with-all-other-roles";
 /// A mapping whose two values can have times of their own.
@@ -192,8 +197,12 @@ impl Fixture {
         let key = DeviceKey::parse(&format!("secp256k1:{}", hex::encode(device_public_key()))).unwrap();
         definition.set_keys(&[(device_id(SIGNING), key)].into()).unwrap();
         origin.put_definition(&definition).unwrap();
-        let customer = api_key(CUSTOMER_KEY, &format!("device:{}", definition.device(&device_id(1)).tag));
-        let keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug"), customer];
+        let (device, from) =
+            (format!("device:{}", definition.device(&device_id(1)).tag), (START_MS + MOVE_IN_MS) / 1_000);
+        let tenant = |key, hours: u64| api_key(key, &format!("{device},period:{from}-{}", from + hours * 3_600));
+        let customers = [api_key(CUSTOMER_KEY, &device), tenant(TENANT_KEY, 23), tenant(GUEST_KEY, 1)];
+        let mut keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug")];
+        keys.extend(customers);
         let (config, private) = (RpcConfig { keys, explorer: true, ..config }, service.clone());
         let mut node =
             TestNode::start_on(spec, StorageOptions::default(), config, |it| it.private = Some(private)).await;

@@ -281,15 +281,29 @@ async fn consumption_and_bills_equal_the_real_use() {
     assert!(
         matches!(world.verify(&world.proof(1, 3).await), Err(BundleError::WrongBill { computed, .. }) if computed == real[2])
     );
-    world.fixture.use_key(CUSTOMER_KEY);
-    assert_eq!(world.verify(&world.proof(1, 1).await).unwrap(), real[0]);
+    customers_see_their_own_bills(&mut world, real[0], used[0][0] + used[0][1]).await;
+}
+
+async fn customers_see_their_own_bills(world: &mut Community, total: i128, first_hour: u64) {
+    for key in [CUSTOMER_KEY, TENANT_KEY] {
+        world.fixture.use_key(key);
+        assert_eq!(world.verify(&world.proof(1, 1).await).unwrap(), total);
+    }
+    let (source, request) = (world.device(1, 1), world.proof(1, 1).await.0.readings.remove(0));
+    world.fixture.use_key(GUEST_KEY);
+    let fixture = &world.fixture;
+    assert_eq!(fixture.node.call("pervade_getBills", json!([{"source": source}])).await["bills"], json!([]));
+    fixture.node.error("pervade_getBillProof", json!([{"source": source, "measurement": "0x2"}])).await;
+    assert_eq!(prove(fixture, json!(request)).await[0].selection.times_ms(), time(0) * 1_000..time(2) * 1_000);
+    assert_eq!(world.consumption("source", source, "month").await, [[first_hour, 0, 0]]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_word_of_a_contract_does_not_prove_a_public_total() {
     let mut world = Community::new(mapping()).await;
     // The compiler pushes a selector without its trailing zero bits, and shifts it back.
-    let [reports, reads] = [ITotals::reportTotalsCall::SELECTOR, ITotals::totalsOfCall::SELECTOR].map(u32::from_be_bytes);
+    let [reports, reads] =
+        [ITotals::reportTotalsCall::SELECTOR, ITotals::totalsOfCall::SELECTOR].map(u32::from_be_bytes);
     let push = |it: u32| format!("63{:08x}60{:02x}1b", it >> it.trailing_zeros(), 224 + it.trailing_zeros());
     let code = TEMPLATE.replace(&push(reports), &push(reads));
     let contract = world.agree_with(0, &code).await;
@@ -306,8 +320,12 @@ async fn consumption_equals_the_bill_despite_plausible_false_values_and_late_rea
     let contract = [world.agree(0).await, world.agree(1).await][0];
     world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
     // Device 1 falls back and device 2 jumps ahead, by what is plausible for the window. Device 3 ends early.
-    let value = |device: u32, step: usize| 100 * step as u64 + if step < 30 { 1_000 } else { [200, 9_000, 1_000][device as usize - 1] };
-    let sent = |device: u32, steps: std::ops::RangeInclusive<usize>| Vec::from_iter(steps.map(|step| reading(device, time(step), value(device, step))));
+    let value = |device: u32, step: usize| {
+        100 * step as u64 + if step < 30 { 1_000 } else { [200, 9_000, 1_000][device as usize - 1] }
+    };
+    let sent = |device: u32, steps: std::ops::RangeInclusive<usize>| {
+        Vec::from_iter(steps.map(|step| reading(device, time(step), value(device, step))))
+    };
     for (device, last) in [(1, STEPS), (2, STEPS), (3, 40)] {
         world.deliver(world.mapping, &sent(device, 0..=last)).await;
     }
