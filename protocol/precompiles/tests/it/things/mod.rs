@@ -1,5 +1,5 @@
 //! Tests of the Things precompile.
-mod agreements;
+pub(crate) mod agreements;
 mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;

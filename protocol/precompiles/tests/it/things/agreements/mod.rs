@@ -3,7 +3,7 @@ mod adversary;
 mod attacks;
 mod escrow;
 mod limits;
-mod metering;
+pub(crate) mod metering;
 mod moves;
 
 use super::{CONTRACT, Device, OTHER as CUSTOMER, OWNER as SUPPLIER, RELAYER, send};

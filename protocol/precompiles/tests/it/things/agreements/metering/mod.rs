@@ -1,7 +1,7 @@
 //! Tests of totals and `Metered.sol` on the real precompiles, with a fleet of meters that have two registers.
 mod adversary;
 mod escrow;
-mod model;
+pub(crate) mod model;
 mod month;
 
 use super::*;

@@ -1,5 +1,6 @@
 //! Compares public and private totals with a reference model in random histories, which are shuffled, duplicated and
 //! split differently each time. The model keeps all readings, knows which are false, and prices second by second.
+//! `trigger_model` runs it together with the models of the triggers.
 use super::*;
 use pervade_semantics::counter;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
@@ -42,12 +43,26 @@ fn expected(samples: &[Sample], weights: [[i64; 2]; 3]) -> Bill {
     bill(amount.into(), if is_doubtful { Quality::Doubtful } else { quality })
 }
 
-fn bills(visibility: Visibility, random: &mut StdRng, samples: &[Sample], weights: [[i64; 2]; 3]) -> Vec<Bill> {
+fn after_reset(values: [u64; 2]) -> [u64; 2] {
+    values.map(|value| (value + 20_000) % 100_000)
+}
+
+fn bills(
+    visibility: Visibility,
+    random: &mut StdRng,
+    samples: &[Sample],
+    resets: &[Sample],
+    weights: [[i64; 2]; 3],
+) -> Vec<Bill> {
     let mut community = Community::new(visibility, METERS).funded(short_tariff(weights));
     let mut all: Vec<_> = samples.iter().flat_map(|sample| vec![*sample; random.random_range(1..=2)]).collect();
     all.shuffle(random);
     community.trip.block(END + 15 - START);
     all.chunks(random.random_range(5..150)).for_each(|batch| community.submit(batch));
+    for &Sample { device, time, values } in resets {
+        let (successor, first) = (community.meters[device].clone(), after_reset(values).into());
+        community.exchange(Exchange { meter: device as u32, time, successor, last: values.into(), first });
+    }
     community.close()
 }
 
@@ -55,24 +70,24 @@ pub(super) fn random_weights(random: &mut StdRng) -> [[i64; 2]; 3] {
     [(); 3].map(|()| [random.random_range(-10..40), random.random_range(-20..5)])
 }
 
-#[test]
-fn totals_match_the_model_in_any_order() {
-    let mut qualities = std::collections::BTreeSet::new();
-    for seed in 0..12 {
-        let random = &mut StdRng::seed_from_u64(seed);
-        let (weights, mut samples, mut model) = (random_weights(random), Vec::new(), Vec::new());
-        for device in 0..METERS {
-            let history = history(random, device);
-            model.push(expected(&history, weights));
-            samples.extend(history);
-            samples.push(Sample { device, time: random.random_range(BEGIN - 15..END + 15), values: [50_000, 0] });
-        }
-        for visibility in [Public, Private] {
-            assert_eq!(bills(visibility, random, &samples, weights), model, "seed {seed}, {visibility:?}");
-        }
-        qualities.extend(model.iter().map(|bill| bill.quality));
+/// Checks the histories of one seed, and returns the qualities of their totals.
+pub(crate) fn check_totals(seed: u64) -> Vec<u8> {
+    let random = &mut StdRng::seed_from_u64(seed);
+    let (weights, mut samples, mut resets, mut model) = (random_weights(random), Vec::new(), Vec::new(), Vec::new());
+    for device in 0..METERS {
+        let mut history = history(random, device);
+        model.push(expected(&history, weights));
+        // A reset that is declared with its true values changes nothing.
+        let index = random.random_range(0..=2 * history.len());
+        resets.extend(history.get(index).copied());
+        history.iter_mut().skip(index).for_each(|sample| sample.values = after_reset(sample.values));
+        samples.extend(history);
+        samples.push(Sample { device, time: random.random_range(BEGIN - 15..END + 15), values: [50_000, 0] });
     }
-    assert_eq!(qualities.len(), 3);
+    for visibility in [Public, Private] {
+        assert_eq!(bills(visibility, random, &samples, &resets, weights), model, "seed {seed}, {visibility:?}");
+    }
+    model.iter().map(|bill| bill.quality).collect()
 }
 
 #[test]
@@ -90,7 +105,7 @@ fn a_verifier_with_all_readings_gets_the_total_of_the_chain_even_for_noise() {
     let register =
         |it: Register| counter::Register { counter, fallback_min: 0, fallback_max: 10_800, weights: it.weights };
     let tariff = counter::Tariff { boundaries, max_gap: 15, registers: registers.into_iter().map(register).collect() };
-    for (device, bill) in bills(Public, random, &samples, weights).into_iter().enumerate() {
+    for (device, bill) in bills(Public, random, &samples, &[], weights).into_iter().enumerate() {
         let total = tariff.total(&[0, 1].map(|register| {
             let own = samples.iter().filter(|sample| sample.device == device);
             let readings = own.map(|sample| counter::Reading { time: sample.time, value: sample.values[register] });
