@@ -1,4 +1,4 @@
-//! Benchmark cases for totals of a public meter. The caller is their creator, the supplier and its gateway.
+//! Benchmark cases for totals of a public meter and a private fleet. The caller is their creator, the supplier and its gateway.
 use super::{
     GasCase,
     bench_chain::{GasBench, StorageLoop},
@@ -10,15 +10,17 @@ use eyre::OptionExt;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     IMeasurements::approveMeasurementCall,
-    ISemantics, IThings,
-    ITotals::{self as abi, Meter, Register, Tariff, TotalTerms},
-    Rules, thing_name,
+    IPrivateStreams, ISemantics, IThings,
+    ITotals::{self as abi, Exchange, Meter, Quality, Register, Tariff, Total, TotalTerms},
+    Rules, private, thing_name,
 };
 use pervade_storage::StateReader;
 
 const ID: &str = "urn:example:metered";
 /// The number of windows of the total that is computed. Each block takes one second, and so one window.
 const WINDOWS: u64 = 24;
+/// The number of private totals.
+const STATEMENTS: u64 = 8;
 
 fn tariff(start: u64, windows: u64, seconds: u64) -> Tariff {
     let (weights, rate) = ((1..).take(windows as usize).collect(), 1 << 40);
@@ -48,13 +50,42 @@ fn define_mapping(bench: &mut GasBench) -> eyre::Result<B256> {
     bench.call(SEMANTICS_ADDRESS, &[model, mapping], 1).map(|_| id)
 }
 
+/// Returns the calls that register a private fleet, share it, and create `STATEMENTS` totals of it.
+fn private_totals(bench: &GasBench, mapping: B256, tariff: &Tariff, meters: &[Meter]) -> Vec<Bytes> {
+    let (id, members) = (keccak256(ID), super::governance::members(bench.caller));
+    let (stream, gateways) = (private::stream_name(bench.caller, id), vec![bench.caller]);
+    let terms = TotalTerms {
+        supplier: bench.caller,
+        customer: members[1].admin,
+        arbiter: members[2].admin,
+        thing: stream,
+        mappingId: mapping,
+        tariff: keccak256(tariff.abi_encode()),
+        meters: keccak256(meters.abi_encode()),
+        graceSeconds: 1,
+        responseSeconds: 86_400,
+    };
+    let mut calls = vec![
+        encoded(&IPrivateStreams::registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways }),
+        encoded(&IPrivateStreams::setReaderCall {
+            stream,
+            member: 2,
+            device: B256::ZERO,
+            fromTime: 0,
+            toTime: u64::MAX,
+        }),
+    ];
+    calls.extend(vec![encoded(&abi::createTotalCall { terms }); STATEMENTS as usize]);
+    calls
+}
+
 pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     super::measurements::register(bench, ID)?;
     let (thing, mapping, limits) = (thing_name(bench.caller, ID), define_mapping(bench)?, &Rules::LATEST.limits);
     let (weights, meters) = limits.tariff_weights_max.zip(limits.total_meters_max).ok_or_eyre("no totals")?;
     let now = bench.chain.storage.head().header().timestamp;
     let (short, long) = (tariff(now, WINDOWS, 1), tariff(now, weights as u64, 86_400));
-    let (sole, many) = (vec![Meter::unsigned(thing)], (0..meters).map(|it| Meter::unsigned(U256::from(it).into())));
+    let (sole, many) = (vec![Meter::unsigned(thing)], (1..=meters).map(|it| Meter::unsigned(U256::from(it).into())));
     let [create_short, create_long] = [&short, &long].map(|tariff| {
         let terms = TotalTerms {
             supplier: bench.caller,
@@ -69,6 +100,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         encoded(&abi::createTotalCall { terms })
     });
     let many: Vec<_> = many.collect();
+    let private = private_totals(bench, mapping, &short, &many);
     let read_tariff = encoded(&abi::tariffOfCall { id: keccak256(long.abi_encode()) });
     let read_meters = encoded(&abi::metersOfCall { id: keccak256(many.abi_encode()) });
     let [short, long] = [short, long].map(|tariff| encoded(&abi::defineTariffCall { tariff }));
@@ -84,13 +116,23 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     };
     let batch = encoded(&IThings::publishBatchCall { messages: (0..4 * WINDOWS).map(message).collect() });
     let mut setup = vec![short, long.clone(), sole, many.clone(), create_short, create_long.clone()];
-    setup.extend([measurement, measurement + 1].map(|measurement| encoded(&approveMeasurementCall { measurement })));
+    let stated = measurement + 2..measurement + 2 + STATEMENTS;
+    setup.extend(private);
+    setup.extend((measurement..stated.end).map(|measurement| encoded(&approveMeasurementCall { measurement })));
     setup.push(batch.clone());
     bench.call(THINGS_ADDRESS, &setup, 1)?;
     let exchanges = encoded(&abi::exchangesOfCall { measurement: measurement + 1 });
     for _ in 0..2 * WINDOWS {
         bench.call(THINGS_ADDRESS, std::slice::from_ref(&exchanges), 1)?;
     }
+    let totals = vec![Total { amount: 1, quality: Quality::Measured }; meters];
+    let state = |measurement| encoded(&abi::submitTotalsCall { measurement, totals: totals.clone() });
+    bench.call(THINGS_ADDRESS, &[state(stated.start)], 1)?;
+    let read_statement = encoded(&abi::statedTotalsOfCall { measurement: stated.start, role: abi::Role::Supplier });
+    let declare = |time| {
+        let exchange = Exchange { meter: 0, time, successor: Meter::unsigned(thing), last: vec![0], first: vec![0] };
+        encoded(&abi::declareExchangeCall { measurement: measurement + 1, exchange })
+    };
 
     // These calls store nothing new, so no storage cost hides their work.
     let case = |function, against| GasCase::new(function, "", against, THINGS_ADDRESS);
@@ -102,6 +144,12 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         warm("totals.metersOf", 8, read_meters),
         warm("totals.exchangesOf", 8, exchanges),
         warm("totals.totalsOf", 32, encoded(&abi::totalsOfCall { measurement, first: 0, count: 1 })),
+        warm("totals.reportTotals", 32, encoded(&abi::reportTotalsCall { measurement, first: 0, count: 1 })),
+        warm("totals.openCorrections", 8, encoded(&abi::openCorrectionsCall { measurement, correctionSeconds: 1 })),
+        warm("totals.totalTermsOf", 8, encoded(&abi::totalTermsOfCall { measurement: stated.start })),
+        warm("totals.statedTotalsOf", 8, read_statement),
+        case("totals.submitTotals", StorageLoop::Fill).calls(1, stated.skip(1).map(state)),
+        case("totals.declareExchange", StorageLoop::Fill).calls(1, (1..=32).map(declare)),
         warm("totals.publishBatch", 1, batch),
         case("totals.createTotal", StorageLoop::Fill).calls(8, vec![create_long; 32]),
     ])
