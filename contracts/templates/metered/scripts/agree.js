@@ -1,14 +1,12 @@
-// Offers the next billing period, and takes the steps of the parties whose keystores are in terms.json.
+// Offers the next billing period, or with `npm run agree COUNT` several, and takes the steps of the parties whose keystores are in terms.json.
 import { ZeroAddress } from 'ethers';
 import { compile, deploy } from '../solidity.js';
-import { allow, describe, money, now, ownParties, save, state, token, units } from './billing.js';
+import { OFFERED, SETTLED, agreements, allow, describe, money, now, ownParties, save, state, token, units } from './billing.js';
 import { findCounters, findMeter, findThing } from './devices.js';
 import { addressOf, main, precompile, print, send, terms } from './parties.js';
-import { compileTariff, nextPeriod, scaled } from './tariff.js';
+import { compileTariff, groupMeters, nextPeriod, scaled } from './tariff.js';
 
 const SOURCE = 'src/Metered.sol';
-/// The most meters that one agreement can have.
-const METERS_MAX = 250;
 const [totals, measurements] = ['ITotals', 'IMeasurements'].map((name) => precompile(name, 0x7101));
 const seconds = (name) => scaled(name, terms[name]);
 const amount = (name) => units(name, terms[name]);
@@ -29,11 +27,10 @@ async function prepareToken(account) {
 }
 
 /// Returns the groups of meters, each with the ID of its list.
-async function defineGroups(account) {
+async function defineGroups(account, lists) {
   const groups = [];
-  if (new Set(terms.meters.map(({ id }) => String(id))).size !== terms.meters.length) throw new Error('terms.json: a meter is listed twice');
-  for (let first = 0; first < terms.meters.length; first += METERS_MAX) {
-    const [entries, list] = [terms.meters.slice(first, first + METERS_MAX), []];
+  for (const entries of lists) {
+    const list = [];
     for (const entry of entries) list.push(await findMeter(entry));
     const meters = entries.map(({ id, household }, index) => ({ id: String(id), household, device: list[index].device }));
     groups.push({ meters, id: await define(totals.connect(account).defineMeters, list) });
@@ -56,14 +53,15 @@ async function deposit(contract, { supplier, customer }, { price, arbitrationFee
   print('funded', `the customer has deposited ${money(price + arbitrationFee)}`);
 }
 
-await main(async () => {
-  if (terms.private && !terms.arbiter) throw new Error('terms.json: private meters need an "arbiter", which is an account of a third member');
-  const [parties, thing] = [await ownParties(), await findThing()];
-  const [account, { mappingId, properties }] = [parties.customer ?? parties.supplier, await findCounters(thing)];
-  state.abi = compile(SOURCE).abi;
-  await prepareToken(account);
-  const groups = await defineGroups(account);
+/// Returns whether an agreement is being measured, or can still be accepted.
+async function isRunning({ contract, end }) {
+  const phase = await contract.phase();
+  return phase === OFFERED ? end > now() : phase !== SETTLED;
+}
+
+async function offerPeriod({ parties, account, thing, mappingId, properties, groups }) {
   const period = nextPeriod(terms, now(), state.agreedUntil);
+  if (!terms.private && period.start - terms.maxGapSeconds < now()) print('warning', 'public readings count only if they arrive after the acceptance, and each meter needs one from the start of the period');
   const { tariff, divisor } = compileTariff(terms, period, properties);
   const common = {
     supplier: addressOf('supplier'), customer: addressOf('customer'), arbiter: terms.private ? addressOf('arbiter') : ZeroAddress, thing, mappingId,
@@ -89,4 +87,20 @@ await main(async () => {
   }
   state.agreedUntil = period.end;
   save();
+}
+
+await main(async () => {
+  if (terms.private && !terms.arbiter) throw new Error('terms.json: private meters need an "arbiter", which is an account of a third member');
+  const count = Number(process.argv[2] ?? 1);
+  if (!Number.isInteger(count) || count < 1) throw new Error('use `npm run agree [COUNT]`, with the number of periods');
+  if (terms.correctionSeconds > 30 * 86_400) throw new Error('terms.json: correctionSeconds must be at most 30 days');
+  const earlier = state.agreements.length === 0 ? [] : agreements().filter(({ end }) => end <= state.agreedUntil);
+  const running = await Promise.all(earlier.map(isRunning));
+  const lists = groupMeters(terms, count, running.filter(Boolean).length);
+  const [parties, thing] = [await ownParties(), await findThing()];
+  const [account, { mappingId, properties }] = [parties.customer ?? parties.supplier, await findCounters(thing)];
+  state.abi = compile(SOURCE).abi;
+  await prepareToken(account);
+  const groups = await defineGroups(account, lists);
+  for (let done = 0; done < count; done += 1) await offerPeriod({ parties, account, thing, mappingId, properties, groups });
 });

@@ -52,4 +52,5 @@ await main(async () => {
     else if (await settle(agreement, parties)) state.agreements[index].doneFor = [...doneFor, ...Object.keys(parties)];
     save();
   }
+  if (!state.agreements.some(({ start }) => start > now())) print('next', 'no further period is agreed; run `npm run agree` before the next one starts');
 });

@@ -8,7 +8,7 @@ import { scaled } from './tariff.js';
 const FILE = 'agreements.json';
 const TOKEN = ['function decimals() view returns (uint8)', 'function approve(address, uint256)', 'function mint(address, uint256)'];
 /// Members of the enum Phase in Agreement.sol.
-export const [FUNDED, SETTLED] = [2n, 3n];
+export const [OFFERED, FUNDED, SETTLED] = [0n, 2n, 3n];
 
 export const state = existsSync(FILE) ? readJson(FILE) : { agreements: [] };
 export const save = () => writeFileSync(FILE, `${JSON.stringify(state)}\n`);

@@ -5,6 +5,8 @@ const DAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'];
 /// The number of decimals that a number in terms.json can have.
 const DECIMALS = 9;
 const ONE = 10n ** BigInt(DECIMALS);
+/// The most meters of one agreement, and the most running agreements of a public and of a private fleet.
+const [METERS_MAX, PUBLIC_MAX, PRIVATE_MAX] = [250, 8, 1024];
 const gcd = (a, b) => (b === 0n ? (a < 0n ? -a : a) : gcd(b, a % b));
 const fail = (reason) => {
   throw new Error(`terms.json: ${reason}`);
@@ -48,6 +50,17 @@ export function nextPeriod({ timeZone, start, period }, now, agreedUntil = 0) {
   let from = agreedUntil || (isDate ? nextQuarter(Date.parse(start) / 1000 - 86_400, (at) => clock(at).date >= start) : now + start);
   while (endOf(from) <= now) from = endOf(from);
   return { start: from, end: endOf(from) };
+}
+
+/// Divides the meters into the lists of their agreements. It fails unless `periods` more fit next to the `running` agreements.
+export function groupMeters({ meters, private: isPrivate, metersPerAgreement: size = METERS_MAX }, periods, running) {
+  if (new Set(meters.map(({ id }) => String(id))).size !== meters.length) fail('a meter is listed twice');
+  if (!Number.isInteger(size) || size < 1 || size > METERS_MAX) fail(`metersPerAgreement must be from 1 to ${METERS_MAX}`);
+  const [count, most] = [Math.ceil(meters.length / size), isPrivate ? PRIVATE_MAX : PUBLIC_MAX];
+  // A period starts before the previous one is final.
+  if (2 * count > most) fail(`this fleet can bill at most ${(size * most) / 2} meters; use several fleets, each with its own project`);
+  if (running + periods * count > most) throw new Error(`this fleet can have ${most} running agreements, which leaves room for ${Math.floor((most - running) / count)} more periods now`);
+  return Array.from({ length: count }, (_, index) => meters.slice(index * size, (index + 1) * size));
 }
 
 /// Divides a period into windows, in each of which the last matching entry of the tariff has the same prices.

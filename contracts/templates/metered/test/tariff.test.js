@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compileTariff, nextPeriod, windows } from '../scripts/tariff.js';
+import { compileTariff, groupMeters, nextPeriod, windows } from '../scripts/tariff.js';
 
 const at = (text) => Date.parse(text) / 1000;
 const terms = {
@@ -30,4 +30,14 @@ test('prices become exact weights', () => {
 
 test('a time without a price is an error', () => {
   assert.throws(() => windows({ ...terms, tariff: terms.tariff.slice(1) }, day('2024-03-31')), /no price for Sun 2024-03-31 at 00:00/);
+});
+
+test('refuses more meters or periods than a fleet can bill without a break', () => {
+  const fleet = (length, more) => ({ meters: Array.from({ length }, (_, id) => ({ id })), ...more });
+  assert.deepEqual(groupMeters(fleet(251), 4, 0).map(({ length }) => length), [250, 1]);
+  assert.throws(() => groupMeters(fleet(251), 4, 1), /room for 3 more/);
+  assert.equal(groupMeters(fleet(1000), 1, 4).length, 4);
+  assert.throws(() => groupMeters(fleet(1001), 1, 0), /at most 1000 meters/);
+  assert.equal(groupMeters(fleet(512, { private: true, metersPerAgreement: 1 }), 2, 0).length, 512);
+  assert.throws(() => groupMeters(fleet(513, { private: true, metersPerAgreement: 1 }), 1, 0), /at most 512 meters/);
 });
