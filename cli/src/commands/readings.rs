@@ -29,7 +29,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The maximum time for which an export waits for a private batch that the node is fetching.
+/// The maximum time for which an export or a proof waits for a private batch that the node is fetching.
 const BATCH_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The time between two requests while it waits.
 const BATCH_POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -300,8 +300,7 @@ pub(super) async fn write_bundles(
     let [first, last] = [request.from_block, request.to_block].map(Option::unwrap_or_default);
     let (mut blocks, mut batches, progress) = (0, None, progress_bar(first.to(), last.to()));
     loop {
-        let page = remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await?;
-        let BundlePage { mut bundle, next, next_batch } = page;
+        let BundlePage { mut bundle, next, next_batch } = bundle_page(remote, &request).await?;
         check_anchor(&bundle, checkpoint)?;
         request.complete = bundle.version == COUNTED_BUNDLE_VERSION;
         if let Some(proof) = &bundle.private {
@@ -330,6 +329,20 @@ pub(super) async fn write_bundles(
         (None, 0) if !request.complete => None,
         (None, _) => Some(format!("{blocks} blocks")),
     })
+}
+
+/// Requests a page, and waits for the private batches that the node is fetching.
+async fn bundle_page(remote: &Remote, request: &BundleRequest) -> Result<BundlePage, NodeError> {
+    let started = Instant::now();
+    let is_early = |reason: &str| reason.ends_with(GapReason::Fetching.describe()) || reason.ends_with("retry later");
+    loop {
+        match remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await {
+            Err(NodeError::Remote { reason, .. }) if is_early(&reason) && started.elapsed() < BATCH_WAIT_MAX => {
+                tokio::time::sleep(BATCH_POLL_PERIOD).await;
+            }
+            page => return page,
+        }
+    }
 }
 
 /// Checks that a verifier will be able to link the blocks of a bundle to what it trusts.

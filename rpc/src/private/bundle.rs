@@ -55,7 +55,7 @@ pub(crate) fn bundle_page(
     };
     let (mut view, stream, started) = (PrivateView::open(api, has_private_role)?, selection.stream, Instant::now());
     view.check_reader(stream)?;
-    let number = view.anchor(stream, request.checkpoint.map(|number| number.to()), period)?;
+    let number = view.anchor(stream, request, period)?;
     let state = api.storage().view_at(number)?;
     let record = PrivateState::new(api.spec(), api.storage().view_at(number)?, number, 0).stream(stream)?;
     let record = record.ok_or_else(|| RpcError::argument(0, format!("the stream does not exist in block {number}")))?;
@@ -126,10 +126,17 @@ pub(crate) fn bundle_page(
 
 impl PrivateView<'_> {
     /// Returns the block whose state a page proves: the checkpoint if it is after the period or the chain has no
-    /// certificates, and otherwise the newest block whose batches have arrived.
-    fn anchor(&self, stream: B256, checkpoint: Option<u64>, period: Period) -> Result<u64, RpcError> {
-        let (storage, examined, complete) = (self.api.storage(), self.progress.block, self.complete_block(stream));
+    /// certificates, and otherwise the newest block whose batches have arrived. That block is never before `toBlock`,
+    /// because a bundle would then look complete without the batches that the node is still fetching.
+    fn anchor(&self, stream: B256, request: &BundleRequest, period: Period) -> Result<u64, RpcError> {
+        let (storage, examined) = (self.api.storage(), self.progress.block);
+        let wanted = request.to_block.map_or(examined, |number| number.to::<u64>().min(storage.head().number()));
+        if wanted > examined {
+            return Err(RpcError::PrivateBehind);
+        }
+        let complete = self.complete_block(stream).max(wanted);
         let newest = if examined - complete <= OBSERVATION_LAG_BLOCKS_MAX { complete } else { examined };
+        let checkpoint = request.checkpoint.map(|number| number.to::<u64>());
         let Some(number) = checkpoint.filter(|number| *number <= examined) else { return Ok(newest) };
         if storage.certificate(examined)?.is_none() {
             return Ok(number);

@@ -73,6 +73,24 @@ async fn auditor_proves_every_message_of_a_period_and_shows_no_other_device() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn bundle_never_goes_back_to_a_block_before_a_batch_that_is_still_on_its_way() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.withheld.insert(2);
+    fixture.commit(&[(1, 0, 1)]).await;
+    fixture.commit(&[(1, 1, 2)]).await;
+    fixture.add_reader(Some(1), 0).await;
+    let request = json!({"source": fixture.tag(1), "toBlock": hex_of(fixture.node.storage.head().number())});
+    for request in [request.clone(), json!({"source": fixture.tag(1)})] {
+        let (_, message) = fixture.node.error("pervade_getProofBundle", json!([request])).await;
+        assert_eq!(message, "batch 2 overlaps the period, but is not received yet");
+    }
+    // A stream that keeps growing must not keep the same request from succeeding.
+    fixture.withheld = [3].into();
+    fixture.commit(&[(1, 2, 3)]).await;
+    assert_eq!(prove(&fixture, request).await[0].private.as_ref().unwrap().batches.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tampering_is_detected() {
     let fixture = with_backlog(OWNER).await;
     fixture.erase(Some(2), DAY).await;
