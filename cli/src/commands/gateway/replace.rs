@@ -39,7 +39,7 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
         let Some(found) = found.filter(|found| found.owner == owner && found.gateways.contains(&old)) else { continue };
         let others = found.gateways.iter().filter(|gateway| **gateway != new);
         let gateways: Vec<_> = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
-        if found.private && gateways.len() > 1 {
+        if found.private && gateways.len() < found.gateways.len() {
             print_field("warning", &format!("devices of {thing} change gateways, which can lose messages in transit"));
         }
         account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await?;

@@ -207,6 +207,7 @@ async fn update(
     }
     let assigned = names::get(&account.node, stream).await?.map(|thing| BTreeSet::from_iter(thing.gateways));
     if assigned != Some(gateways.iter().copied().collect()) {
+        print_field("warning", "devices change gateways, which can lose or repeat the messages that are in transit");
         account
             .send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: stream, gateways: gateways.to_vec() })
             .await?;

@@ -23,11 +23,13 @@ impl PrivateFeed {
         Self { own, gateways: if split == Split::Hash { gateways.to_vec() } else { vec![own] }, salt, is_fleet }
     }
 
-    /// Returns whether this gateway commits the messages of a device. It does if its hash with the device's ID is the
-    /// highest, so adding or removing a gateway moves no device between the others.
+    /// Returns whether this gateway commits the messages of a device. It does if the hash of its position in the list
+    /// with the device's ID is the highest. Replacing a gateway's account therefore moves no device, and adding or
+    /// removing the last gateway moves none between the others.
     pub(crate) fn is_responsible(&self, device_id: &str) -> bool {
-        let score = |gateway: &&Address| (fingerprint([gateway.as_slice(), device_id.as_bytes()]), **gateway);
-        self.gateways.len() == 1 || self.gateways.iter().max_by_key(score) == Some(&self.own)
+        let score = |position: u32| fingerprint([position.to_be_bytes().as_slice(), device_id.as_bytes()]);
+        let chosen = || self.gateways.iter().zip(0..).max_by_key(|(_, position)| score(*position));
+        self.gateways.len() == 1 || chosen().is_some_and(|(gateway, _)| *gateway == self.own)
     }
 }
 

@@ -139,6 +139,8 @@ async fn gateways_divide_the_devices_unless_each_has_its_own_messages() {
             let later = devices_of(own, &gateways[..2], false).await;
             assert!(devices.iter().all(|device| later.contains(device)), "a device moved between remaining gateways");
         }
+        let replace = |gateway| if gateway == gateways[1] { Address::repeat_byte(9) } else { gateway };
+        assert_eq!(devices_of(replace(own), &gateways.map(replace), false).await, devices, "a new key moved a device");
         all.extend(devices);
     }
     let mut everything = devices_of(OWN, &gateways, true).await;
