@@ -145,6 +145,7 @@ pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String], pla
     let peers: String = trusted_peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
     let NodeEndpoints { addr, port, http_port, metrics_port, .. } = endpoints;
     let closed = plan.closed;
+    let founders = Vec::from_iter((1..=plan.validators).map(|member| member.to_string())).join(",");
     format!(
         "# Settings of one validator. Paths are relative to this directory, so start the node here with
 # `pervade node --config node.toml`.
@@ -171,9 +172,9 @@ allowed-peers = [
 key = \"{KEYSTORE_FILE}\"
 
 # The member's account that endorses, refutes and challenges for private streams. The node stores the streams that
-# `owners` share with it. In production, replace * with the IDs of the members that you deal with.
+# `owners` share with it. These are the founding members. Keep the IDs of those that you deal with.
 [private]
-owners = \"*\"
+owners = \"{founders}\"
 key = \"{AGENT_KEYSTORE_FILE}\"
 password = \"{AGENT_PASSWORD_FILE}\"
 

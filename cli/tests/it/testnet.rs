@@ -71,6 +71,7 @@ fn each_validator_gets_valid_settings_and_its_genesis_key() {
         let config = NodeOptions::default().resolve(Some(&node.dir.join("node.toml"))).unwrap();
         assert_eq!((config.network.port, config.http.port), (30_303 + index as u16, 8545 + index as u16));
         assert_eq!(config.ws.port, config.http.port);
+        assert_eq!([1, 2, 3].map(|member| config.private.accepts_owner(member)), [true, true, false]);
         let network = config.network_config(&node.dir.join("data")).unwrap();
         assert_eq!(network.trusted_peers.len(), 1);
         let other = fs::read_to_string(testnet.validators[1 - index].dir.join("nodekey")).unwrap();
