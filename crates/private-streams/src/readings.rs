@@ -29,9 +29,11 @@ impl Message {
         signer: Option<Signer<'_>>,
         decode: impl FnOnce(u64) -> Option<DecodedPayload>,
     ) -> Result<Readings, MessageFault> {
-        if self.mapping.is_zero() || self.mapping == OFFLINE_MAPPING {
+        let is_raw = self.mapping.is_zero() || self.mapping == OFFLINE_MAPPING;
+        if is_raw && self.signature.is_empty() {
             return Ok(Readings::default());
         }
+        let decode = |time_ms| if is_raw { Some(DecodedPayload::default()) } else { decode(time_ms) };
         let meter = &mut CountingMeter::default();
         let readings = pervade_readings::read(self.into(), signer, Rules::LATEST, meter, |_, time_ms| decode(time_ms))?;
         let is_declared = readings.observations.iter().all(|it| declared.contains(Span::at(it.time_ms)));

@@ -22,7 +22,7 @@ pub(super) struct Head<'a> {
     /// The block's timestamp, in Unix seconds.
     pub(super) time: u64,
     pub(super) state: PrivateState<'a, StateView>,
-    spec: &'a ChainSpec,
+    pub(super) spec: &'a ChainSpec,
     storage: &'a Storage,
     view: StateView,
 }

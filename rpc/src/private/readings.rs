@@ -2,6 +2,7 @@
 use super::{PrivateView, gaps::gap};
 use crate::RpcError;
 use alloy_primitives::{B256, map::B256Map};
+use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
 use pervade_private_streams::{
     DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Signer, Span, StoredMessage,
@@ -46,6 +47,23 @@ impl Mappings {
         Ok(!stored.span.contains(self.date(&stored.message)))
     }
 
+    /// Returns the readings of a message on the chain `domain`, or the reason why it has none. It may be a replay.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    pub fn read(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        domain: SigningDomain,
+        stored: &StoredMessage,
+    ) -> Result<Result<Readings, MessageFault>, StorageError> {
+        let (message, tag) = (&stored.message, stored.position.device);
+        self.load(state, message.mapping)?;
+        let signer = stored.key.as_ref().map(|key| Signer { tag, key, domain });
+        let decode = |time_ms| self.get(message)?.decode(tag, time_ms, &message.payload, time_ms / 1_000).ok();
+        Ok(message.read(stored.span, signer, decode))
+    }
+
     fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
         if let std::collections::hash_map::Entry::Vacant(entry) = self.0.entry(mapping) {
             entry.insert(state.decoder(mapping)?);
@@ -60,11 +78,7 @@ impl Mappings {
 
 impl PrivateView<'_> {
     fn read(&mut self, stored: &StoredMessage) -> Result<Result<Readings, MessageFault>, RpcError> {
-        let (message, tag) = (&stored.message, stored.position.device);
-        self.mappings.load(&mut self.state, message.mapping)?;
-        let signer = stored.key.as_ref().map(|key| Signer { tag, key, domain: self.api.spec().signing_domain() });
-        let decode = |time_ms| self.mappings.get(message)?.decode(tag, time_ms, &message.payload, time_ms / 1_000).ok();
-        Ok(message.read(stored.span, signer, decode))
+        Ok(self.mappings.read(&mut self.state, self.api.spec().signing_domain(), stored)?)
     }
 
     /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.

@@ -4,10 +4,11 @@ use crate::private::{PrivateError, Result, chain::Head};
 use alloy_primitives::{B256, U64, U256};
 use alloy_sol_types::SolCall;
 use pervade_client::rpc_types::{DisclosedMessage, PrivateDisclosures};
-use pervade_contracts::{IPrivateStreams::discloseCall, IThings::TriggerKind, private::Disclosure};
+use pervade_contracts::{IPrivateStreams::discloseCall, IThings::TriggerKind, OFFLINE_MAPPING, private::Disclosure};
 use pervade_evm_ext::private::{Decoder, Judge, PrivateTrigger, Source};
-use pervade_private_streams::{Presence, Store, trie_leaves};
-use std::{cell::OnceCell, collections::BTreeSet};
+use pervade_private_streams::{Presence, Readings, SignedId, Store, StoredMessage, trie_leaves};
+use pervade_rpc::Mappings;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of disclosures in one response. Each takes a pass over its batch.
 pub(in crate::private) const DISCLOSURES_MAX: usize = 128;
@@ -19,6 +20,10 @@ const CALL_BYTES_TARGET: usize = 32 * 1024;
 /// A trigger with the messages that it has seen.
 pub(super) struct Evaluation {
     pub(super) judge: Judge,
+    /// A judge that counts rejected messages against a silence too, as the chain does in a refutation.
+    pub(super) committed: Judge,
+    /// The first batch of each signed message that a Silence trigger has counted.
+    signed: BTreeMap<SignedId, u64>,
     /// The decoder of the trigger's mapping. A Silence trigger has none.
     decoder: Option<Decoder>,
     pub(super) scan: DeviceScan,
@@ -33,33 +38,58 @@ impl Evaluation {
         };
         let times = trigger.config.startTime..trigger.terms.expiry;
         let scan = DeviceScan::new(head, trigger.config.thing, [trigger.terms.device].into(), times, batches)?;
-        Ok(Self { judge: Judge::new(trigger), decoder, scan })
+        Ok(Self {
+            committed: Judge::new(trigger.clone()),
+            signed: BTreeMap::new(),
+            judge: Judge::new(trigger),
+            decoder,
+            scan,
+        })
     }
 
     /// Adds what [`DeviceScan::advance`] visits, and returns whether there were any messages.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, batches: u64, revision: u64) -> Result<bool> {
-        let (mut has_messages, trigger) = (false, self.judge.trigger());
-        let (stream, tag, device) = (trigger.config.thing, trigger.terms.device, OnceCell::new());
-        let mut scan = self.scan.clone();
-        scan.advance(head, store, batches, revision, &mut |batch, message| {
+        let (mut has_messages, mut has_counted_replay, mut mappings) = (false, false, Mappings::default());
+        let Self { judge, committed, signed, decoder, scan } = self;
+        scan.advance(head, store, batches, revision, &mut |head, batch, stored| {
             has_messages = true;
-            // A message from outside the reader's time span still ends a silence.
-            self.judge.add_batch(batch);
-            if let Some((decoder, (index, message))) = self.decoder.as_ref().zip(message)
-                && let Ok(Some(device)) = device.get_or_init(|| store.device(stream, tag))
+            committed.add_batch(batch);
+            let Some(stored) = stored else { return Ok(()) };
+            if let Some(decoder) = decoder.as_ref() {
+                if !mappings.is_misdated(&mut head.state, stored)? {
+                    let (index, message) = (stored.position.index.into(), borrowed(&stored.message));
+                    judge.add_message(batch, index, message, decoder, stored.key.as_ref());
+                }
+            } else if let Ok(readings) = mappings.read(&mut head.state, head.spec.signing_domain(), stored)?
+                && ends_silence(judge.trigger(), stored, &readings)
             {
-                self.judge.add_message(batch, index, message, decoder, device.key.as_ref());
+                let id = readings.signed.or_else(|| stored.message.claimed_id());
+                let first = id.map_or(batch.number, |id| *signed.entry(id).or_insert(batch.number));
+                has_counted_replay |= first > batch.number;
+                if first == batch.number {
+                    judge.add_batch(batch);
+                }
             }
+            Ok(())
         })?;
-        // The messages are visited again if their key could not be read.
-        device.into_inner().transpose()?;
-        self.scan = scan;
+        if has_counted_replay {
+            // Its original has arrived later, and a judge cannot forget.
+            *self = Self::new(head, self.judge.trigger().clone(), batches)?;
+        }
         Ok(has_messages)
     }
 
     pub(super) fn is_silence(&self) -> bool {
         self.judge.trigger().config.kind == TriggerKind::Silence
     }
+}
+
+/// Returns whether a valid message shows that its device is alive. Messages from outside the trigger's time do not,
+/// because the counterparty may not be able to check them.
+fn ends_silence(trigger: &PrivateTrigger, stored: &StoredMessage, readings: &Readings) -> bool {
+    let [from_ms, to_ms] = [trigger.config.startTime, trigger.terms.expiry].map(|time| time.saturating_mul(1_000));
+    let is_authentic = stored.key.is_none() || readings.signed.is_some() || !stored.message.signature.is_empty();
+    is_authentic && stored.message.mapping != OFFLINE_MAPPING && stored.span.touches(from_ms, to_ms)
 }
 
 /// Returns the fewest disclosures with which `member` establishes the facts that a trigger lacks.

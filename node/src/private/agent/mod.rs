@@ -26,7 +26,7 @@ use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
 use pervade_chainspec::Rules;
 use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
-use pervade_evm_ext::private::PrivateTrigger;
+use pervade_evm_ext::private::{Claim, PrivateTrigger};
 use pervade_private_streams::Scope;
 use policy::{Action, ClaimStep, Schedule, Subject};
 use statements::Statements;
@@ -236,6 +236,8 @@ impl Round<'_> {
                 Some(source) if std::mem::take(&mut may_refute) => {
                     self.refute(trigger, source.batch, Priority::Outcome)?
                 }
+                // The owner could refute this claim with a rejected message, again and again.
+                None if evaluation.committed.refutation(&Claim { member, time, deadline: 0 }).is_some() => {}
                 None if std::mem::take(&mut may_claim) => {
                     let call = abi::claimSilenceCall { triggerId: id, time };
                     self.act(Subject::Claim { trigger: id }, Priority::Outcome, &call);

@@ -15,9 +15,9 @@ const ADVANCE_BATCHES_MAX: u64 = 4_096;
 /// The number of pairs of a batch and a device in it after which a scan pauses, for the same reason.
 const ADVANCE_ROWS_MAX: u64 = 16_384;
 
-/// A function that receives a message with its batch and its position among those of the device, or `None` if
-/// the batch has only messages of the device that this node may not read. A misdated message is `None` too.
-type Visitor<'a> = dyn FnMut(&BatchHeader, Option<(usize, MessageRef<'_>)>) + 'a;
+/// A function that receives a message with its batch, or `None` if the batch has only messages of the device that this
+/// node may not read.
+type Visitor<'a> = dyn FnMut(&mut Head<'_>, &BatchHeader, Option<&StoredMessage>) -> Result<()> + 'a;
 
 #[derive(Clone)]
 pub(super) struct DeviceScan {
@@ -69,7 +69,6 @@ impl DeviceScan {
         visit: &mut Visitor<'_>,
     ) -> Result<()> {
         self.examine(head, store, batches, revision, &mut |scan, head, stored| {
-            let mut mappings = Mappings::default();
             for (batch, device) in
                 stored.iter().flat_map(|batch| scan.devices.iter().map(move |device| (batch, *device)))
             {
@@ -77,12 +76,10 @@ impl DeviceScan {
                 let mut is_empty = true;
                 scan.read(store, query, &mut |found| {
                     is_empty = false;
-                    let counts = !mappings.is_misdated(&mut head.state, found)?;
-                    visit(batch, counts.then(|| (found.position.index.into(), borrowed(&found.message))));
-                    Ok(())
+                    visit(head, batch, Some(found))
                 })?;
                 if is_empty && !scan.is_stored(store, batch.number, &Access::all())? {
-                    visit(batch, None);
+                    visit(head, batch, None)?;
                 }
             }
             Ok(())

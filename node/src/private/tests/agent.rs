@@ -1,14 +1,14 @@
 //! Tests the agent's actions by executing them on the chain.
 use super::network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings};
 use crate::{config::PrivateSettings, private::agent::Agent};
-use alloy_primitives::{I256, U256, hex, keccak256};
+use alloy_primitives::{B256, I256, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams as abi,
     IThings::{Comparison, Trigger, TriggerKind},
-    digest,
+    OFFLINE_MAPPING, digest,
     private::{MessageRef, Terms, day_of},
 };
 use pervade_evm_ext::private::PrivateTrigger;
@@ -21,6 +21,7 @@ const RESPONSE_SECONDS: u32 = 100;
 const DELAY: u64 = 300;
 /// The response time of a challenge.
 const CHALLENGE_SECONDS: u64 = 600;
+const DEVICE_KEY: u32 = 77;
 const EXPIRY: u64 = START + 6_000;
 
 /// A node with its agent.
@@ -125,28 +126,63 @@ fn reading_outside_its_declared_times_does_not_count() {
     }
 }
 
-#[test]
-fn reader_proves_a_signed_breach_without_revealing_the_id_and_ignores_forged_ones() {
-    let (mut network, device) = (Network::new(), key(77));
-    let public = hex::encode(device.credential().verifying_key().to_encoded_point(true));
+/// Returns a network in which the device `a` has the key [`DEVICE_KEY`].
+fn with_signing_device() -> Network {
+    let mut network = Network::new();
+    let public = hex::encode(key(DEVICE_KEY).credential().verifying_key().to_encoded_point(true));
     network
         .definition
         .set_keys(&[("a".into(), DeviceKey::parse(&format!("secp256k1:{public}")).unwrap())].into())
         .unwrap();
     network
         .send(OWNER, &abi::updateDefinitionCall { stream: network.stream, definitionHash: network.definition.hash() });
+    network
+}
+
+/// Commits a warm reading of the device `a`, which is signed with a time in Unix seconds after `change` was applied.
+fn commit_signed(network: &Network, node: &TestNode, signer: u32, time: u64, change: fn(&mut Message)) {
+    let mut sent = network.submission(node, &[("a", 9)]);
+    let mut messages = decode_messages(&sent.messages).unwrap();
+    let message = &mut messages[0].message;
+    change(message);
+    message.signature = [&[0; 40][..], &(time * 1_000).to_be_bytes(), &message.mapping[..]].concat().into();
+    let (claim, _) = MessageRef::from(&*message).signed(network.tag("a")).unwrap();
+    let signature = key(signer).sign_hash_sync(&digest(&claim, network.ledger.spec().signing_domain())).unwrap();
+    message.signature = [&message.signature[..], &signature.as_bytes()].concat().into();
+    sent.messages = encode_messages(&messages).into();
+    network.commit_submission(node, &sent);
+    network.sync(node, &[]);
+}
+
+#[test]
+fn forgeries_replays_bad_payloads_and_death_certificates_do_not_end_a_silence() {
+    let network = with_signing_device();
+    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, true);
+    network.wait(10);
+    commit_signed(&network, &owner.node, DEVICE_KEY, START + 10, |_| ());
+    network.wait(400);
+    commit_signed(&network, &owner.node, DEVICE_KEY, START + 10, |_| ());
+    commit_signed(&network, &owner.node, DEVICE_KEY, START - 1, |_| ());
+    commit_signed(&network, &owner.node, DEVICE_KEY, START + 401, |it| it.payload = "{garbled".into());
+    commit_signed(&network, &owner.node, DEVICE_KEY, START + 402, |it| it.mapping = OFFLINE_MAPPING);
+    commit_signed(&network, &owner.node, DEVICE_KEY + 1, START + 403, |_| ());
+    commit_signed(&network, &owner.node, DEVICE_KEY + 1, START + 404, |it| it.mapping = B256::ZERO);
+    network.commit(&owner.node, &[("a", 1)]);
+    network.wait(101 + DELAY);
+    for changes in [1, 2] {
+        assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"], "a claim could be refuted");
+        assert_eq!((owner.act(&network, &[]), reader.trigger(id).changes), (vec!["endorse"], changes));
+        commit_signed(&network, &owner.node, DEVICE_KEY, network.time.get(), |_| ());
+        network.wait(1);
+    }
+}
+
+#[test]
+fn reader_proves_a_signed_breach_without_revealing_the_id_and_ignores_forged_ones() {
+    let network = with_signing_device();
     let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, false);
-    for (signer, actions) in [(key(78), &[][..]), (device, &["endorse"])] {
-        let mut sent = network.submission(&owner.node, &[("a", 9)]);
-        let mut messages = decode_messages(&sent.messages).unwrap();
-        let message = &mut messages[0].message;
-        message.signature = [&[0; 40][..], &message.time_ms.to_be_bytes(), &message.mapping[..]].concat().into();
-        let (claim, _) = MessageRef::from(&*message).signed(network.tag("a")).unwrap();
-        let signature = signer.sign_hash_sync(&digest(&claim, network.ledger.spec().signing_domain())).unwrap();
-        message.signature = [&message.signature[..], &signature.as_bytes()].concat().into();
-        sent.messages = encode_messages(&messages).into();
-        network.commit_submission(&owner.node, &sent);
-        network.sync(&owner.node, &[]);
+    for (signer, actions) in [(DEVICE_KEY + 1, &[][..]), (DEVICE_KEY, &["endorse"])] {
+        commit_signed(&network, &owner.node, signer, START, |_| ());
         assert_eq!(reader.act(&network, &[&owner.node]), actions);
     }
     let call = reader.node.service.disclosures(id).unwrap().calls.remove(0);
