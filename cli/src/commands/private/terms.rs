@@ -24,7 +24,7 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
             let limits: Vec<_> =
                 limits.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect();
             let gap = (trigger.interval > 0).then(|| format!(", with readings at most {} s apart", trigger.interval));
-            format!("when {} for {}{}", beyond(), limits.join(" or "), gap.unwrap_or_default())
+            format!("if both parties confirm that {} for {}{}", beyond(), limits.join(" or "), gap.unwrap_or_default())
         }
         TriggerKind::Exposure if trigger.duration == 0 => format!("never, but counts the time in which {}", beyond()),
         TriggerKind::Exposure => format!("when {} for {} s in total", beyond(), trigger.duration),
