@@ -185,21 +185,18 @@ pub const PRIVATE_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 pub const PRIVATE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum of both intervals.
 pub const PRIVATE_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// The interval at which the task of a private stream checks whether anything is due. It is also the minimum commit
-/// interval.
+/// The interval at which the task of a private stream checks for changes. It is also the minimum commit interval.
 pub const PRIVATE_TICK: Duration = Duration::from_millis(100);
 /// The maximum size of the encoded messages of a private batch, which keeps it below the node's request limit.
 pub const PRIVATE_BATCH_BYTES_MAX: usize = 2 << 20;
 /// The maximum number of pending commitments of one private stream.
 pub const PRIVATE_BATCHES_IN_FLIGHT_MAX: usize = 8;
-/// The maximum number of pending commitments of all private streams.
-pub const PRIVATE_COMMITS_IN_FLIGHT_MAX: usize = IN_FLIGHT_MAX / 2;
 /// The delay before a private stream is retried. It doubles while its commitments fail.
 pub const PRIVATE_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum of that delay.
 pub const PRIVATE_RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
 /// The time after which the status reports pending commitments as held back.
-pub const PRIVATE_ROUND_TIME_MAX: Duration = Duration::from_secs(15);
+pub const PRIVATE_STALLED_AFTER: Duration = Duration::from_secs(15);
 /// The time after the last message of a private subscription at which the hashes of its deliveries are destroyed.
 pub const PRIVATE_RECEIPT_EXPIRY: Duration = Duration::from_secs(10 * 60);
 /// The maximum number of topics of a private subscription whose last message is remembered, at about 30 bytes each.

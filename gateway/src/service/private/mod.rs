@@ -1,46 +1,28 @@
-//! Serves the private streams that name this gateway. Each has a task, so a large batch delays no request.
-//!
-//! ```text
-//!  node ── definition ──► task ──► subscriptions ──► journal, encrypted
-//!                          │ cut, stored first          │
-//!  node ◄── messages ──────┤◄───────────────────────────┘
-//!       ─── root ─────────►│
-//!  chain ◄── commit ───────┴─► the chain's sequence number reaches the cut ──► messages removed, key destroyed
-//! ```
+//! Looks up the private streams that name this gateway. Each has a task, which fetches its definition from the node,
+//! starts its subscriptions and hands it to the publisher.
 //!
 //! # Invariants
 //! - Messages, device IDs and definitions go only to the node's private methods. The status, the metrics and the log
 //!   above the level `debug` name only the stream.
 //! - Each journaled message is committed exactly once and in order, unless its stream stops naming this gateway.
-mod cuts;
 mod feed;
-mod ledger;
-mod publisher;
 mod task;
 
 pub(crate) use feed::{PrivateFeed, unwrap_envelope};
-pub(crate) use ledger::CommitRequest;
 
 use super::{
     chain::Chain,
-    limits::{PRIVATE_COMMITS_IN_FLIGHT_MAX, PRIVATE_RECEIPT_EXPIRY, PRIVATE_ROUND_TIME_MAX},
+    limits::PRIVATE_RECEIPT_EXPIRY,
     ownership::Ownership,
-    publisher::Hold,
+    publisher::{Hold, PrivateSource},
     status::StatusBoard,
     subscriptions::Lookup,
 };
 use crate::{Journal, Tenant, config::PrivateSettings};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use pervade_rpc_types::{HoldReason, StreamStatus};
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Instant,
-};
+use pervade_rpc_types::StreamStatus;
+use std::{collections::BTreeMap, sync::Arc};
 use task::StreamTask;
 use tokio::{sync::mpsc, task::AbortHandle};
 
@@ -54,9 +36,6 @@ pub(super) struct Context {
     pub(super) status: StatusBoard,
     pub(super) settings: PrivateSettings,
     pub(super) looked_up: mpsc::Sender<(B256, Lookup)>,
-    pub(super) commits: mpsc::Sender<CommitRequest>,
-    /// Whether transactions of an earlier session or process are pending. They may contain commitments.
-    pub(super) has_older_transactions: AtomicBool,
 }
 
 /// The state that a task shares with the service loop.
@@ -68,7 +47,11 @@ struct TaskState {
     /// Whether neither the subscriptions nor the status reflect the last change yet.
     is_looking_up: bool,
     has_ended: bool,
-    round_started: Option<Instant>,
+    /// The tenant that pays for the commitments, while the stream may be published.
+    payer: Option<Tenant>,
+    /// Whether the publisher works on the stream, and the reason why it waits.
+    is_published: bool,
+    hold: Option<Hold>,
 }
 
 /// The task of a stream. Dropping this stops it.
@@ -86,28 +69,42 @@ impl Drop for RunningStream {
 }
 
 /// The tasks of all private streams.
+#[derive(Default)]
 pub(super) struct PrivateStreams {
     /// The context, from the first session on.
     context: Option<Arc<Context>>,
     streams: BTreeMap<B256, RunningStream>,
-    pub(super) sender: mpsc::Sender<CommitRequest>,
-    /// The transactions that the tasks want to send.
-    pub(super) commits: mpsc::Receiver<CommitRequest>,
 }
 
 impl PrivateStreams {
-    pub(super) fn new() -> Self {
-        let (sender, commits) = mpsc::channel(PRIVATE_COMMITS_IN_FLIGHT_MAX);
-        Self { context: None, streams: BTreeMap::new(), sender, commits }
-    }
-
     /// Provides the context. A chain client stays usable after its session, so the first context is kept.
     pub(super) fn connect(&mut self, context: Context) {
         self.context.get_or_insert_with(|| Arc::new(context));
     }
 
-    pub(super) fn set_has_older_transactions(&self, has_older: bool) {
-        self.context.iter().for_each(|context| context.has_older_transactions.store(has_older, Ordering::Relaxed));
+    /// Returns the streams for the next step of the publisher, which keeps them until [`Self::on_step`] lacks them.
+    pub(super) fn hand_over(&self) -> BTreeMap<B256, PrivateSource> {
+        let source = |(stream, running): (&B256, &RunningStream)| {
+            let (context, mut state) = (self.context.as_ref()?, running.state.lock());
+            let source = PrivateSource {
+                tenant: state.payer?,
+                has_messages: context.journal.private_backlog(*stream).is_some(),
+                delay_ms: context.settings.commit_interval().as_millis() as u64,
+                heartbeat_ms: context.settings.heartbeat_interval().as_millis() as u64,
+            };
+            state.is_published = true;
+            Some((*stream, source))
+        };
+        self.streams.iter().filter_map(source).collect()
+    }
+
+    /// Records the streams that the publisher works on, each with the reason why it waits.
+    pub(super) fn on_step(&self, mut holds: BTreeMap<B256, Option<Hold>>) {
+        for (stream, running) in &self.streams {
+            let (mut state, hold) = (running.state.lock(), holds.remove(stream));
+            state.is_published = hold.is_some();
+            state.hold = hold.flatten();
+        }
     }
 
     /// Returns the streams that have a task.
@@ -161,16 +158,14 @@ impl PrivateStreams {
         self.streams.values().filter(|running| running.state.lock().is_looking_up).count()
     }
 
-    /// Returns the status of each stream. `constraint` is the reason why transactions are delayed, if it is known.
-    pub(super) fn statuses(&self, journal: &Journal, constraint: Option<&Hold>) -> Vec<StreamStatus> {
+    /// Returns the status of each stream.
+    pub(super) fn statuses(&self, journal: &Journal) -> Vec<StreamStatus> {
         let status = |(stream, running): (&B256, &RunningStream)| {
             let state = running.state.lock();
             let messages = journal.private_backlog(*stream).map_or(0, |backlog| backlog.messages);
             let mut status = StreamStatus { messages, ..state.status.clone() };
-            if state.round_started.is_some_and(|started| started.elapsed() >= PRIVATE_ROUND_TIME_MAX) {
-                let stalled = "the chain does not include the gateway's commitments; check that it makes blocks";
-                status.held_back = Some(constraint.map_or(HoldReason::Capacity, |hold| hold.reason));
-                status.problem = constraint.map_or(stalled, |hold| hold.problem.as_str()).to_owned();
+            if let Some(hold) = state.hold.clone().filter(|_| status.held_back.is_none()) {
+                (status.held_back, status.problem) = (Some(hold.reason), hold.problem);
             }
             status
         };

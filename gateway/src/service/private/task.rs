@@ -1,19 +1,12 @@
-//! The task of one private stream. It fetches the definition and decides when to commit.
-use super::{
-    Context, PrivateFeed, TaskState,
-    ledger::NodeLedger,
-    publisher::{PrivatePublisher, node_hold},
-};
+//! The task of one private stream. It fetches the definition and keeps it up to date.
+use super::{Context, PrivateFeed, TaskState};
 use crate::{
     GatewayError, Principal,
     service::{
         chain::{RegisteredThing, TrustLevel},
-        limits::{
-            CLOCK_SKEW_MAX, HELD_BACK_LOG_INTERVAL, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX, PRIVATE_TICK,
-            REASSIGNED_KEPT_MS,
-        },
+        limits::{CLOCK_SKEW_MAX, PRIVATE_RETRY_DELAY, PRIVATE_TICK, REASSIGNED_KEPT_MS},
         ownership::OwnedThing,
-        publisher::{Hold, REASSIGNED},
+        publisher::{Hold, REASSIGNED, cuts},
         status::count_messages,
         subscriptions::Lookup,
     },
@@ -24,10 +17,7 @@ use pervade_contracts::IPrivateStreams;
 use pervade_private_streams::Definition;
 use pervade_rpc_types::PrivateDefinition;
 use serde_json::json;
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 use tokio::time::sleep;
 
 const UNASSIGNED: &str = "the stream was retired or assigned to other gateways before its messages were committed";
@@ -35,21 +25,16 @@ const UNASSIGNED: &str = "the stream was retired or assigned to other gateways b
 pub(super) struct StreamTask {
     context: Arc<Context>,
     state: Arc<Mutex<TaskState>>,
-    publisher: PrivatePublisher,
-    /// The start of the last round that had messages, and that of the last one that committed anything.
-    batched_at: Option<Instant>,
-    committed_at: Option<Instant>,
-    logged_at: Option<Instant>,
+    stream: B256,
 }
 
 impl StreamTask {
     pub(super) fn new(context: Arc<Context>, stream: B256, state: Arc<Mutex<TaskState>>) -> Self {
-        let publisher = PrivatePublisher { stream, journal: context.journal.clone() };
-        Self { context, state, publisher, batched_at: None, committed_at: None, logged_at: None }
+        Self { context, state, stream }
     }
 
     /// Runs until the stream no longer names this gateway and has no messages left.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self) {
         loop {
             self.state.lock().is_outdated = false;
             match self.look_up().await {
@@ -62,6 +47,7 @@ impl StreamTask {
                     }
                 }
                 Err(hold) => {
+                    self.state.lock().payer = None;
                     self.report(Some(hold));
                     sleep(PRIVATE_RETRY_DELAY).await;
                 }
@@ -70,19 +56,20 @@ impl StreamTask {
     }
 
     /// Reads the stream from the chain and updates its subscriptions. Returns `None` if nothing is left to do for it.
-    async fn look_up(&mut self) -> Result<Option<Principal>, Hold> {
-        let (context, stream) = (self.context.clone(), self.publisher.stream);
-        let head_seconds = context.chain.head().await.map_err(node_hold)?.timestamp.to();
-        let thing = context.ownership.thing(&context.chain, stream).await.map_err(node_hold)?;
+    async fn look_up(&self) -> Result<Option<Principal>, Hold> {
+        let (context, stream) = (self.context.clone(), self.stream);
+        let head_seconds = context.chain.head().await.map_err(Hold::node)?.timestamp.to();
+        let thing = context.ownership.thing(&context.chain, stream).await.map_err(Hold::node)?;
         let is_registered = thing.is_some();
         let Some(OwnedThing { registered, principal }) =
             thing.filter(|thing| thing.registered.gateways.contains(&context.own))
         else {
             self.deliver(Lookup::Undefined).await;
+            self.withdraw().await;
             if context.dead_letters.private_streams().contains(&stream) {
                 // This fails on a node that has not reached the registration yet, but not for a retired stream.
-                context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(node_hold)?;
-                context.dead_letters.erase_all(stream).await.map_err(node_hold)?;
+                context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
+                context.dead_letters.erase_all(stream).await.map_err(Hold::node)?;
                 context
                     .status
                     .reject(stream, "the stream no longer names this gateway, so its dead letters were erased");
@@ -96,11 +83,11 @@ impl StreamTask {
             let status = &mut self.state.lock().status;
             (status.owner, status.gateways) = (registered.owner, registered.gateways.clone());
         }
-        let principal = principal.map_err(|failure| node_hold(failure.reason))?;
+        let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
         let definition = self.definition().await?;
         let Definition { id, description, is_fleet, secret, .. } = definition.clone();
         let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet);
-        context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(node_hold)?;
+        context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(Hold::node)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };
         self.deliver(Lookup::Defined(OwnedThing { registered, principal: Ok(principal) }, Arc::new(feed))).await;
         self.report(None);
@@ -109,14 +96,16 @@ impl StreamTask {
 
     /// Keeps the messages of a stream that names other gateways, because one of them may be this gateway's next key.
     /// Returns `false` if they expire before the stream changes on chain.
-    async fn wait_for_change(&mut self) -> Result<bool, Hold> {
+    async fn wait_for_change(&self) -> Result<bool, Hold> {
         let journal = self.context.journal.clone();
-        if journal.private_backlog(self.publisher.stream).is_none() {
+        if journal.private_backlog(self.stream).is_none() {
             // The subscriptions may still be delivering. A later task takes care of those messages.
             return Ok(true);
         }
-        let until_ms = self.publisher.reassign().await? + REASSIGNED_KEPT_MS;
-        self.report(Some(node_hold(REASSIGNED)));
+        let (stream, now_ms) = (self.stream, journal.now_ms());
+        let since_ms = journal.transact(move |transaction| cuts::reassign(transaction, stream, now_ms)).await;
+        let until_ms = since_ms.map_err(Hold::node)? + REASSIGNED_KEPT_MS;
+        self.report(Some(Hold::node(REASSIGNED)));
         while journal.now_ms() < until_ms {
             if self.state.lock().is_outdated {
                 return Ok(true);
@@ -129,13 +118,13 @@ impl StreamTask {
     /// Passes the result of a lookup on to the subscriptions.
     async fn deliver(&self, lookup: Lookup) {
         // Sending fails only if the service has stopped.
-        let _ = self.context.looked_up.send((self.publisher.stream, lookup)).await;
+        let _ = self.context.looked_up.send((self.stream, lookup)).await;
     }
 
     /// Fetches the stream's definition from the node, and checks it against the chain.
     async fn definition(&self) -> Result<Definition, Hold> {
-        let (chain, stream) = (&self.context.chain, self.publisher.stream);
-        let on_chain = chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(node_hold)?;
+        let (chain, stream) = (&self.context.chain, self.stream);
+        let on_chain = chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
         let advice = format!(
             "connect the gateway to a node of the owner's member {}, with an API key that has the role private",
             on_chain.member
@@ -143,31 +132,34 @@ impl StreamTask {
         let found = match chain.rpc::<Option<PrivateDefinition>>("pervade_getPrivateDefinition", json!([stream])).await
         {
             Ok(Some(found)) => found,
-            Ok(None) => return Err(node_hold(format!("the node does not have the stream's definition yet; {advice}"))),
+            Ok(None) => {
+                return Err(Hold::node(format!("the node does not have the stream's definition yet; {advice}")));
+            }
             Err(GatewayError::Rpc { message, .. }) => {
-                return Err(node_hold(format!(
+                return Err(Hold::node(format!(
                     "the node does not provide the stream's definition: {message}; {advice}"
                 )));
             }
-            Err(error) => return Err(node_hold(error)),
+            Err(error) => return Err(Hold::node(error)),
         };
         let is_registered = |definition: &Definition| {
             definition.hash() == on_chain.definitionHash && definition.is_fleet == on_chain.isFleet
         };
         let definition = Definition::decode(&found.definition).ok().filter(is_registered);
-        definition.ok_or_else(|| node_hold("the node's definition of the stream does not match the hash on chain"))
+        definition.ok_or_else(|| Hold::node("the node's definition of the stream does not match the hash on chain"))
     }
 
     /// Drops the messages of a stream that did not name this gateway after the block of `head_seconds`.
     async fn discard(&self, head_seconds: u64) -> Result<(), Hold> {
         let Context { journal, status, .. } = &*self.context;
-        let stream = self.publisher.stream;
+        let stream = self.stream;
         // A node that is behind may not have seen the stream's registration yet.
         let is_later = |last_ms: u64| last_ms / 1_000 + CLOCK_SKEW_MAX.as_secs() >= head_seconds;
         if journal.private_backlog(stream).is_some_and(|backlog| is_later(backlog.last_ms)) {
-            return Err(node_hold("the stream does not name this gateway; waiting for a later block to confirm that"));
+            return Err(Hold::node("the stream does not name this gateway; waiting for a later block to confirm that"));
         }
-        let messages = self.publisher.discard().await?;
+        let messages =
+            journal.transact(move |transaction| cuts::discard(transaction, stream)).await.map_err(Hold::node)?;
         if messages > 0 {
             count_messages("rejected", messages as usize);
             status.reject(stream, UNASSIGNED);
@@ -175,49 +167,23 @@ impl StreamTask {
         Ok(())
     }
 
-    /// Commits batches and heartbeats until the stream changes on chain.
-    async fn publish(&mut self, principal: Principal) {
-        let (context, stream) = (self.context.clone(), self.publisher.stream);
-        let has_passed = |since: Option<Instant>, period: Duration| since.is_none_or(|since| since.elapsed() >= period);
-        let (mut has_more, mut retry_at, mut retry_delay) = (false, Instant::now(), PRIVATE_RETRY_DELAY);
+    /// Leaves the stream to the publisher, and waits until it changes on chain.
+    async fn publish(&self, principal: Principal) {
+        self.state.lock().payer = Some(principal.tenant);
         while !self.state.lock().is_outdated {
-            let has_messages = context.journal.private_backlog(stream).is_some();
-            let is_batch_due =
-                has_messages && (has_more || has_passed(self.batched_at, context.settings.commit_interval()));
-            let is_heartbeat_due = has_passed(self.committed_at, context.settings.heartbeat_interval());
-            let started = Instant::now();
-            if !(is_batch_due || is_heartbeat_due) || started < retry_at {
-                has_more &= has_messages;
-                sleep(PRIVATE_TICK).await;
-                continue;
-            }
-            self.state.lock().round_started = Some(started);
-            let mut ledger = NodeLedger::new(&context, stream, principal.tenant);
-            let round = self.publisher.round(&mut ledger, is_heartbeat_due).await;
-            self.state.lock().round_started = None;
-            match &round {
-                Ok(round) => {
-                    (has_more, retry_delay) = (round.has_more, PRIVATE_RETRY_DELAY);
-                    self.batched_at = self.batched_at.max(has_messages.then_some(started));
-                    self.committed_at = self.committed_at.max(round.has_committed.then_some(started));
-                }
-                // A commitment that fails on chain costs gas.
-                Err(_) => {
-                    retry_at = Instant::now() + retry_delay;
-                    retry_delay = retry_delay.saturating_mul(2).min(PRIVATE_RETRY_DELAY_MAX);
-                }
-            }
-            self.report(round.err());
+            sleep(PRIVATE_TICK).await;
         }
     }
 
-    fn report(&mut self, hold: Option<Hold>) {
-        if let Some(Hold { reason, problem }) = &hold
-            && self.logged_at.is_none_or(|last| last.elapsed() >= HELD_BACK_LOG_INTERVAL)
-        {
-            self.logged_at = Some(Instant::now());
-            tracing::warn!(stream = %self.publisher.stream, reason = reason.as_str(), problem, "cannot serve private stream");
+    /// Takes the stream back from the publisher, once that has settled the pending commitments.
+    async fn withdraw(&self) {
+        self.state.lock().payer = None;
+        while self.state.lock().is_published {
+            sleep(PRIVATE_TICK).await;
         }
+    }
+
+    fn report(&self, hold: Option<Hold>) {
         let mut state = self.state.lock();
         state.status.held_back = hold.as_ref().map(|hold| hold.reason);
         state.status.problem = hold.map(|hold| hold.problem).unwrap_or_default();

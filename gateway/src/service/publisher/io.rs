@@ -1,5 +1,5 @@
 //! The input and output of a step of the publisher.
-use super::{PeerMessage, SignedMember, SignedOutcome, SignedSource, Start};
+use super::{PeerMessage, PrivateSource, Query, Reply, SignedMember, SignedOutcome, SignedSource, Start};
 use crate::{Tenant, journal::JournaledMessage};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use pervade_contracts::batch::{Batch, Stream};
@@ -42,6 +42,10 @@ pub(crate) struct Input {
     pub(crate) signed: BTreeMap<Tenant, BTreeMap<B256, SignedSource>>,
     /// The outcomes of signed messages. They come no later than their batch is `finished`.
     pub(crate) outcomes: Vec<SignedOutcome>,
+    /// The private streams to serve.
+    pub(crate) private: BTreeMap<B256, PrivateSource>,
+    /// The results of the queries about them.
+    pub(crate) replies: BTreeMap<B256, Reply>,
     /// The messages of other gateways. The signatures of confirmations have been verified.
     pub(crate) messages: Vec<Incoming>,
     pub(crate) capacity: Capacity,
@@ -65,6 +69,13 @@ pub(crate) struct Hold {
     pub(crate) reason: HoldReason,
     /// A description that includes the fix.
     pub(crate) problem: String,
+}
+
+impl Hold {
+    /// Creates the hold for a failure of the node or of a transaction.
+    pub(crate) fn node(problem: impl ToString) -> Self {
+        Self { reason: HoldReason::Node, problem: problem.to_string() }
+    }
 }
 
 /// A batch that became the head of its stream.
@@ -140,6 +151,10 @@ pub(crate) struct Output {
     /// The batches to send, at most one for each stream. Each needs a call to `Publisher::on_sent` or `on_refused`.
     pub(crate) submissions: Vec<Submission>,
     pub(crate) messages: Vec<Outgoing>,
+    /// The queries to start, by private stream.
+    pub(crate) queries: Vec<(B256, Query)>,
+    /// Whether private messages may have left the journal. Their keys are destroyed once that is durable.
+    pub(crate) has_settled_private: bool,
     /// The messages that have left the journal without being published.
     pub(crate) dropped: Vec<Dropped>,
     /// The number of messages that have left the journal because they are on chain.
@@ -159,7 +174,11 @@ pub(crate) struct Output {
 impl Output {
     /// Returns whether the step is visible outside of the process. Any other step can be repeated after a crash.
     pub(crate) fn has_effects(&self) -> bool {
-        !(self.submissions.is_empty() && self.messages.is_empty() && self.dropped.is_empty())
+        self.has_settled_private
+            || !(self.submissions.is_empty()
+                && self.queries.is_empty()
+                && self.messages.is_empty()
+                && self.dropped.is_empty())
     }
 }
 
@@ -167,7 +186,8 @@ impl Output {
 pub(crate) struct Submission {
     pub(crate) id: BatchId,
     pub(crate) tenant: Tenant,
-    /// The batch of a stream.
+    pub(crate) is_private: bool,
+    /// The batch of a public stream, or the call that commits a private one.
     pub(crate) encoded: Bytes,
     /// The messages of a signed batch.
     pub(crate) signed: Vec<SignedMember>,

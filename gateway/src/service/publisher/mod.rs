@@ -1,4 +1,4 @@
-//! Publishes the journal's public messages once and in order per device, together with the other gateways.
+//! Publishes the journal's messages once and in order per device, together with the other gateways.
 //!
 //! The [`Publisher`] is a state machine. It has no clock and performs no I/O except on the journal transaction that it
 //! is given, so a test can drive several of them through any sequence of faults. `session/streams` connects it to a node.
@@ -11,7 +11,8 @@
 //! ```
 //!
 //! Unsigned messages take this path in hash-chained streams. Signed ones need no comparison, because the chain knows
-//! their sequence numbers. Both share the pace, the turns, the gas prediction and the reporting.
+//! their sequence numbers. Neither do private ones, whose batches a node stores before their roots are submitted. All
+//! share the pace, the turns, the capacity and the reporting.
 //!
 //! # Invariants
 //! - An entry leaves the journal only when it is on chain or can never get there, and in the same transaction that
@@ -30,6 +31,7 @@ mod matching;
 mod message;
 mod outbound;
 mod pace;
+mod private;
 mod routes;
 mod signed;
 mod signer;
@@ -45,6 +47,7 @@ pub(crate) use io::{
 };
 pub(crate) use ledger::Start;
 pub(crate) use message::PeerMessage;
+pub(crate) use private::{PrivateSource, Query, Reply, cuts};
 pub(crate) use signed::{Screening, SignedMember, SignedOutcome, SignedSource};
 
 use crate::Tenant;
@@ -53,6 +56,7 @@ use lanes::Mark;
 use ledger::Ledger;
 use limits::{CLEANUP_MS, PROPOSAL_BYTES_MAX};
 use pervade_rpc_types::StreamStatus;
+use private::PrivateQueue;
 use routes::Routes;
 use signed::SignedQueue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,6 +111,7 @@ pub(crate) struct Publisher {
     stale_routes: BTreeSet<B256>,
     streams: BTreeMap<B256, StreamState>,
     signed: BTreeMap<Tenant, SignedQueue>,
+    private: BTreeMap<B256, PrivateQueue>,
     /// The latest time for the entries up to a number, which arrived while the journal's clock was ahead.
     ceiling: Mark,
     /// The entries that fail even in a batch of their own, with the reason.
@@ -140,6 +145,7 @@ impl Publisher {
             stale_routes: BTreeSet::new(),
             streams: BTreeMap::new(),
             signed: BTreeMap::new(),
+            private: BTreeMap::new(),
             ceiling: Mark::default(),
             unexecutable: BTreeMap::new(),
             served: BTreeMap::new(),
@@ -196,6 +202,11 @@ impl Publisher {
         streams.chain(self.routes.reassigned(&self.ledger)).collect()
     }
 
+    /// Returns the private streams that the publisher works on, each with the reason why it waits.
+    pub(crate) fn private_holds(&self, capacity: &Capacity) -> BTreeMap<B256, Option<Hold>> {
+        self.private.iter().map(|(id, queue)| (*id, queue.hold(self.ledger.now_ms, capacity))).collect()
+    }
+
     /// Applies the input to the journal and decides what to do next.
     pub(crate) fn step(&mut self, store: &mut dyn Store, input: &Input) -> Result<Output> {
         let (mut output, now_ms) = (Output::default(), input.now_ms);
@@ -231,7 +242,13 @@ impl Publisher {
         for tenant in input.signed.keys() {
             self.signed.entry(*tenant).or_insert_with(|| SignedQueue::new(now_ms)).settle(cx)?;
         }
-        submit(cx, streams, &mut self.signed, &mut self.served)?;
+        for id in input.private.keys() {
+            self.private.entry(*id).or_insert_with(|| PrivateQueue::new(*id));
+        }
+        let key_changes = cx.ledger.position.key_changes;
+        self.private.values_mut().try_for_each(|queue| queue.advance(cx, key_changes))?;
+        self.private.retain(|_, queue| queue.is_needed());
+        submit(cx, streams, &mut self.signed, &mut self.private, &mut self.served)?;
         if now_ms.abs_diff(self.cleaned_at_ms) >= CLEANUP_MS {
             self.routes.clean_up(&self.ledger.active_sources(), &mut self.streams);
             if !self.ledger.clean_up(store)? {
@@ -262,6 +279,8 @@ impl Publisher {
     pub(crate) fn on_estimate(&mut self, submission: &Submission, gas: u64) {
         if let Some(queue) = self.queue_of(submission) {
             queue.gas.on_estimate(submission.entries, gas);
+        } else if let Some(queue) = self.private.get_mut(&submission.id.stream) {
+            queue.on_estimate(submission, gas);
         } else if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
             stream.gas.on_estimate(submission.entries, gas);
         }
@@ -270,6 +289,8 @@ impl Publisher {
     /// Records that the node has accepted the transaction of a submission.
     pub(crate) fn on_sent(&mut self, submission: &Submission) {
         if let Some(queue) = self.queue_of(submission) {
+            queue.on_sent(submission);
+        } else if let Some(queue) = self.private.get_mut(&submission.id.stream) {
             queue.on_sent(submission);
         } else if let Some(stream) = self.streams.get_mut(&submission.id.stream) {
             stream.on_sent();
@@ -281,6 +302,8 @@ impl Publisher {
         let now_ms = self.ledger.now_ms;
         if let Some(queue) = self.queue_of(submission) {
             queue.on_refused(submission, refusal, now_ms);
+        } else if let Some(queue) = self.private.get_mut(&submission.id.stream) {
+            queue.on_refused(refusal, now_ms);
         } else if let Some(stream) = self.streams.get_mut(&submission.id.stream)
             && let Some(number) = stream.on_refused(refusal, now_ms)
             && let Refusal::Unexecutable(error) = refusal
@@ -295,24 +318,27 @@ fn submit(
     cx: &mut Context<'_>,
     streams: &mut BTreeMap<B256, StreamState>,
     signed: &mut BTreeMap<Tenant, SignedQueue>,
+    private: &mut BTreeMap<B256, PrivateQueue>,
     served: &mut BTreeMap<Tenant, u64>,
 ) -> Result<()> {
     let ready = streams.iter().filter(|(_, stream)| stream.can_submit(cx));
     let mut ready: BTreeSet<_> = ready.map(|(id, stream)| (stream.served, *id, stream.tenant)).collect();
     ready.extend(signed.iter().map(|(tenant, queue)| (queue.served, B256::ZERO, *tenant)));
+    ready.extend(private.iter().filter_map(|(id, queue)| Some((queue.served, *id, queue.submission(cx)?.tenant))));
     while cx.output.submissions.len() < cx.input.capacity.transactions
         && let Some(next @ (_, id, tenant)) = ready.iter().copied().min_by_key(|(.., tenant)| served.get(tenant))
     {
         ready.remove(&next);
-        let (submission, own_turn) = match (streams.get_mut(&id), signed.get_mut(&tenant)) {
-            (Some(stream), _) => {
+        let (submission, own_turn) = match (streams.get_mut(&id), private.get_mut(&id), signed.get_mut(&tenant)) {
+            (Some(stream), ..) => {
                 batches::limit_records(cx.store, id, |hash| stream.has_batch(hash))?;
                 let Some((submission, outbound)) = stream.submit(cx.input.capacity.gas_max) else { continue };
                 batches::record(cx.store, id, outbound)?;
                 (Some(submission), &mut stream.served)
             }
-            (None, Some(queue)) => (queue.submit(cx, tenant)?, &mut queue.served),
-            (None, None) => continue,
+            (None, Some(queue), _) => (queue.submission(cx), &mut queue.served),
+            (None, None, Some(queue)) => (queue.submit(cx, tenant)?, &mut queue.served),
+            (None, None, None) => continue,
         };
         if let Some(submission) = submission {
             *own_turn = served.values().max().map_or(1, |last| last + 1);

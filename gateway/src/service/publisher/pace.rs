@@ -17,14 +17,20 @@ impl Pace {
     ///
     /// Half of the pipeline is kept for backlogs, so that a slow chain does not fill it with small batches.
     pub(super) fn is_due(&self, cx: &mut Context<'_>, is_full: bool, in_flight: usize) -> bool {
-        if is_full || self.built_at_ms == 0 {
+        let delay_ms = cx.input.delay_ms;
+        is_full || self.built_at_ms == 0 || (self.has_waited(cx, delay_ms) && in_flight < PIPELINE_MAX / 2)
+    }
+
+    /// Returns whether the delay after the last batch is over, and otherwise asks for a step at that time.
+    pub(super) fn has_waited(&self, cx: &mut Context<'_>, delay_ms: u64) -> bool {
+        if self.built_at_ms == 0 {
             return true;
         }
-        let left_ms = cx.input.delay_ms.saturating_sub(cx.input.now_ms.abs_diff(self.built_at_ms));
+        let left_ms = delay_ms.saturating_sub(cx.input.now_ms.abs_diff(self.built_at_ms));
         if left_ms > 0 {
             cx.output.due_in_ms = Some(cx.output.due_in_ms.map_or(left_ms, |other| other.min(left_ms)));
         }
-        left_ms == 0 && in_flight < PIPELINE_MAX / 2
+        left_ms == 0
     }
 
     /// Returns ascending sources in the order of their turns. A source gives one message and goes to the back.

@@ -253,6 +253,7 @@ impl SignedQueue {
         Ok(Some(Submission {
             id: BatchId { stream: B256::ZERO, hash: keccak256(Vec::from_iter(numbers.flat_map(u64::to_be_bytes))) },
             tenant,
+            is_private: false,
             encoded: Bytes::new(),
             entries: members.len(),
             confirmations: Vec::new(),

@@ -1,7 +1,9 @@
 //! The publisher's view of the journal.
 use crate::journal::{EntryKind, JournalError, JournaledMessage, Page, Row, Table, Transaction};
 use alloy_primitives::B256;
+use pervade_private_streams::DeviceMessage;
 use prost::Message;
+use std::ops::{ControlFlow, Range};
 
 pub(super) type Result<T> = std::result::Result<T, JournalError>;
 
@@ -13,6 +15,15 @@ pub(crate) trait Store {
     fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<JournaledMessage>>;
     fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>>;
     fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>>;
+    fn private_numbers(&self, stream: B256) -> Result<Range<u64>>;
+    fn read_private(
+        &self,
+        stream: B256,
+        from: u64,
+        visit: &mut dyn FnMut(DeviceMessage) -> ControlFlow<()>,
+    ) -> Result<()>;
+    fn rotate_private_key(&mut self, stream: B256, until: u64) -> Result<()>;
+    fn remove_private(&mut self, stream: B256, until: u64) -> Result<()>;
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>>;
     fn rows(&self, table: Table, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Row>>;
     fn count(&self, table: Table) -> Result<u64>;
@@ -68,6 +79,27 @@ impl Store for Transaction<'_> {
 
     fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>> {
         Transaction::remove(self, number)
+    }
+
+    fn private_numbers(&self, stream: B256) -> Result<Range<u64>> {
+        Transaction::private_numbers(self, stream)
+    }
+
+    fn read_private(
+        &self,
+        stream: B256,
+        from: u64,
+        visit: &mut dyn FnMut(DeviceMessage) -> ControlFlow<()>,
+    ) -> Result<()> {
+        Transaction::read_private(self, stream, from, visit)
+    }
+
+    fn rotate_private_key(&mut self, stream: B256, until: u64) -> Result<()> {
+        Transaction::rotate_private_key(self, stream, until)
+    }
+
+    fn remove_private(&mut self, stream: B256, until: u64) -> Result<()> {
+        Transaction::remove_private(self, stream, until)
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>> {

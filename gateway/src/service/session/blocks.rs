@@ -68,7 +68,7 @@ impl Session {
     pub(super) fn on_finished(&mut self, purpose: TransactionPurpose) {
         match purpose {
             TransactionPurpose::Ingest(batch) => self.streams.on_finished(batch),
-            TransactionPurpose::Report | TransactionPurpose::Custody(_) | TransactionPurpose::Commit { .. } => {}
+            TransactionPurpose::Report | TransactionPurpose::Custody(_) => {}
         }
     }
 

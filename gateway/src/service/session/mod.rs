@@ -44,7 +44,7 @@ use fleets::Fleets;
 use parking_lot::Mutex;
 use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use streams::Streams;
-use tokio::{sync::oneshot, task::JoinSet};
+use tokio::task::JoinSet;
 
 /// The purpose of one of the gateway's transactions.
 #[derive(Debug)]
@@ -52,12 +52,8 @@ enum TransactionPurpose {
     Report,
     /// A claim of custody, with the time at which it was submitted.
     Custody(Instant),
-    /// A batch of public messages.
+    /// A batch of messages.
     Ingest(BatchId),
-    /// A commitment of a private stream, whose task waits until this is dropped.
-    Commit {
-        _pending: oneshot::Sender<()>,
-    },
 }
 
 /// A finished attempt.
@@ -110,7 +106,7 @@ impl ServiceState {
             journal,
             message_cache,
             fleets: Fleets::default(),
-            private: PrivateStreams::new(),
+            private: PrivateStreams::default(),
             funds: FundsMonitor::default(),
             sent: sending::SentHistory::new(),
         }
@@ -122,8 +118,6 @@ pub(super) struct Session {
     chain: Chain,
     key: PrivateKeySigner,
     transactions: Transactions<TransactionPurpose>,
-    /// The first nonce of this session.
-    first_nonce: u64,
     status: StatusBoard,
     diagnoser: Diagnoser,
     head: ChainHead,
@@ -163,7 +157,6 @@ impl Session {
             diagnoser: Diagnoser::start(chain.clone(), status.clone()),
             chain,
             key,
-            first_nonce: transactions.next_nonce(),
             transactions,
             status,
             head,
@@ -204,16 +197,16 @@ impl Session {
 
     /// Waits for an event and then runs one iteration of the service loop.
     pub(super) async fn step(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (mut ended, mut commit) = (Vec::new(), None);
+        let (mut ended, delay) = (Vec::new(), IDLE.min(self.streams.delay()));
         let is_healthy = state.journal.summary().failure.is_none();
         tokio::select! {
             () = self.chain.wait_for_activity() => {}
-            () = tokio::time::sleep(IDLE.min(self.streams.delay())) => {}
+            () = tokio::time::sleep(delay) => {}
             Some(done) = state.running.join_next() => ended.push(done),
             Some(()) = async { state.commands.as_mut()?.attempt_ended().await } => {}
             () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
             Some((id, lookup)) = state.looked_up.recv() => state.on_looked_up(id, lookup),
-            Some(request) = state.private.commits.recv(), if self.has_commit_capacity() => commit = Some(request),
+            Some(()) = self.streams.queries.wait() => {}
         }
         // Wait briefly, so that a burst of events is handled in one iteration.
         tokio::time::sleep(LOOP_INTERVAL_MIN).await;
@@ -230,7 +223,7 @@ impl Session {
         unless_disk_failed(self.check_entries(state).await)?;
         self.receive(state).await?;
         unless_disk_failed(self.run_commands(state).await)?;
-        self.drive_private(state, commit).await?;
+        state.private.maintain(&state.journal);
         self.run_jobs(state).await?;
         unless_disk_failed(self.drive_streams(state).await)?;
         unless_disk_failed(state.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
@@ -381,7 +374,7 @@ impl Session {
         self.status.set_journal(&state.journal);
         // A lookup delivers its result before it stops being counted.
         let lookups = state.private.lookups().saturating_add(state.subscriptions.lookups());
-        let private = state.private.statuses(&state.journal, self.transactions.constraint(&self.head).as_ref());
+        let private = state.private.statuses(&state.journal);
         self.status.update(|status| {
             status.lookups = lookups;
             status.streams = self.streams.statuses.iter().cloned().chain(private).collect();

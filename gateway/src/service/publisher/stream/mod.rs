@@ -263,6 +263,7 @@ impl StreamState {
         let submission = Submission {
             id: BatchId { stream: self.id, hash: outbound.hash },
             tenant: self.tenant,
+            is_private: false,
             encoded: outbound.encoded.clone(),
             entries: outbound.members.len(),
             confirmations: outbound.confirmations()?,

@@ -4,9 +4,10 @@ use crate::{
     service::publisher::store::{Result, Store},
 };
 use alloy_primitives::{B256, hex};
+use pervade_private_streams::DeviceMessage;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
+    ops::{Bound, ControlFlow, Range},
 };
 
 #[derive(Debug, Clone, Default)]
@@ -42,6 +43,23 @@ impl MemoryStore {
 
 impl Store for MemoryStore {
     fn defer(&mut self) {}
+
+    // It has no private messages. Their tests need the keys of a real journal.
+    fn private_numbers(&self, _: B256) -> Result<Range<u64>> {
+        Ok(0..0)
+    }
+
+    fn read_private(&self, _: B256, _: u64, _: &mut dyn FnMut(DeviceMessage) -> ControlFlow<()>) -> Result<()> {
+        Ok(())
+    }
+
+    fn rotate_private_key(&mut self, _: B256, _: u64) -> Result<()> {
+        Ok(())
+    }
+
+    fn remove_private(&mut self, _: B256, _: u64) -> Result<()> {
+        Ok(())
+    }
 
     fn entry(&self, number: u64) -> Result<Option<JournaledMessage>> {
         Ok(self.entries.get(&number).cloned())

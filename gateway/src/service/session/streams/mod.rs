@@ -1,5 +1,6 @@
 //! Connects the [`Publisher`] to the node and the journal: gathers its input, runs a step and performs its output.
 mod blocks;
+mod private;
 mod relay;
 mod reporting;
 mod sending;
@@ -21,6 +22,7 @@ use alloy_primitives::{Address, B256};
 use blocks::BlockReader;
 use pervade_contracts::batch::Stream;
 use pervade_rpc_types::{HoldReason, StreamStatus};
+use private::Queries;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -47,6 +49,7 @@ pub(super) struct Streams {
     /// The first nonce since the publisher was loaded. Earlier transactions may carry batches that it does not know.
     first_nonce: u64,
     pub(super) reader: BlockReader,
+    pub(super) queries: Queries,
     routes: BTreeMap<B256, FutureRoute>,
     progress: Option<FutureProgress>,
     finished: Vec<BatchId>,
@@ -136,6 +139,7 @@ impl Session {
             || !(input.messages.is_empty()
                 && input.routes.is_empty()
                 && input.heads.is_empty()
+                && input.replies.is_empty()
                 && input.finished.is_empty());
         if !is_due && !is_news {
             self.streams.publisher = Some(publisher);
@@ -144,7 +148,8 @@ impl Session {
         self.streams.stepped_at = Some(Instant::now());
         let progress = self.take_progress(state, publisher.admitted());
         let (signed, outcomes) = (state.fleets.signed.clone(), std::mem::take(&mut self.streams.outcomes));
-        let input = Input { progress, signed, outcomes, waiting: state.subscriptions.waiting(), ..input };
+        let private = state.private.hand_over();
+        let input = Input { progress, signed, private, outcomes, waiting: state.subscriptions.waiting(), ..input };
         let (mut publisher, input, output) = state
             .journal
             .transact(move |transaction| {
@@ -156,6 +161,9 @@ impl Session {
         self.streams.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
         self.streams.has_peers = !publisher.shared_streams().is_empty();
         self.report_messages(state, &output);
+        for (stream, query) in output.queries {
+            self.streams.queries.start(self.chain.clone(), state.own, stream, query);
+        }
         for message in &output.messages {
             self.relay(state, message).await?;
         }
@@ -195,6 +203,7 @@ impl Session {
             input.heads = self.look_up_heads(publisher.wanted_heads()).await?;
         }
         input.messages = self.receive_relayed(state, publisher)?;
+        input.replies = self.streams.queries.take_replies();
         input.capacity = self.capacity(state);
         (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
         (input.now_ms, input.delay_ms) = (state.journal.now_ms(), state.bindings.batch_delay_ms());

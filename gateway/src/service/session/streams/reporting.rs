@@ -67,11 +67,12 @@ impl Session {
                  delete the journal if the chain was reset"
             );
         }
-        let private = state.private.statuses(&state.journal, capacity.constraint.as_ref());
+        state.private.on_step(publisher.private_holds(capacity));
+        let private = state.private.statuses(&state.journal);
         for reason in HoldReason::ALL {
             let is_held = |stream: &&StreamStatus| stream.held_back == Some(reason);
-            let held = || streams.iter().filter(is_held);
-            let messages: u64 = held().chain(private.iter().filter(is_held)).map(|stream| stream.messages).sum();
+            let held = || streams.iter().chain(&private).filter(is_held);
+            let messages: u64 = held().map(|stream| stream.messages).sum();
             gauge!("pervade_gateway_messages_held_back", "reason" => reason.as_str()).set(messages as f64);
             if let Some(StreamStatus { id, problem, .. }) = held().next()
                 && self.streams.logged_at.get(&reason).is_none_or(|last| last.elapsed() >= HELD_BACK_LOG_INTERVAL)

@@ -16,7 +16,7 @@ use pervade_contracts::IThings;
 use pervade_rpc_types::HoldReason;
 use std::time::Instant;
 
-/// The number of pending transactions that batches leave to requests and commitments.
+/// The number of pending transactions that batches leave to requests.
 const IN_FLIGHT_RESERVED: usize = IN_FLIGHT_MAX - IN_FLIGHT_REQUESTS_MAX;
 /// The JSON-RPC error code of a call that reverts.
 const REVERTED: i64 = 3;
@@ -44,7 +44,7 @@ impl Session {
     ) -> Result<(), GatewayError> {
         let results = self.screen(state, &submission.signed).await?;
         publisher.screen(&mut submission, &results);
-        if submission.entries == 0 {
+        if submission.entries == 0 && !submission.is_private {
             return Ok(());
         }
         let submission = &submission;
@@ -81,8 +81,15 @@ impl Session {
         };
         let call = Call::things(calldata(submission, submission.confirmations.concat().into()), Some(gas));
         let label = TransactionLabel { kind: "batch", id: U256::from(submission.entries), tenant: submission.tenant };
-        let Err(error) = self.send(state, call, TransactionPurpose::Ingest(submission.id), label).await else {
-            return Ok(Ok(()));
+        let error = match self.send(state, call, TransactionPurpose::Ingest(submission.id), label).await {
+            Ok(hash) => {
+                self.streams
+                    .queries
+                    .heartbeats
+                    .extend((submission.entries == 0).then_some((submission.id.stream, hash)));
+                return Ok(Ok(()));
+            }
+            Err(error) => error,
         };
         let problem = format!("the node rejects the gateway's transactions: {error}");
         let reason = if FundsMonitor::is_insufficient(&problem) { HoldReason::Funds } else { HoldReason::Node };
@@ -96,7 +103,11 @@ impl Session {
 
     /// Estimates a batch. From the zero address, `ingest` checks neither the parent nor the confirmations.
     async fn estimate(&self, submission: &Submission) -> Result<Result<u64, Refusal>, GatewayError> {
-        let from = if submission.id.is_signed() { self.transactions.account() } else { Address::ZERO };
+        let from = if submission.id.is_signed() || submission.is_private {
+            self.transactions.account()
+        } else {
+            Address::ZERO
+        };
         match self.chain.estimate_gas(from, THINGS_ADDRESS, &calldata(submission, Bytes::new())).await {
             Ok(gas) if gas <= GAS_MAX => Ok(Ok(gas)),
             Ok(gas) => Ok(Err(Refusal::Unexecutable(format!("it needs {gas} gas, and the limit is {GAS_MAX}")))),
@@ -120,7 +131,9 @@ impl Session {
             // The pending transactions will return most of what they have reserved.
             return Refusal::Postponed(None);
         }
-        if let Some(hold) = hold.as_ref().filter(|_| is_short_of_funds && submission.entries == 1) {
+        if let Some(hold) =
+            hold.as_ref().filter(|_| is_short_of_funds && (submission.entries == 1 || submission.is_private))
+        {
             state.funds.record_shortage(&hold.problem, &self.status, Instant::now());
         }
         Refusal::TooExpensive(hold)
@@ -128,6 +141,9 @@ impl Session {
 }
 
 fn calldata(submission: &Submission, confirmations: Bytes) -> Bytes {
+    if submission.is_private {
+        return submission.encoded.clone();
+    }
     if submission.id.is_signed() {
         let messages = submission.signed.iter().map(|member| member.message.clone()).collect();
         return IThings::publishBatchCall { messages }.abi_encode().into();

@@ -1,11 +1,10 @@
 //! A simulated node and chain that fail, lag and crash the gateway, with a checker of the committed batches.
 use crate::service::{
     limits::PRIVATE_BATCH_BYTES_MAX,
-    private::publisher::{Commit, Ledger, node_hold},
-    publisher::Hold,
+    publisher::{Hold, Query, Reply},
 };
 use alloy_primitives::{B256, U64};
-use async_trait::async_trait;
+use pervade_contracts::IPrivateStreams::commitCall;
 use pervade_private_streams::{DeviceMessage, encode_messages};
 use pervade_rpc_types::PrivateBatchHeader;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -26,7 +25,7 @@ pub(super) struct World {
     pub(super) crashed: Arc<Notify>,
     /// The sequence number and the messages of every submission, by its root.
     staged: BTreeMap<B256, (u64, Vec<DeviceMessage>)>,
-    pool: VecDeque<Commit>,
+    pool: VecDeque<commitCall>,
     has_last_succeeded: bool,
     /// The lowest sequence number that the node can report.
     synced_to: u64,
@@ -72,7 +71,7 @@ impl World {
         }
         self.crash_in = self.crash_in.map(|steps| steps - 1);
         while self.is_faulty() && self.execute_next() {}
-        if self.is_faulty() { Err(node_hold("injected failure")) } else { Ok(()) }
+        if self.is_faulty() { Err(Hold::node("injected failure")) } else { Ok(()) }
     }
 
     /// Includes or drops the oldest pending transaction. Returns `false` if there is none.
@@ -82,12 +81,12 @@ impl World {
         let is_dropped = self.is_faulty();
         self.has_last_succeeded = match commit {
             _ if is_dropped => false,
-            Commit::Heartbeat => {
+            commitCall { count: 0, .. } => {
                 self.heartbeats += 1;
                 true
             }
-            Commit::Batch { sequence, header } => {
-                let (staged_sequence, messages) = self.staged[&header.root].clone();
+            commitCall { sequence, root, .. } => {
+                let (staged_sequence, messages) = self.staged[&root].clone();
                 assert_eq!(staged_sequence, sequence);
                 let is_next = sequence == self.on_chain() + 1;
                 self.batches.extend(is_next.then_some(messages));
@@ -113,8 +112,19 @@ fn check_limits(messages: &[DeviceMessage]) {
     assert!(!messages.is_empty() && encode_messages(messages).len() <= PRIVATE_BATCH_BYTES_MAX);
 }
 
-#[async_trait]
-impl Ledger for World {
+impl World {
+    pub(super) async fn answer(&mut self, query: Query, has_heartbeat: bool) -> Result<Reply, Hold> {
+        Ok(match query {
+            Query::Locate => {
+                Reply::Located { sequence: self.sequence().await?, has_heartbeat, block_ms: self.times_ms[0] }
+            }
+            Query::Stage { sequence, messages } => {
+                self.step().await?;
+                Reply::Staged { header: self.stage(sequence, messages).await?, block_ms: self.time_ms().await? }
+            }
+        })
+    }
+
     async fn sequence(&mut self) -> Result<u64, Hold> {
         self.step().await?;
         let possible = self.synced_to..=self.on_chain();
@@ -146,13 +156,14 @@ impl Ledger for World {
         })
     }
 
-    async fn send(&mut self, commit: Commit) -> Result<(), Hold> {
+    pub(super) async fn send(&mut self, commit: commitCall) -> Result<(), Hold> {
         self.step().await?;
         self.pool.push_back(commit);
         self.step().await
     }
 
-    async fn finish(&mut self) -> bool {
+    /// Includes the pending transactions, and returns whether the last one is known to have succeeded.
+    pub(super) async fn finish(&mut self) -> bool {
         if self.step().await.is_err() {
             return false;
         }

@@ -1,18 +1,17 @@
 //! Tests of the publisher against a simulated chain.
-mod service;
 mod world;
 
-use super::{
-    cuts::MESSAGE_OVERHEAD_BYTES,
-    publisher::{PrivatePublisher, Round},
-};
+use super::{cuts::MESSAGE_OVERHEAD_BYTES, *};
 use crate::{
     Journal,
-    journal::tests::CrashingDisk,
-    service::limits::{PRIVATE_BATCH_BYTES_MAX, PRIVATE_BATCHES_IN_FLIGHT_MAX},
+    journal::{Transaction, tests::CrashingDisk},
+    service::{
+        limits::PRIVATE_BATCH_BYTES_MAX,
+        publisher::{Input, Publisher, Start},
+    },
 };
-use alloy_primitives::B256;
-use pervade_private_streams::{DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS, Message};
+use alloy_primitives::FixedBytes;
+use pervade_private_streams::{DEVICE_MESSAGES_MAX, HOUR_MS, Message};
 use rand::Rng;
 use world::World;
 
@@ -23,20 +22,96 @@ fn message(device: usize, time_ms: u64, payload: Vec<u8>) -> DeviceMessage {
     DeviceMessage { device_id: format!("{device:04}"), message }
 }
 
-/// Runs a round. Returns `None` if the gateway was killed in it.
-async fn round(journal: &Journal, world: &mut World) -> Option<Option<Round>> {
-    let (publisher, crashed) = (PrivatePublisher { stream: STREAM, journal: journal.clone() }, world.crashed.clone());
-    tokio::select! {
-        round = publisher.round(world, false) => Some(round.ok()),
-        () = crashed.notified() => None,
+/// A publisher on a real journal, with the part of the session that connects it to a node.
+struct Gateway {
+    publisher: Option<Publisher>,
+    now_ms: u64,
+    is_served: bool,
+    /// The number of transactions that were pending, for each block.
+    blocks: Vec<usize>,
+}
+
+impl Gateway {
+    const DELAY_MS: u64 = 5_000;
+    const HEARTBEAT_MS: u64 = 60_000;
+
+    const fn new() -> Self {
+        Self { publisher: None, now_ms: HOUR_MS, is_served: true, blocks: Vec::new() }
+    }
+
+    /// Runs steps until the publisher only waits for time to pass. Returns `None` if the journal has failed.
+    async fn steps(&mut self, journal: &Journal, world: &mut World) -> Option<()> {
+        let (mut input, mut pending, mut has_heartbeat) = (Input::default(), Vec::new(), false);
+        let (known, accounts, now_ms) = (self.publisher.take(), journal.accounts(), self.now_ms);
+        let open = move |store: &mut Transaction<'_>| {
+            Publisher::open(store, &accounts, Box::new(|_| FixedBytes::ZERO), Start { block: 0, time_ms: 0 }, now_ms)
+        };
+        let mut publisher = match known {
+            Some(publisher) => publisher,
+            None => journal.transact(open).await.ok()?,
+        };
+        loop {
+            let source = PrivateSource {
+                tenant: Tenant::Anyone,
+                has_messages: journal.private_backlog(STREAM).is_some(),
+                delay_ms: Self::DELAY_MS,
+                heartbeat_ms: Self::HEARTBEAT_MS,
+            };
+            // A stream that is not served loses this gateway while its first commitment is pending.
+            let is_served = self.is_served || (pending.is_empty() && self.blocks.is_empty());
+            input.private.extend(is_served.then_some((STREAM, source)));
+            let capacity = Capacity { transactions: 1, gas_max: u64::MAX, ..Capacity::default() };
+            let next = Input { now_ms, latest_ms: Some(0), capacity, ..std::mem::take(&mut input) };
+            let step = move |store: &mut Transaction<'_>| publisher.step(store, &next).map(|it| (publisher, it));
+            let (stepped, output) = journal.transact(step).await.ok()?;
+            publisher = stepped;
+            if output.is_restored {
+                journal.note_restore();
+            }
+            if let Some(time_ms) = output.clock_ms {
+                journal.set_clock_back(time_ms);
+            }
+            if output.queries.is_empty() && output.submissions.is_empty() {
+                if pending.is_empty() {
+                    self.publisher = Some(publisher);
+                    return Some(());
+                }
+                self.blocks.push(pending.len());
+                (has_heartbeat, input.finished) = (world.finish().await, std::mem::take(&mut pending));
+            }
+            for (stream, query) in output.queries {
+                let reply = world.answer(query, std::mem::take(&mut has_heartbeat)).await;
+                input.replies.insert(stream, reply.unwrap_or_else(Reply::Failed));
+            }
+            for submission in output.submissions {
+                if let Err(hold) = world.send(commitCall::abi_decode(&submission.encoded).unwrap()).await {
+                    publisher.on_refused(&submission, &Refusal::Postponed(Some(hold)));
+                } else {
+                    publisher.on_sent(&submission);
+                    pending.push(submission.id);
+                }
+            }
+        }
+    }
+
+    /// Lets the longest pause pass, and runs steps. Returns `false` if the gateway was killed in them.
+    async fn run(&mut self, journal: &Journal, world: &mut World) -> bool {
+        self.now_ms += PRIVATE_RETRY_DELAY_MAX.as_millis() as u64;
+        let crashed = world.crashed.clone();
+        tokio::select! {
+            _ = self.steps(journal, world) => true,
+            () = crashed.notified() => false,
+        }
     }
 }
 
 async fn drain(journal: &Journal, world: &mut World) {
     (world.faults, world.crash_in) = (0.0, None);
-    // A round fails if it repeats a commitment that was still pending, or if the node is behind.
+    // A run fails if it repeats a commitment that was still pending, or if the node is behind.
+    let mut gateway = Gateway::new();
     for _ in 0..100 {
-        if round(journal, world).await.flatten().is_some_and(|round| !round.has_committed && !round.has_more) {
+        gateway.run(journal, world).await;
+        if gateway.publisher.is_some() && journal.private_backlog(STREAM).is_none() {
             return;
         }
     }
@@ -59,7 +134,7 @@ async fn commits_exactly_once_and_in_order_whichever_step_is_the_last() {
         let journal = disk.restart(None);
         journal.push_private(STREAM, sent[..3].to_vec()).await;
         world.crash_in = Some(steps);
-        let has_survived = round(&journal, &mut world).await.is_some() && round(&journal, &mut world).await.is_some();
+        let has_survived = Gateway::new().run(&journal, &mut world).await;
         let journal = disk.restart(Some(journal));
         world.check(&sent[..3], &journal.all_private(STREAM).await);
         // The first of these would fit into the last batch that was cut before the crash.
@@ -78,7 +153,7 @@ async fn matches_checker_despite_crashes_disk_failures_lost_transactions_and_lag
     let seed = rand::random();
     println!("seed {seed}");
     let (disk, mut world, mut sent) = (CrashingDisk::new(seed), World::new(seed, 0.06), Vec::new());
-    let (mut journal, mut time_ms) = (disk.restart(None), 0);
+    let (mut journal, mut time_ms, mut gateway) = (disk.restart(None), 0, Gateway::new());
     for _ in 0..120 {
         let first = sent.len();
         for _ in 0..[0, 1, 5, 20, 5, 1, 20, 300][world.rng.random_range(0..8)] {
@@ -92,7 +167,7 @@ async fn matches_checker_despite_crashes_disk_failures_lost_transactions_and_lag
             journal.checkpoint().await;
         }
         world.crash_in = world.rng.random_bool(0.4).then(|| world.rng.random_range(0..20));
-        if round(&journal, &mut world).await.is_none() {
+        if !gateway.run(&journal, &mut world).await {
             journal = disk.restart(Some(journal));
         }
         disk.fail_in(None);
@@ -117,17 +192,32 @@ async fn cuts_at_the_limits_of_a_batch() {
 }
 
 #[tokio::test]
-async fn round_sends_a_limited_number_of_batches_and_heartbeats_only_when_idle() {
+async fn limits_the_pending_batches_and_keeps_the_pace_of_batches_and_heartbeats() {
     let (journal, mut world) = (Journal::in_memory(), World::new(0, 0.0));
     let hours = 0..=PRIVATE_BATCHES_IN_FLIGHT_MAX as u64;
     journal.push_private(STREAM, hours.map(|hour| message(0, hour * HOUR_MS, Vec::new()))).await;
-    let publisher = PrivatePublisher { stream: STREAM, journal };
+    let mut gateway = Gateway::new();
+    gateway.steps(&journal, &mut world).await.unwrap();
+    assert_eq!(gateway.blocks, [1, PRIVATE_BATCHES_IN_FLIGHT_MAX, 1]);
+    journal.push_private(STREAM, [message(0, 9 * HOUR_MS, Vec::new())]).await;
     let mut history = Vec::new();
-    for is_heartbeat_due in [false, true, true, false, true] {
-        let round = publisher.round(&mut world, is_heartbeat_due).await.unwrap();
-        history.push((world.batches.len(), world.heartbeats, round.has_more));
+    for wait_ms in [Gateway::DELAY_MS - 1, 1, Gateway::HEARTBEAT_MS - 1, 1] {
+        gateway.now_ms += wait_ms;
+        gateway.steps(&journal, &mut world).await.unwrap();
+        history.push((world.batches.len(), world.heartbeats));
     }
-    assert_eq!(history, [(0, 1, true), (8, 1, true), (9, 1, false), (9, 1, false), (9, 2, false)]);
+    assert_eq!(history, [(9, 1), (10, 1), (10, 1), (10, 2)]);
+}
+
+#[tokio::test]
+async fn settles_the_pending_batch_of_a_stream_that_it_no_longer_serves() {
+    let (journal, mut world) = (Journal::in_memory(), World::new(0, 0.0));
+    drain(&journal, &mut world).await;
+    journal.push_private(STREAM, [0, HOUR_MS].map(|time_ms| message(0, time_ms, Vec::new()))).await;
+    let mut gateway = Gateway { is_served: false, ..Gateway::new() };
+    gateway.run(&journal, &mut world).await;
+    assert_eq!((world.batches.len(), journal.all_private(STREAM).await.len()), (1, 1));
+    assert!(gateway.publisher.unwrap().private_holds(&Capacity::default()).is_empty());
 }
 
 #[tokio::test]
@@ -166,7 +256,7 @@ async fn waits_until_the_chain_accepts_the_event_times() {
     world.event_ms = 1 + pervade_private_streams::AHEAD_MS_MAX;
     for (next_block_ms, batches) in [(0, 0), (1, 1)] {
         world.times_ms = [0, next_block_ms];
-        round(&journal, &mut world).await;
+        Gateway::new().run(&journal, &mut world).await;
         assert_eq!(world.batches.len(), batches);
     }
 }
@@ -181,7 +271,7 @@ async fn new_key_commits_the_rest_and_flags_what_the_old_one_may_have_committed(
             journal.push_private(STREAM, [message(0, time_ms, Vec::new())]).await;
         }
         (old.crash_in, new.earlier) = (Some(steps), (steps == 11).into());
-        round(&journal, &mut old).await;
+        Gateway::new().run(&journal, &mut old).await;
         journal.push_private(STREAM, [message(0, 2, Vec::new())]).await;
         drain(&disk.replace_key(journal), &mut new).await;
         let committed =

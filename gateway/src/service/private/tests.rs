@@ -1,21 +1,22 @@
 //! Tests of a whole gateway against a scripted node.
-use super::*;
 use crate::{
-    Bindings, GatewayConfig, GatewayError, SystemResolver, Tenant,
+    Bindings, GatewayConfig, GatewayError, Journal, SystemResolver, Tenant,
     service::{Gateway, GatewayStatus, NodeRpc, StatusBoard, chain::RegisteredThing},
 };
-use alloy_primitives::{Address, Bytes, U64};
+use alloy_primitives::{Address, B256, Bytes, U64};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use parking_lot::Mutex;
 use pervade_contracts::IPrivateStreams::{PrivateStream, privateStreamOfCall, sequenceOfCall};
-use pervade_private_streams::Definition;
+use pervade_private_streams::{Definition, DeviceMessage, Message};
 use pervade_rpc_types::{PrivateDefinition, TypedDataDomain};
 use serde_json::{
     Value, json,
     value::{RawValue, to_raw_value},
 };
 use std::{sync::Arc, time::Duration};
+
+const STREAM: B256 = B256::repeat_byte(5);
 
 /// A node whose chain has one private stream and makes no blocks.
 struct ScriptedNode {
@@ -113,7 +114,8 @@ async fn subscribes_only_with_the_registered_definition_and_shows_none_of_it() {
 #[tokio::test]
 async fn drops_the_messages_of_an_unassigned_stream_only_after_a_week_and_if_the_node_has_a_later_block() {
     let journal = Journal::in_memory();
-    journal.push_private(STREAM, [message(0, 5_000, Vec::new())]).await;
+    let message = Message { time_ms: 5_000, ..Message::default() };
+    journal.push_private(STREAM, [DeviceMessage { device_id: "a".into(), message }]).await;
     let (node, status) = start(false, journal.clone());
     until_problem(&status, "pervade gateway replace").await;
     journal.see_block((journal.now_ms() + crate::service::limits::REASSIGNED_KEPT_MS) / 1_000 + 1);

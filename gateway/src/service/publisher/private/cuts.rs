@@ -3,8 +3,8 @@
 //! A cut is stored before its batch leaves the gateway and is never changed, so a sequence number always stands for the
 //! same messages.
 use crate::{
-    journal::{JournalError, Table, Transaction},
-    service::limits::PRIVATE_BATCH_BYTES_MAX,
+    journal::{JournalError, Table},
+    service::{limits::PRIVATE_BATCH_BYTES_MAX, publisher::store::Store},
 };
 use alloy_primitives::B256;
 use pervade_private_streams::{BATCH_MESSAGES_MAX, DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS};
@@ -55,74 +55,65 @@ pub(super) enum Settlement {
 }
 
 /// Starts the record of a stream. `sequence` must come from a node that is known to be synced.
-pub(super) fn start(
-    transaction: &mut Transaction<'_>,
-    stream: B256,
-    key_changes: u64,
-    sequence: u64,
-) -> Result<(), JournalError> {
+pub(super) fn start(store: &mut dyn Store, stream: B256, key_changes: u64, sequence: u64) -> Result<(), JournalError> {
     // The previous key may have committed the batches that were cut for it.
-    let certain_from = match load(transaction, stream)? {
+    let certain_from = match load(store, stream)? {
         None => 0,
         Some(previous) if sequence == 0 => previous.ends.into_iter().fold(previous.certain_from, u64::max),
         // The new key has been used, perhaps with a later state of this journal.
-        Some(_) => transaction.private_numbers(stream)?.end,
+        Some(_) => store.private_numbers(stream)?.end,
     };
-    store(transaction, stream, &Cuts { sequence, certain_from, key_changes, ..Cuts::default() })
+    save(store, stream, &Cuts { sequence, certain_from, key_changes, ..Cuts::default() })
 }
 
 /// Records that the stream names other gateways. Returns the time at which that was first seen.
-pub(super) fn reassign(transaction: &mut Transaction<'_>, stream: B256, now_ms: u64) -> Result<u64, JournalError> {
+pub(crate) fn reassign(store: &mut dyn Store, stream: B256, now_ms: u64) -> Result<u64, JournalError> {
     // A record that has not been started belongs to no key.
-    let mut cuts = load(transaction, stream)?.unwrap_or(Cuts { key_changes: u64::MAX, ..Cuts::default() });
+    let mut cuts = load(store, stream)?.unwrap_or(Cuts { key_changes: u64::MAX, ..Cuts::default() });
     let since_ms = *cuts.reassigned_at_ms.get_or_insert(now_ms);
-    store(transaction, stream, &cuts).map(|()| since_ms)
+    save(store, stream, &cuts).map(|()| since_ms)
 }
 
 /// Removes the messages of the batches up to `sequence`, which the chain has committed.
 pub(super) fn settle(
-    transaction: &mut Transaction<'_>,
+    store: &mut dyn Store,
     stream: B256,
     key_changes: u64,
     sequence: u64,
 ) -> Result<Settlement, JournalError> {
-    let Some(mut cuts) = load(transaction, stream)?.filter(|cuts| cuts.key_changes == key_changes) else {
+    let Some(mut cuts) = load(store, stream)?.filter(|cuts| cuts.key_changes == key_changes) else {
         return Ok(Settlement::Unknown);
     };
     if cuts.reassigned_at_ms.take().is_some() {
         // The stream has returned from other gateways, which may have committed the same messages.
-        cuts.certain_from = transaction.private_numbers(stream)?.end;
-        store(transaction, stream, &cuts)?;
+        cuts.certain_from = store.private_numbers(stream)?.end;
+        save(store, stream, &cuts)?;
     }
     let committed = match sequence.cmp(&cuts.sequence) {
         Ordering::Less => return Ok(Settlement::Behind(cuts.sequence)),
         Ordering::Equal => return Ok(Settlement::Removed { messages: 0, is_restored: false }),
         Ordering::Greater => (sequence - cuts.sequence) as usize,
     };
-    let numbers = transaction.private_numbers(stream)?;
+    let numbers = store.private_numbers(stream)?;
     let is_restored = committed > cuts.ends.len();
     if is_restored {
         cuts.certain_from = numbers.end;
     }
     let end = cuts.ends.drain(..committed.min(cuts.ends.len())).next_back().unwrap_or(numbers.start);
-    transaction.remove_private(stream, end)?;
-    store(transaction, stream, &Cuts { sequence, ..cuts })?;
+    store.remove_private(stream, end)?;
+    save(store, stream, &Cuts { sequence, ..cuts })?;
     Ok(Settlement::Removed { messages: end.saturating_sub(numbers.start), is_restored })
 }
 
 /// Returns the batch that has `position` uncommitted ones before it, and cuts it if it is new. Returns `None` if no
 /// message is left for it.
-pub(super) fn batch(
-    transaction: &mut Transaction<'_>,
-    stream: B256,
-    position: usize,
-) -> Result<Option<Batch>, JournalError> {
-    let Some(mut cuts) = load(transaction, stream)? else { return Ok(None) };
-    let numbers = transaction.private_numbers(stream)?;
+pub(super) fn batch(store: &mut dyn Store, stream: B256, position: usize) -> Result<Option<Batch>, JournalError> {
+    let Some(mut cuts) = load(store, stream)? else { return Ok(None) };
+    let numbers = store.private_numbers(stream)?;
     let start = position.checked_sub(1).map_or(Some(&numbers.start), |previous| cuts.ends.get(previous));
     let Some(start) = start.copied().filter(|start| *start < numbers.end) else { return Ok(None) };
     let (known_end, mut limits, mut messages) = (cuts.ends.get(position).copied(), Limits::default(), Vec::new());
-    transaction.read_private(stream, start, |mut next| {
+    store.read_private(stream, start, &mut |mut next| {
         let number = start + messages.len() as u64;
         if !known_end.map_or_else(|| limits.admit(&next), |end| number < end) {
             return ControlFlow::Break(());
@@ -137,36 +128,36 @@ pub(super) fn batch(
     }
     if known_end.is_none() {
         cuts.ends.push(end);
-        transaction.rotate_private_key(stream, end)?;
-        store(transaction, stream, &cuts)?;
+        store.rotate_private_key(stream, end)?;
+        save(store, stream, &cuts)?;
     }
     Ok(Some(Batch { messages, has_more: end < numbers.end }))
 }
 
 /// Removes the first uncommitted batch and its messages. No commitment may be pending.
-pub(super) fn skip(transaction: &mut Transaction<'_>, stream: B256) -> Result<(), JournalError> {
-    let Some(mut cuts) = load(transaction, stream)?.filter(|cuts| !cuts.ends.is_empty()) else { return Ok(()) };
-    transaction.remove_private(stream, cuts.ends.remove(0))?;
-    store(transaction, stream, &cuts)
+pub(super) fn skip(store: &mut dyn Store, stream: B256) -> Result<(), JournalError> {
+    let Some(mut cuts) = load(store, stream)?.filter(|cuts| !cuts.ends.is_empty()) else { return Ok(()) };
+    store.remove_private(stream, cuts.ends.remove(0))?;
+    save(store, stream, &cuts)
 }
 
 /// Removes all messages and the record of a stream. Returns the number of messages.
-pub(super) fn discard(transaction: &mut Transaction<'_>, stream: B256) -> Result<u64, JournalError> {
-    let numbers = transaction.private_numbers(stream)?;
+pub(crate) fn discard(store: &mut dyn Store, stream: B256) -> Result<u64, JournalError> {
+    let numbers = store.private_numbers(stream)?;
     if !numbers.is_empty() {
-        transaction.remove_private(stream, numbers.end)?;
+        store.remove_private(stream, numbers.end)?;
     }
-    transaction.delete(CUTS, stream.as_slice())?;
+    store.delete(CUTS, stream.as_slice())?;
     Ok(numbers.end.saturating_sub(numbers.start))
 }
 
-fn load(transaction: &Transaction<'_>, stream: B256) -> Result<Option<Cuts>, JournalError> {
+fn load(store: &dyn Store, stream: B256) -> Result<Option<Cuts>, JournalError> {
     let decode = |bytes: Vec<u8>| Cuts::decode(bytes.as_slice()).map_err(|_| JournalError::Corrupt("batch"));
-    transaction.get(CUTS, stream.as_slice())?.map(decode).transpose()
+    store.get(CUTS, stream.as_slice())?.map(decode).transpose()
 }
 
-fn store(transaction: &mut Transaction<'_>, stream: B256, cuts: &Cuts) -> Result<(), JournalError> {
-    transaction.put(CUTS, stream.as_slice(), &cuts.encode_to_vec())
+fn save(store: &mut dyn Store, stream: B256, cuts: &Cuts) -> Result<(), JournalError> {
+    store.put(CUTS, stream.as_slice(), &cuts.encode_to_vec())
 }
 
 /// The use that a batch makes of its limits.

@@ -1,0 +1,355 @@
+//! The batches of one private stream.
+//!
+//! ```text
+//!  locate ──► settle ──► cut ──► stage ──► submit ──► chain
+//!     ▲                   ▲                  │          │
+//!     │                   └──── backlog ─────┘          │
+//!     └─────────────────────────────────────────────────┘
+//! ```
+//!
+//! The chain accepts each sequence number of a gateway once, so nothing is stored but the cuts. A heartbeat is a
+//! commitment without messages. One that succeeds also proves that the node is synced and that nothing earlier is pending.
+pub(crate) mod cuts;
+#[cfg(test)]
+mod tests;
+
+use super::{BatchId, Capacity, Context, Hold, Refusal, Submission, pace::Pace, store::Result};
+use crate::{
+    Tenant,
+    service::{
+        limits::{PRIVATE_BATCHES_IN_FLIGHT_MAX, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX, PRIVATE_STALLED_AFTER},
+        transactions::gas_limit,
+    },
+};
+use alloy_primitives::B256;
+use alloy_sol_types::SolCall;
+use cuts::{Batch, Settlement};
+use pervade_contracts::{IPrivateStreams::commitCall, Rules};
+use pervade_private_streams::DeviceMessage;
+use pervade_rpc_types::{HoldReason, PrivateBatchHeader};
+use std::time::Duration;
+
+/// A private stream that names this gateway.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PrivateSource {
+    pub(crate) tenant: Tenant,
+    pub(crate) has_messages: bool,
+    /// The time between two batches that are not full.
+    pub(crate) delay_ms: u64,
+    /// The time without a commitment after which a heartbeat is due.
+    pub(crate) heartbeat_ms: u64,
+}
+
+/// A call to the node about a private stream. Each needs a [`Reply`], and may have had its effect even if it fails.
+#[derive(Debug)]
+pub(crate) enum Query {
+    /// Reads the gateway's position in the stream.
+    Locate,
+    /// Has the node store a batch durably.
+    Stage { sequence: u64, messages: Vec<DeviceMessage> },
+}
+
+/// The result of a [`Query`]. `block_ms` is the time of the node's latest block.
+#[derive(Debug, Clone)]
+pub(crate) enum Reply {
+    /// The sequence number of the gateway's last batch, and whether a heartbeat has succeeded since the last such reply.
+    Located {
+        sequence: u64,
+        has_heartbeat: bool,
+        block_ms: u64,
+    },
+    /// The values to commit. Devices that are not enrolled are left out, so the count can be zero.
+    Staged {
+        header: PrivateBatchHeader,
+        block_ms: u64,
+    },
+    Failed(Hold),
+}
+
+/// A commitment. The default is a heartbeat.
+#[derive(Debug, Clone, Copy, Default)]
+struct Commit {
+    sequence: u64,
+    header: PrivateBatchHeader,
+}
+
+/// The reason why the first uncommitted batch needs a heartbeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    /// The node accepts none of its messages. Its sequence number is used again, unless an earlier attempt has taken it.
+    Empty,
+    /// It is dated ahead of the latest block, which may only be old.
+    Ahead,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+enum Phase {
+    #[default]
+    Idle,
+    /// A query is running.
+    Querying,
+    Ready(Commit),
+    /// The next batch of a backlog follows without waiting for the chain.
+    Backlog,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PrivateQueue {
+    id: B256,
+    /// The value of the publisher's counter when the queue last had a turn.
+    pub(super) served: u64,
+    source: Option<PrivateSource>,
+    phase: Phase,
+    pace: Pace,
+    /// The pace once the batch that was cut last has been sent.
+    next_pace: Pace,
+    /// The sequence number on chain, and the number of batches that were sent after it.
+    committed: u64,
+    sent: usize,
+    has_sent_heartbeat: bool,
+    /// The number of transactions that have not finished.
+    pending: usize,
+    doubt: Option<Doubt>,
+    block_ms: u64,
+    /// The gas limits of a heartbeat and of a batch. A batch behind a pending one cannot be estimated.
+    gas: [Option<u64>; 2],
+    committed_at_ms: Option<u64>,
+    /// The time since which a commitment has been due or pending.
+    due_since_ms: Option<u64>,
+    failed_at_ms: u64,
+    pause: Duration,
+    hold: Option<Hold>,
+}
+
+impl PrivateQueue {
+    pub(super) fn new(id: B256) -> Self {
+        Self { id, ..Self::default() }
+    }
+
+    const fn is_unsettled(&self) -> bool {
+        self.sent > 0 || self.has_sent_heartbeat
+    }
+
+    /// Returns whether the stream still names this gateway, or the queue waits for the node or the chain.
+    pub(super) const fn is_needed(&self) -> bool {
+        self.source.is_some() || self.is_unsettled() || matches!(self.phase, Phase::Querying)
+    }
+
+    /// Applies the input and starts the next query. `key_changes` identifies the gateway's account.
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>, key_changes: u64) -> Result<()> {
+        let (input, id) = (cx.input, self.id);
+        self.source = input.private.get(&id).copied();
+        self.pending = self.pending.saturating_sub(input.finished.iter().filter(|batch| batch.stream == id).count());
+        if let Some(reply) = input.replies.get(&id) {
+            self.phase = Phase::Idle;
+            match reply.clone() {
+                Reply::Located { sequence, has_heartbeat, block_ms } => {
+                    self.block_ms = block_ms;
+                    self.on_located(cx, key_changes, sequence, has_heartbeat)?;
+                }
+                Reply::Staged { header, block_ms } => {
+                    self.block_ms = block_ms;
+                    self.on_staged(header, input.now_ms);
+                }
+                Reply::Failed(hold) => self.fail(Some(hold), input.now_ms),
+            }
+        }
+        match self.phase {
+            Phase::Ready(_) | Phase::Backlog if self.source.is_none() => self.phase = Phase::Idle,
+            Phase::Backlog => self.cut(cx)?,
+            _ => {}
+        }
+        let is_paused = Duration::from_millis(input.now_ms.abs_diff(self.failed_at_ms)) < self.pause;
+        if !matches!(self.phase, Phase::Idle) || self.pending > 0 || is_paused {
+            return Ok(());
+        }
+        let has_messages = self.source.is_some_and(|source| source.has_messages);
+        if self.is_unsettled() || (has_messages && self.is_batch_due(cx)) || self.is_heartbeat_due(input.now_ms) {
+            self.due_since_ms.get_or_insert(input.now_ms);
+            // Without capacity, transactions of an earlier process may still be pending.
+            if self.is_unsettled() || (input.capacity.transactions > 0 && self.payer(cx).is_some()) {
+                self.query(cx, Query::Locate);
+            }
+        }
+        Ok(())
+    }
+
+    fn payer(&self, cx: &Context<'_>) -> Option<Tenant> {
+        self.source.map(|source| source.tenant).filter(|tenant| cx.may_send(*tenant))
+    }
+
+    fn is_batch_due(&self, cx: &mut Context<'_>) -> bool {
+        self.source.is_some_and(|source| self.pace.has_waited(cx, source.delay_ms))
+    }
+
+    fn is_heartbeat_due(&self, now_ms: u64) -> bool {
+        let idle_ms = self.committed_at_ms.map_or(u64::MAX, |last_ms| now_ms.abs_diff(last_ms));
+        self.source.is_some_and(|source| idle_ms >= source.heartbeat_ms)
+    }
+
+    fn query(&mut self, cx: &mut Context<'_>, query: Query) {
+        self.phase = Phase::Querying;
+        cx.output.queries.push((self.id, query));
+    }
+
+    /// Removes the committed messages, and prepares the next commitment if one is due.
+    fn on_located(&mut self, cx: &mut Context<'_>, key_changes: u64, sequence: u64, has_heartbeat: bool) -> Result<()> {
+        let (id, now_ms, is_proved) = (self.id, cx.input.now_ms, self.has_sent_heartbeat && has_heartbeat);
+        let has_failed = self.has_sent_heartbeat != is_proved
+            || (self.sent > 0 && sequence < self.committed.saturating_add(self.sent as u64));
+        let mut problem =
+            has_failed.then(|| "a commitment has failed or was not included; it is sent again".to_owned());
+        self.doubt = self.doubt.filter(|_| is_proved && sequence == self.committed);
+        if self.is_unsettled() && !has_failed {
+            self.committed_at_ms = self.due_since_ms.replace(now_ms);
+            if self.doubt != Some(Doubt::Ahead) {
+                (self.pause, self.hold) = (Duration::ZERO, None);
+            }
+        }
+        (self.committed, self.sent, self.has_sent_heartbeat) = (sequence, 0, false);
+        cx.output.has_settled_private = true;
+        match cuts::settle(cx.store, id, key_changes, sequence)? {
+            Settlement::Unknown if is_proved => cuts::start(cx.store, id, key_changes, sequence)?,
+            // A node that is behind would report a sequence number that is already taken, and the batch that has it
+            // would later be mistaken for ours.
+            Settlement::Unknown => self.phase = Phase::Ready(Commit::default()),
+            Settlement::Behind(seen) => {
+                problem = Some(format!(
+                    "the node has {sequence} of this gateway's batches, but the journal has seen {seen}; wait until the \
+                     node is synced, or delete the journal if the chain was reset"
+                ));
+            }
+            Settlement::Removed { messages, is_restored } => {
+                cx.output.is_restored |= is_restored;
+                cx.ledger.settled += messages as usize;
+            }
+        }
+        if let Some(problem) = problem {
+            self.fail(Some(Hold::node(problem)), now_ms);
+            return Ok(());
+        }
+        if self.doubt.take_if(|doubt| *doubt == Doubt::Empty).is_some() {
+            cuts::skip(cx.store, id)?;
+            self.pace = std::mem::take(&mut self.next_pace);
+        }
+        let has_messages = !cx.store.private_numbers(id)?.is_empty();
+        self.source = self.source.map(|source| PrivateSource { has_messages, ..source });
+        match self.phase {
+            Phase::Ready(_) => {}
+            _ if has_messages && self.is_batch_due(cx) => self.cut(cx)?,
+            _ if self.is_heartbeat_due(now_ms) => self.phase = Phase::Ready(Commit::default()),
+            _ => (self.due_since_ms, self.pause, self.hold) = (None, Duration::ZERO, None),
+        }
+        Ok(())
+    }
+
+    const fn next_sequence(&self) -> u64 {
+        self.committed.saturating_add(self.sent as u64 + 1)
+    }
+
+    /// Returns whether the latest block would reject a time.
+    const fn is_ahead(&self, time_ms: u64) -> bool {
+        time_ms > self.block_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max)
+    }
+
+    /// Has the next batch staged.
+    fn cut(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        self.phase = Phase::Idle;
+        let Some(Batch { mut messages, has_more }) = cuts::batch(cx.store, self.id, self.sent)? else { return Ok(()) };
+        self.next_pace.on_built(cx.input.now_ms, has_more);
+        if messages.iter().any(|next| self.is_ahead(next.message.time_ms)) {
+            if self.doubt != Some(Doubt::Ahead) {
+                self.probe(Doubt::Ahead);
+                return Ok(());
+            }
+            // The block is newer than the messages, so the host's clock was wrong.
+            cx.output.clock_ms = Some(self.block_ms);
+            messages.iter_mut().for_each(|next| next.message.time_ms = next.message.time_ms.min(self.block_ms));
+        }
+        let sequence = self.next_sequence();
+        self.query(cx, Query::Stage { sequence, messages });
+        Ok(())
+    }
+
+    fn on_staged(&mut self, header: PrivateBatchHeader, now_ms: u64) {
+        let has_new_block = self.doubt.take().is_some();
+        // A device whose clock is fast dates its readings up to half a minute after their arrival.
+        match self.is_ahead(header.last_ms.to()) {
+            _ if header.count == 0 => self.probe(Doubt::Empty),
+            true if has_new_block => {
+                self.fail(Some(Hold::node("a reading is dated ahead of the chain; waiting for its time")), now_ms);
+            }
+            true => self.probe(Doubt::Ahead),
+            false => self.phase = Phase::Ready(Commit { sequence: self.next_sequence(), header }),
+        }
+    }
+
+    /// Prepares a heartbeat, unless earlier batches must be settled first.
+    fn probe(&mut self, doubt: Doubt) {
+        if self.sent == 0 {
+            (self.doubt, self.phase) = (Some(doubt), Phase::Ready(Commit::default()));
+        }
+    }
+
+    /// Pauses for a time that doubles, because a commitment that fails on chain costs gas.
+    fn fail(&mut self, hold: Option<Hold>, now_ms: u64) {
+        self.pause = self.pause.saturating_mul(2).clamp(PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX);
+        (self.phase, self.doubt, self.gas, self.pace) = (Phase::Idle, None, [None; 2], Pace::default());
+        (self.failed_at_ms, self.hold) = (now_ms, hold);
+    }
+
+    /// Returns the commitment that can be sent now.
+    pub(super) fn submission(&self, cx: &Context<'_>) -> Option<Submission> {
+        let Phase::Ready(Commit { sequence, header }) = self.phase else { return None };
+        let (stream, PrivateBatchHeader { root, count, first_ms, last_ms }) = (self.id, header);
+        let call = commitCall { stream, sequence, root, count, firstMs: first_ms.to(), lastMs: last_ms.to() };
+        Some(Submission {
+            id: BatchId { stream, hash: root },
+            tenant: self.payer(cx)?,
+            is_private: true,
+            encoded: call.abi_encode().into(),
+            signed: Vec::new(),
+            entries: count as usize,
+            confirmations: Vec::new(),
+            gas: if count > 0 { self.gas[1] } else { self.gas[0] },
+        })
+    }
+
+    pub(super) fn on_estimate(&mut self, submission: &Submission, gas: u64) {
+        let [heartbeat, batch] = &mut self.gas;
+        let limit = if submission.entries > 0 { batch } else { heartbeat };
+        *limit = Some(gas_limit(gas.saturating_mul(2)));
+    }
+
+    pub(super) fn on_sent(&mut self, submission: &Submission) {
+        (self.phase, self.pending) = (Phase::Idle, self.pending + 1);
+        if submission.entries == 0 {
+            self.has_sent_heartbeat = true;
+            return;
+        }
+        (self.pace, self.sent) = (std::mem::take(&mut self.next_pace), self.sent + 1);
+        if self.pace.built_at_ms == 0 && self.sent < PRIVATE_BATCHES_IN_FLIGHT_MAX {
+            self.phase = Phase::Backlog;
+        }
+    }
+
+    pub(super) fn on_refused(&mut self, refusal: &Refusal, now_ms: u64) {
+        let hold = match refusal {
+            Refusal::Unexecutable(error) => Some(Hold::node(format!("the chain rejects the commitment: {error}"))),
+            Refusal::TooExpensive(hold) | Refusal::Postponed(hold) => hold.clone(),
+        };
+        self.fail(hold, now_ms);
+    }
+
+    /// Returns the reason why a commitment that is due has to wait.
+    pub(super) fn hold(&self, now_ms: u64, capacity: &Capacity) -> Option<Hold> {
+        let is_stalled = Duration::from_millis(now_ms.saturating_sub(self.due_since_ms?)) >= PRIVATE_STALLED_AFTER;
+        let stalled = || Hold {
+            reason: HoldReason::Capacity,
+            problem: "the chain does not include the gateway's commitments; check that it makes blocks".to_owned(),
+        };
+        let budget = self.source.and_then(|source| capacity.exhausted.get(&source.tenant)?.clone());
+        let constraint = capacity.constraint.clone().filter(|_| is_stalled || capacity.gas_max == 0);
+        budget.or(constraint).or_else(|| self.hold.clone()).or_else(|| is_stalled.then(stalled))
+    }
+}

@@ -1,0 +1,99 @@
+//! Runs the publisher's queries about private streams. They are tasks, so that a large batch delays no request.
+use crate::{
+    GatewayError,
+    service::{
+        chain::Chain,
+        publisher::{Hold, Query, Reply},
+        status::count_messages,
+    },
+};
+use alloy_primitives::{Address, B256, U64};
+use pervade_contracts::IPrivateStreams::sequenceOfCall;
+use pervade_private_streams::{DeviceMessage, encode_messages};
+use pervade_rpc_types::{PrivateBatchHeader, PrivateStaging, PrivateSubmission};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::task::JoinSet;
+
+/// The queries of one publisher, at most one for each stream. Dropping this stops them.
+#[derive(Default)]
+pub(crate) struct Queries {
+    running: JoinSet<(B256, Reply)>,
+    replies: BTreeMap<B256, Reply>,
+    /// The transaction of each stream's heartbeat, until its receipt is read.
+    pub(super) heartbeats: BTreeMap<B256, B256>,
+}
+
+impl Queries {
+    pub(super) fn start(&mut self, chain: Chain, gateway: Address, stream: B256, query: Query) {
+        let heartbeat = self.heartbeats.remove(&stream);
+        self.running.spawn(async move {
+            let reply = StreamClient { chain, gateway, stream }.run(query, heartbeat).await;
+            (stream, reply.unwrap_or_else(|error| Reply::Failed(Hold::node(error))))
+        });
+    }
+
+    /// Waits for a reply, or returns `None` if no query is running. It is cancel safe.
+    pub(crate) async fn wait(&mut self) -> Option<()> {
+        let done = self.running.join_next().await?;
+        self.replies.extend(done.ok());
+        Some(())
+    }
+
+    pub(super) fn take_replies(&mut self) -> BTreeMap<B256, Reply> {
+        while let Some(done) = self.running.try_join_next() {
+            self.replies.extend(done.ok());
+        }
+        std::mem::take(&mut self.replies)
+    }
+}
+
+struct StreamClient {
+    chain: Chain,
+    gateway: Address,
+    stream: B256,
+}
+
+impl StreamClient {
+    async fn run(self, query: Query, heartbeat: Option<B256>) -> Result<Reply, GatewayError> {
+        match query {
+            Query::Locate => {
+                let has_heartbeat = match heartbeat {
+                    Some(hash) => self.chain.receipt(hash).await?.is_some_and(|receipt| receipt.is_success),
+                    None => false,
+                };
+                let sequence = self.chain.view(&sequenceOfCall { stream: self.stream, gateway: self.gateway }).await?;
+                Ok(Reply::Located { sequence, has_heartbeat, block_ms: self.block_ms().await? })
+            }
+            Query::Stage { sequence, messages } => {
+                let header = self.stage(U64::from(sequence), messages).await?;
+                Ok(Reply::Staged { header, block_ms: self.block_ms().await? })
+            }
+        }
+    }
+
+    async fn block_ms(&self) -> Result<u64, GatewayError> {
+        Ok(self.chain.head().await?.timestamp.to::<u64>().saturating_mul(1_000))
+    }
+
+    /// Has the node store the messages of the devices that are enrolled.
+    async fn stage(&self, sequence: U64, mut messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, GatewayError> {
+        let (method, stream, gateway) = ("pervade_submitPrivateBatch", self.stream, self.gateway);
+        while !messages.is_empty() {
+            let (count, encoded) = (messages.len(), encode_messages(&messages).into());
+            let params = json!([PrivateSubmission { stream, gateway, sequence, messages: encoded }]);
+            let PrivateStaging { header, not_enrolled } = self.chain.rpc(method, params).await?;
+            let not_enrolled = BTreeSet::from_iter(not_enrolled);
+            messages.retain(|message| !not_enrolled.contains(&message.device_id));
+            if messages.len() < count {
+                count_messages("unenrolled", count - messages.len());
+            } else if header.count as usize == count {
+                return Ok(header);
+            } else {
+                let reason = format!("the node has stored {} of a batch's {count} messages", header.count);
+                return Err(GatewayError::Node { method, reason });
+            }
+        }
+        Ok(PrivateBatchHeader::default())
+    }
+}
