@@ -3,7 +3,6 @@ use super::{PrivateView, Selection};
 use crate::{
     RpcError,
     api::Api,
-    events::missing_block,
     limits::OBSERVATION_LAG_BLOCKS_MAX,
     proof_bundle::{
         BUILD_TIME_MAX, PROOF_BYTES_MAX, certified_header, link_checkpoint, prove_slots, validator_changes,
@@ -21,7 +20,7 @@ use pervade_rpc_types::{
     BundlePage, BundleRequest, BundleSelection, PRIVATE_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch,
     ProvedDevice, ProvedLeaf, ProvedMessage,
 };
-use pervade_storage::{StateReader, StorageError};
+use pervade_storage::StateReader;
 use std::{collections::BTreeSet, time::Instant};
 
 /// The maximum number of batches that a page covers.
@@ -55,7 +54,7 @@ pub(crate) fn bundle_page(
     };
     let (mut view, stream, started) = (PrivateView::open(api, has_private_role)?, selection.stream, Instant::now());
     view.check_reader(stream)?;
-    let number = view.anchor(stream, request, period)?;
+    let number = view.anchor(stream, request)?;
     let state = api.storage().view_at(number)?;
     let record = PrivateState::new(api.spec(), api.storage().view_at(number)?, number, 0).stream(stream)?;
     let record = record.ok_or_else(|| RpcError::argument(0, format!("the stream does not exist in block {number}")))?;
@@ -125,10 +124,10 @@ pub(crate) fn bundle_page(
 }
 
 impl PrivateView<'_> {
-    /// Returns the block whose state a page proves: the checkpoint if it is after the period or the chain has no
-    /// certificates, and otherwise the newest block whose batches have arrived. That block is never before `toBlock`,
+    /// Returns the block whose state a page proves: the checkpoint if the chain has no certificates, and otherwise
+    /// the newest block whose batches have arrived. That block is never before `toBlock`,
     /// because a bundle would then look complete without the batches that the node is still fetching.
-    fn anchor(&self, stream: B256, request: &BundleRequest, period: Period) -> Result<u64, RpcError> {
+    fn anchor(&self, stream: B256, request: &BundleRequest) -> Result<u64, RpcError> {
         let (storage, examined) = (self.api.storage(), self.progress.block);
         let wanted = request.to_block.map_or(examined, |number| number.to::<u64>().min(storage.head().number()));
         if wanted > examined {
@@ -138,12 +137,7 @@ impl PrivateView<'_> {
         let newest = if examined - complete <= OBSERVATION_LAG_BLOCKS_MAX { complete } else { examined };
         let checkpoint = request.checkpoint.map(|number| number.to::<u64>());
         let Some(number) = checkpoint.filter(|number| *number <= examined) else { return Ok(newest) };
-        if storage.certificate(examined)?.is_none() {
-            return Ok(number);
-        }
-        let time = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?.timestamp;
-        let has_state = !matches!(storage.view_at(number), Err(StorageError::Pruned { .. }));
-        Ok(if has_state && period.is_before_block(time, 0) { number } else { newest })
+        Ok(if storage.certificate(examined)?.is_none() { number } else { newest })
     }
 
     /// Adds the proof of a device's messages in a batch. It shows those of the period, or the tombstones that erased them.

@@ -45,7 +45,7 @@ async fn start(cluster: Arc<FixedCluster>) -> TestNode {
 }
 
 /// Commits an empty block with the given certificate and next validator set.
-fn decide(node: &TestNode, certificate: &'static [u8], next: &[ValidatorConfig]) {
+pub(super) fn decide(node: &TestNode, certificate: &'static [u8], next: &[ValidatorConfig]) {
     let parent = node.storage.head();
     let attributes = ProposalAttributes {
         timestamp: parent.header().timestamp + 1,

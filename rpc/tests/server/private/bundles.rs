@@ -91,6 +91,17 @@ async fn bundle_never_goes_back_to_a_block_before_a_batch_that_is_still_on_its_w
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn bundle_has_a_backlog_that_was_committed_after_its_checkpoint() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 2 * HOUR_MS, 1)]).await;
+    let request = request(&fixture, 1, 0, HOUR_MS);
+    fixture.commit(&[(1, 0, 2)]).await;
+    crate::cluster::decide(&fixture.node, b"certificate", &fixture.node.spec.pervade().unwrap().validators);
+    fixture.follow();
+    assert_eq!(prove(&fixture, request).await[0].private.as_ref().unwrap().batches.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tampering_is_detected() {
     let fixture = with_backlog(OWNER).await;
     fixture.erase(Some(2), DAY).await;
