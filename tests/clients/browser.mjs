@@ -230,6 +230,7 @@ await step('displays consumption, and only that of their own meter to a customer
   await page.reload();
   await page.getByRole('button', { name: 'Hours' }).click();
   await until('the two hours around the zero', async () => (await page.getByTitle(/1\skWh estimated/).count()) === 2);
+  assert.ok((await page.getByTitle(/ 0\skWh incomplete/).first().locator('i').boundingBox()).height > 0, 'an unknown hour looks unused');
   assert.equal(await page.getByRole('navigation').count(), 0);
   await done(page);
 }, AUDIT_MS_MAX);

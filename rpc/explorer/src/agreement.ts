@@ -18,6 +18,8 @@ const abi: Abi = parseAbi([
   "function credit(address) view returns (uint256)",
   "function amountFor((uint64 exposedSeconds, uint64 gapSeconds, uint64 arrivalTime)) view returns (uint256)",
   "function collateral() view returns (uint128)",
+  "function correctionDeadline() view returns (uint64)",
+  "function decimals() view returns (uint8)",
   "function allowedSeconds() view returns (uint32)",
   "function penaltyPerSecond() view returns (uint128)",
 ]);
@@ -54,8 +56,9 @@ async function templateOf(address: Hex, measurement: bigint): Promise<string | u
 
 /** Returns the agreement at an address, or `null` unless the contract has created the measurement that it names. */
 export async function readAgreement(address: Hex) {
-  const view = async <T>(functionName: string, ...args: unknown[]) =>
-    decodeFunctionResult({ abi, functionName, data: await call<Hex>("eth_call", [{ to: address, data: encodeFunctionData({ abi, functionName, args }) }, "latest"]) }) as T;
+  const viewAt = async <T>(to: Hex, functionName: string, args: unknown[] = []) =>
+    decodeFunctionResult({ abi, functionName, data: await call<Hex>("eth_call", [{ to, data: encodeFunctionData({ abi, functionName, args }) }, "latest"]) }) as T;
+  const view = <T>(functionName: string, ...args: unknown[]) => viewAt<T>(address, functionName, args);
   // Any other contract may revert or return anything.
   const measurement = await view<bigint>("measurement").catch(() => undefined);
   const read = <T>(name: string) => readPrecompile<T>(THINGS, name, [measurement]);
@@ -84,6 +87,8 @@ export async function readAgreement(address: Hex) {
   const metering = total && {
     meters: await cached(`meters ${total.meters}`, () => readPrecompile<readonly { key: Hex }[]>(THINGS, "metersOf", [total.meters])),
     collateral: await view<bigint>("collateral"),
+    correctionDeadline: template === "metered" ? await view<bigint>("correctionDeadline") : 0n,
   };
-  return { metering, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
+  const decimals = BigInt(token) === 0n ? undefined : await viewAt<number>(token, "decimals").catch(() => undefined);
+  return { metering, decimals, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
 }

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { type Agreement, type Priced, readAgreement } from "../agreement";
 import { STATES } from "../describe/triggers";
-import { count, decimal, ether, formatQuantity, plural, propertyName, span } from "../format";
+import { count, decimal, ether, formatQuantity, localized, plural, propertyName, span } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { Badge, DetailList, Panel, QueryView, Time } from "./layout";
@@ -14,7 +14,8 @@ const LABELS = { supplier: "Supplier", customer: "Customer", arbiter: "Arbiter" 
 
 const at = (seconds: bigint) => <Time ms={Number(seconds) * 1000} />;
 const point = (packed: bigint): string => `(${[packed >> 128n, BigInt.asIntN(128, packed)].map((part) => decimal(part, -7)).join(", ")})`;
-const amount = ({ token }: Agreement, units: bigint) => (BigInt(token) === 0n ? ether(units, 18) : <>{count(units)} units of <Account address={token} /></>);
+const amount = ({ token, decimals }: Agreement, units: bigint) =>
+  BigInt(token) === 0n ? ether(units, 18) : <>{decimals ? `${localized(decimal(units, -decimals))} tokens` : `${count(units)} units`} of <Account address={token} /></>;
 const warning = (text: string) => <><Badge tone="bad">Warning</Badge> {text}</>;
 
 /** Renders nothing unless the contract is an agreement. */
@@ -45,7 +46,7 @@ function state(agreement: Agreement): Item[] {
   ];
 }
 
-function next({ stage, phase, deadline }: Agreement): ComponentChildren {
+function next({ stage, phase, deadline, metering }: Agreement): ComponentChildren {
   switch (stage) {
     case "Proposed":
       return "The supplier accepts.";
@@ -59,7 +60,7 @@ function next({ stage, phase, deadline }: Agreement): ComponentChildren {
     case "Ruling":
       return "The arbiter's node decides.";
     default:
-      return undefined;
+      return metering?.correctionDeadline ? <>Both parties can correct the doubtful bills until at least {at(metering.correctionDeadline)}.</> : undefined;
   }
 }
 

@@ -43,15 +43,15 @@ export function Bills({ meters, isLinked = true }: { meters: Meters; isLinked?: 
     <Panel title="Bills">
       <Scroll label="Bills">
         <table>
-          <thead><tr><th>Bill</th>{"fleet" in meters && <th>Meter</th>}<th>Period</th><th class="number">Amount</th><th>Basis</th><th>Proof</th></tr></thead>
+          <thead><tr><th>Bill</th>{"fleet" in meters && <th>Meter</th>}<th class="number">Amount</th><th>Basis</th><th>Period</th><th>Proof</th></tr></thead>
           <tbody>
             {value.bills.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS).map(({ measurement, contract, device, fromTimeMs, toTimeMs, amount, currency, quality }) => (
               <tr key={measurement + device}>
                 <td>{isLinked ? <a href={link("account", contract)}>Bill {Number(measurement)}</a> : `Bill ${Number(measurement)}`}</td>
                 {"fleet" in meters && <td><Thing id={device} /></td>}
-                <td>{shortDateTime(Number(fromTimeMs))} to {shortDateTime(Number(toTimeMs))}</td>
                 <td class="number">{localized(amount)} {currency}</td>
                 <td><Badge tone={TONES[quality]}>{quality}</Badge></td>
+                <td>{shortDateTime(Number(fromTimeMs))} to {shortDateTime(Number(toTimeMs))}</td>
                 <td><button type="button" class="small" disabled={isRunning} onClick={() => run(() => saveBill(device, measurement).then(() => "Check the file offline with pervade verify."))}>Download</button></td>
               </tr>
             ))}

@@ -131,7 +131,7 @@ function Bars({ series: { values, unit, exponent, meters, rejected }, starts, la
         <div class="periods">
           {rows.map(({ ms, quantity, remark }, index) => (
             <div key={ms} title={`${label(ms)}: ${text(quantity)} ${remark}`}>
-              <i class={remark && "uncertain"} style={{ height: `${(100 * Number(quantity)) / Number(highest || 1n)}%` }} />
+              <i class={remark && ms <= Date.now() ? "uncertain" : ""} style={{ height: `${(100 * Number(quantity)) / Number(highest || 1n)}%` }} />
               {index % Math.ceil(rows.length / 4) === 0 && <small>{label(ms)}</small>}
             </div>
           ))}
