@@ -108,6 +108,13 @@ groups:
           summary: "The disk of {{ $labels.instance }} is too slow"
           description: "Block commits are waiting for the disk, which slows the node down."
           runbook: docs/how-to/troubleshoot.md#missed-blocks
+      - alert: PervadeCorruptData
+        expr: pervade_corrupt_reads_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has read corrupt data ({{ $labels.store }})"
+          description: "Queries that need this data fail. Stop the node and run `pervade datadir check`."
+          runbook: docs/how-to/troubleshoot.md#corrupt-files
       - alert: PervadeDiskFull
         expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
         for: 5m

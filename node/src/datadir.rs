@@ -15,7 +15,11 @@
 use crate::NodeError;
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
+use pervade_consensus::sign_state::{SIGN_STATE_FILE, SignStateFile};
+use pervade_gateway::{Journal, JournalError};
+use pervade_private_streams::Store;
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
+use pervade_txpool::TxPool;
 use std::{
     fs::{self, File},
     io,
@@ -165,6 +169,32 @@ impl DataDir {
     pub fn restore(&self, options: &StorageOptions, block_hash: B256, state_root: B256) -> Result<Restore, NodeError> {
         self.create().map_err(NodeError::file("create", &self.root))?;
         Ok(Restore::open(&self.database(), options, block_hash, state_root)?)
+    }
+
+    /// Reads the stores beside the database, and describes each problem. It changes none of them.
+    ///
+    /// # Errors
+    /// Returns an error if a gateway is using the directory, or a temporary file cannot be created.
+    pub fn check_files(&self) -> Result<Vec<String>, NodeError> {
+        let mut problems = Vec::new();
+        if self.private().exists() {
+            let found = Store::check(&self.private()).unwrap_or_else(|error| vec![error]);
+            problems.extend(found.iter().map(ToString::to_string));
+        }
+        problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
+        let sign_state = self.consensus().join(SIGN_STATE_FILE);
+        if sign_state.exists() && !fs::read(&sign_state).is_ok_and(|bytes| SignStateFile::is_readable(&bytes)) {
+            problems.push(format!("{} has no readable copy of the sign state", sign_state.display()));
+        }
+        if self.gateway().exists() {
+            let scratch = tempfile::NamedTempFile::new().map_err(NodeError::file("write", std::env::temp_dir()))?;
+            let checked = Journal::check(&self.gateway(), scratch.path());
+            if matches!(checked, Err(JournalError::Locked(_))) {
+                return Err(StorageError::DataDirectoryInUse { path: self.root.clone() }.into());
+            }
+            problems.extend(checked.err().map(|error| format!("{}: {error}", self.gateway().display())));
+        }
+        Ok(problems)
     }
 
     /// Calls [`Self::read_chain`] and then [`Self::open`].

@@ -147,7 +147,7 @@ pub enum NodeError {
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
     /// `pervade datadir check` found corruption.
-    #[error("the data directory has {problems} problems: restore it from a backup, or import its chain again")]
+    #[error("the data directory has {problems} problems: see \"Corrupt files\" in the troubleshooting guide")]
     CorruptDataDir {
         /// The number of problems, up to a reporting limit.
         problems: usize,

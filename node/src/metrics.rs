@@ -122,6 +122,7 @@ fn describe() {
     describe_metrics();
     crate::sinks::describe_metrics();
     crate::private::describe_metrics();
+    describe_counter!("pervade_corrupt_reads_total", "Reads that failed a checksum, by store");
     describe_gauge!("pervade_uptime_seconds", "Time since this node started");
     describe_gauge!("pervade_disk_free_bytes", "Available space on the file system of the data directory");
     describe_gauge!("pervade_disk_size_bytes", "Total size of the file system of the data directory");

@@ -1,6 +1,6 @@
 //! The error type of this crate.
 use alloy_primitives::B256;
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Once};
 
 /// A storage error. [`StorageError::is_fatal`] identifies the errors that must stop the node.
 #[derive(Debug, thiserror::Error)]
@@ -215,8 +215,8 @@ pub enum StorageError {
 fn recovery_hint(error: &rocksdb::Error) -> &'static str {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => {
-            "; a database file is corrupt: stop the node, then restore the data directory from a backup, or \
-             move only its \"db\" subdirectory away so that the node syncs the chain again"
+            "; a database file is corrupt: stop the node, and move only the \"db\" subdirectory of the data \
+             directory away so that the node syncs the chain again"
         }
         _ => "",
     }
@@ -235,8 +235,16 @@ impl StorageError {
         )
     }
 
-    /// Returns a `map_err` closure that wraps a RocksDB error with the failed operation.
+    /// Returns a `map_err` closure that wraps a RocksDB error with the failed operation. It counts corruption, because
+    /// only the client would see the error of a query.
     pub(crate) fn database(operation: &'static str) -> impl Fn(rocksdb::Error) -> Self {
-        move |source| Self::Database { operation, source }
+        static FIRST_CORRUPTION: Once = Once::new();
+        move |source: rocksdb::Error| {
+            if source.kind() == rocksdb::ErrorKind::Corruption {
+                metrics::counter!("pervade_corrupt_reads_total", "store" => "database").increment(1);
+                FIRST_CORRUPTION.call_once(|| tracing::error!(error = %source, "a database file is corrupt"));
+            }
+            Self::Database { operation, source }
+        }
     }
 }

@@ -203,6 +203,14 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{ labels: '{alertname="PervadePrivateBatchesMissing", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a single checksum error
+    interval: 1m
+    input_series:
+      - { series: 'pervade_corrupt_reads_total{job="pervade", instance="a", store="database"}', values: '_x3 1x60' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 60m, exp_samples: [{ labels: '{alertname="PervadeCorruptData", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a failing private store or agent
     interval: 1m
     input_series:

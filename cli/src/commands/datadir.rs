@@ -25,7 +25,7 @@ const LOG_PERIOD: Duration = Duration::from_secs(1);
 pub enum DatadirCommand {
     /// Show the head block, the retained history and the size of each database column
     Stats(DataDirArgs),
-    /// Verify blocks, state and tries against their hashes, and certificates against the validator sets
+    /// Read the database, the private store and the journals, and verify their checksums, hashes and certificates
     Check(CheckArgs),
     /// Delete old state history or old blocks, and reclaim the disk space
     Prune(PruneArgs),
@@ -115,7 +115,9 @@ fn check(args: &CheckArgs) -> Result<(), NodeError> {
             show(bar, progress);
         }
     })?;
-    let certificates = match Certificates::are_meaningful(&spec) {
+    report.problems.extend(args.data.datadir()?.check_files()?);
+    // The check stops before the headers if a file of the database is unreadable.
+    let certificates = match Certificates::are_meaningful(&spec) && report.headers > 0 {
         true => Some(Certificates::new(spec, storage).check_stored(args.body_every, &mut report.problems)?),
         false => None,
     };
@@ -145,6 +147,7 @@ fn check(args: &CheckArgs) -> Result<(), NodeError> {
 
 fn show(bar: &ProgressBar, progress: CheckProgress) {
     bar.set_message(match progress.stage {
+        CheckStage::Files => "files",
         CheckStage::Blocks => "blocks",
         CheckStage::Accounts => "accounts",
         CheckStage::Trie => "trie",

@@ -48,6 +48,14 @@ pub(crate) struct PoolInner {
 }
 
 impl TxPool {
+    /// Verifies the checksums of the journal in `dir` without changing it.
+    ///
+    /// # Errors
+    /// Returns an error if the journal cannot be read or is corrupt.
+    pub fn check_journal(dir: &Path) -> Result<(), PoolError> {
+        JournalFile::check(&dir.join(JOURNAL_FILE))
+    }
+
     /// Opens or creates the journal in `dir` and restores its transactions, except for those that have been included or
     /// are invalid in the next block.
     ///

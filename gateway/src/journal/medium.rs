@@ -91,6 +91,27 @@ impl Directory {
     }
 }
 
+impl super::Journal {
+    /// Verifies the checksums of the database in `directory`, if there is one. The check writes, so it works on a copy in
+    /// the file `scratch`.
+    ///
+    /// # Errors
+    /// Returns an error if the journal is in use, cannot be read or is corrupt.
+    pub fn check(directory: &Path, scratch: &Path) -> Result<(), JournalError> {
+        let path = directory.join(DATABASE_FILE);
+        if !path.try_exists()? {
+            return Ok(());
+        }
+        let _lock = Directory::lock(directory)?;
+        io::copy(&mut File::open(path)?, &mut File::create(scratch)?)?;
+        // The database trusts the pages that it reads while it opens, and can panic on a corrupt one.
+        let checked = std::panic::catch_unwind(|| -> Result<bool, JournalError> {
+            Ok(Database::builder().set_cache_size(CACHE_BYTES).open(scratch)?.check_integrity()?)
+        });
+        if checked.unwrap_or(Ok(false))? { Ok(()) } else { Err(JournalError::Corrupt("database")) }
+    }
+}
+
 /// Removes a file from the page cache. After a failed fsync, Linux keeps pages there that never reached the disk. It
 /// also caches large reads and writes in large units, which a later small write would dirty as a whole.
 fn evict(file: &File) -> io::Result<()> {

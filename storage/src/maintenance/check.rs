@@ -1,5 +1,7 @@
 //! Verifies the integrity of a data directory and reports any problems.
 //!
+//! It first reads every record of every column, which verifies the checksums of the files. Then it checks:
+//!
 //! 1. Blocks, from the first retained one: each header matches its hash, parent and total difficulty. Each sampled body
 //!    matches the roots in its header, and its transactions can be looked up by hash.
 //! 2. Tries: each stored node matches the hash in its parent, starting from the state root and the storage roots, and
@@ -40,6 +42,8 @@ pub(super) const PROBLEMS_MAX: usize = 100;
 /// A stage of the integrity check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckStage {
+    /// The checksums of all records. Progress is counted in columns.
+    Files,
     /// Headers and bodies. Progress is counted in blocks.
     Blocks,
     /// Flat accounts, slots and code. Progress is counted in accounts.
@@ -114,6 +118,11 @@ impl Storage {
             store.queue.wait_until_empty(store)?;
         }
         let mut check = IntegrityCheck { store, database: &store.database, report: CheckReport::default(), progress };
+        check.files();
+        // The other stages would fail at the first unreadable record.
+        if !check.report.problems.is_empty() {
+            return Ok(check.report);
+        }
         check.blocks(body_every.max(1))?;
         check.state()?;
         let checked = content::check(check.database, &mut check.report);
@@ -133,6 +142,15 @@ impl IntegrityCheck<'_> {
     fn report_progress(&mut self, stage: CheckStage, done: u64, total: u64) {
         if done.is_multiple_of(PROGRESS_STEP) || done == total {
             (self.progress)(CheckProgress { stage, done, total });
+        }
+    }
+
+    fn files(&mut self) {
+        for (column, done) in Column::ALL.into_iter().zip(1..) {
+            if let Err(error) = count_records(self.database, column) {
+                self.report.problem(format!("{}: {error}", column.name()));
+            }
+            (self.progress)(CheckProgress { stage: CheckStage::Files, done, total: Column::ALL.len() as u64 });
         }
     }
 

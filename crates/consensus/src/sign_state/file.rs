@@ -106,6 +106,11 @@ impl SignStateFile {
         Ok(Some((Self { owner: expected, generation }, state)))
     }
 
+    /// Returns whether the contents of a file have an intact slot, for any key.
+    pub fn is_readable(bytes: &[u8]) -> bool {
+        bytes.chunks(SLOT_SPACING as usize).any(|slot| decode_slot(slot).is_some())
+    }
+
     /// Opens the file, or creates it if `missing` permits.
     ///
     /// # Errors

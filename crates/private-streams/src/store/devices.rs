@@ -96,7 +96,8 @@ impl DeviceTable {
                 return Err(missing());
             };
             let frame = source.bytes(start, end - start)?;
-            Device::read(self.stream, &mut Reader(files::parse_frame(&frame).ok_or_else(missing)?)).at(&self.path)
+            let contents = files::parse_frame(&frame).ok_or_else(|| source.invalid_frame(start))?;
+            Device::read(self.stream, &mut Reader(contents)).at(&self.path)
         };
         numbers.map(read).collect()
     }

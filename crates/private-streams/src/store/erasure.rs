@@ -10,7 +10,7 @@ use super::{
     stream::StreamStore,
 };
 use crate::{Error, Tombstone, batch::Evidence, error::At};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fs::File};
 
 impl StreamStore {
     pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
@@ -29,6 +29,8 @@ impl StreamStore {
     /// Carries out the pending erasure, if any. Other writers proceed between its steps.
     pub fn complete_erasure(&self) -> Result<(), Error> {
         let Some(tombstone) = self.state.read().tombstones.pending() else { return Ok(()) };
+        // Backups and checks rely on files only growing.
+        let _lock = files::lock_directory(&self.directory, File::lock)?;
         let count = {
             let _writer = self.writer.lock();
             let state = self.state.read();

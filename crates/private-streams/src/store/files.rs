@@ -67,11 +67,13 @@ fn read_frame(mut fill: impl FnMut(&mut [u8], u64) -> io::Result<()>) -> io::Res
 pub struct Source {
     file: File,
     pub path: PathBuf,
+    /// Whether a crash can explain an invalid frame, which then raises no alert.
+    pub may_be_torn: bool,
 }
 
 impl Source {
     pub fn open(path: PathBuf) -> Result<Self, Error> {
-        Ok(Self { file: File::open(&path).at(&path)?, path })
+        Ok(Self { file: File::open(&path).at(&path)?, path, may_be_torn: false })
     }
 
     pub fn length(&self) -> Result<u64, Error> {
@@ -95,6 +97,9 @@ impl Source {
     }
 
     pub fn invalid_frame(&self, offset: u64) -> Error {
+        if !self.may_be_torn {
+            metrics::counter!("pervade_corrupt_reads_total", "store" => "private").increment(1);
+        }
         Error::corrupt(&self.path, format!("invalid frame at offset {offset}"))
     }
 }
@@ -164,6 +169,11 @@ pub fn sync_parent(path: &Path) -> Result<(), Error> {
 /// Makes the entries of a directory durable.
 pub fn sync_directory(directory: &Path) -> Result<(), Error> {
     step().and_then(|()| File::open(directory)?.sync_all()).at(directory)
+}
+
+/// Locks a directory against other processes with [`File::lock`] or [`File::lock_shared`], until the result is dropped.
+pub fn lock_directory(directory: &Path, lock: fn(&File) -> io::Result<()>) -> Result<File, Error> {
+    File::open(directory).and_then(|file| lock(&file).map(|()| file)).at(directory)
 }
 
 /// Returns the sorted names in a directory, without temporary files.

@@ -13,6 +13,7 @@
 //! A batch is written once and stays together, so serving, proving and streaming it read only its own bytes. Leaves,
 //! salts and tries are recomputed on demand.
 
+mod check;
 mod devices;
 mod erasure;
 mod files;

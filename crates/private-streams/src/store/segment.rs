@@ -38,20 +38,28 @@ impl Segment {
     /// Loads a segment. Without an index file, it reads all parts and removes a torn tail.
     pub fn open(directory: &Path, number: u32) -> Result<Self, Error> {
         let mut segment = Self::new(directory, number);
-        let (source, index_path) = (Source::open(segment.path.clone())?, segment.index_path());
-        let length = source.length()?;
+        let index_path = segment.index_path();
         if index_path.try_exists().at(&index_path)? {
             let index = Source::open(index_path)?;
             segment.summary = Summary::decode(&index.frame(0)?).at(&index.path)?;
-            if segment.summary.bytes != length {
+            if segment.summary.bytes != segment.source()?.length()? {
                 return Err(Error::corrupt(&segment.path, "its length differs from that in its index"));
             }
             (segment.index, segment.index_bytes) = (None, index.length()?);
             return Ok(segment);
         }
-        while segment.summary.bytes < length && segment.recover_part(&source, length)? {}
+        segment.read_parts()?;
         segment.trim()?;
         Ok(segment)
+    }
+
+    /// Reads and indexes all parts of the file, up to a torn one at its end.
+    pub fn read_parts(&mut self) -> Result<(), Error> {
+        let mut source = self.source()?;
+        source.may_be_torn = true;
+        let length = source.length()?;
+        while self.summary.bytes < length && self.recover_part(&source, length)? {}
+        Ok(())
     }
 
     /// Indexes the next part, or returns `false` if it is torn. Each part is synced, so only the last can be torn.

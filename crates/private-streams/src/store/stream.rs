@@ -22,9 +22,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const DEVICES_FILE: &str = "devices";
-const TOMBSTONES_FILE: &str = "tombstones";
-const STAGED_DIRECTORY: &str = "staged";
+pub const DEVICES_FILE: &str = "devices";
+pub const TOMBSTONES_FILE: &str = "tombstones";
+pub const STAGED_DIRECTORY: &str = "staged";
 
 /// The files of a stream. The locks are taken in the order of their fields.
 ///

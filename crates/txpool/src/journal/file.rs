@@ -70,6 +70,17 @@ impl JournalFile {
         JournalReader::new(path, file)?.read_all(on_entry)
     }
 
+    /// Reads the journal, if there is one, without changing it.
+    pub(crate) fn check(path: &Path) -> Result<(), PoolError> {
+        let file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            file => file.map_err(|error| PoolError::journal(path, "open", error))?,
+        };
+        let mut reader = JournalReader::new(path, file)?;
+        reader.read_entries(&mut |_| {})?;
+        reader.torn_bytes().map(drop)
+    }
+
     /// Writes a new journal with the `live` transactions, and atomically replaces any existing one.
     pub(crate) fn create(path: &Path, live: &[Arc<PooledTransaction>]) -> Result<Self, PoolError> {
         Self::write_new(path, live).map_err(|error| PoolError::journal(path, "create", error))
@@ -232,6 +243,11 @@ impl JournalReader {
     }
 
     fn read_all(mut self, on_entry: &mut dyn FnMut(JournalEntry<'_>)) -> Result<JournalFile, PoolError> {
+        self.read_entries(on_entry)?;
+        self.truncate_tail()
+    }
+
+    fn read_entries(&mut self, on_entry: &mut dyn FnMut(JournalEntry<'_>)) -> Result<(), PoolError> {
         let mut body = Vec::new();
         while let Some(header) =
             self.read_record(&mut body).map_err(|error| PoolError::journal(&self.path, "read", error))?
@@ -250,7 +266,7 @@ impl JournalReader {
             self.position = self.position.saturating_add(RECORD_HEADER_BYTES as u64).saturating_add(body.len() as u64);
             self.sequence = self.sequence.saturating_add(1);
         }
-        self.check_tail()
+        Ok(())
     }
 
     /// Reads the next record into `body`. Returns `None` if there is no record with the expected sequence number and a
@@ -274,22 +290,28 @@ impl JournalReader {
     }
 
     /// Examines the bytes after the last valid record, which are preallocated zeros, a torn record or corruption.
-    fn check_tail(self) -> Result<JournalFile, PoolError> {
+    fn torn_bytes(&mut self) -> Result<usize, PoolError> {
+        let mut rest = Vec::new();
+        let read = self.input.seek(SeekFrom::Start(self.position)).and_then(|_| self.input.read_to_end(&mut rest));
+        read.map_err(|error| PoolError::journal(&self.path, "read", error))?;
+        let Some(last) = rest.iter().rposition(|byte| *byte != 0) else { return Ok(0) };
+        rest.truncate(last.saturating_add(1));
+        if format::find_record(&rest, &self.salt, self.sequence.saturating_add(1)).is_some() {
+            return Err(corrupt(&self.path, self.position, "an invalid record is followed by valid ones"));
+        }
+        Ok(rest.len())
+    }
+
+    fn truncate_tail(mut self) -> Result<JournalFile, PoolError> {
+        let torn_bytes = self.torn_bytes()?;
         let fail = |error| PoolError::journal(&self.path, "read", error);
         let mut file = self.input.into_inner();
-        let mut rest = Vec::new();
-        file.seek(SeekFrom::Start(self.position)).map_err(fail)?;
-        file.read_to_end(&mut rest).map_err(fail)?;
         let mut allocated_end = self.file_bytes;
-        if let Some(last) = rest.iter().rposition(|byte| *byte != 0) {
-            rest.truncate(last.saturating_add(1));
-            if format::find_record(&rest, &self.salt, self.sequence.saturating_add(1)).is_some() {
-                return Err(corrupt(&self.path, self.position, "an invalid record is followed by valid ones"));
-            }
+        if torn_bytes > 0 {
             warn!(
                 path = %self.path.display(),
                 offset = self.position,
-                torn_bytes = rest.len(),
+                torn_bytes,
                 "truncating a torn, unacknowledged record in the transaction journal"
             );
             let truncate_failed = |error| PoolError::journal(&self.path, "truncate a torn record", error);

@@ -203,6 +203,36 @@ fn a_backup_includes_staged_batches_and_is_rejected_if_incomplete() {
 }
 
 #[test]
+fn check_names_any_corrupt_file_and_accepts_a_torn_end() {
+    let (directory, stream) = (directory(), fleet().stream());
+    let store = Store::open_with(directory.path(), TINY).unwrap();
+    store.put_definition(&fleet()).unwrap();
+    for batch in 1..=6 {
+        commit(&store, batch, (0..3).map(|device| message(device, NOON_MS + batch, "a")).collect());
+    }
+    store.apply_tombstone(stream, 0, &tombstone(Some(tag(1)), 3)).unwrap();
+    store.stage(&fleet(), GATEWAY, 7, vec![message(0, NOON_MS, "a")], date).unwrap();
+    let files = Vec::from_iter(files_in(directory.path()).into_iter().filter(|path| !path.ends_with("LOCK")));
+    assert_eq!(files.len(), 8, "{files:?}");
+    for path in files {
+        let intact = fs::read(&path).unwrap();
+        let is_growing = path.ends_with("0000000001.segment") || path.ends_with("tombstones");
+        for offset in [9, intact.len() / 2].into_iter().chain((!is_growing).then_some(intact.len() - 1)) {
+            let mut bytes = intact.clone();
+            bytes[offset] ^= 1;
+            fs::write(&path, bytes).unwrap();
+            let problems = Store::check(directory.path()).unwrap();
+            let is_named = matches!(&problems[..], [Error::Corrupt { path: named, .. }] if *named == path);
+            assert!(is_named, "{} at {offset}: {problems:?}", path.display());
+        }
+        let torn = [&intact[..], &intact[..if is_growing { 10 } else { 0 }]].concat();
+        fs::write(&path, &torn).unwrap();
+        assert!(Store::check(directory.path()).unwrap().is_empty());
+        assert_eq!(fs::read(&path).unwrap(), torn);
+    }
+}
+
+#[test]
 fn a_minute_of_readings_takes_less_than_60_bytes_each() {
     let ((directory, store, stream), mut rng) = (open(), StdRng::seed_from_u64(0));
     for second in 0..60 {
