@@ -2,6 +2,7 @@
 use crate::commands::{
     admin::AdminCommand,
     agreement::AgreementCommand,
+    backup::{BackupArgs, RestoreArgs},
     checkpoint::CheckpointArgs,
     datadir::DatadirCommand,
     device::DeviceCommand,
@@ -87,7 +88,11 @@ pub enum Command {
     Import(ImportArgs),
     /// Export blocks to an RLP file
     Export(ExportArgs),
-    /// Export or import a verifiable state snapshot, for backups and new nodes
+    /// Copy a node's keys, settings and private readings to a new directory, also while it runs
+    Backup(BackupArgs),
+    /// Set up a node from its backup
+    Restore(RestoreArgs),
+    /// Export or import a verifiable snapshot of the chain's state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
     /// Create and check genesis files
@@ -124,7 +129,7 @@ pub enum Command {
     /// Manage fleets: groups of similar devices that share one subscription
     #[command(subcommand)]
     Fleet(FleetCommand),
-    /// Manage private streams: their readers, triggers, disclosures, erasures and backups
+    /// Manage private streams: their readers, triggers, disclosures and erasures
     #[command(subcommand)]
     Private(PrivateCommand),
     /// Review, accept and fund an escrow that pays according to readings, and withdraw from it

@@ -11,7 +11,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Write and use contracts", &["new-contract", "agreement", "tables", "register-abi"]),
     ("Share and verify readings", &["readings", "sink", "private", "verify"]),
     ("Set up and govern a network", &["keys", "genesis", "testnet", "member", "governance", "fund"]),
-    ("Operate a node", &["node", "admin", "signer", "datadir", "snapshot", "checkpoint", "import", "export"]),
+    (
+        "Operate a node",
+        &["node", "admin", "signer", "backup", "restore", "datadir", "snapshot", "checkpoint", "import", "export"],
+    ),
     ("Set up your shell", &["completions", "man"]),
 ];
 

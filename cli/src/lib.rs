@@ -19,6 +19,7 @@ pub mod cli;
 pub mod commands;
 pub mod exit;
 mod help;
+pub mod node_dir;
 pub mod remote;
 pub mod rlp_chain;
 pub mod testnet;

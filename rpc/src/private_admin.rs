@@ -10,13 +10,12 @@ use alloy_primitives::{B256, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_private_streams::Store;
 use pervade_rpc_types::{
-    PRIVATE_SUBMISSION_BYTES_MAX, PrivateBackup, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus,
+    PRIVATE_SUBMISSION_BYTES_MAX, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus,
     PrivateSubmission,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
-    path::{Path, PathBuf},
     sync::Arc,
 };
 use tokio::sync::watch;
@@ -94,11 +93,6 @@ pub trait PrivateStreams: Send + Sync {
     /// # Errors
     /// Returns an error if there is no such private trigger, or if the node's member may not read its device.
     fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String>;
-    /// Copies the store to a new directory.
-    ///
-    /// # Errors
-    /// Returns an error if the directory exists or cannot be written.
-    fn backup(&self, directory: &Path) -> Result<PrivateBackup, String>;
 }
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -122,11 +116,6 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getPrivateDisclosures", 1, |api, arguments| {
         let Number(trigger) = arguments.required(0)?;
         json(&service(api)?.disclosures(trigger).map_err(failed)?)
-    })?;
-    // It writes to a path that the caller chooses, so it belongs to the namespace that only IPC serves.
-    heavy(module, "admin_backupPrivateStore", 1, |api, arguments| {
-        let directory: PathBuf = arguments.required(0)?;
-        json(&service(api)?.backup(&directory).map_err(failed)?)
     })
 }
 

@@ -51,7 +51,7 @@ pub struct SocketArgs {
 }
 
 impl SocketArgs {
-    pub(super) fn path(&self) -> PathBuf {
+    fn path(&self) -> PathBuf {
         let existing = SOCKETS.into_iter().find(|path| Path::new(path).exists()).unwrap_or(SOCKETS[0]);
         self.ipcpath.clone().unwrap_or_else(|| existing.into())
     }
@@ -142,25 +142,15 @@ fn describe(peer: &Value) -> String {
 
 /// Calls a JSON-RPC method over the IPC socket.
 fn call<T: DeserializeOwned>(path: &Path, method: &'static str, params: Value) -> Result<T, NodeError> {
-    call_within(path, method, params, RESPONSE_TIME_MAX)
-}
-
-/// Calls a JSON-RPC method over the IPC socket, with a custom timeout.
-pub(super) fn call_within<T: DeserializeOwned>(
-    path: &Path,
-    method: &'static str,
-    params: Value,
-    timeout: Duration,
-) -> Result<T, NodeError> {
     let failed = |reason: String| NodeError::Remote { url: path.display().to_string(), reason };
     let hint = "specify the socket from the node's `ipcpath` setting, and run this command as the node's user";
     super::block_on(async {
         let stream = UnixStream::connect(path).await.map_err(|error| failed(format!("{error}: {hint}")))?;
         let (reader, writer) = stream.into_split();
         let client = ClientBuilder::default()
-            .request_timeout(timeout)
+            .request_timeout(RESPONSE_TIME_MAX)
             .build_with_tokio(OneRequest(writer), OneResponse(Some(reader)));
-        let result = rpc::call_once(&client, method, &params, timeout).await;
+        let result = rpc::call_once(&client, method, &params, RESPONSE_TIME_MAX).await;
         result
             .and_then(|result| rpc::decode_result(method, &result))
             .map_err(|error| failed(describe_error(&error, false)))

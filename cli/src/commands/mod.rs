@@ -2,6 +2,7 @@
 pub mod admin;
 pub mod agreement;
 mod amount;
+pub mod backup;
 pub mod checkpoint;
 pub mod datadir;
 pub mod device;
@@ -127,6 +128,8 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Verify(args) => verify::run(&args),
         Command::Import(args) => import::run(&args),
         Command::Export(args) => export::run(&args),
+        Command::Backup(args) => backup::run(&args),
+        Command::Restore(args) => backup::restore(&args),
         Command::Snapshot(command) => snapshot::run(&command),
         Command::Genesis(GenesisCommand::New(args)) => genesis::new(args),
         Command::Genesis(GenesisCommand::Check(args)) => genesis::check(args),

@@ -80,9 +80,8 @@ pub use {
         RetainedHistory, SourceLog,
     },
     private::{
-        DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBackup, PrivateBatchHeader,
-        PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus,
-        PrivateSubmission,
+        DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition,
+        PrivateDisclosures, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, SignedStreamMessage},

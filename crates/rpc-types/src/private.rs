@@ -197,14 +197,6 @@ pub struct DisclosedMessage {
     pub payload: Bytes,
 }
 
-/// The result of `admin_backupPrivateStore`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PrivateBackup {
-    /// The size of the copy, in bytes.
-    pub bytes: u64,
-}
-
 /// Implements `Debug` without the fields, so that private data cannot reach a log by accident.
 macro_rules! opaque_debug {
     ($($name:ident),*) => {$(

@@ -45,13 +45,14 @@ impl DoppelgangerDetector {
     /// # Errors
     /// Returns [`NodeError::Doppelganger`] if there is one.
     pub(super) fn check(&self, decided: &CommitCertificate) -> Result<(), NodeError> {
-        // A new sign state has no information about the key's earlier signatures.
-        let is_known = self.height == 0 || decided.height <= self.height.max(self.low_watermark);
+        // A new sign state without a low watermark has no information about the key's earlier signatures.
+        let recorded = self.height.max(self.low_watermark);
+        let is_known = recorded == 0 || decided.height <= recorded;
         let signed = |key| decided.signatures.iter().any(|signature| signature.address == key);
         if is_known || !self.key.is_some_and(signed) {
             return Ok(());
         }
-        Err(NodeError::Doppelganger { height: decided.height, recorded: self.height })
+        Err(NodeError::Doppelganger { height: decided.height, recorded })
     }
 }
 
@@ -93,6 +94,7 @@ mod tests {
         assert!(signatures(0, 0).check(&decided_by(9, OWN)).is_ok(), "a new sign state");
         assert!(signatures(5, 9).check(&decided_by(9, OWN)).is_ok(), "at the low watermark");
         assert!(signatures(5, 9).check(&decided_by(10, OWN)).is_err());
+        assert!(signatures(0, 9).check(&decided_by(10, OWN)).is_err(), "the lost machine still runs");
         assert!(DoppelgangerDetector::new(None, None).check(&decided_by(9, OWN)).is_ok(), "a follower");
     }
 

@@ -36,5 +36,6 @@ mod work;
 
 pub(crate) use executor::head_of;
 pub(crate) use members::member_peers;
+pub use signing::RESTORED_FILE;
 pub use start::{Cluster, ClusterSettings};
 pub use view::{BEHIND_BLOCKS, LocalView};

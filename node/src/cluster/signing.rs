@@ -3,6 +3,9 @@
 //! A validator that lost its sign state may have signed anything. A new one is created only if double signing is
 //! impossible: either signing is disabled through the network's current height, or the operator confirms that the key
 //! has not signed. Only trusted peers are asked for that height, because a false claim would disable signing.
+//!
+//! A node that was restored from a backup also knows a block that the chain had reached. It does not count peers below
+//! that block, or several restored validators would take each other for a new network and sign its heights again.
 use crate::{NodeError, shutdown::Shutdown};
 use pervade_consensus::{
     ConsensusFiles, DirectoryStore, MissingSignState, PublicKey, RecoveredState, sign_state::SIGN_STATE_FILE,
@@ -10,6 +13,7 @@ use pervade_consensus::{
 use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs, io,
     path::Path,
     time::Duration,
 };
@@ -29,10 +33,25 @@ pub(super) fn is_missing(directory: &Path) -> bool {
     !directory.join(SIGN_STATE_FILE).exists()
 }
 
+/// The file next to the sign state in which a restore records the number of a block that the chain had reached.
+pub const RESTORED_FILE: &str = "restored";
+
+/// Returns the block number that a restore has recorded in `directory`, or 0.
+pub(super) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
+    let path = directory.join(RESTORED_FILE);
+    let number = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        text => text.and_then(|text| text.trim().parse::<u64>().map_err(io::Error::other)),
+    };
+    number.map_err(NodeError::file("read", path))
+}
+
 /// The inputs for deciding what to do about a missing sign state.
 pub(super) struct RecoveryContext {
     /// The number of the local head block.
     pub(super) head: u64,
+    /// The result of [`restored_head`].
+    pub(super) restored_head: u64,
     /// Whether the operator confirmed that the key has not signed.
     pub(super) declared_unsigned: bool,
     /// Whether this key is the only validator.
@@ -47,13 +66,20 @@ pub(super) struct RecoveryContext {
 /// If there are no trusted peers to ask, it does not guess.
 ///
 /// # Errors
-/// Returns [`NodeError::Interrupted`] if shutdown starts.
+/// Returns [`NodeError::Interrupted`] if shutdown starts, or an error if a restored key would sign old heights.
 pub(super) async fn decide(
     context: &RecoveryContext,
     events: &mut NetworkEvents,
     shutdown: &Shutdown,
 ) -> Result<(MissingSignState, Vec<NetworkEvent>), NodeError> {
-    let RecoveryContext { head, declared_unsigned, alone, trusted } = context;
+    let RecoveryContext { head, restored_head, declared_unsigned, alone, trusted } = context;
+    if head < restored_head && (*declared_unsigned || trusted.is_empty()) {
+        let reason = format!(
+            "this validator was restored from a backup at block {restored_head}, but has only block {head}, so it would \
+             sign those heights again. First sync the chain without --validator.key, or import a snapshot"
+        );
+        return Err(NodeError::Chain { reason });
+    }
     if *declared_unsigned || (*head == 0 && *alone && trusted.is_empty()) {
         return Ok((MissingSignState::Create { low_watermark: 0 }, Vec::new()));
     }
@@ -74,21 +100,22 @@ pub(super) async fn decide(
                 let (responded, expected_peers) = (heads.len(), trusted.len());
                 let missing: Vec<_> = trusted.iter().filter(|peer| !heads.contains_key(*peer)).map(PeerId::to_string).collect();
                 let (missing, next) = (missing.join(", "), ADVICE);
-                tracing::warn!(responded, expected_peers, missing, next, "sign state is missing; waiting for the heads of a majority of trusted peers");
+                tracing::warn!(responded, expected_peers, missing, head_min = *restored_head, next, "sign state is missing; waiting for the heads of a majority of trusted peers");
                 continue;
             }
             event = events.recv() => event,
         };
         let Some(event) = event else { return Err(interrupted) };
-        if let NetworkEvent::PeerConnected { peer, status, .. } = &event
-            && trusted.contains(peer)
-        {
-            heads.insert(*peer, status.head.number);
+        let (peer, number) = match &event {
+            NetworkEvent::PeerConnected { peer, status, .. } => (*peer, status.head.number),
+            NetworkEvent::PeerStatus { peer, head } => (*peer, head.number),
+            // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
+            _ => continue,
+        };
+        if trusted.contains(&peer) && number >= *restored_head {
+            heads.insert(peer, number);
         }
-        // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
-        if matches!(event, NetworkEvent::PeerConnected { .. } | NetworkEvent::PeerStatus { .. }) {
-            buffered.push(event);
-        }
+        buffered.push(event);
     };
     if low_watermark > 0 {
         tracing::warn!(low_watermark, "sign state is missing; signing is disabled through this height");

@@ -105,6 +105,7 @@ impl Cluster {
             Some(key) if signing::is_missing(&settings.directory) => {
                 let context = signing::RecoveryContext {
                     head: head.number(),
+                    restored_head: signing::restored_head(&settings.directory)?,
                     declared_unsigned: settings.declared_unsigned,
                     alone: is_sole_validator(&ledger, key)?,
                     trusted,

@@ -12,14 +12,14 @@ use metrics::gauge;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_client::rpc_types::{
-    PendingPrivateErasure, PrivateBackup, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateReader,
-    PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+    PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStaging,
+    PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, Store, decode_messages};
 use pervade_rpc::{Mappings, PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
 /// The follower's last findings.
@@ -300,16 +300,6 @@ impl PrivateStreams for PrivateService {
             self.require_synced(head.state.trigger(trigger)?.map(|it| it.config.thing).unwrap_or_default())?;
             let member = self.member(&mut head)?;
             disclosures(&mut head, &self.store, member, trigger)
-        })
-    }
-
-    fn backup(&self, directory: &Path) -> Result<PrivateBackup, String> {
-        for_client(|| {
-            if !directory.is_absolute() {
-                return Err(rejected("the directory must be an absolute path on the node's host"));
-            }
-            self.store.backup(directory)?;
-            Ok(PrivateBackup { bytes: self.store.streams().iter().map(|id| self.store.statistics(*id).bytes).sum() })
         })
     }
 }

@@ -1,4 +1,4 @@
-//! `pervade private`: manages the readers, triggers, erasures and backups of private streams.
+//! `pervade private`: manages the readers, triggers and erasures of private streams.
 mod access;
 mod erasure;
 mod pinned_key;
@@ -11,24 +11,15 @@ pub(super) use access::{Members, check_chain, node_status, stream_on_chain};
 pub(super) use pinned_key::check_pinned_keys;
 pub(super) use readers::set_reader;
 
-use super::{
-    admin::{self, SocketArgs},
-    print_field,
-};
+use super::print_field;
 use crate::remote::{Remote, RemoteArgs};
 use access::StreamAccess;
 use clap::{Args, Subcommand};
 use pervade_node::NodeError;
-use pervade_rpc_types::PrivateBackup;
-use serde_json::json;
 use std::{
     io::{self, IsTerminal},
-    path::PathBuf,
-    time::{Duration, UNIX_EPOCH},
+    time::UNIX_EPOCH,
 };
-
-/// The maximum time to wait for a backup.
-const BACKUP_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The subcommands of `pervade private`. `pervade thing add --private` and `pervade fleet add --private` create streams.
 #[derive(Debug, Subcommand)]
@@ -50,8 +41,6 @@ pub enum PrivateCommand {
     Erase(erasure::EraseArgs),
     /// As a stream's owner, have readings erased automatically after a number of days
     Retention(erasure::RetentionArgs),
-    /// Copy the private store of a running node to a new directory on its machine
-    Backup(BackupArgs),
 }
 
 /// Arguments of `pervade private tag`.
@@ -68,17 +57,6 @@ pub struct TagArgs {
     pub remote: RemoteArgs,
 }
 
-/// Arguments of `pervade private backup`.
-#[derive(Debug, Args)]
-pub struct BackupArgs {
-    /// Directory for the copy. It must not exist yet, and the node's user must be able to create it
-    #[arg(value_name = "DIR")]
-    pub directory: PathBuf,
-    /// The node's IPC socket.
-    #[command(flatten)]
-    pub socket: SocketArgs,
-}
-
 /// Runs `pervade private`.
 ///
 /// # Errors
@@ -93,7 +71,6 @@ pub fn run(command: &PrivateCommand) -> Result<(), NodeError> {
         PrivateCommand::Prove(args) => super::block_on(triggers::prove(args))?,
         PrivateCommand::Erase(args) => super::block_on(erasure::erase(args))?,
         PrivateCommand::Retention(args) => super::block_on(erasure::set_retention(args))?,
-        PrivateCommand::Backup(args) => backup(args),
     }
 }
 
@@ -102,17 +79,6 @@ async fn tag(args: &TagArgs) -> Result<(), NodeError> {
     let stream = StreamAccess::find(&node, &args.stream).await?;
     let tag = stream.device(&node, args.device.as_deref()).await?;
     println!("{}", if tag.is_zero() { stream.identifier } else { tag });
-    Ok(())
-}
-
-fn backup(args: &BackupArgs) -> Result<(), NodeError> {
-    // The node has another working directory.
-    let directory = std::path::absolute(&args.directory).map_err(NodeError::file("create", &args.directory))?;
-    let directory = directory.display().to_string();
-    let (socket, params) = (args.socket.path(), json!([directory]));
-    let backup: PrivateBackup = admin::call_within(&socket, "admin_backupPrivateStore", params, BACKUP_TIME_MAX)?;
-    print_field("backup", &format!("{} bytes in {directory}", backup.bytes));
-    print_field("warning", "the copy is not encrypted, and later erasures do not reach it");
     Ok(())
 }
 

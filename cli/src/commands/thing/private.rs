@@ -159,6 +159,10 @@ impl Registration {
         }
         let remark = if on_chain.is_some() { ", already registered" } else { "" };
         print_field(if definition.is_fleet { "fleet" } else { "thing" }, &format!("{stream}  {id}, private{remark}"));
+        print_field(
+            "backup",
+            "only the owner's nodes have this stream's definition; run `pervade backup` on one of them",
+        );
         if gateways.len() > 1 {
             print_field("note", "the gateways divide the devices, and do not replace each other");
         }

@@ -56,13 +56,11 @@ fn check_segment(stream: &Path, number: u32) -> Result<u32, Error> {
 
 /// Checks a directory of files that are written atomically.
 fn check_complete_files(directory: &Path) -> Result<Vec<Error>, Error> {
-    // A crash can interrupt the creation of a stream.
-    let names = if directory.try_exists().at(directory)? { files::list(directory)? } else { Vec::new() };
     let check = |path: &Path| match read_frames(path)? {
         (_, rest) if rest.is_empty() => Ok(()),
         (count, _) => Err(invalid_frame(path, count)),
     };
-    Ok(names.iter().filter_map(|name| check(&directory.join(name)).err()).collect())
+    Ok(files::list(directory)?.iter().filter_map(|name| check(&directory.join(name)).err()).collect())
 }
 
 /// Checks a file that has at least `frames_min` frames, and whose end may be torn.

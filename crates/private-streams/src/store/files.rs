@@ -176,10 +176,14 @@ pub fn lock_directory(directory: &Path, lock: fn(&File) -> io::Result<()>) -> Re
     File::open(directory).and_then(|file| lock(&file).map(|()| file)).at(directory)
 }
 
-/// Returns the sorted names in a directory, without temporary files.
+/// Returns the sorted names in a directory, without temporary files. A missing directory is empty.
 pub fn list(directory: &Path) -> Result<Vec<String>, Error> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.at(directory)?,
+    };
     let mut names = Vec::new();
-    for entry in fs::read_dir(directory).at(directory)? {
+    for entry in entries {
         let entry = entry.at(directory)?;
         if !is_temporary(&entry.path()) {
             names.extend(entry.file_name().into_string());
@@ -213,10 +217,14 @@ pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     sync_parent(path)
 }
 
-/// Copies the first `length` bytes of a file, or all of it if it is shorter.
-pub fn copy(from: &Path, to: &Path, length: u64) -> Result<(), Error> {
+/// Copies a file, if it exists.
+pub fn copy(from: &Path, to: &Path) -> Result<(), Error> {
+    let mut source = match File::open(from) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        source => source.at(from)?,
+    };
     let mut target = open_for_writing(to).at(to)?;
-    io::copy(&mut File::open(from).at(from)?.take(length), &mut target).and_then(|_| target.sync_data()).at(to)?;
+    io::copy(&mut source, &mut target).and_then(|_| target.sync_data()).at(to)?;
     sync_parent(to)
 }
 

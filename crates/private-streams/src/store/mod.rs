@@ -13,6 +13,7 @@
 //! A batch is written once and stays together, so serving, proving and streaming it read only its own bytes. Leaves,
 //! salts and tries are recomputed on demand.
 
+mod backup;
 mod check;
 mod devices;
 mod erasure;
@@ -43,7 +44,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     fs::{self, File, TryLockError},
-    io,
     ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::Arc,
@@ -343,25 +343,6 @@ impl Store {
     /// Returns the size of a stream. It does not read from disk.
     pub fn statistics(&self, stream: B256) -> Statistics {
         self.stream(stream).map(|stream| stream.statistics()).unwrap_or_default()
-    }
-
-    /// Copies the store into a new directory while it is in use. [`Self::open`] rejects an incomplete copy.
-    ///
-    /// Each stream is copied as it is at one moment, and its erasures wait until then.
-    pub fn backup(&self, directory: &Path) -> Result<(), Error> {
-        if directory.try_exists().at(directory)? {
-            return Err(Error::Io { path: directory.to_owned(), source: io::ErrorKind::AlreadyExists.into() });
-        }
-        files::create_directory(directory)?;
-        files::create_directory(&directory.join(STREAMS_DIRECTORY))?;
-        let streams = self.0.streams.read().clone();
-        for (id, stream) in streams {
-            stream.copy_to(&stream_path(directory, id))?;
-        }
-        let (from, to) = (self.0.directory.join(DEFINITIONS_DIRECTORY), directory.join(DEFINITIONS_DIRECTORY));
-        files::create_directory(&to)?;
-        files::list(&from)?.iter().try_for_each(|name| files::copy(&from.join(name), &to.join(name), u64::MAX))?;
-        files::replace(&directory.join(FORMAT_FILE), FORMAT)
     }
 
     fn definition_path(&self, hash: B256) -> PathBuf {

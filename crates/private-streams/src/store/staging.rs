@@ -3,10 +3,7 @@ use super::files::{self, FRAME_HEADER_BYTES, Source};
 use crate::{Error, Header, STAGED_BATCHES_MAX, codec::Reader, error::At};
 use alloy_primitives::B256;
 use parking_lot::Mutex;
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
 struct Staged {
     /// The hash of the submission, by which a repeated one is recognized.
@@ -92,13 +89,6 @@ impl Staging {
             files::sync_directory(&self.directory)?;
         }
         Ok(())
-    }
-
-    pub fn copy_to(&self, directory: &Path) -> Result<(), Error> {
-        let _writer = self.writer.lock();
-        files::create_directory(directory)?;
-        let copy = |name: String| files::copy(&self.directory.join(&name), &directory.join(&name), u64::MAX);
-        self.headers().iter().map(name).try_for_each(copy)
     }
 }
 

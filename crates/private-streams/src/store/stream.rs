@@ -16,11 +16,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use parking_lot::{Mutex, RwLock};
-use std::{
-    collections::BTreeSet,
-    ops::Range,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, ops::Range, path::PathBuf};
 
 pub const DEVICES_FILE: &str = "devices";
 pub const TOMBSTONES_FILE: &str = "tombstones";
@@ -33,7 +29,7 @@ pub const STAGED_DIRECTORY: &str = "staged";
 pub struct StreamStore {
     pub directory: PathBuf,
     pub tuning: Tuning,
-    /// Held during an erasure, which replaces files, and during a backup, which relies on files only growing.
+    /// Held during an erasure, which replaces files.
     pub eraser: Mutex<()>,
     pub writer: Mutex<()>,
     pub staging: Staging,
@@ -211,28 +207,6 @@ impl StreamStore {
             drop(state);
             let segment = &mut self.state.write().segments[position];
             (segment.index, segment.index_bytes) = (None, file.len() as u64);
-        }
-        Ok(())
-    }
-
-    /// Copies the stream as it is at one moment. Writers wait only while the staged batches are copied.
-    pub fn copy_to(&self, directory: &Path) -> Result<(), Error> {
-        let _eraser = self.eraser.lock();
-        files::create_directory(directory)?;
-        let mut lengths = Vec::new();
-        {
-            let _writer = self.writer.lock();
-            self.staging.copy_to(&directory.join(STAGED_DIRECTORY))?;
-            let state = self.state.read();
-            lengths.push((self.directory.join(DEVICES_FILE), state.devices.bytes()));
-            lengths.push((state.tombstones.path.clone(), state.tombstones.bytes));
-            for segment in &state.segments {
-                lengths.push((segment.path.clone(), segment.summary.bytes));
-                lengths.push((segment.index_path(), segment.index_bytes));
-            }
-        }
-        for (path, length) in lengths.into_iter().filter(|(_, length)| *length > 0) {
-            files::copy(&path, &directory.join(path.file_name().unwrap_or_default()), length)?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::{NodeId, params::GOVERNANCE_ADDRESS};
 use pervade_client::rpc_types::{PrivateDefinition, PrivateSubmission};
 use pervade_contracts::{IGovernance, IPrivateStreams as abi, private::day_of};
-use pervade_private_streams::{Access, Scope, Store};
+use pervade_private_streams::{Access, Scope};
 use pervade_rpc::PrivateStreams;
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
@@ -283,16 +283,6 @@ fn member_cannot_obtain_a_definition_by_registering_its_hash() {
     let stream = network.send(OUTSIDER, &copy)[0].topics()[1];
     let response = owner.respond(node_id(OUTSIDER, 0), &Request::Definition { stream });
     assert_eq!(decode_response(&response.into(), 1), Some(vec![None]));
-}
-
-#[test]
-fn backup_can_be_opened() {
-    let network = Network::new();
-    let (owner, parent) = (network.owner(), tempfile::tempdir().unwrap());
-    network.commit(&owner, &[("a", 1)]);
-    assert!(owner.service.backup(Path::new("relative")).is_err());
-    assert!(owner.service.backup(&parent.path().join("copy")).unwrap().bytes > 0);
-    assert_eq!(Store::open(&parent.path().join("copy")).unwrap().statistics(network.stream).messages, 1);
 }
 
 #[test]

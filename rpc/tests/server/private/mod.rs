@@ -26,13 +26,11 @@ use pervade_evm_ext::{
 };
 use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
 use pervade_rpc::{LocalCalls, Mappings, PrivateProgress, PrivateStreams, RpcConfig};
-use pervade_rpc_types::{
-    PrivateBackup, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission,
-};
+use pervade_rpc_types::{PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission};
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
 use serde_json::{Value, json, value::RawValue};
-use std::{collections::BTreeSet, path::Path, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
@@ -107,9 +105,6 @@ impl PrivateStreams for Service {
         unsupported()
     }
     fn disclosures(&self, _: U256) -> Result<PrivateDisclosures, String> {
-        unsupported()
-    }
-    fn backup(&self, _: &Path) -> Result<PrivateBackup, String> {
         unsupported()
     }
 }

@@ -170,9 +170,13 @@ fn reads_and_backups_are_consistent_during_writes_and_erasures() {
             for round in (0..).take_while(|round| *round == 0 || !is_done.load(Ordering::Relaxed)) {
                 check(&store);
                 let copy = directory.path().join(format!("backup-{round}"));
-                store.backup(&copy).unwrap();
-                assert!(store.backup(&copy).is_err());
+                let (source, before) = (directory.path().join("store"), store.statistics(stream));
+                Store::backup(&source, &copy).unwrap();
+                assert!(Store::backup(&source, &copy).is_err());
+                assert!(Store::check(&copy).unwrap().is_empty());
                 let restored = Store::open(&copy).unwrap();
+                let after = restored.statistics(stream);
+                assert!(after.batches >= before.batches && after.tombstones >= before.tombstones);
                 assert_eq!(restored.definitions().unwrap(), [fleet()]);
                 check(&restored);
             }
@@ -193,10 +197,10 @@ fn reads_and_backups_are_consistent_during_writes_and_erasures() {
 
 #[test]
 fn a_backup_includes_staged_batches_and_is_rejected_if_incomplete() {
-    let ((_directory, store, stream), target) = (open(), directory());
+    let ((source, store, stream), target) = (open(), directory());
     let header = store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap();
     let copy = target.path().join("copy");
-    store.backup(&copy).unwrap();
+    Store::backup(source.path(), &copy).unwrap();
     assert!(Store::open(&copy).unwrap().promote(stream, &commitment(1, header)).unwrap());
     fs::remove_file(copy.join("FORMAT")).unwrap();
     assert!(matches!(Store::open(&copy), Err(Error::Corrupt { .. })));

@@ -1,0 +1,77 @@
+//! The manifest of a backup, by which a restore detects missing and damaged files.
+use super::{DATA_PART, NODE_PART, invalid, names_in};
+use crate::commands::private::{format_time, now};
+use alloy_primitives::{B256, Keccak256};
+use pervade_node::NodeError;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, BufRead, BufReader},
+    path::{Path, PathBuf},
+};
+
+const FILE: &str = "manifest.json";
+const FORMAT: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Manifest {
+    format: u32,
+    /// The time of the backup, in Unix seconds.
+    time: u64,
+    pub(super) genesis: B256,
+    /// The number of the node's latest block, or 0 if it is unknown.
+    pub(super) head: u64,
+    /// The keccak-256 hash of each file, by its path in the backup.
+    pub(super) files: BTreeMap<PathBuf, B256>,
+}
+
+impl Manifest {
+    /// Completes a backup.
+    pub(super) fn write(backup: &Path, genesis: B256, head: u64) -> Result<Self, NodeError> {
+        let manifest = Self { format: FORMAT, time: now(), genesis, head, files: hash_files(backup)? };
+        let json = serde_json::to_vec_pretty(&manifest).map_err(|error| invalid(error.to_string()))?;
+        pervade_fs::replace(&backup.join(FILE), &json).map_err(NodeError::file("write", backup.join(FILE)))?;
+        Ok(manifest)
+    }
+
+    /// Reads the manifest, and verifies each file that it lists. No path in the result leads out of the backup.
+    pub(super) fn verify(backup: &Path) -> Result<Self, NodeError> {
+        let manifest = fs::read(backup.join(FILE)).and_then(|json| Ok(serde_json::from_slice::<Self>(&json)?));
+        let manifest = manifest.map_err(|error| invalid(format!("is not a complete backup: {FILE}: {error}")))?;
+        if manifest.format != FORMAT {
+            return Err(invalid(format!("has format {}, not {FORMAT}; upgrade pervade", manifest.format)));
+        }
+        let found = hash_files(backup)?;
+        if let Some((name, _)) = manifest.files.iter().find(|(name, hash)| found.get(*name) != Some(*hash)) {
+            return Err(invalid(format!("{} is missing or damaged; use another backup", name.display())));
+        }
+        Ok(manifest)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        format!("{} files of {}, at block {}", self.files.len(), format_time(self.time), self.head)
+    }
+}
+
+fn hash_files(backup: &Path) -> Result<BTreeMap<PathBuf, B256>, NodeError> {
+    let (mut files, mut pending) = (BTreeMap::new(), vec![PathBuf::from(NODE_PART), PathBuf::from(DATA_PART)]);
+    while let Some(name) = pending.pop() {
+        let path = backup.join(&name);
+        if path.is_dir() {
+            pending.extend(names_in(&path)?.iter().map(|child| name.join(child)));
+        } else {
+            files.insert(name, hash_file(&path).map_err(NodeError::file("read", &path))?);
+        }
+    }
+    Ok(files)
+}
+
+pub(super) fn hash_file(path: &Path) -> io::Result<B256> {
+    let (mut reader, mut hasher) = (BufReader::new(File::open(path)?), Keccak256::new());
+    while !reader.fill_buf()?.is_empty() {
+        hasher.update(reader.buffer());
+        reader.consume(reader.buffer().len());
+    }
+    Ok(hasher.finalize())
+}

@@ -1,0 +1,170 @@
+//! `pervade backup` and `pervade restore`: copy what a node cannot get back from its peers.
+//!
+//! ```text
+//! BACKUP/manifest.json   the chain, its head, and the hash of every file; written last
+//! BACKUP/node/           the directory of the settings and keys
+//! BACKUP/data/           the private store, the sinks' cursors, and the node key if the data directory has one
+//! ```
+//!
+//! A backup never has a sign state, with which a validator could sign twice, or the embedded gateway's journal, which
+//! would publish erased messages again.
+mod manifest;
+mod restore;
+
+pub use restore::{RestoreArgs, run as restore};
+
+use super::{DataDirArgs, print_field};
+use crate::{
+    node_dir::{NodeDir, create_private_dir},
+    testnet::{CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE},
+};
+use clap::Args;
+use manifest::Manifest;
+use pervade_consensus::sign_state::SIGN_STATE_FILE;
+use pervade_node::{
+    NodeError,
+    config::{ChainOptions, NodeConfig, NodeOptions},
+    datadir::DataDir,
+};
+use pervade_private_streams::Store;
+use pervade_storage::StorageOptions;
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+/// The directories of a backup.
+const NODE_PART: &str = "node";
+const DATA_PART: &str = "data";
+
+/// Arguments of `pervade backup`.
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    /// Directory of the backup
+    #[arg(value_name = "BACKUP")]
+    pub backup: PathBuf,
+    /// The node's settings and keys.
+    #[command(flatten)]
+    pub node: NodeDir,
+    /// Data directory of the node [default: that of the packaged service, or else the one in node.toml]
+    #[arg(long, env = "PERVADE_DATADIR", value_name = "DIR")]
+    pub datadir: Option<PathBuf>,
+}
+
+impl BackupArgs {
+    /// Reads the settings in `file`, and locates the data directory as the node would.
+    fn settings(&self, file: &Path) -> Result<(NodeConfig, DataDir), NodeError> {
+        let named = self.datadir.clone().or_else(|| self.node.service_datadir().map(Path::to_owned));
+        let chain = ChainOptions { chain: None, datadir: named.clone() };
+        let config = NodeOptions { chain, ..NodeOptions::default() }.resolve(Some(file))?;
+        let datadir = named.unwrap_or_else(|| self.node.dir.join(config.chain.datadir.clone().unwrap_or_default()));
+        Ok((config, DataDir::new(datadir)))
+    }
+}
+
+/// Runs `pervade backup`. The node may be running.
+///
+/// # Errors
+/// Returns an error if the backup exists, a file cannot be copied, or the private store is corrupt.
+pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
+    let (config, datadir) = args.settings(&args.node.dir.join(CONFIG_FILE))?;
+    if !datadir.genesis().exists() {
+        let reason = format!("no node has run in {}; specify the node's data directory", datadir.root().display());
+        return Err(NodeError::Setting { setting: "datadir", reason });
+    }
+    let resolve = |path: &Path| path.canonicalize().map_err(NodeError::file("open", path));
+    let (dir, datadir) = (resolve(&args.node.dir)?, DataDir::new(resolve(datadir.root())?));
+    if dir == datadir.root() {
+        let reason = "is also the data directory; move the settings and keys to a directory of their own".into();
+        return Err(NodeError::Setting { setting: "dir", reason });
+    }
+    let parent = resolve(pervade_fs::parent(&args.backup))?;
+    if parent.starts_with(&dir) || parent.starts_with(datadir.root()) {
+        return Err(invalid("is inside the node's directories; choose another place".into()));
+    }
+    create_private_dir(&args.backup)?;
+    // Report the first error even if the cleanup fails.
+    let manifest = write(&dir, &datadir, &args.backup).inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
+    print_field("backup", &format!("{}: {}", args.backup.display(), manifest.describe()));
+    for file in named_files(&config).map(|file| dir.join(file)) {
+        let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
+        if !name.is_ok_and(|name| manifest.files.contains_key(&name)) {
+            print_field("warning", &format!("{} is outside --dir; back it up separately", file.display()));
+        }
+    }
+    print_field("warning", "it holds keys and private readings without encryption, and later erasures do not reach it");
+    let problems = DataDir::new(args.backup.join(DATA_PART)).check_files()?;
+    problems.iter().for_each(|problem| print_field("problem", problem));
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(invalid("was written, but the node's private store is corrupt; keep your older backups".into())),
+    }
+}
+
+fn write(dir: &Path, datadir: &DataDir, backup: &Path) -> Result<Manifest, NodeError> {
+    let copy = DataDir::new(backup.join(DATA_PART));
+    copy_tree(dir, &backup.join(NODE_PART), datadir.root())?;
+    create_private_dir(copy.root())?;
+    for name in [GENESIS_FILE, NODE_KEY_FILE] {
+        copy_tree(&datadir.root().join(name), &copy.root().join(name), datadir.root())?;
+    }
+    copy_tree(&datadir.sinks(), &copy.sinks(), datadir.root())?;
+    if datadir.private().exists() {
+        Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;
+    }
+    let options = StorageOptions { read_only: true, ..DataDirArgs::default().storage_options()? };
+    // A node whose database has failed needs its backup most.
+    let head = datadir.open_chain(None, options).map(|(_, storage)| storage.head().number()).unwrap_or_else(|error| {
+        print_field("warning", &format!("the head is unknown: {error}"));
+        0
+    });
+    Manifest::write(backup, datadir.read_chain(None)?.genesis_hash(), head)
+}
+
+/// Returns the files that the settings name and that the chain cannot replace.
+fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
+    let NodeConfig { operator, network, validator, gateway, private, rpc, .. } = config;
+    let keys = [&validator.key, &operator.password, &private.key, &private.password, &gateway.key, &gateway.password];
+    let access = [&validator.signer_cert, &validator.signer_ca, &rpc.keys, &rpc.jwks, &rpc.tls_cert, &rpc.tls_key];
+    keys.into_iter().chain(access).chain([&network.nodekey, &gateway.config, &operator.sinks]).flatten()
+}
+
+/// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory.
+fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), NodeError> {
+    let is_unfinished = from.extension().is_some_and(|extension| extension == "tmp");
+    if is_unfinished || !from.try_exists().map_err(NodeError::file("read", from))? {
+        return Ok(());
+    }
+    if from.is_file() && !from.ends_with(SIGN_STATE_FILE) {
+        copy_file(from, to)?;
+    } else if from.is_dir() && !from.canonicalize().is_ok_and(|dir| dir == datadir) {
+        create_private_dir(to)?;
+        names_in(from)?.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir))?;
+    }
+    Ok(())
+}
+
+/// Copies a file atomically to a new one that only its owner can read.
+fn copy_file(from: &Path, to: &Path) -> Result<(), NodeError> {
+    let mut source = File::open(from).map_err(NodeError::file("read", from))?;
+    super::write_new(to, |unfinished| {
+        // A crash may have left this file. If it cannot be removed, its creation reports that.
+        let _ = fs::remove_file(unfinished);
+        let created = File::options().write(true).create_new(true).mode(0o600).open(unfinished);
+        let copied = created.and_then(|mut file| io::copy(&mut source, &mut file).and_then(|_| file.sync_all()));
+        copied.map_err(NodeError::file("write", to))
+    })
+}
+
+fn names_in(directory: &Path) -> Result<Vec<PathBuf>, NodeError> {
+    let list = || -> io::Result<Vec<PathBuf>> {
+        fs::read_dir(directory)?.map(|entry| entry.map(|entry| PathBuf::from(entry.file_name()))).collect()
+    };
+    list().map_err(NodeError::file("read", directory))
+}
+
+fn invalid(reason: String) -> NodeError {
+    NodeError::Argument { name: "BACKUP", reason }
+}

@@ -1,0 +1,79 @@
+//! `pervade restore`: puts the files of a backup in place. It never overwrites a file, and can be repeated after a crash.
+use super::{
+    BackupArgs, DATA_PART, NODE_PART, copy_file, invalid,
+    manifest::{Manifest, hash_file},
+};
+use crate::{
+    commands::{print_field, private::confirm},
+    testnet::CONFIG_FILE,
+};
+use clap::Args;
+use pervade_node::{NodeError, cluster::RESTORED_FILE, datadir::DataDir};
+use std::{fs, path::Path};
+
+/// Arguments of `pervade restore`.
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    /// The backup and the node.
+    #[command(flatten)]
+    pub paths: BackupArgs,
+    /// Confirm that the node is stopped, and that no other machine will run it again
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// Runs `pervade restore`.
+///
+/// # Errors
+/// Returns an error if the backup is damaged, or if the node has a private store or belongs to another chain.
+pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
+    let BackupArgs { backup, node, .. } = &args.paths;
+    let manifest = Manifest::verify(backup)?;
+    let (settings, saved) = (node.dir.join(CONFIG_FILE), backup.join(NODE_PART).join(CONFIG_FILE));
+    let (_, datadir) = args.paths.settings(if settings.exists() { &settings } else { &saved })?;
+    if datadir.genesis().exists() && datadir.read_chain(None)?.genesis_hash() != manifest.genesis {
+        return Err(invalid(format!("belongs to another chain than {}", datadir.root().display())));
+    }
+    if datadir.private().exists() {
+        let reason = format!("{} exists; to replace it, stop the node and move it away", datadir.private().display());
+        return Err(NodeError::Setting { setting: "datadir", reason });
+    }
+    print_field("backup", &manifest.describe());
+    print_field("warning", "if another machine runs this node as well, its validator can sign twice");
+    confirm("Is the node stopped, and will no other machine run it again?", args.yes)?;
+
+    // The marker precedes the keys. Even a backup of an empty chain does not show that the key has not signed since.
+    node.create_dir(&node.dir)?;
+    node.create_dir(&datadir.consensus())?;
+    let (marker, head) = (datadir.consensus().join(RESTORED_FILE), format!("{}\n", manifest.head.max(1)));
+    pervade_fs::replace(&marker, head.as_bytes()).map_err(NodeError::file("write", &marker))?;
+    node.hand_over(&marker)?;
+
+    // The node must never open a part of the private store.
+    let (store, unfinished) = (DataDir::new(DATA_PART).private(), datadir.private().with_extension("part"));
+    if unfinished.exists() {
+        fs::remove_dir_all(&unfinished).map_err(NodeError::file("remove", &unfinished))?;
+    }
+    let places: [(&Path, &Path); 3] =
+        [(&store, &unfinished), (Path::new(DATA_PART), datadir.root()), (Path::new(NODE_PART), &node.dir)];
+    for (name, hash) in &manifest.files {
+        let target = places.iter().find_map(|(part, place)| Some(place.join(name.strip_prefix(part).ok()?)));
+        let target = target.ok_or_else(|| invalid(format!("has the unknown file {}", name.display())))?;
+        if !target.exists() {
+            node.create_dir(pervade_fs::parent(&target))?;
+            copy_file(&backup.join(name), &target)?;
+            node.hand_over(&target)?;
+        } else if hash_file(&target).map_err(NodeError::file("read", &target))? != *hash {
+            print_field("kept", &format!("{}, which differs from the backup", target.display()));
+        }
+    }
+    if unfinished.exists() {
+        pervade_fs::persist(&unfinished, &datadir.private()).map_err(NodeError::file("create", datadir.private()))?;
+    }
+    print_field("restored", &format!("{} and {}", node.dir.display(), datadir.root().display()));
+    print_field(
+        "next",
+        "start the node; it syncs the chain, repeats later erasures and fetches later private readings",
+    );
+    Ok(())
+}
