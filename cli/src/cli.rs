@@ -75,7 +75,7 @@ pub enum Command {
     Readings(ReadingsCommand),
     /// Run a remote signer, which holds a validator's key and protects it against double signing
     Signer(SignerArgs),
-    /// Generate the keys and configuration for a network of validators
+    /// Generate the keys and configuration for a test network on one machine
     #[command(subcommand)]
     Testnet(TestnetCommand),
     /// Show the status of a running node
@@ -104,7 +104,7 @@ pub enum Command {
     /// Propose and vote on changes to validators, gateways, parameters and permissions
     #[command(subcommand)]
     Governance(GovernanceCommand),
-    /// List, admit and expel member organizations, and manage a member's accounts and nodes
+    /// Found or join a network as a member, admit and expel members, and manage a member's accounts and nodes
     #[command(subcommand)]
     Member(MemberCommand),
     /// Create, import and inspect keys
@@ -151,9 +151,9 @@ pub enum Command {
 /// The subcommands of `pervade genesis`.
 #[derive(Debug, Subcommand)]
 pub enum GenesisCommand {
-    /// Create the genesis file of a new network
+    /// Create the genesis file of a new network from its members' files
     New(NewArgs),
-    /// Validate a genesis file and print its hash and state root
+    /// Validate a genesis file and print its hash, rules, members, keys and balances
     Check(CheckArgs),
 }
 

@@ -1,5 +1,11 @@
 //! `pervade fund`: sends funds to accounts.
-use super::{amount::amount, block_on, governance::format_wei, print_field};
+use super::{
+    amount::amount,
+    block_on,
+    founding::{MEMBER_FILE_SUFFIX, MemberFile},
+    governance::format_wei,
+    print_field,
+};
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::{Address, Bytes, U256};
 use clap::Args;
@@ -13,12 +19,20 @@ pub struct FundArgs {
     /// Amount that each recipient gets, such as 10ether
     #[arg(value_name = "AMOUNT", value_parser = amount)]
     pub amount: U256,
-    /// Address or keystore file of a recipient
-    #[arg(value_name = "RECIPIENT", required = true, value_parser = recipient)]
-    pub recipients: Vec<Address>,
+    /// Address or keystore file of a recipient, or a member file for all of its accounts
+    #[arg(value_name = "RECIPIENT", required = true, value_parser = recipients)]
+    pub recipients: Vec<Box<[Address]>>,
     /// The account that pays.
     #[command(flatten)]
     pub account: AccountArgs,
+}
+
+fn recipients(text: &str) -> Result<Box<[Address]>, String> {
+    if text.ends_with(MEMBER_FILE_SUFFIX) {
+        let file = MemberFile::read(text)?;
+        return Ok(file.member.all_accounts().collect());
+    }
+    Ok(Box::new([recipient(text)?]))
 }
 
 fn recipient(text: &str) -> Result<Address, String> {
@@ -38,7 +52,7 @@ fn recipient(text: &str) -> Result<Address, String> {
 pub fn run(args: &FundArgs) -> Result<(), NodeError> {
     block_on(async {
         let account = Account::open(&args.account).await?;
-        for recipient in &args.recipients {
+        for recipient in &args.recipients.concat() {
             account.transact(*recipient, args.amount, Bytes::new()).await?;
             let balance: U256 = account.node.call("eth_getBalance", json!([recipient, "latest"])).await?;
             print_field("funded", &format!("{recipient}  now has {}", format_wei(balance.saturating_to())));

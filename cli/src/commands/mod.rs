@@ -9,6 +9,7 @@ pub mod device;
 pub mod devnet;
 pub mod explain;
 pub mod export;
+pub mod founding;
 pub mod fund;
 pub mod gateway;
 pub mod genesis;

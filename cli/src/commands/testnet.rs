@@ -16,12 +16,12 @@ const BLOCK_PERIOD_MS: u64 = 200;
 /// The balance of each funded account in ether.
 const BALANCE_ETHER: u64 = 10_000;
 /// The offset of a node's metrics port from its JSON-RPC port, so that several networks on one machine do not collide.
-const METRICS_PORT_OFFSET: u16 = 1_000;
+pub(super) const METRICS_PORT_OFFSET: u16 = 1_000;
 
 /// The subcommands of `pervade testnet`.
 #[derive(Debug, Subcommand)]
 pub enum TestnetCommand {
-    /// Generate the genesis, keys, node settings, a Docker Compose file and systemd units for a new network
+    /// Generate the genesis, keys, node settings and a Docker Compose file. For real hosts, see `pervade member init`
     Init(InitArgs),
 }
 
@@ -31,10 +31,6 @@ pub struct InitArgs {
     /// Output directory, which must not contain a network yet
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order. Such a network
-    /// needs --chain-id [default: all on this machine, on consecutive ports]
-    #[arg(long = "host", value_name = "HOST")]
-    pub hosts: Vec<String>,
     /// The parameters of the network.
     #[command(flatten)]
     pub network: NetworkArgs,
@@ -56,7 +52,7 @@ pub struct NetworkArgs {
     /// Let any peer connect to a new network, instead of only the members' nodes
     #[arg(long)]
     pub open: bool,
-    /// Chain ID (EIP-155) of a new network. The default is only for networks on one machine
+    /// Chain ID (EIP-155) of a new network
     #[arg(long, value_name = "ID", default_value_t = params::DEV_CHAIN_ID)]
     pub chain_id: u64,
     /// Minimum time between blocks with transactions in a new network, in milliseconds
@@ -80,8 +76,8 @@ pub struct NetworkArgs {
 }
 
 impl NetworkArgs {
-    /// Returns the plan for a network on the given hosts.
-    pub fn plan(&self, hosts: Vec<String>, http_port: u16) -> TestnetPlan {
+    /// Returns the plan for a network on this machine.
+    pub fn plan(&self, http_port: u16) -> TestnetPlan {
         TestnetPlan {
             validators: self.validators,
             chain_id: self.chain_id,
@@ -91,11 +87,11 @@ impl NetworkArgs {
             base_fee: self.base_fee,
             protocol_version: ProtocolVersion::new(self.protocol_version),
             balance_ether: BALANCE_ETHER,
-            public_accounts: hosts.is_empty(),
+            public_accounts: true,
             member_accounts: false,
             members: self.members.clone(),
             closed: !self.open,
-            hosts,
+            hosts: Vec::new(),
             port: self.port,
             http_port,
             metrics_port: http_port.saturating_add(METRICS_PORT_OFFSET),
@@ -110,15 +106,7 @@ impl NetworkArgs {
 /// written.
 pub fn run(command: TestnetCommand) -> Result<(), NodeError> {
     let TestnetCommand::Init(args) = command;
-    if !args.hosts.is_empty() && args.network.chain_id == params::DEV_CHAIN_ID {
-        let reason = format!(
-            "a network with --host needs a chain ID of its own. Every development network uses {}, so transactions \
-             signed for one of them could be replayed on it",
-            params::DEV_CHAIN_ID
-        );
-        return Err(NodeError::Setting { setting: "chain-id", reason });
-    }
-    let plan = args.network.plan(args.hosts, args.http_port);
+    let plan = args.network.plan(args.http_port);
     let testnet = Testnet::create(&args.dir, &plan, unix_time())?;
     println!("chain id   {}", testnet.spec.chain_id());
     println!("genesis    {} ({})", testnet.spec.genesis_hash(), args.dir.join(GENESIS_FILE).display());

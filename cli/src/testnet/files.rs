@@ -2,7 +2,7 @@
 use super::{
     AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
     PASSWORD_FILE,
-    settings::{SYSTEMD_UNIT, TestnetPlan, compose_yaml, node_toml},
+    settings::{TestnetPlan, compose_yaml, node_toml},
 };
 use alloy_primitives::{Address, U256, hex};
 use alloy_signer_local::PrivateKeySigner;
@@ -125,10 +125,9 @@ impl Testnet {
             let others: Vec<_> = others.map(|(_, address)| address.clone()).collect();
             write_key(&node_dir.join(KEYSTORE_FILE), &node_dir.join(PASSWORD_FILE), signer)?;
             write_key(&node_dir.join(AGENT_KEYSTORE_FILE), &node_dir.join(AGENT_PASSWORD_FILE), agent)?;
-            write_new(&node_dir.join(API_KEYS_FILE), format!("{} read,send,private\n", secret()).as_bytes(), 0o600)?;
+            write_api_key(&node_dir)?;
             write_new(&node_dir.join(CONFIG_FILE), node_toml(&plan.endpoints(index), &others, plan).as_bytes(), 0o644)?;
             write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
-            write_new(&node_dir.join("pervade.service"), SYSTEMD_UNIT.as_bytes(), 0o644)?;
             dirs.push(ValidatorDir { dir: node_dir, account: signer.address() });
         }
         write_new(&dir.join("compose.yaml"), compose_yaml(plan.validators).as_bytes(), 0o644)?;
@@ -165,8 +164,13 @@ fn secret() -> String {
     hex::encode(random_bytes::<SECRET_BYTES>())
 }
 
+/// Writes a node's first API key.
+pub(crate) fn write_api_key(node_dir: &Path) -> Result<(), NodeError> {
+    write_new(&node_dir.join(API_KEYS_FILE), format!("{} read,send,private\n", secret()).as_bytes(), 0o600)
+}
+
 /// Writes a keystore and a new password for it.
-fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), NodeError> {
+pub(crate) fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), NodeError> {
     let password = secret();
     write_new(password_file, format!("{password}\n").as_bytes(), 0o600)?;
     Ok(write_keystore(keystore, key, &password)?)

@@ -1,9 +1,9 @@
-//! Generates everything that a network of validators needs before its first start.
+//! Generates everything that a test network needs before its first start.
 //!
 //! ```text
 //! DIR/genesis.json       the chain, with a member per validator; a local network also funds ten well-known accounts
 //! DIR/compose.yaml       runs the whole network on one machine with Docker
-//! DIR/node0/             everything that validator 0 needs; copy it to its host unchanged
+//! DIR/node0/             everything that validator 0 needs
 //!     node.toml          settings, with paths relative to this directory
 //!     genesis.json       a copy of the genesis file
 //!     validator.json     keystore of the consensus key
@@ -12,17 +12,16 @@
 //!     agent-password.txt password of that keystore
 //!     api-keys.txt       an API key with the role `private`
 //!     nodekey            peer-to-peer identity
-//!     pervade.service    systemd unit
 //!     data/              data directory, created by the node
 //! DIR/node1/ ...
 //! ```
 mod files;
 mod settings;
 
-pub(crate) use files::write_new;
 pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorDir, member_keystore, validator_dir};
+pub(crate) use files::{write_api_key, write_key, write_new};
 pub use settings::{NodeEndpoints, TestnetPlan};
-pub(crate) use settings::{check_host, multiaddress};
+pub(crate) use settings::{check_host, multiaddress, validator_toml};
 
 /// The name of the genesis file, in the network's directory and in each node's.
 pub const GENESIS_FILE: &str = "genesis.json";

@@ -35,8 +35,8 @@ pub struct TestnetPlan {
     pub members: Vec<String>,
     /// Whether the validators accept only the members' nodes and their configured peers.
     pub closed: bool,
-    /// The host name or IP address of each validator. If empty, all validators run on this machine on consecutive
-    /// ports.
+    /// The address of each validator, for tests in network namespaces. If empty, all validators use the loopback
+    /// interface and consecutive ports.
     pub hosts: Vec<String>,
     /// The peer-to-peer port. On a shared machine, this is the first node's port.
     pub port: u16,
@@ -62,18 +62,12 @@ pub struct NodeEndpoints {
 }
 
 impl TestnetPlan {
-    /// Validates the hosts, the number of members and the ports.
+    /// Validates the number of members and the ports.
     ///
     /// # Errors
-    /// Returns an error if a host is invalid or repeated, or if there are not enough ports.
+    /// Returns an error if a validator has no member, or if there are not enough ports.
     pub(super) fn check(&self) -> Result<(), NodeError> {
         let invalid = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
-        for (index, host) in self.hosts.iter().enumerate() {
-            check_host(host)?;
-            if self.hosts.iter().take(index).any(|other| other == host) {
-                return invalid("host", format!("{host} is specified twice: each host runs one validator"));
-            }
-        }
         if !self.members.is_empty() && self.members.len() != self.validators {
             let reason =
                 format!("{} names for {} validators: specify one per validator", self.members.len(), self.validators);
@@ -140,12 +134,15 @@ pub(crate) fn multiaddress(host: &str, port: u16, peer_id: &str) -> String {
     format!("/{kind}/{host}/tcp/{port}/p2p/{peer_id}")
 }
 
-/// Renders a node's configuration file.
-pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String], plan: &TestnetPlan) -> String {
+/// Renders the part of a configuration file that all validators have. `owners` lists the IDs of members.
+pub(crate) fn validator_toml(
+    endpoints: &NodeEndpoints,
+    trusted_peers: &[String],
+    closed: bool,
+    owners: &str,
+) -> String {
     let peers: String = trusted_peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
-    let NodeEndpoints { addr, port, http_port, metrics_port, .. } = endpoints;
-    let closed = plan.closed;
-    let founders = Vec::from_iter((1..=plan.validators).map(|member| member.to_string())).join(",");
+    let NodeEndpoints { addr, port, metrics_port, .. } = endpoints;
     format!(
         "# Settings of one validator. Paths are relative to this directory, so start the node here with
 # `pervade node --config node.toml`.
@@ -172,12 +169,22 @@ allowed-peers = [
 key = \"{KEYSTORE_FILE}\"
 
 # The member's account that endorses, refutes and challenges for private streams. The node stores the streams that
-# `owners` share with it. These are the founding members. Keep the IDs of those that you deal with.
+# `owners` share with it. List only the IDs of the members that you deal with, such as \"2,3\".
 [private]
-owners = \"{founders}\"
+owners = \"{owners}\"
 key = \"{AGENT_KEYSTORE_FILE}\"
 password = \"{AGENT_PASSWORD_FILE}\"
+"
+    )
+}
 
+/// Renders the configuration file of a node in a test network.
+pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String], plan: &TestnetPlan) -> String {
+    let founders = Vec::from_iter((1..=plan.validators).map(|member| member.to_string())).join(",");
+    let (validator, http_port) =
+        (validator_toml(endpoints, trusted_peers, plan.closed, &founders), endpoints.http_port);
+    format!(
+        "{validator}
 # JSON-RPC for local clients only. To expose it, set `auth` and `tls-cert` in [rpc], and give the debug role, which
 # re-executes blocks, only to operators.
 [http]
@@ -198,36 +205,6 @@ allow-unprotected-txs = true
 "
     )
 }
-
-/// The systemd unit for a node whose directory is installed as `/var/lib/pervade`.
-pub(super) const SYSTEMD_UNIT: &str = "\
-# Copy this directory to /var/lib/pervade, owned by the user pervade, and this file to /etc/systemd/system.
-[Unit]
-Description=Pervade validator
-After=network-online.target
-Wants=network-online.target
-
-[Service]
-User=pervade
-WorkingDirectory=/var/lib/pervade
-ExecStart=/usr/local/bin/pervade node --config node.toml
-ExecReload=/bin/sh -c 'kill -HUP $MAINPID'
-Restart=on-failure
-RestartSec=2
-# A restart cannot fix exit codes 1 (invalid settings or keys), 2 (invalid command line) or 3 (disk failure).
-# It may fix exit code 4 (an exhausted resource, an address that is not assigned yet, or a stopped component).
-RestartPreventExitStatus=1 2 3
-TimeoutStopSec=60
-LimitNOFILE=65536
-NoNewPrivileges=true
-ProtectSystem=strict
-ReadWritePaths=/var/lib/pervade
-ProtectHome=true
-PrivateTmp=true
-
-[Install]
-WantedBy=multi-user.target
-";
 
 /// Renders a Docker Compose file for the whole network. It mounts the host's binary, so no image has to be built.
 pub(super) fn compose_yaml(validators: usize) -> String {

@@ -19,22 +19,22 @@ fn pervade(dir: &Path, arguments: &str) -> Command {
     command
 }
 
-fn run(dir: &Path, arguments: &str) -> Output {
+pub fn run(dir: &Path, arguments: &str) -> Output {
     pervade(dir, arguments).output().unwrap()
 }
 
-fn succeed(dir: &Path, arguments: &str) -> String {
+pub fn succeed(dir: &Path, arguments: &str) -> String {
     let output = run(dir, arguments);
     assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn free_ports<const N: usize>() -> [u16; N] {
+pub fn free_ports<const N: usize>() -> [u16; N] {
     [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).map(|listener| listener.local_addr().unwrap().port())
 }
 
 /// Returns the raw response to an HTTP request, or nothing if the server is not up yet.
-fn http(port: u16, request_line: &str, body: &str) -> String {
+pub fn http(port: u16, request_line: &str, body: &str) -> String {
     let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)) else { return String::new() };
     let head = "host: localhost\r\ncontent-type: application/json\r\nconnection: close";
     let request = format!("{request_line} HTTP/1.1\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
@@ -47,25 +47,25 @@ fn http(port: u16, request_line: &str, body: &str) -> String {
 }
 
 /// A node process, which is killed when it is dropped.
-struct RunningNode {
+pub struct RunningNode {
     child: Child,
     dir: PathBuf,
     http_port: u16,
 }
 
 impl RunningNode {
-    fn start(dir: &Path, http_port: u16, arguments: &str) -> Self {
+    pub fn start(dir: &Path, http_port: u16, arguments: &str) -> Self {
         let log = File::create(dir.join("log")).unwrap();
         let arguments = format!("node --http.port {http_port} --ws=false {arguments}");
         let child = pervade(dir, &arguments).stdout(Stdio::null()).stderr(log).spawn().unwrap();
         Self { child, dir: dir.to_owned(), http_port }
     }
 
-    fn log(&self) -> String {
+    pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap()
     }
 
-    fn wait_until(&self, what: &str, condition: impl Fn() -> bool) {
+    pub fn wait_until(&self, what: &str, condition: impl Fn() -> bool) {
         let started = Instant::now();
         while !condition() {
             assert!(started.elapsed() < WAIT_TIME_MAX, "timed out until {what}:\n{}", self.log());
@@ -74,7 +74,7 @@ impl RunningNode {
     }
 
     /// Returns whether the result of a method without parameters is zero, or `None` if there is no result.
-    fn is_zero(&self, method: &str) -> Option<bool> {
+    pub fn is_zero(&self, method: &str) -> Option<bool> {
         let response = http(self.http_port, "POST /", &format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}"}}"#));
         response.split_once(r#""result":"#).map(|(_, result)| result.starts_with(r#""0x0""#))
     }
@@ -118,7 +118,7 @@ fn exposed_node_warns_until_it_requires_a_key_that_the_cli_can_pass() {
 fn follower_gets_blocks_from_closed_network_only_while_it_is_allowed() {
     let (dir, [port, metrics, validator_http, follower_http]) = (tempfile::tempdir().unwrap(), free_ports());
     let dir = dir.path();
-    succeed(dir, "testnet init --dir . --validators 1 --host 127.0.0.1 --chain-id 4242 --empty-block-period-ms 200");
+    succeed(dir, "testnet init --dir . --validators 1 --chain-id 4242 --empty-block-period-ms 200");
     let settings = fs::read_to_string(dir.join("node0/node.toml")).unwrap();
     let address = succeed(dir, &format!("keys node node0/nodekey --host 127.0.0.1 --port {port}"));
     let own_address = succeed(dir, "keys node nodekey --host 127.0.0.1");

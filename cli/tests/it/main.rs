@@ -4,6 +4,7 @@
 mod access;
 mod config;
 mod dev_node;
+mod founding;
 mod import;
 #[path = "../../../node/tests/it/network/mod.rs"]
 mod network;

@@ -142,7 +142,6 @@ fn init_prints_summary_and_writes_files() {
     );
     let compose = fs::read_to_string(dir.path().join("network/compose.yaml")).unwrap();
     assert!(compose.contains("  node1:") && !compose.contains("  node2:"));
-    assert!(dir.path().join("network/node1/pervade.service").is_file());
     let again = run(dir.path(), &["testnet", "init", "--dir", "network"]);
     assert_eq!(again.status.code(), Some(1));
     // `devnet` does not resume a network of a different size.
@@ -152,30 +151,21 @@ fn init_prints_summary_and_writes_files() {
 }
 
 #[test]
-fn network_is_closed_by_default_and_needs_its_own_chain_id_on_real_hosts() {
+fn network_is_closed_by_default() {
     let dir = tempfile::tempdir().unwrap();
     let init = |more: &[&str]| run(dir.path(), &[&["testnet", "init", "--validators", "1"][..], more].concat());
     let is_closed = |name: &str| {
         let file = dir.path().join(name).join("node0/node.toml");
         NodeOptions::default().resolve(Some(&file)).unwrap().network.closed
     };
-    let hosted = ["--dir", "hosted", "--host", "a.example.org"];
-    for chain_id in [&[][..], &["--chain-id", "1337"]] {
-        let printed = String::from_utf8(init(&[&hosted[..], chain_id].concat()).stderr).unwrap();
-        assert!(printed.contains("--chain-id") && !dir.path().join("hosted").exists(), "{printed}");
-    }
-    assert!(init(&[&hosted[..], &["--chain-id", "4242"]].concat()).status.success() && is_closed("hosted"));
     assert!(init(&["--dir", "local"]).status.success() && is_closed("local"));
     assert!(init(&["--dir", "open", "--open"]).status.success() && !is_closed("open"));
 }
 
 #[test]
-fn rejects_invalid_hosts_and_ports() {
+fn rejects_invalid_ports() {
     let dir = tempfile::tempdir().unwrap();
-    let cases: [(&[&str], &str); 5] = [
-        (&["--validators", "2", "--host", "a", "--host", "a"], "specified twice"),
-        (&["--validators", "1", "--host", "a.example.org:30303"], "neither a host name nor an IP address"),
-        (&["--validators", "1", "--host", "http://a.example.org"], "neither a host name nor an IP address"),
+    let cases: [(&[&str], &str); 2] = [
         (&["--port", "65534"], "--port: leaves too few ports"),
         (&["--http.port", "64534"], "--http.port: leaves too few ports"),
     ];

@@ -105,7 +105,7 @@ fn lock(args: &DevnetArgs) -> Result<File, NodeError> {
 fn open(args: &DevnetArgs) -> Result<Testnet, NodeError> {
     match Testnet::open(&args.dir)? {
         None => {
-            let plan = TestnetPlan { member_accounts: true, ..args.network.plan(Vec::new(), args.http_port) };
+            let plan = TestnetPlan { member_accounts: true, ..args.network.plan(args.http_port) };
             Testnet::create(&args.dir, &plan, unix_time())
         }
         Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),

@@ -1,4 +1,5 @@
 //! The arguments of `pervade genesis`, parsed into the types of the chain specification.
+use crate::commands::founding::{MEMBER_FILE_SUFFIX, MemberFile};
 use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
@@ -10,12 +11,19 @@ use std::path::PathBuf;
 /// Arguments of `pervade genesis new`.
 #[derive(Debug, Args)]
 pub struct NewArgs {
+    /// File of a founding member, from `pervade member init`. Each founder gets a validator with the same voting power
+    #[arg(value_name = "MEMBER_FILE", value_parser = MemberFile::read)]
+    #[arg(required_unless_present = "validators", conflicts_with_all = ["validators", "members"])]
+    pub founders: Vec<MemberFile>,
+    /// Initial balance in ether of each founder's admin, agent and gateway
+    #[arg(long, value_name = "ETHER", default_value = "10000", value_parser = ether)]
+    pub balance: U256,
     /// Chain ID (EIP-155) of the network
     #[arg(long, value_name = "ID")]
     pub chain_id: u64,
-    /// Validator account, compressed public key (see `pervade keys show`) and voting power (default 1); repeat for each
-    /// validator
-    #[arg(long = "validator", value_name = "ACCOUNT:PUBKEY[:POWER]", required = true, value_parser = validator)]
+    /// Without member files: a validator's account, compressed public key (see `pervade keys show`) and voting power
+    /// (default 1); repeat for each validator
+    #[arg(long = "validator", value_name = "ACCOUNT:PUBKEY[:POWER]", value_parser = validator)]
     pub validators: Vec<ValidatorConfig>,
     /// Name of a member, its admin account, and its other accounts and the peer IDs of its nodes, separated by commas;
     /// repeat for each member
@@ -105,6 +113,11 @@ impl NewArgs {
         network.protocol_version = ProtocolVersion::new(self.protocol_version);
         network.members = self.members;
         network.funded = self.funded;
+        for MemberFile { member, validator, .. } in self.founders {
+            network.funded.extend(member.all_accounts().map(|account| (account, self.balance)));
+            network.validators.push(validator);
+            network.members.push(member);
+        }
         network.gas_limit = self.gas_limit;
         network.transaction_gas_limit = self.transaction_gas_limit;
         network.block_period_ms = self.block_period_ms;
@@ -131,8 +144,11 @@ impl NewArgs {
     }
 }
 
-/// Parses `ACCOUNT:PUBKEY[:POWER]`.
+/// Parses `ACCOUNT:PUBKEY[:POWER]`, or reads a member file.
 pub(crate) fn validator(text: &str) -> Result<ValidatorConfig, String> {
+    if text.ends_with(MEMBER_FILE_SUFFIX) {
+        return MemberFile::read(text).map(|file| file.validator);
+    }
     let mut parts = text.splitn(3, ':');
     let (Some(account), Some(key)) = (parts.next(), parts.next()) else {
         return Err("expected ACCOUNT:PUBKEY or ACCOUNT:PUBKEY:POWER".to_owned());
@@ -164,6 +180,11 @@ fn member(text: &str) -> Result<MemberConfig, String> {
 
 fn funded(text: &str) -> Result<(Address, U256), String> {
     let (account, amount) = text.split_once('=').ok_or("expected ADDRESS=ETHER")?;
+    let wei = ether(amount)?;
+    Ok((address(account)?, wei))
+}
+
+fn ether(amount: &str) -> Result<U256, String> {
     let digits = amount.chars().filter(char::is_ascii_digit).count();
     if digits == 0 || !amount.chars().all(|c| c.is_ascii_digit() || c == '.') {
         return Err(format!("`{amount}` is not an amount of ether such as 10000 or 0.5"));
@@ -171,8 +192,7 @@ fn funded(text: &str) -> Result<(Address, U256), String> {
     if amount.split_once('.').is_some_and(|(_, decimals)| decimals.len() > 18) {
         return Err(format!("`{amount}`: ether has at most 18 decimals"));
     }
-    let wei = parse_ether(amount).map_err(|_| format!("`{amount}` is not an amount of ether such as 10000 or 0.5"))?;
-    Ok((address(account)?, wei))
+    parse_ether(amount).map_err(|_| format!("`{amount}` is not an amount of ether such as 10000 or 0.5"))
 }
 
 /// [`BaseFeeRule::GENERATED`] as a value of `--base-fee`.

@@ -5,7 +5,8 @@ mod summary;
 pub(crate) use args::{BASE_FEE_DEFAULT, base_fee, validator};
 pub use args::{CheckArgs, NewArgs};
 
-use pervade_chainspec::{ChainSpec, NetworkParams};
+use super::founding::{FOUNDERS_FIELD, MemberFile};
+use pervade_chainspec::{ChainSpec, NetworkParams, params::DEV_CHAIN_ID};
 use pervade_node::NodeError;
 use std::{
     fs::OpenOptions,
@@ -15,37 +16,69 @@ use std::{
 };
 use summary::summary;
 
+/// A valid genesis file.
+#[derive(Debug)]
+pub(super) struct GenesisFile {
+    pub(super) spec: ChainSpec,
+    pub(super) json: Vec<u8>,
+    /// The founders, if it was assembled from their files.
+    pub(super) founders: Vec<MemberFile>,
+}
+
+impl GenesisFile {
+    pub(super) fn read(file: &Path) -> Result<Self, NodeError> {
+        // This read is bounded, so it comes first.
+        let spec = ChainSpec::read(file)?;
+        Self::verify(file, spec, std::fs::read(file).map_err(NodeError::file("read", file))?)
+    }
+
+    fn verify(file: &Path, spec: ChainSpec, json: Vec<u8>) -> Result<Self, NodeError> {
+        let invalid = |reason| NodeError::Key { file: file.to_owned(), field: FOUNDERS_FIELD.into(), reason };
+        let founders = MemberFile::founders(&spec, &json).map_err(invalid)?;
+        Ok(Self { spec, json, founders })
+    }
+}
+
 /// Writes the genesis file of a new network to `--out` or to standard output.
 ///
 /// # Errors
 /// Returns an error if the parameters are invalid, or if the file exists or cannot be written.
 pub fn new(args: NewArgs) -> Result<(), NodeError> {
-    let out = args.out.clone();
-    let (spec, json) = build(args.into_network(unix_time()))?;
+    if !args.founders.is_empty() && args.chain_id == DEV_CHAIN_ID {
+        let reason =
+            "is that of every development network, whose transactions could be replayed; choose another".into();
+        return Err(NodeError::Setting { setting: "chain-id", reason });
+    }
+    let (out, founders) = (args.out.clone(), args.founders.clone());
+    let GenesisFile { spec, json, founders } = build(args.into_network(unix_time()), &founders)?;
     match out {
         None => io::stdout().write_all(&json).map_err(NodeError::file("write", "standard output")),
         Some(file) => {
             write_new(&file, &json).map_err(NodeError::file("write", &file))?;
-            print(&format!("file           {}\n{}", file.display(), summary(&spec)))
+            print(&format!("file           {}\n{}", file.display(), summary(&spec, &founders)))
         }
     }
 }
 
-/// Validates a genesis file and prints its hash, state root and forks.
+/// Validates a genesis file and prints all that its members agree to.
 ///
 /// # Errors
 /// Returns an error that names the invalid field.
 pub fn check(args: CheckArgs) -> Result<(), NodeError> {
-    print(&summary(&ChainSpec::read(&args.file)?))
+    let GenesisFile { spec, founders, .. } = GenesisFile::read(&args.file)?;
+    print(&summary(&spec, &founders))
 }
 
 /// Builds the genesis file, and validates it by parsing it as a node would.
-fn build(network: NetworkParams) -> Result<(ChainSpec, Vec<u8>), NodeError> {
-    let genesis = ChainSpec::new_network(network);
-    let mut json = serde_json::to_vec_pretty(&genesis)
+fn build(network: NetworkParams, founders: &[MemberFile]) -> Result<GenesisFile, NodeError> {
+    const NAME: &str = "new genesis";
+    let mut genesis = serde_json::to_value(ChainSpec::new_network(network))
         .map_err(|e| NodeError::Stopped { part: "genesis builder", reason: e.to_string() })?;
-    json.push(b'\n');
-    Ok((ChainSpec::from_json("new genesis", &json)?, json))
+    if !founders.is_empty() {
+        genesis[FOUNDERS_FIELD] = founders.iter().map(|founder| serde_json::json!(founder.statement)).collect();
+    }
+    let json = format!("{genesis:#}\n").into_bytes();
+    GenesisFile::verify(Path::new(NAME), ChainSpec::from_json(NAME, &json)?, json)
 }
 
 /// Writes a new file. It never overwrites one, because a genesis file is the identity of a network.
@@ -118,7 +151,7 @@ mod tests {
             "--precompile",
             "contractDatabase=never",
         ]);
-        let (spec, json) = build(network).unwrap();
+        let GenesisFile { spec, json, .. } = build(network, &[]).unwrap();
         let file: serde_json::Value = serde_json::from_slice(&json).unwrap();
         let pervade = &file["config"]["pervade"];
         assert_eq!(pervade["baseFee"], serde_json::json!({"kind": "fixed", "value": 9}));
@@ -141,7 +174,7 @@ mod tests {
             ("dynamic:7", serde_json::json!({"kind": "dynamic", "minimum": 7})),
             ("zero", serde_json::json!({"kind": "zero"})),
         ] {
-            let (spec, _) = build(network(&["--base-fee", text])).unwrap();
+            let GenesisFile { spec, .. } = build(network(&["--base-fee", text]), &[]).unwrap();
             assert_eq!(serde_json::to_value(spec.pervade().unwrap().base_fee).unwrap(), expected);
         }
     }
@@ -172,9 +205,9 @@ mod tests {
 
     #[test]
     fn invalid_parameters_report_their_field() {
-        let error = build(network(&["--gas-limit", "1"])).unwrap_err().to_string();
+        let error = build(network(&["--gas-limit", "1"]), &[]).unwrap_err().to_string();
         assert!(error.starts_with("new genesis: config.pervade.gasLimit: "), "{error}");
-        let error = build(network(&["--validator", VALIDATOR])).unwrap_err().to_string();
+        let error = build(network(&["--validator", VALIDATOR]), &[]).unwrap_err().to_string();
         assert!(error.contains("validators[1].account: already"), "{error}");
     }
 

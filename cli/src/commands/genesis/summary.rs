@@ -1,11 +1,14 @@
 //! A human-readable summary of a chain specification.
+use crate::commands::{founding::MemberFile, governance::describe_permissions};
+use alloy_primitives::{Address, utils::format_ether};
 use pervade_chainspec::{
-    BaseFeeRule, BeneficiaryRule, ChainSpec, ForkCondition, PermissionRule, PervadeConfig, validator_set_hash,
+    BaseFeeRule, BeneficiaryRule, ChainSpec, ForkCondition, NetworkParams, PermissionRule, PervadeConfig,
+    validator_set_hash,
 };
 use std::fmt::Write;
 
-/// Formats the chain's identity, rules and forks.
-pub(super) fn summary(spec: &ChainSpec) -> String {
+/// Formats the chain's identity, rules, members, accounts and forks.
+pub(super) fn summary(spec: &ChainSpec, founders: &[MemberFile]) -> String {
     let header = spec.genesis_header();
     let mut lines = vec![
         ("chain id", spec.chain_id().to_string()),
@@ -16,7 +19,7 @@ pub(super) fn summary(spec: &ChainSpec) -> String {
         ("gas limit", header.gas_limit.to_string()),
     ];
     match spec.pervade() {
-        Some(pervade) => lines.extend(rules(pervade)),
+        Some(pervade) => lines.extend([rules(pervade), parties(pervade, founders), accounts(spec, pervade)].concat()),
         None => lines.push(("validators", "none: blocks are imported, then served read-only".to_owned())),
     }
     // No funds are created after genesis.
@@ -56,16 +59,12 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         PermissionRule::Off => "off",
         PermissionRule::On => "on",
     };
-    let names: Vec<_> = pervade.members.iter().map(|member| member.name.as_str()).collect();
-    let members = match names.is_empty() {
-        true => "none".to_owned(),
-        false => names.join(", "),
-    };
+    let test = if pervade.test_version { "; a test chain, whose upgrades need no notice" } else { "" };
     vec![
-        ("protocol", format!("starts with version {}", pervade.protocol_version)),
+        ("protocol", format!("starts with version {}{test}", pervade.protocol_version)),
         ("validators", format!("{}, power {power}", pervade.validators.len())),
         ("validator set", validator_set_hash(&pervade.validators).to_string()),
-        ("members", members),
+        ("precompiles", serde_json::json!(pervade.precompiles).to_string()),
         ("block period", format!("{} ms, {empty}", pervade.block_period_ms)),
         ("transactions", format!("up to {} gas", pervade.transaction_gas_limit)),
         ("base fee", base_fee),
@@ -76,6 +75,53 @@ fn rules(pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
         ),
         ("permissions", permissions.to_owned()),
     ]
+}
+
+/// Lists the members and the validators with all their keys.
+fn parties(pervade: &PervadeConfig, founders: &[MemberFile]) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for (index, member) in pervade.members.iter().enumerate() {
+        let (founder, may) = (founders.get(index), describe_permissions(member.permissions));
+        let signed = if founder.is_some() { "signed by its keys" } else { "not signed" };
+        lines.push(("member", format!("{}, ID {}, {signed}; may {may}", member.name, index + 1)));
+        lines.push(("  admin", member.admin.to_string()));
+        lines.extend(member.accounts.iter().map(|account| ("  account", account.to_string())));
+        match founder {
+            Some(founder) => lines.push(("  node", founder.address().to_owned())),
+            None => lines.extend(member.nodes.iter().map(|node| ("  node", node.to_string()))),
+        }
+    }
+    for validator in &pervade.validators {
+        lines.push(("validator", format!("{}, power {}", with_member(pervade, validator.account), validator.power)));
+        lines.push(("  key", validator.public_key.to_string()));
+    }
+    lines
+}
+
+/// Lists every balance, and any code, storage or nonce that `pervade genesis new` would not have generated.
+fn accounts(spec: &ChainSpec, pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
+    let generated = ChainSpec::new_network(NetworkParams {
+        create2_deployer: true,
+        protocol_version: pervade.protocol_version,
+        ..NetworkParams::new(spec.chain_id(), pervade.validators.clone())
+    });
+    let mut lines = Vec::new();
+    for (address, account) in &spec.genesis().alloc {
+        if !account.balance.is_zero() {
+            let ether = format_ether(account.balance);
+            let ether = ether.trim_end_matches('0').trim_end_matches('.');
+            lines.push(("balance", format!("{}: {ether} ether", with_member(pervade, *address))));
+        }
+        if *account != generated.alloc.get(address).cloned().unwrap_or_default().with_balance(account.balance) {
+            lines.push(("warning", format!("{address} has custom code, storage or a nonce; review it in `alloc`")));
+        }
+    }
+    lines
+}
+
+fn with_member(pervade: &PervadeConfig, account: Address) -> String {
+    let member = pervade.members.id_of(account).and_then(|id| pervade.members.with_id(id));
+    format!("{account} of {}", member.map_or("no member", |member| member.name.as_str()))
 }
 
 /// Lists the forks in order. Paris activates by total difficulty, so it goes between the block-based and the time-based
@@ -104,8 +150,7 @@ fn forks(spec: &ChainSpec) -> Vec<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::{Address, U256};
-    use pervade_chainspec::NetworkParams;
+    use alloy_primitives::U256;
 
     #[test]
     fn warns_if_no_account_can_pay() {
@@ -114,7 +159,7 @@ mod tests {
         let mut network = NetworkParams::new(7, vec![crate::commands::genesis::validator(validator).unwrap()]);
         let warns = |network: &NetworkParams| {
             let genesis = ChainSpec::new_network(network.clone());
-            summary(&ChainSpec::from_genesis(genesis, None).unwrap()).contains("no account can pay")
+            summary(&ChainSpec::from_genesis(genesis, None).unwrap(), &[]).contains("no account can pay")
         };
         assert!(warns(&network));
         network.base_fee = BaseFeeRule::Zero;
@@ -131,7 +176,7 @@ mod tests {
             "byzantiumBlock": 4, "constantinopleBlock": 5, "petersburgBlock": 5, "istanbulBlock": 6, "berlinBlock": 7,
             "londonBlock": 8, "shanghaiTime": 90, "terminalTotalDifficulty": 1000},
             "gasLimit": "0x47e7c4", "difficulty": "0x20000", "alloc": {}}"#;
-        let text = summary(&ChainSpec::from_json("test.json", json).unwrap());
+        let text = summary(&ChainSpec::from_json("test.json", json).unwrap(), &[]);
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(lines[0], "chain id       9");
         assert!(lines[2].ends_with("0x56e81f171bcc55a6ff8345e692c0f86e5b48e01b996cadc001622fb5e363b421"));

@@ -70,8 +70,8 @@ pub struct ProposalArgs {
 /// Arguments of `pervade governance propose-validator`.
 #[derive(Debug, Args)]
 pub struct ProposeValidatorArgs {
-    /// Account and compressed public key, as printed by `pervade keys new`, and voting power (default 1)
-    #[arg(value_name = "ACCOUNT:PUBKEY[:POWER]", value_parser = validator)]
+    /// Member file, or the account and public key that `pervade keys new` prints and a voting power (default 1)
+    #[arg(value_name = "FILE|ACCOUNT:PUBKEY[:POWER]", value_parser = validator)]
     pub validator: ValidatorConfig,
     /// Ether to send to the new key's account if it cannot pay for its own vote; 0 sends none
     #[arg(long, value_name = "ETHER", default_value = "1", value_parser = ether)]

@@ -169,7 +169,7 @@ impl GovernanceChange {
 }
 
 /// Lists what a permission mask allows, to follow the word "may".
-pub(super) fn describe_permissions(permissions: u8) -> String {
+pub(crate) fn describe_permissions(permissions: u8) -> String {
     let allowed = PERMISSIONS.iter().enumerate().filter(|(bit, _)| permissions & (1 << bit) != 0);
     let allowed: Vec<_> = allowed.map(|(_, (_, description))| *description).collect();
     if allowed.is_empty() { "do nothing".to_owned() } else { allowed.join(", ") }

@@ -6,10 +6,13 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
+    commands::founding::{self, InitArgs, JoinArgs, MemberFile, TrustArgs},
+    node_dir::NodeDir,
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, Bytes, U64, U256};
 use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use clap::{Args, Subcommand};
 use pervade_chainspec::{
@@ -25,6 +28,14 @@ use std::path::PathBuf;
 /// The subcommands of `pervade member`.
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
+    /// Generate this member's keys, and the signed public file with which it founds or joins a network
+    Init(InitArgs),
+    /// Write the settings of this member's node for a genesis file
+    Join(JoinArgs),
+    /// After this member's admission, add the accounts of its agent and its gateway to it
+    Activate(ActivateArgs),
+    /// Add another validator's node to the trusted peers in this node's settings, or update its address
+    Trust(TrustArgs),
     /// List the members with their accounts and nodes
     List(RemoteArgs),
     /// Propose admitting a member. For an existing name, it replaces the admin and permissions, adds to the nodes, and
@@ -46,15 +57,26 @@ pub enum MemberCommand {
     SetAdmin(AccountOfMemberArgs),
 }
 
+/// Arguments of `pervade member activate`.
+#[derive(Debug, Args)]
+pub struct ActivateArgs {
+    /// The directory of the keys.
+    #[command(flatten)]
+    pub node: NodeDir,
+    /// A node of the network.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
 /// Arguments of `pervade member admit`.
 #[derive(Debug, Args)]
 pub struct AdmitArgs {
-    /// Name of the member: up to 31 lowercase letters, digits, hyphens and dots
-    #[arg(value_name = "NAME")]
+    /// The member's file from `pervade member init`, or its name: up to 31 lowercase letters, digits, hyphens and dots
+    #[arg(value_name = "FILE|NAME")]
     pub name: String,
-    /// Account that manages the member's accounts and nodes
+    /// With a name: the account that manages the member's accounts and nodes
     #[arg(value_name = "ADMIN")]
-    pub admin: Address,
+    pub admin: Option<Address>,
     /// Peer ID or address of one of the member's nodes, as printed by `pervade keys node`; repeat for each node
     #[arg(long = "node", value_name = "PEER", value_parser = node_id)]
     pub nodes: Vec<NodeId>,
@@ -142,8 +164,22 @@ pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
 pub fn run(command: MemberCommand) -> Result<(), NodeError> {
     crate::commands::block_on(async {
         match command {
+            MemberCommand::Init(args) => founding::init(&args),
+            MemberCommand::Join(args) => founding::join(&args),
+            MemberCommand::Activate(args) => Box::pin(activate(&args)).await,
+            MemberCommand::Trust(args) => founding::trust(&args),
             MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
             MemberCommand::Admit(AdmitArgs { name, admin, nodes, permissions, proposal }) => {
+                let (name, admin, nodes) = match admin {
+                    Some(admin) => (name, admin, nodes),
+                    None => {
+                        let MemberFile { member, .. } = MemberFile::read(&name).map_err(|reason| {
+                            let reason = format!("{name}: {reason}; pass a member file, or a name and an admin");
+                            NodeError::Argument { name: "FILE", reason }
+                        })?;
+                        (member.name, member.admin, [member.nodes, nodes].concat())
+                    }
+                };
                 let change =
                     GovernanceChange::Admission { name, admin, permissions: Permission::mask(&permissions), nodes };
                 propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
@@ -238,16 +274,42 @@ async fn manage(args: &AccountArgs, call: &impl SolCall) -> Result<(), NodeError
 /// Prints the account and its signature, which are the arguments of `pervade member add-account`.
 async fn consent(args: ConsentArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.remote.rpc);
-    if node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: args.name.clone() }).await? == 0 {
-        return Err(node.error(format!("no member is named {}; `pervade member list` lists them", args.name)));
-    }
-    let domain: TypedDataDomain = node.call("pervade_signingDomain", json!([])).await?;
+    member_id(&node, &args.name).await?;
     let key = keys::read_keystore(&args.key, &keys::read_password(args.password.as_deref())?)?;
+    println!("{} {}", key.address(), sign_consent(&node, &args.name, &key).await?);
+    Ok(())
+}
+
+/// Adds the accounts of the member's own file. An admission cannot, because a consent is valid for only one chain.
+async fn activate(args: &ActivateArgs) -> Result<(), NodeError> {
+    let (name, [admin, agent, gateway]) =
+        (founding::own_file(&args.node)?.member.name, founding::read_keys(&args.node)?);
+    let admin = Account::with_key(Remote::new(&args.remote.rpc), admin).await?;
+    let member = IGovernance::memberCall { memberId: member_id(&admin.node, &name).await? };
+    for key in [agent, gateway] {
+        let account = key.address();
+        if admin.view(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?.memberId != member.memberId {
+            let call = IGovernance::addAccountCall { account, consent: sign_consent(&admin.node, &name, &key).await? };
+            admin.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+        }
+    }
+    print_member(&admin.view(GOVERNANCE_ADDRESS, &member).await?);
+    Ok(())
+}
+
+async fn member_id(node: &Remote, name: &str) -> Result<u32, NodeError> {
+    match node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: name.to_owned() }).await? {
+        0 => Err(node.error(format!("no member is named {name}; `pervade member list` lists them"))),
+        id => Ok(id),
+    }
+}
+
+async fn sign_consent(node: &Remote, name: &str, key: &PrivateKeySigner) -> Result<Bytes, NodeError> {
+    let domain: TypedDataDomain = node.call("pervade_signingDomain", json!([])).await?;
     let signature = key.sign_hash_sync(&digest(
-        &JoinMember { member: args.name },
+        &JoinMember { member: name.to_owned() },
         pervade_contracts::SigningDomain { chain_id: domain.chain_id, genesis_hash: domain.salt },
     ));
     let signature = signature.map_err(|error| NodeError::Setting { setting: "key", reason: error.to_string() })?;
-    println!("{} {}", key.address(), Bytes::from(signature.as_bytes()));
-    Ok(())
+    Ok(Bytes::from(signature.as_bytes()))
 }

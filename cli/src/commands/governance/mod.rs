@@ -10,6 +10,7 @@ mod units;
 mod upgrade;
 
 pub use args::{GovernanceCommand, ProposeCommand};
+pub(crate) use change::describe_permissions;
 pub(super) use members::all as all_members;
 pub(crate) use members::node_id;
 pub use members::{MemberCommand, run as run_member};

@@ -1,0 +1,194 @@
+//! The founding ceremony: `pervade member init`, `join` and `trust`.
+//!
+//! ```text
+//!  each host: member init ──► NAME.member.json ──► anyone: genesis new ──► genesis.json ──► each host: member join
+//!                                    └── later ──► validators: member admit, member trust, propose-validator
+//! ```
+mod member_file;
+mod settings;
+
+pub use member_file::MemberFile;
+pub(crate) use member_file::{FOUNDERS_FIELD, MEMBER_FILE_SUFFIX};
+
+use super::{genesis::GenesisFile, print_field};
+use crate::{
+    node_dir::{CLIENT_FILE, NodeDir},
+    testnet::{
+        AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE,
+        NODE_KEY_FILE, PASSWORD_FILE, check_host, multiaddress, write_api_key, write_key,
+    },
+};
+use alloy_signer_local::PrivateKeySigner;
+use clap::Args;
+use member_file::{check_address, check_name};
+use pervade_node::{
+    NodeError,
+    checkpoint::Checkpoint,
+    keys::{read_keystore, read_password},
+};
+use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
+use std::{fs, path::PathBuf};
+
+/// The copy of the member's own file in the node's directory.
+const OWN_FILE: &str = "member.json";
+/// The keystores and password files of a member's accounts.
+const VALIDATOR_KEY: [&str; 2] = [KEYSTORE_FILE, PASSWORD_FILE];
+const AGENT_KEY: [&str; 2] = [AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE];
+const GATEWAY_KEY: [&str; 2] = ["gateway.json", "gateway-password.txt"];
+
+/// Arguments of `pervade member init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Name of the member: up to 31 lowercase letters, digits, hyphens and dots
+    #[arg(value_name = "NAME", value_parser = check_name)]
+    pub name: String,
+    /// Host name or IP address at which the other members reach this node
+    #[arg(long, value_name = "HOST")]
+    pub host: String,
+    /// Peer-to-peer port of this node
+    #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
+    pub port: u16,
+    /// The directory for the keys.
+    #[command(flatten)]
+    pub node: NodeDir,
+}
+
+/// Arguments of `pervade member join`.
+#[derive(Debug, Args)]
+pub struct JoinArgs {
+    /// Genesis file of the network. Review it first with `pervade genesis check`
+    #[arg(value_name = "GENESIS")]
+    pub genesis: PathBuf,
+    /// Recent block from `pervade checkpoint` on a node that you trust. Required unless this member is a founder
+    #[arg(long, value_name = "NUMBER:HASH")]
+    pub checkpoint: Option<Checkpoint>,
+    /// Member file or node address of a current validator; repeat for each one [default: the founders]
+    #[arg(long = "peer", value_name = "FILE|ADDRESS", value_parser = peer)]
+    pub peers: Vec<String>,
+    /// PEM certificate for this host, with which the node serves JSON-RPC to other hosts [default: local clients only]
+    #[arg(long, value_name = "FILE")]
+    pub tls_cert: Option<PathBuf>,
+    /// PEM file with the certificate's private key, which the node's user must be able to read [default: --tls-cert]
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// JSON-RPC port
+    #[arg(long = "http.port", value_name = "PORT", default_value_t = 8545)]
+    pub http_port: u16,
+    /// The directory of the keys.
+    #[command(flatten)]
+    pub node: NodeDir,
+}
+
+/// Arguments of `pervade member trust`.
+#[derive(Debug, Args)]
+pub struct TrustArgs {
+    /// Member file or node address of the other validator
+    #[arg(value_name = "FILE|ADDRESS", value_parser = peer)]
+    pub peer: String,
+    /// The directory of the settings.
+    #[command(flatten)]
+    pub node: NodeDir,
+}
+
+fn peer(text: &str) -> Result<String, String> {
+    match text.ends_with(MEMBER_FILE_SUFFIX) {
+        true => MemberFile::read(text).map(|file| file.address().to_owned()),
+        false => check_address(text).map(|_| text.to_owned()),
+    }
+}
+
+/// Generates the keys that the directory lacks, and writes the member file to the working directory.
+pub(super) fn init(InitArgs { name, host, port, node }: &InitArgs) -> Result<(), NodeError> {
+    check_host(host)?;
+    require_unconfigured(node)?;
+    node.create_dir(&node.dir)?;
+    for [keystore, password] in [VALIDATOR_KEY, AGENT_KEY, GATEWAY_KEY].map(|key| key.map(|name| node.dir.join(name))) {
+        if !keystore.exists() {
+            write_key(&keystore, &password, &PrivateKeySigner::random())?;
+        }
+    }
+    if !node.dir.join(API_KEYS_FILE).exists() {
+        write_api_key(&node.dir)?;
+    }
+    let peer_id = load_or_create_node_key(&node.dir.join(NODE_KEY_FILE))?.public().to_peer_id();
+    for name in [VALIDATOR_KEY, AGENT_KEY, GATEWAY_KEY, [API_KEYS_FILE, NODE_KEY_FILE]].concat() {
+        node.hand_over(&node.dir.join(name))?;
+    }
+    let file = MemberFile::sign(name, multiaddress(host, *port, &peer_id.to_string()), &read_keys(node)?);
+    let file = file.map_err(|reason| NodeError::Setting { setting: "host", reason })?;
+    let json = format!("{:#}\n", serde_json::json!(file.statement));
+    let public = PathBuf::from(format!("{name}{MEMBER_FILE_SUFFIX}"));
+    node.write(OWN_FILE, json.as_bytes())?;
+    pervade_fs::replace(&public, json.as_bytes()).map_err(NodeError::file("write", &public))?;
+    print_field("admin", &file.member.admin.to_string());
+    print_field("node", file.address());
+    print_field("secret", &format!("the keys in {}", node.dir.display()));
+    print_field("next", &format!("send {}, which is public, to the other members", public.display()));
+    Ok(())
+}
+
+/// Checks the member's place in a genesis file, and writes the node's settings.
+pub(super) fn join(args: &JoinArgs) -> Result<(), NodeError> {
+    require_unconfigured(&args.node)?;
+    let (own, genesis) = (own_file(&args.node)?, GenesisFile::read(&args.genesis)?);
+    let invalid = |reason: String| NodeError::Argument { name: "GENESIS", reason };
+    let config = genesis.spec.pervade().ok_or_else(|| invalid("is not a Pervade network".into()))?;
+    let name = &own.member.name;
+    if !genesis.founders.contains(&own) && args.checkpoint.is_none() {
+        return Err(invalid(match config.members.iter().any(|member| member.name == *name) {
+            true => format!("lists {name}, but not with the file that this host has signed; have it assembled again"),
+            false => format!("{name} is not a founder; to join a running network, add --checkpoint"),
+        }));
+    }
+    let mut peers = args.peers.clone();
+    if peers.is_empty() {
+        peers.extend(genesis.founders.iter().map(|founder| founder.address().to_owned()));
+    }
+    if peers.is_empty() {
+        let reason = "is required, because the genesis file has no addresses".into();
+        return Err(NodeError::Setting { setting: "peer", reason });
+    }
+    peers.retain(|peer| peer != own.address());
+    args.node.write(GENESIS_FILE, &genesis.json)?;
+    settings::write(args, &own, &peers)?;
+    print_field("genesis", &genesis.spec.genesis_hash().to_string());
+    print_field("settings", &args.node.dir.join(CONFIG_FILE).display().to_string());
+    print_field("next", "check that every member has this genesis hash, and start the node");
+    print_field("then", &format!("connect your shell to it: . {}", args.node.dir.join(CLIENT_FILE).display()));
+    Ok(())
+}
+
+/// Adds a trusted peer to the node's settings.
+pub(super) fn trust(TrustArgs { peer, node }: &TrustArgs) -> Result<(), NodeError> {
+    let file = node.dir.join(CONFIG_FILE);
+    let text = fs::read_to_string(&file).map_err(NodeError::file("read", &file))?;
+    let text = settings::with_trusted_peer(text, peer).map_err(|reason| NodeError::ConfigFile { file, reason })?;
+    node.write(CONFIG_FILE, text.as_bytes())?;
+    print_field("trusted", peer);
+    print_field("next", "pervade admin reload");
+    Ok(())
+}
+
+/// Reads the file that `pervade member init` has signed for this directory.
+pub(super) fn own_file(node: &NodeDir) -> Result<MemberFile, NodeError> {
+    let path = node.dir.join(OWN_FILE).display().to_string();
+    MemberFile::read(&path).map_err(|reason| NodeError::Setting {
+        setting: "dir",
+        reason: format!("{path}: {reason}; run `pervade member init` first"),
+    })
+}
+
+/// Opens the keys of the validator, the agent and the gateway.
+pub(super) fn read_keys(node: &NodeDir) -> Result<[PrivateKeySigner; 3], NodeError> {
+    let read = |[keystore, password]: [&str; 2]| -> Result<PrivateKeySigner, NodeError> {
+        Ok(read_keystore(&node.dir.join(keystore), &read_password(Some(&node.dir.join(password)))?)?)
+    };
+    Ok([read(VALIDATOR_KEY)?, read(AGENT_KEY)?, read(GATEWAY_KEY)?])
+}
+
+fn require_unconfigured(node: &NodeDir) -> Result<(), NodeError> {
+    let file = node.dir.join(CONFIG_FILE);
+    let reason =
+        format!("{} exists; choose another directory, or remove it if this node has never run", file.display());
+    if file.exists() { Err(NodeError::Setting { setting: "dir", reason }) } else { Ok(()) }
+}
