@@ -10,5 +10,6 @@ mod import;
 mod network;
 mod observations;
 mod process;
+mod recovery;
 mod testnet;
 mod validator_changes;

@@ -57,7 +57,7 @@ pub struct Shipment<'a> {
 
 impl<'a> Shipment<'a> {
     /// Deploys, accepts and funds an agreement.
-    async fn agree(
+    pub async fn agree(
         scene: &'a Scene,
         carrier: &'a Member,
         schedule: Schedule,

@@ -8,6 +8,7 @@ mod devices;
 mod leaks;
 mod network;
 mod readers;
+mod restore;
 mod search;
 mod spy;
 mod triggers;

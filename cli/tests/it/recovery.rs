@@ -1,0 +1,134 @@
+//! Tests backups, and the detection of corrupt files.
+use crate::{
+    access::{RunningNode, free_ports, http, succeed},
+    founding::fail,
+};
+use serde_json::json;
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+
+const START: &str = "--config node.toml --metrics 127.0.0.1:0 --rpc.auth=false";
+
+/// Founds a network whose members have these names and directories.
+fn found<const N: usize>(dir: &Path, names: [&str; N]) {
+    for (name, port) in names.into_iter().zip(free_ports::<N>()) {
+        succeed(dir, &format!("member init {name} --host 127.0.0.1 --port {port} --dir {name}"));
+    }
+    let files = names.map(|name| format!("{name}.member.json")).join(" ");
+    let periods = "--block-period-ms 50 --empty-block-period-ms 200";
+    succeed(dir, &format!("genesis new --chain-id 7 {periods} --out genesis.json {files}"));
+    for name in names {
+        succeed(dir, &format!("member join genesis.json --dir {name}"));
+    }
+}
+
+fn start(dir: &Path, name: &str, flags: &str) -> RunningNode {
+    RunningNode::start(&dir.join(name), free_ports::<1>()[0], &format!("{START} {flags}"))
+}
+
+fn wait_for_blocks(node: &RunningNode) {
+    node.wait_until("it has blocks", || node.is_zero("eth_blockNumber") == Some(false));
+}
+
+/// Runs `check` while a bit is flipped at `offset` in every page of a file.
+fn while_damaged(file: &Path, offset: usize, check: impl FnOnce()) {
+    let intact = fs::read(file).unwrap();
+    let mut bytes = intact.clone();
+    bytes.iter_mut().skip(offset).step_by(4_096).for_each(|byte| *byte ^= 1);
+    fs::write(file, bytes).unwrap();
+    check();
+    fs::write(file, intact).unwrap();
+}
+
+#[test]
+fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a"]);
+    let node = start(dir, "a", "--port 0");
+    wait_for_blocks(&node);
+    fs::copy(dir.join("a/data/consensus/signed"), dir.join("a/signed")).unwrap();
+    fail(dir, "backup a/backup --dir a", "inside the node's directories");
+    fail(dir, "backup backup --dir a --datadir elsewhere", "no node has run");
+    let printed = succeed(dir, "backup backup --dir a");
+    assert!(!printed.contains("outside"), "{printed}");
+    fail(dir, "backup backup --dir a", "exists");
+    fail(dir, "restore backup --dir a --yes", "private exists");
+    drop(node);
+    let manifest = fs::read_to_string(dir.join("backup/manifest.json")).unwrap();
+    assert!(["signed", "journal", "/db/"].iter().all(|name| !manifest.contains(name)), "{manifest}");
+    assert_eq!(fs::metadata(dir.join("backup")).unwrap().permissions().mode() & 0o777, 0o700);
+
+    while_damaged(&dir.join("backup/node/nodekey"), 9, || {
+        fail(dir, "restore backup --dir new --yes", "nodekey is missing or damaged");
+    });
+    fail(dir, "restore backup --dir new", "--yes");
+    assert!(!dir.join("new").exists());
+    succeed(dir, "restore backup --dir new --yes");
+    for name in ["validator.json", "nodekey", "gateway.toml", "client.env", "data/private/FORMAT"] {
+        assert_eq!(fs::read(dir.join("new").join(name)).unwrap(), fs::read(dir.join("a").join(name)).unwrap());
+    }
+    for flags in ["--port 0", "--port 0 --validator.unsigned"] {
+        let node = start(dir, "new", flags);
+        node.wait_until("it stops", || node.log().contains("would sign those heights again"));
+    }
+}
+
+#[test]
+fn slow_restored_validators_do_not_take_each_other_for_a_new_network() {
+    let (dir, names) = (tempfile::tempdir().unwrap(), ["a", "b"]);
+    let dir = dir.path();
+    found(dir, names);
+    names.map(|name| start(dir, name, "--syncmode full")).iter().for_each(wait_for_blocks);
+    for name in names {
+        succeed(dir, &format!("backup {name}.backup --dir {name}"));
+        fs::remove_dir_all(dir.join(name)).unwrap();
+        succeed(dir, &format!("restore {name}.backup --dir {name} --yes"));
+    }
+    for node in &names.map(|name| start(dir, name, "--syncmode full")) {
+        node.wait_until("it has warned twice", || node.log().matches("waiting for the heads").count() >= 2);
+    }
+    assert!(names.iter().all(|name| !dir.join(name).join("data/consensus/signed").exists()));
+}
+
+#[test]
+fn corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
+    const CHECK: &str = "datadir check --datadir a/data";
+    let (dir, [port, metrics]) = (tempfile::tempdir().unwrap(), free_ports());
+    let (dir, data) = (dir.path(), dir.path().join("a/data"));
+    found(dir, ["a"]);
+    wait_for_blocks(&start(dir, "a", "--port 0"));
+    // The first run writes the state that the kill has lost, and the second moves it from the log to files.
+    for _ in 0..2 {
+        succeed(dir, "datadir reindex --datadir a/data");
+    }
+    succeed(dir, CHECK);
+    for (file, offset, reason) in [
+        ("private/FORMAT", 9, "FORMAT is corrupt"),
+        ("txpool/transactions.journal", 20, "transactions.journal"),
+        ("consensus/signed", 9, "sign state"),
+        ("gateway/journal.redb", 4_096 + 40, "data/gateway: "),
+    ] {
+        while_damaged(&data.join(file), offset, || fail(dir, CHECK, reason));
+    }
+
+    // The properties of a file name its column.
+    for path in fs::read_dir(data.join("db/db")).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = fs::read(&path).unwrap();
+        let is_history = bytes.windows(12).any(|text| text.starts_with(b"namehistory") && !text.ends_with(b"_"));
+        if is_history && path.extension().is_some_and(|extension| extension == "sst") {
+            bytes[9] ^= 1;
+            fs::write(&path, bytes).unwrap();
+        }
+    }
+    fail(dir, CHECK, "history: database: scan: Corruption");
+    let node = RunningNode::start(dir, port, &format!("--datadir a/data --port 0 --metrics 127.0.0.1:{metrics}"));
+    wait_for_blocks(&node);
+    // Every block writes a slot of this contract.
+    let params = json!([alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS, "0x0", "0x0"]);
+    let query = json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_getStorageAt", "params": params });
+    let response = http(port, "POST /", &query.to_string());
+    assert!(response.contains("-32603"), "{response}");
+    node.wait_until("it counts the error", || {
+        http(metrics, "GET /metrics", "").contains("pervade_corrupt_reads_total{store=\"database\"}")
+    });
+}
