@@ -45,6 +45,8 @@ pub struct MessageOrigin {
     pub topic: String,
     /// The placeholder values that identify the device within a fleet.
     pub variables: Variables,
+    /// Whether the message had to be acknowledged although it is too large even for a dead letter.
+    pub is_discarded: bool,
 }
 
 impl Failure {
@@ -56,7 +58,11 @@ impl Failure {
 
     /// Attributes the failure to one message of a subscription, which continues.
     pub(crate) fn of_message(self, topic: impl Into<String>, variables: Variables) -> Self {
-        Self { transient: true, message: Some(Box::new(MessageOrigin { topic: topic.into(), variables })), ..self }
+        Self {
+            transient: true,
+            message: Some(Box::new(MessageOrigin { topic: topic.into(), variables, is_discarded: false })),
+            ..self
+        }
     }
 
     pub(crate) fn malformed(reason: impl Into<String>) -> Self {

@@ -12,8 +12,10 @@ pub const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// The maximum size of a message that a device publishes. It fits the chain's largest payload (24 KiB) in a signed,
 /// base64-encoded envelope.
 pub const UPLINK_BYTES_MAX: usize = 64 * 1024;
-/// The same limit for MQTT, which cannot refuse a message. The gateway splits or keeps what it has to acknowledge.
-pub const MQTT_UPLINK_BYTES_MAX: usize = 1024 * 1024;
+/// The same limit for brokers, webhooks and decompressed payloads, which can hold a backlog that the gateway splits.
+pub const BACKLOG_BYTES_MAX: usize = 1024 * 1024;
+/// The largest message that is read from a broker, if only to keep it as a dead letter.
+pub const KEPT_BYTES_MAX: usize = UNSETTLED_BYTES_MAX / 2;
 /// The maximum number of delivered but unsettled messages per subscription connection.
 ///
 /// The gateway requests this window from brokers, so it adds to their queue while the journal is stalled. It is also the

@@ -39,14 +39,15 @@ pub struct Subscription {
     messages: mpsc::Receiver<Result<InboundMessage, Failure>>,
     task: JoinHandle<()>,
     established: Arc<AtomicBool>,
-    /// A subscriber that keeps the messages that cannot be unpacked takes this, and applies it itself.
-    pub(crate) unpacker: Unpacker,
+    unpacker: Unpacker,
+    /// Whether the subscriber has taken the unpacker.
+    is_raw: bool,
 }
 
 /// A message that a device published.
 #[derive(Debug)]
 pub struct InboundMessage {
-    /// The payload, at most [`limits::UPLINK_BYTES_MAX`] bytes, or [`limits::MQTT_UPLINK_BYTES_MAX`] over MQTT.
+    /// The payload, at most [`limits::BACKLOG_BYTES_MAX`] bytes once it is unpacked.
     pub body: Bytes,
     /// The media type, if the protocol provides one.
     pub content_type: Option<String>,
@@ -64,6 +65,8 @@ pub struct InboundMessage {
     pub received_at: Instant,
     /// A warning that explains why other messages may have been lost around this one.
     pub loss: Option<&'static str>,
+    /// The reason why the binding could not extract a payload from the body. Unpacking such a message fails.
+    pub(crate) fault: Option<Box<Failure>>,
     /// The handle that acknowledges the message to the broker or device.
     pub ack_handle: AckHandle,
 }
@@ -171,6 +174,12 @@ impl Subscription {
         self
     }
 
+    /// Leaves the unpacking to a subscriber that keeps the messages for which it fails.
+    pub(crate) fn take_unpacker(&mut self) -> Unpacker {
+        self.is_raw = true;
+        std::mem::take(&mut self.unpacker)
+    }
+
     /// Unpacks and decrypts the body of a message, and finds its device if the body names it.
     ///
     /// # Errors
@@ -222,7 +231,7 @@ impl Subscription {
                 delay = delay.saturating_mul(2).min(limits::RECONNECT_DELAY_MAX);
             }
         });
-        Self { messages, task, established, unpacker: Unpacker::default() }
+        Self { messages, task, established, unpacker: Unpacker::default(), is_raw: false }
     }
 }
 
@@ -231,7 +240,7 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.messages.poll_recv(context) {
-            Poll::Ready(Some(Ok(message))) => Poll::Ready(Some(self.open(message))),
+            Poll::Ready(Some(Ok(message))) if !self.is_raw => Poll::Ready(Some(self.open(message))),
             other => other,
         }
     }
@@ -355,6 +364,7 @@ impl AckWindow {
             presence: None,
             received_at: Instant::now(),
             loss: None,
+            fault: None,
             ack_handle,
         }
     }

@@ -16,9 +16,15 @@ impl Unpacker {
         if message.presence.is_some() {
             return Ok(());
         }
+        if let Some(fault) = &message.fault {
+            return Err(Failure::clone(fault));
+        }
+        if message.body.len() > limits::BACKLOG_BYTES_MAX {
+            return Err(Failure::too_large_for(limits::BACKLOG_BYTES_MAX));
+        }
         let mut body = message.body.clone();
         if self.decompresses
-            && let Some(plain) = decompress(&body, limits::UPLINK_BYTES_MAX)?
+            && let Some(plain) = decompress(&body, limits::BACKLOG_BYTES_MAX)?
         {
             body = plain.into();
         }
@@ -26,7 +32,9 @@ impl Unpacker {
             (body, message.content_type) = (decryptor.decrypt(&body)?, None);
         }
         if let Some(field) = &self.device_field {
-            message.variables.push(field.read(&body)?);
+            // A dead letter can have the variable already.
+            let variable = Some(field.read(&body)?).filter(|found| !message.variables.contains(found));
+            message.variables.extend(variable);
         }
         message.body = body;
         Ok(())

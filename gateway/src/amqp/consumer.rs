@@ -30,9 +30,6 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// The largest message that a subscription reads. A message up to this size that is too large for the chain is
-/// dead-lettered. A larger one is not read at all and blocks the queue until an operator removes it.
-const READ_BYTES_MAX: usize = limits::UNSETTLED_BYTES_MAX / 2;
 /// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
 const STREAM_OFFSET: &str = "x-stream-offset";
 /// The interval and the number of the checks for whether the broker has closed the gateway's previous connection.
@@ -51,7 +48,8 @@ pub(super) async fn run_subscription(
     session: &str,
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure> {
-    let meter = MemoryMeter::new(READ_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+    // A larger message is not read at all, and blocks the queue until an operator removes it.
+    let meter = MemoryMeter::new(limits::KEPT_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
     let endpoint = sink.connection.endpoint;
     sink.position
         .take_if(|position| matches!(position, StreamPosition::After { endpoint: other, .. } if *other != endpoint));
@@ -94,7 +92,7 @@ pub(super) async fn run_subscription(
     let mut window = AckWindow::new();
     let mut delivered = BTreeMap::new();
     let mut next_number = 0_u64;
-    let mut waiting: Option<(Delivery, MessageId)> = None;
+    let mut waiting: Option<(Delivery, MessageId, Option<Box<Failure>>)> = None;
     loop {
         tokio::select! {
             delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
@@ -108,29 +106,13 @@ pub(super) async fn run_subscription(
                 };
                 let id = message_id(&delivery, acks.add(delivery.delivery_tag, delivery.redelivered));
                 let received_bytes = delivery.data.len();
-                let unwrapped = match body::unwrap(&mut delivery) {
-                    Ok(()) if delivery.data.len() > limits::UPLINK_BYTES_MAX => {
-                        Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX))
-                    }
-                    unwrapped => unwrapped,
-                };
+                let fault = body::unwrap(&mut delivery).err().map(Box::new);
                 meter.release(received_bytes.saturating_sub(delivery.data.len()));
-                if let Err(problem) = unwrapped {
-                    // The chain cannot accept this message. Dead-letter it to prevent endless redelivery.
-                    acks.settle(delivery.delivery_tag, match id {
-                        // A stream closes the connection of a consumer that rejects a message.
-                        MessageId::Offset(_) => Disposition::Acknowledged,
-                        _ => Disposition::DeadLettered,
-                    });
-                    meter.release(delivery.data.len());
-                    sink.report_error(problem.of_message(delivery.routing_key.as_str(), Vec::new()));
-                } else {
-                    waiting = Some((delivery, id));
-                }
+                waiting = Some((delivery, id, fault));
             }
             permit = sender.reserve(), if waiting.is_some() => {
                 let permit = permit?;
-                if let Some((delivery, id)) = waiting.take() {
+                if let Some((delivery, id, fault)) = waiting.take() {
                     let content_type = content_type(&delivery);
                     let kind = if delivery.redelivered { Redelivered } else { First };
                     let identity = Identity { connection: sink.connection, id, is_redelivered: delivery.redelivered };
@@ -138,7 +120,7 @@ pub(super) async fn run_subscription(
                     next_number = next_number.saturating_add(1);
                     let topic = delivery.routing_key.as_str().to_owned();
                     let message = window.put(delivery.data.into(), content_type);
-                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, ..message }));
+                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, fault, ..message }));
                 }
             }
             settlement = window.settled() => {
@@ -155,6 +137,7 @@ pub(super) async fn run_subscription(
                     (MessageId::Offset(offset), _) => Some(StreamPosition::After { endpoint, offset }),
                     _ => None,
                 };
+                // A stream closes the connection of a consumer that rejects a message.
                 let is_dead = settlement.is_refused && !matches!(id, MessageId::Offset(_));
                 acks.settle(tag, if is_dead { Disposition::DeadLettered } else { Disposition::Acknowledged });
             }

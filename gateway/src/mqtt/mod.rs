@@ -69,7 +69,7 @@ async fn run_subscription(call: Call<'_>, session: &str, sink: &mut Subscription
     let route = Route::new(&context.policy, admitted.target(), &exchange.form, &mut sink.sparkplug)?;
     let opening = async {
         let broker = Broker::of(call);
-        let mut connection = broker.open(Some(&route.session(session)), limits::MQTT_UPLINK_BYTES_MAX).await?;
+        let mut connection = broker.open(Some(&route.session(session)), limits::KEPT_BYTES_MAX).await?;
         sink.connection.is_resumed = connection.terms().is_session_present;
         if std::mem::replace(&mut sink.had_session, true) && !sink.connection.is_resumed {
             sink.loss = Some(if broker.keeps_sessions() { SESSION_LOST_WARNING } else { CLEAN_SESSION_WARNING });

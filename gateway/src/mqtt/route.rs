@@ -1,9 +1,10 @@
 //! Determines the topics of a subscription and attributes incoming messages to things.
 use super::{binding::check_unshared, connection::MqttConnection, packets::MqttMessage, will::Will};
 use crate::{
-    error::Failure,
+    error::{Failure, MessageOrigin},
     filter::{NameRules, TopicFilter},
     identity::Variables,
+    limits::{BACKLOG_BYTES_MAX, KEPT_BYTES_MAX},
     policy::Policy,
     sparkplug::{self, SEQUENCE_TERM, SparkplugEvent, SparkplugHost, TopicScope},
     subscription::{Delivery, Presence, SubscriptionSink},
@@ -14,6 +15,8 @@ use alloy_primitives::{hex, keccak256};
 use bytes::Bytes;
 use std::time::Instant;
 
+const UNBORN: &str = "the Sparkplug data has no birth that defines its metrics; the gateway requests one";
+
 /// A device message that does not have an ack handle yet.
 #[derive(Default)]
 pub(super) struct RoutedMessage {
@@ -23,6 +26,7 @@ pub(super) struct RoutedMessage {
     pub(super) topic: String,
     pub(super) variables: Variables,
     pub(super) presence: Option<Presence>,
+    pub(super) fault: Option<Box<Failure>>,
 }
 
 /// The topics of one subscription, with the filter that maps them to things.
@@ -87,13 +91,19 @@ impl<'a> Route<'a> {
         Failure::rejected(format!("broker rejected the subscription to {topic}: {reason}"))
     }
 
-    /// Reports a problem with one message, unless its topic belongs to none of the route's devices.
-    pub(super) fn report(&self, topic: &str, failure: Failure, sink: &SubscriptionSink) {
+    /// Returns the placeholder values of a topic, unless it belongs to none of the route's devices.
+    fn variables(&self, topic: &str, sink: &SubscriptionSink) -> Option<Variables> {
         let data_topic = sparkplug::data_topic(topic).filter(|_| self.is_sparkplug);
-        let variables = self.names.captures(&self.filter, data_topic.as_deref().unwrap_or(topic));
         // Sparkplug messages of the edge node itself concern all of its devices.
-        if variables.is_some() || sink.sparkplug.as_ref().is_some_and(|host| host.is_concerned(topic)) {
-            sink.report_error(failure.of_message(topic, variables.unwrap_or_default()));
+        let of_node = || sink.sparkplug.as_ref()?.is_concerned(topic).then(Variables::new);
+        self.names.captures(&self.filter, data_topic.as_deref().unwrap_or(topic)).or_else(of_node)
+    }
+
+    /// Reports a message that was too large to read.
+    pub(super) fn report_discarded(&self, topic: String, sink: &SubscriptionSink) {
+        if let Some(variables) = self.variables(&topic, sink) {
+            let message = Some(Box::new(MessageOrigin { topic, variables, is_discarded: true }));
+            sink.report_error(Failure { message, ..Failure::too_large_for(KEPT_BYTES_MAX) });
         }
     }
 
@@ -145,9 +155,21 @@ impl<'a> Route<'a> {
             (false, false) => Delivery::First,
         };
         if let Some(host) = &mut sink.sparkplug {
-            let events = host.handle_message(&message.topic, &message.payload, Instant::now());
-            let events = events.map_err(|failure| self.report(&message.topic, failure, sink)).unwrap_or_default();
-            let messages = self.handle_events(connection, events, sink).await?;
+            let events = match message.payload.len() {
+                ..=BACKLOG_BYTES_MAX => host.handle_message(&message.topic, &message.payload, Instant::now()),
+                _ => Err(Failure::too_large_for(BACKLOG_BYTES_MAX)),
+            };
+            let fault = match &events {
+                Ok(events) => events.contains(&SparkplugEvent::Unborn).then(|| Failure::malformed(UNBORN)),
+                Err(failure) => Some(failure.clone()),
+            };
+            let mut messages = self.handle_events(connection, events.unwrap_or_default(), sink).await?;
+            if let Some(fault) = fault
+                && let Some(variables) = self.variables(&message.topic, sink)
+            {
+                let (topic, body, fault) = (message.topic, message.payload, Some(Box::new(fault)));
+                messages.push(RoutedMessage { body, topic, variables, fault, ..RoutedMessage::default() });
+            }
             return Ok(messages.into_iter().map(|routed| RoutedMessage { delivery, ..routed }).collect());
         }
         let will_variables = self.will.topic.as_ref().and_then(|will| self.names.captures(will, &message.topic));
@@ -165,7 +187,15 @@ impl<'a> Route<'a> {
             }
             (Some(variables), _) => {
                 let MqttMessage { topic, payload: body, content_type, .. } = message;
-                return Ok(vec![RoutedMessage { body, content_type, delivery, topic, variables, presence: None }]);
+                return Ok(vec![RoutedMessage {
+                    body,
+                    content_type,
+                    delivery,
+                    topic,
+                    variables,
+                    presence: None,
+                    fault: None,
+                }]);
             }
             (None, Some(variables)) => (variables, self.will.presence(&message.payload)),
             (None, None) => {
@@ -195,6 +225,7 @@ impl<'a> Route<'a> {
                 SparkplugEvent::Death { topic } => {
                     (topic, RoutedMessage { presence: Some(Presence::Offline), ..RoutedMessage::default() })
                 }
+                SparkplugEvent::Unborn => continue,
                 SparkplugEvent::Gap { topic, missing } => {
                     let reason = format!(
                         "{missing} of the edge node's messages were lost before this one, as its sequence numbers \
@@ -208,7 +239,7 @@ impl<'a> Route<'a> {
                 SparkplugEvent::Rebirth { topic, payload, is_repeated } => {
                     if is_repeated {
                         sink.report_error(Failure::malformed(format!(
-                            "dropping data: no birth after a rebirth request to {topic}; restart the edge node"
+                            "cannot read data: no birth after a rebirth request to {topic}; restart the edge node"
                         )));
                     }
                     match allow(self.policy, self.target, &topic) {

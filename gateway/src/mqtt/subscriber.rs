@@ -7,7 +7,6 @@ use super::{
 use crate::{
     error::Failure,
     identity::{Identity, MessageId},
-    limits,
     subscription::{AckWindow, InboundMessage, SubscriptionSink},
 };
 use futures_util::FutureExt;
@@ -57,9 +56,9 @@ pub(super) async fn run(
                         identity = Identity { connection: sink.connection, id, is_redelivered: message.dup };
                         waiting = route_message(&mut connection, &route, message, sink).await?;
                     }
-                    // The chain cannot accept this message. Acknowledge it to prevent endless redelivery.
+                    // MQTT cannot hand a message back, and would deliver this one again without end.
                     Incoming::TooLarge { id, topic } => {
-                        route.report(&topic, Failure::too_large_for(limits::MQTT_UPLINK_BYTES_MAX), sink);
+                        route.report_discarded(topic, sink);
                         connection.acknowledge(&[id]).await?;
                     }
                     Incoming::Subscribed { .. } => {
@@ -72,11 +71,11 @@ pub(super) async fn run(
             }
             permit = sender.reserve(), if !waiting.is_empty() && !window.is_full() => {
                 let permit = permit?;
-                if let Some((RoutedMessage { body, content_type, delivery, topic, variables, presence }, id)) = waiting.pop_front() {
+                if let Some((RoutedMessage { body, content_type, delivery, topic, variables, presence, fault }, id)) = waiting.pop_front() {
                     unsettled.0.push_back((id, false));
                     let loss = sink.loss.take();
                     let message = window.put(body, content_type);
-                    permit.send(Ok(InboundMessage { delivery, identity, topic, variables, presence, loss, ..message }));
+                    permit.send(Ok(InboundMessage { delivery, identity, topic, variables, presence, loss, fault, ..message }));
                     if let MessageId::Packet { is_continued, .. } = &mut identity.id {
                         *is_continued = true;
                     }
@@ -112,13 +111,9 @@ async fn route_message(
     message: MqttMessage,
     sink: &mut SubscriptionSink,
 ) -> Result<VecDeque<(RoutedMessage, u16)>, Failure> {
-    let (id, mut messages) = (message.id, VecDeque::new());
-    for routed in route.handle_message(connection, message, sink).await? {
-        match routed.body.len() > limits::MQTT_UPLINK_BYTES_MAX {
-            true => route.report(&routed.topic, Failure::too_large_for(limits::MQTT_UPLINK_BYTES_MAX), sink),
-            false => messages.push_back((routed, 0)),
-        }
-    }
+    let id = message.id;
+    let routed = route.handle_message(connection, message, sink).await?;
+    let mut messages: VecDeque<_> = routed.into_iter().map(|routed| (routed, 0)).collect();
     match messages.back_mut() {
         Some((_, last)) => *last = id,
         None => connection.acknowledge(&[id]).await?,

@@ -56,6 +56,8 @@ pub(crate) enum SparkplugEvent {
     Data { topic: String, payload: Vec<u8> },
     /// The edge node or device with this data topic is offline.
     Death { topic: String },
+    /// The message is data that cannot be read, because its birth is missing or outdated.
+    Unborn,
     /// Messages of the edge node were lost before the one on this topic.
     Gap { topic: String, missing: u8 },
     /// A rebirth request that the caller must publish because a birth or a change is missing.
@@ -264,8 +266,7 @@ impl SparkplugHost {
                 let birth = self.nodes.get(&key).and_then(|node| node.births.get(topic.device));
                 match birth.filter(|birth| !birth.is_outdated).map(|birth| birth.complete(&mut message)).transpose()? {
                     Some(true) => Ok(data_events(topic, message)),
-                    // The data can be dropped because the requested birth contains the current values.
-                    _ => Ok(self.request_rebirth(topic, now).into_iter().collect()),
+                    _ => Ok(self.request_rebirth(topic, now).into_iter().chain([SparkplugEvent::Unborn]).collect()),
                 }
             }
             "NDEATH" | "DDEATH" => {

@@ -61,11 +61,13 @@ fn rate_limits_rebirth_requests() {
     assert_eq!(host.on_connect(now), []);
     let mut at = |time: Duration| host.handle_message("spBv1.0/plant/DDATA/line-1/lathe", DATA, now + time).unwrap();
     let events = at(Duration::ZERO);
-    let [SparkplugEvent::Rebirth { topic, payload, is_repeated: false }] = &events[..] else { panic!("{events:?}") };
+    let [SparkplugEvent::Rebirth { topic, payload, is_repeated: false }, SparkplugEvent::Unborn] = &events[..] else {
+        panic!("{events:?}")
+    };
     assert_eq!(topic, "spBv1.0/plant/NCMD/line-1");
     let metric = Payload::decode(&payload[..]).unwrap().metrics.remove(0);
     assert_eq!((metric.name.as_deref(), metric.boolean_value), (Some(REBIRTH.as_bytes()), Some(true)));
-    assert_eq!((at(REBIRTH_INTERVAL - Duration::from_millis(1)).len(), at(REBIRTH_INTERVAL).len()), (0, 1));
+    assert_eq!((at(REBIRTH_INTERVAL - Duration::from_millis(1)).len(), at(REBIRTH_INTERVAL).len()), (1, 2));
 }
 
 fn numbered(payload: &[u8], seq: u64) -> Vec<u8> {
@@ -119,7 +121,11 @@ fn edge_node_death_covers_devices_unless_outdated() {
     assert_eq!(handle_message(&mut host, "DDEATH/line-1/saw", &[]), [dead("DDATA/line-1/saw")]);
     assert_eq!(handle_message(&mut host, "NDEATH/line-1", &death(255)), []);
     assert!(matches!(host.on_connect(Instant::now())[..], [SparkplugEvent::Rebirth { .. }]));
-    assert_eq!(handle_message(&mut host, "DDATA/line-1/mill", DATA), [], "its aliases may have changed");
+    assert_eq!(
+        handle_message(&mut host, "DDATA/line-1/mill", DATA),
+        [SparkplugEvent::Unborn],
+        "its aliases may have changed"
+    );
     handle_message(&mut host, "NBIRTH/line-1", BIRTH);
     let all = ["NDATA/line-1", "DDATA/line-1/lathe", "DDATA/line-1/mill"].map(dead);
     assert_eq!(handle_message(&mut host, "NDEATH/line-1", &death(1)), all);

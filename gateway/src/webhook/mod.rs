@@ -21,7 +21,7 @@ pub(crate) use server::WebhookSettings;
 use crate::{
     binding::{Binding, Call},
     config::Settings,
-    error::{Failure, FailureCode, GatewayError},
+    error::{Failure, GatewayError},
     exchange::{BindingContext, BindingResponse},
     filter::TopicFilter,
     identity::{Identity, MessageId, Variables},
@@ -156,20 +156,19 @@ async fn forward(mut received: mpsc::Receiver<Post>, sink: &SubscriptionSink) ->
         tokio::select! {
             next = next, if !window.is_full() => {
                 let (permit, post) = next?;
-                let Post { body, content_type, path, variables, key, accepted } =
+                let Post { body, fault, content_type, path, variables, key, accepted } =
                     post.ok_or_else(|| Failure::unreachable("the webhook was removed"))?;
                 match body {
                     Ok(body) => {
                         let id = key.map_or(MessageId::None, MessageId::Keyed);
                         let identity = Identity { connection: sink.connection, id, is_redelivered: false };
-                        permit.send(Ok(InboundMessage { identity, topic: path, variables, ..window.put(body, content_type) }));
+                        permit.send(Ok(InboundMessage { identity, topic: path, variables, fault, ..window.put(body, content_type) }));
                         waiting.insert(next_number, accepted);
                         next_number = next_number.saturating_add(1);
                     }
                     Err(failure) => {
-                        let fits = failure.code != FailureCode::TooLarge;
                         permit.send(Err(failure.of_message(path, variables)));
-                        let _ = accepted.send(fits);
+                        let _ = accepted.send(false);
                     }
                 }
             }
@@ -185,8 +184,10 @@ async fn forward(mut received: mpsc::Receiver<Post>, sink: &SubscriptionSink) ->
 
 /// An authenticated request on its way to the journal.
 struct Post {
-    /// The message, or the reason why the request has none that the gateway can use.
+    /// The message, or the failure if it is too large to read.
     body: Result<Bytes, Failure>,
+    /// The reason why the message does not have its sender's format.
+    fault: Option<Box<Failure>>,
     content_type: Option<String>,
     path: String,
     variables: Variables,

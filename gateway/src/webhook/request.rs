@@ -151,27 +151,28 @@ fn is_authorized(route: &Route, head: &Parts) -> bool {
 async fn receive(matched: Matched, head: &Parts, body: Incoming) -> Outcome {
     let Matched { route, path, variables } = matched;
     let Ok(_permit) = route.requests.try_acquire() else { return Outcome::Busy };
-    let body = match timeout(limits::WEBHOOK_READ_TIMEOUT, Limited::new(body, limits::UPLINK_BYTES_MAX).collect()).await
-    {
-        Ok(Ok(_)) if head.method == Method::GET => Ok(query_message(head)),
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX)),
-        _ => return Outcome::Incomplete,
-    };
+    let body =
+        match timeout(limits::WEBHOOK_READ_TIMEOUT, Limited::new(body, limits::BACKLOG_BYTES_MAX).collect()).await {
+            Ok(Ok(_)) if head.method == Method::GET => Ok(query_message(head)),
+            Ok(Ok(body)) => Ok(body.to_bytes()),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Failure::too_large_for(limits::BACKLOG_BYTES_MAX)),
+            _ => return Outcome::Incomplete,
+        };
     let named = KEY_HEADERS.iter().find_map(|name| head.headers.get(*name)).map(HeaderValue::as_bytes);
     // An uplink has its own ID and time, so equal bytes are a retry.
     let key = named.or(route.sender.and(body.as_deref().ok())).map(|key| fingerprint([key]));
-    let body = match (route.sender, body) {
+    let (body, fault) = match (route.sender, body) {
         (Some(sender), Ok(body)) => match sender.message(query(head, "event").as_deref(), &body).transpose() {
-            Some(message) => message.map(Bytes::from),
+            Some(Ok(message)) => (Ok(Bytes::from(message)), None),
+            Some(Err(fault)) => (Ok(body), Some(Box::new(fault))),
             None => return Outcome::Ignored,
         },
-        (_, body) => body,
+        (_, body) => (body, None),
     };
     let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let content_type = content_type.filter(|value| value.len() <= limits::NAME_BYTES_MAX).map(str::to_owned);
     let (accepted, is_accepted) = oneshot::channel();
-    if route.posts.try_send(Post { body, content_type, path, variables, key, accepted }).is_err() {
+    if route.posts.try_send(Post { body, fault, content_type, path, variables, key, accepted }).is_err() {
         return Outcome::Busy;
     }
     match timeout(limits::WEBHOOK_JOURNAL_TIMEOUT, is_accepted).await {

@@ -297,7 +297,7 @@ async fn slow_rabbitmq_redelivers_messages_until_accepted() {
     message(&mut events).await.ack_handle.accept();
     let channel = broker.device().await;
     let options = BasicPublishOptions::default();
-    let large = vec![b'a'; 64 * 1024 + 1];
+    let large = vec![b'a'; 1024 * 1024 + 1];
     channel.basic_publish("".into(), "opened".into(), options, &large, BasicProperties::default()).await.unwrap();
     let failure = events.next().await.unwrap().unwrap_err();
     assert_eq!((failure.code, failure.transient), (FailureCode::TooLarge, true), "{failure}");

@@ -6,7 +6,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use pervade_gateway::{
     Assignment, Bindings, DescriptionOrigin, FailureCode, MessageId, Operation, SecretHash, Subscription, Thing,
-    limits::{UPLINK_BYTES_MAX, WEBHOOK_CONNECTIONS_MAX, WEBHOOK_HEAD_BYTES_MAX, WEBHOOK_REQUESTS_MAX},
+    limits::{BACKLOG_BYTES_MAX, WEBHOOK_CONNECTIONS_MAX, WEBHOOK_HEAD_BYTES_MAX, WEBHOOK_REQUESTS_MAX},
 };
 use serde_json::{Value, json};
 use tokio::{
@@ -157,8 +157,9 @@ async fn finds_the_device_in_the_path_or_the_body_and_never_fails_for_a_bad_payl
     let post = |event: &str, body: &str| site.post(&format!("/{id}/up?event={event}"), AUTHORIZED, body);
     let uplink = r#"{"deviceInfo": {"devEui": "0A"}, "fPort": 1, "data": "AQ==", "rxInfo": []}"#;
     assert_eq!(post("join", uplink).await.unwrap(), 200);
-    assert_eq!(post("up", "not JSON").await.unwrap(), 200);
+    let response = post("up", "not JSON");
     let failure = by_body.next().await.unwrap().unwrap_err();
+    assert_eq!(response.await.unwrap(), 200);
     assert!(failure.code == FailureCode::Malformed && failure.message.is_some(), "{failure}");
     let _response = post("up", uplink);
     let received = message(&mut by_body).await;
@@ -170,9 +171,9 @@ async fn finds_the_device_in_the_path_or_the_body_and_never_fails_for_a_bad_payl
 async fn enforces_the_size_limits() {
     let site = Site::start("").await;
     let (mut events, path) = (site.subscribe(&plain(), THING, "up").await, format!("/{THING}/up"));
-    let _largest = site.post(&path, AUTHORIZED, vec![b'a'; UPLINK_BYTES_MAX]);
-    assert_eq!(message(&mut events).await.body.len(), UPLINK_BYTES_MAX);
-    assert_eq!(site.post(&path, AUTHORIZED, vec![b'a'; UPLINK_BYTES_MAX + 1]).await.unwrap(), 413);
+    let _largest = site.post(&path, AUTHORIZED, vec![b'a'; BACKLOG_BYTES_MAX]);
+    assert_eq!(message(&mut events).await.body.len(), BACKLOG_BYTES_MAX);
+    assert_eq!(site.post(&path, AUTHORIZED, vec![b'a'; BACKLOG_BYTES_MAX + 1]).await.unwrap(), 413);
     assert_eq!(events.next().await.unwrap().unwrap_err().code, FailureCode::TooLarge);
     let padded = |bytes: usize| site.post(&path, &format!("X: {}\r\n", "a".repeat(bytes)), "");
     assert_eq!(padded(WEBHOOK_HEAD_BYTES_MAX - 200).await.unwrap(), 401);

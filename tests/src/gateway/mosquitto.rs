@@ -93,7 +93,7 @@ impl Mosquitto {
     pub async fn publish_each(&self, messages: Vec<(String, Vec<u8>)>) -> eyre::Result<()> {
         let device = format!("device-{}", self.devices.fetch_add(1, Ordering::Relaxed));
         let mut options = MqttOptions::new(device, "127.0.0.1", self.port);
-        options.set_inflight(IN_FLIGHT).set_max_packet_size(1 << 20, 1 << 20);
+        options.set_inflight(IN_FLIGHT).set_max_packet_size(1 << 20, 16 << 20);
         let (client, mut events) = AsyncClient::new(options, usize::from(IN_FLIGHT));
         let mut waiting = messages.len();
         let sender = tokio::spawn(async move {

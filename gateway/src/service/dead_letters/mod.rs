@@ -45,6 +45,9 @@ pub(crate) struct Letter {
     pub(crate) is_exclusive: bool,
     /// Whether the payload has yet to be decompressed, decrypted or searched for its device.
     pub(crate) is_packed: bool,
+    /// Whether the payload is not what a mapping reads, and is only kept for the operator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_opaque: bool,
     pub(crate) payload: Bytes,
 }
 
@@ -138,6 +141,12 @@ impl DeadLetters {
                 let _ = queue.send(((of, Record { possible_duplicate, content }), ack));
             }
         })
+    }
+
+    /// Counts an acknowledged message that the store cannot take as evicted.
+    pub(crate) fn count_lost(&self, source: B256) {
+        count_messages("evicted", 1);
+        self.shared.status.count(source, |counts| counts.evicted += 1);
     }
 
     /// Returns the private streams that have letters.

@@ -181,8 +181,9 @@ impl Intake {
             variables: message.variables.clone(),
             is_exclusive: message.identity.connection.is_exclusive
                 && !matches!(message.identity.id, MessageId::Offset(_)),
-            is_packed: false,
+            is_opaque: message.fault.is_some(),
             payload: Bytes::copy_from_slice(&message.body),
+            ..Letter::default()
         }
     }
 }

@@ -143,6 +143,7 @@ impl Intake {
         let now_ms = self.to.journal.now_ms();
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
+        let packed = message.body.clone();
         if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
             let (reason, is_too_large) =
                 (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
@@ -161,7 +162,12 @@ impl Intake {
             Err(reason) => {
                 let is_too_large =
                     is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
-                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: false });
+                // The connection's window bounds only the size in which messages have arrived.
+                let is_packed = packed.len() < message.body.len();
+                if is_packed {
+                    message.body = packed;
+                }
+                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed });
             }
         };
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());

@@ -108,6 +108,7 @@ impl ReplayOrder {
                 // An earlier order may have chosen another gateway.
                 *is_possible_duplicate |= chosen.is_some();
                 chosen.is_none_or(|chosen| chosen == own)
+                    && !letter.is_opaque
                     && letter.arrived_at_ms <= self.until_ms
                     && *letter.affordance == *feed.affordance
             });

@@ -100,7 +100,7 @@ impl SubscriptionTask {
         intake: &mut Intake,
         mut in_progress: Option<Arc<()>>,
     ) {
-        *self.feed.unpacker.lock() = Some(Arc::new(std::mem::take(&mut messages.unpacker)));
+        *self.feed.unpacker.lock() = Some(Arc::new(messages.take_unpacker()));
         let (started, started_ms, mut was_connected) = (Instant::now(), self.to.journal.now_ms(), false);
         loop {
             let is_connected = messages.is_connected();
@@ -136,6 +136,9 @@ impl SubscriptionTask {
                 }
                 Err(Failure { message: Some(message), reason, code, .. }) => {
                     count_messages("rejected", 1);
+                    if message.is_discarded {
+                        self.to.dead_letters.count_lost(self.feed.source);
+                    }
                     let reason = self.feed.conceal(code, reason);
                     self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), &reason);
                     self.to.status.count_received(self.feed.source, reason);

@@ -111,3 +111,21 @@ async fn private_letters_stay_private_and_are_erased_with_their_device() -> eyre
     testbed.run("thing remove urn:x:{{N}}")?;
     wait_until("the erasure", async || Ok(files()?.next().is_none())).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_binding_cannot_read_is_kept_or_counted_as_evicted() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, mapping) = (&start(dir.path()).await?, mapping(dir.path(), "v")?);
+    testbed.run(&format!("thing add urn:x:edge --mqtt BROKER/spBv1.0/g/NDATA/n {mapping}"))?;
+    // The first is not Sparkplug, and the second has no birth.
+    for payload in [r#"{"v":1}"#, "\x12\x04\x10\x01\x50\x07"] {
+        testbed.publish("spBv1.0/g/NDATA/n", payload).await?;
+    }
+    explained(testbed, "urn:x:edge", |output| output.contains("2 kept")).await?;
+    assert!(testbed.run("thing replay urn:x:edge")?.contains("0 replayed since its start, 2 still kept"));
+    testbed.run(&format!("thing add urn:x:a --mqtt BROKER/a {mapping}"))?;
+    for bytes in [(8 << 20) + 4_096, 8 << 20] {
+        testbed.publish("a", vec![b'a'; bytes]).await?;
+    }
+    explained(testbed, "urn:x:a", |output| output.contains("1 kept, 0 replayed, 1 evicted")).await
+}

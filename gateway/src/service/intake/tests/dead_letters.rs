@@ -91,7 +91,7 @@ async fn private_letters_need_the_secret_and_keep_what_cannot_be_unpacked() {
     let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
     let unpacker = Some(Arc::new(Unpacker { decompresses: true, ..Unpacker::default() })).into();
     let mut bomb = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    std::io::Write::write_all(&mut bomb, &vec![b' '; crate::limits::UPLINK_BYTES_MAX + 1]).unwrap();
+    std::io::Write::write_all(&mut bomb, &vec![b' '; crate::limits::BACKLOG_BYTES_MAX + 1]).unwrap();
     let (bomb, feed) =
         (bomb.finish().unwrap(), Feed { private: Some(private.clone()), unpacker, ..feed(json!({"value": "$.a"})) });
     let letters = receive(directory.path(), feed, &[&bomb]).await.dead_letters;
