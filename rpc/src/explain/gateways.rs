@@ -145,8 +145,9 @@ impl Reports {
         let thing = &device.thing;
         let of = |status: &GatewayStatus| {
             if let Some(waiting) = status.waiting.values().find(|waiting| waiting.fleet == thing.thing) {
-                let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`";
-                return problem(format!("device {} is not enrolled, so its messages are dropped", waiting.id), fix);
+                let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`; \
+                           then publish the kept messages with `pervade thing replay`";
+                return problem(format!("device {} is not enrolled, so its messages are not published", waiting.id), fix);
             }
             let mut streams = status.streams.iter().filter(|stream| stream.id == device.stream);
             streams.find_map(|stream| held_back(status, &stream.problem)).or_else(|| blocked(status, thing.owner))

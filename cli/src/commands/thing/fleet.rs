@@ -250,7 +250,10 @@ async fn show(args: &NameArgs) -> Result<(), NodeError> {
     }
     for device in waiting(&node, name).await? {
         let values: Vec<_> = device.values.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        print_field("waiting", &format!("{}  {}, messages dropped: {}", values.join(","), device.id, device.messages));
+        print_field(
+            "waiting",
+            &format!("{}  {}, messages not published: {}", values.join(","), device.id, device.messages),
+        );
     }
     Ok(())
 }

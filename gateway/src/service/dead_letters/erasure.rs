@@ -54,6 +54,6 @@ pub(super) fn covers(tombstone: &Tombstone, definition: &Definition, letter: &Le
     if tombstone.device.is_zero() {
         return day <= tombstone.lastDay;
     }
-    let id = fleet::instance_id(&definition.id, &letter.variables).ok();
+    let id = letter.private_device.clone().or_else(|| fleet::instance_id(&definition.id, &letter.variables).ok());
     id.is_none_or(|id| definition.device(&id).tag == tombstone.device)
 }

@@ -41,6 +41,9 @@ pub(crate) struct Letter {
     pub(crate) affordance: String,
     pub(crate) topic: String,
     pub(crate) variables: Variables,
+    /// The ID of the device, if the message comes from the journal of a private stream, which keeps no variables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) private_device: Option<String>,
     /// Whether no other gateway has received the message.
     pub(crate) is_exclusive: bool,
     /// Whether the payload has yet to be decompressed, decrypted or searched for its device.

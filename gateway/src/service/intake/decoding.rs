@@ -30,7 +30,7 @@ const UNMATCHED: &str = "the payload matches no rule of the mapping";
 
 /// The result of decoding a message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Decoded {
+pub(crate) enum Decoded {
     /// The message is fine, or does not use the subscription's mapping. It has parts if it had to be split.
     Usable(Vec<Bytes>),
     TooLarge,
@@ -47,7 +47,7 @@ pub(super) struct Unpublishable {
     pub(super) is_packed: bool,
 }
 
-fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journal) -> Decoded {
+pub(crate) fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journal) -> Decoded {
     let signed = envelope::read(body, feed.source).ok();
     let (payload, time_ms) = match &signed {
         Some(signed) if signed.mappingId == feed.mapping => (&signed.payload[..], signed.observedAtMs),

@@ -12,6 +12,7 @@ mod repeats;
 mod replay;
 mod split;
 
+pub(crate) use decoding::{Decoded, decode};
 pub use replay::ReplayOrder;
 
 use super::{
@@ -31,7 +32,7 @@ use crate::{
     },
 };
 use alloy_primitives::{B256, Bytes};
-use decoding::{Decoded, INDIVISIBLE, Unpublishable};
+use decoding::{INDIVISIBLE, Unpublishable};
 use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
@@ -57,12 +58,14 @@ pub(crate) struct Destinations {
     pub(crate) cache: Arc<Mutex<MessageCache>>,
     pub(crate) status: StatusBoard,
     pub(crate) dead_letters: DeadLetters,
+    /// The time at which this process has opened the journal, in Unix milliseconds.
+    pub(crate) started_at_ms: u64,
 }
 
 impl Destinations {
     pub(crate) fn new(journal: Journal, status: StatusBoard) -> Self {
         let dead_letters = DeadLetters::start(journal.directory(), status.clone());
-        Self { journal, cache: Arc::default(), status, dead_letters }
+        Self { started_at_ms: journal.now_ms(), journal, cache: Arc::default(), status, dead_letters }
     }
 }
 

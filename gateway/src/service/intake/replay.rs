@@ -4,7 +4,8 @@
 //! mapping. The copy has another ID, so no measurement of the original counts them.
 use super::{Destinations, Intake, decoding::Decoded};
 use crate::{
-    InboundMessage,
+    InboundMessage, Thing,
+    identity::fingerprint,
     journal::{Append, JournaledMessage},
     service::{
         chain::Chain,
@@ -17,7 +18,8 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn};
+use pervade_contracts::{ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn}, fleet};
+use pervade_private_streams::Message;
 use pervade_rpc_types::REPLAY_DESCRIPTION;
 use pervade_semantics::WorkCounter;
 use serde::{Deserialize, Serialize};
@@ -45,6 +47,10 @@ impl ReplayOrder {
     /// The name of the member.
     pub const TERM: &str = "pervade:replay";
 
+    pub(crate) fn of(thing: &Thing) -> Option<Self> {
+        Self::deserialize(thing.member(Self::TERM)?).ok()
+    }
+
     /// Returns the call that defines the marked copy of the mapping `id`, or `None` if its document is not a JSON object.
     pub fn marked_copy(id: B256, mapping: &mappingOfReturn) -> Option<defineMappingCall> {
         let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_slice(&mapping.program).ok()?;
@@ -61,7 +67,7 @@ impl ReplayOrder {
     /// # Errors
     /// Returns an error if the node or the disk fails. Another call continues the replay.
     pub(crate) async fn run(&self, feed: &Feed, to: &Destinations, chain: &Chain, own: Address) -> io::Result<()> {
-        let Some(&copy) = self.mappings.get(&feed.mapping) else { return Ok(()) };
+        let Some(copy) = feed.replay_mapping else { return Ok(()) };
         if !to.dead_letters.files(feed.source).await?.is_empty() {
             let fetch = |id| async move {
                 let call = mappingOfCall { mappingId: id };
@@ -134,8 +140,12 @@ impl Intake {
         if !dead_letters.mark(file, offsets.clone()).await? {
             return Err(io::Error::other("dead letters were removed during their replay"));
         }
+        // Letters are not stored in the order of their arrival, and times never run backward within a feed.
+        usable.sort_by_key(|(stored, _)| stored.letter.arrived_at_ms);
+        let first_ms = usable.first().map_or(0, |(stored, _)| stored.letter.arrived_at_ms);
+        let feed = fingerprint([self.feed.affordance.as_bytes(), first_ms.to_be_bytes().as_slice()]) as u32;
         for (StoredLetter { letter, is_possible_duplicate, .. }, (entry, parts)) in usable {
-            let entry = Some(JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, ..entry });
+            let entry = Some(JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, feed, ..entry });
             journal.append(self.feed.tenant, Append { parts, entry, feed: None, on_synced: Box::new(|| ()) }).await;
         }
         journal.flush().await;
@@ -153,9 +163,11 @@ impl Intake {
             self.unpack(&mut message).ok()?;
         }
         // A signature covers the mapping, so the gateway attests the bare payload instead.
-        let is_plain_thing = self.feed.private.is_none() && !self.feed.is_fleet;
-        while let Ok(signed) = envelope::read(&message.body, self.feed.source) {
-            message.body = (is_plain_thing && signed.thing == self.feed.source).then_some(signed.payload.0)?;
+        let id = fleet::instance_id(&self.feed.id, &message.variables).ok().filter(|_| self.feed.is_fleet);
+        let thing = id.map_or(self.feed.source, |id| fleet::instance_name(self.feed.source, &id));
+        while let Ok(signed) = envelope::read(&message.body, thing) {
+            // The readers of a private device that has a key reject its unsigned messages.
+            message.body = (self.feed.private.is_none() && signed.thing == thing).then_some(signed.payload.0)?;
         }
         // A meter's key is bound to its mapping, so the chain would reject the record and the letter would be lost.
         let read =
@@ -164,6 +176,11 @@ impl Intake {
             return None;
         }
         let Decoded::Usable(parts) = self.decode(&message, letter.arrived_at_ms).await else { return None };
+        if let Some(id) = letter.private_device.clone() {
+            let (time_ms, mapping) = (letter.arrived_at_ms, self.feed.mapping);
+            let message = Message { time_ms, mapping, payload: message.body.into(), ..Message::default() };
+            return Some((JournaledMessage::private(self.feed.tenant, self.feed.source, id, message), parts));
+        }
         Some((self.convert(&mut message, &parts, letter.arrived_at_ms).ok()??, parts))
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!  entry ──► enrolled? ──yes──► with the topic's values? ──yes─────────────► checked
 //!               └─no──► allowed by the enrollment rule? ──yes──────────────► checked; its batch enrolls the device
-//!                                   └──no──► listed as waiting; the message is dropped
+//!                                   └──no──► listed as waiting; the message becomes a dead letter
 //! ```
 use super::{ServiceState, Session};
 use crate::{
@@ -161,6 +161,8 @@ impl Session {
             let gateways = state.subscriptions.gateways(*source);
             known.rank = rotation::rank((*source).into(), 0, gateways, state.own).unwrap_or_default();
         }
+        let unpublished: Vec<_> = dropped.iter().map(|(entry, _)| JournaledMessage::clone(entry)).collect();
+        state.subscriptions.keep(&unpublished).await;
         state.journal.remove(dropped.iter().map(|(entry, _)| entry.number).collect()).await?;
         for (entry, admission) in dropped {
             match admission {

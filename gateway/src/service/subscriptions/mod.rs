@@ -2,12 +2,13 @@
 mod assignments;
 mod shares;
 mod task;
+mod unpublished;
 
 pub(super) use assignments::StoredThing;
 
 use super::{
     chain::{Chain, RegisteredThing},
-    intake::Destinations,
+    intake::{Destinations, ReplayOrder},
     limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
     ownership::{OwnedThing, Ownership},
     private::PrivateFeed,
@@ -54,6 +55,8 @@ pub(crate) struct Feed {
     pub(crate) mapping: B256,
     /// That mapping, once it has been read from the chain.
     pub(crate) decoder: OnceLock<Mapping>,
+    /// The marked copy of the mapping, if the owner has ordered a replay.
+    pub(crate) replay_mapping: Option<B256>,
     /// Whether a message that repeats a recent one, including its timestamps, is dropped.
     pub(crate) drops_repeats: bool,
     /// The steps that precede decoding, once a form has been chosen.
@@ -379,6 +382,7 @@ impl SubscriptionManager {
             let salt = private.map(|private| format!(" {}", private.salt)).unwrap_or_default();
             let gateway = format!("{} {id} {tenant}{salt}", self.session_account());
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
+            let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
             let feed = Arc::new(Feed {
                 key: FeedId(name.first_chunk().copied().unwrap_or_default()),
                 source: id,
@@ -387,7 +391,8 @@ impl SubscriptionManager {
                 tenant,
                 owner: subscribed.principal.owner,
                 affordance: affordance.as_str().into(),
-                mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
+                mapping,
+                replay_mapping: ReplayOrder::of(&thing).and_then(|order| order.mappings.get(&mapping).copied()),
                 decoder: OnceLock::new(),
                 drops_repeats: thing
                     .member(operation.affordances())

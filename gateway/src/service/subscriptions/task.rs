@@ -13,7 +13,6 @@ use crate::{
 };
 use alloy_primitives::Address;
 use pervade_rpc_types::SourceState;
-use serde::Deserialize;
 use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
@@ -39,7 +38,7 @@ impl SubscriptionTask {
     /// Reads the mapping, and then calls [`Self::run`]. Receiving must not depend on the node, so further attempts
     /// and a replay of dead letters are made while the subscription runs.
     pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>, own: Address) {
-        let order = self.thing.member(ReplayOrder::TERM).and_then(|order| ReplayOrder::deserialize(order).ok());
+        let order = ReplayOrder::of(&self.thing);
         let to = self.to.clone();
         // The last problem was that of another description.
         to.status.count(self.feed.source, |counts| counts.problem.clear());

@@ -129,3 +129,36 @@ async fn what_a_binding_cannot_read_is_kept_or_counted_as_evicted() -> eyre::Res
     }
     explained(testbed, "urn:x:a", |output| output.contains("1 kept, 0 replayed, 1 evicted")).await
 }
+
+/// A replay before the enrollment, and a message that also fails to decode, must neither lose nor repeat anything.
+async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, id) = (&start(dir.path()).await?, "urn:x:{{N}}");
+    let add = |member| testbed.run(&format!("fleet add {id} {flags} --mqtt BROKER/f/{{{{N}}}} {}", mapping(dir.path(), member)?));
+    let fleet = printed_id(&add("v")?, "fleet")?;
+    for payload in [r#"{"w":1}"#, r#"{"v":2,"w":2}"#] {
+        testbed.publish("f/new", payload).await?;
+    }
+    explained(testbed, id, |output| output.contains("2 kept")).await?;
+    fails(testbed, id, "committed", "not enrolled").await?;
+    let received_ms = now_ms();
+    testbed.run("thing replay urn:x:{{N}}")?;
+    wait_until("an empty journal", async || {
+        Ok(testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?["messages"] == 0)
+    })
+    .await?;
+    explained(testbed, id, |output| output.contains("2 kept, 1 replayed")).await?;
+    testbed.run("fleet enroll urn:x:{{N}} N=new")?;
+    add("w")?;
+    testbed.run("thing replay urn:x:{{N}}")?;
+    explained(testbed, id, |output| output.contains("0 kept, 3 replayed")).await?;
+    let found = readings(testbed, "fleet", fleet, 2, received_ms).await?;
+    let (one, two) = (json!([1, true, true]), json!([2, true, true]));
+    assert!(found == json!([one, two]) || found == json!([two, one]), "{found}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_from_before_an_enrollment_are_replayed_once() -> eyre::Result<()> {
+    replays_after_an_enrollment("").await
+}

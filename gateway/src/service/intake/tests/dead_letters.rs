@@ -111,3 +111,18 @@ async fn a_backlog_is_split_although_the_clock_is_not_set() {
     let backlog = json!(vec![json!({"v": 1, "ts": u32::MAX}); 300]).to_string();
     assert_eq!(receive(directory.path(), feed(rule), &[backlog.as_bytes()]).await.journal.all().await.len(), 2);
 }
+
+#[tokio::test]
+async fn a_signed_message_of_a_fleet_is_replayed_only_for_its_own_device() {
+    let directory = tempfile::tempdir().unwrap();
+    let fleet = |path| Feed { is_fleet: true, ..feed(json!({ "value": path })) };
+    let signed = |id: &str| {
+        let (thing, payload) = (pervade_contracts::fleet::instance_name(B256::ZERO, id), Bytes::from(r#"{"b":1}"#));
+        let mapping = B256::repeat_byte(6);
+        json!({"thing": thing, "sequence": 1, "observedAtMs": 1, "mappingId": mapping, "payload": payload, "signature": "0x01"})
+    };
+    let [own, other] = ["urn:x", "urn:y"].map(|id| signed(id).to_string());
+    let to = receive(directory.path(), fleet("$.a"), &[own.as_bytes(), other.as_bytes()]).await;
+    order(u64::MAX, None).publish(&fleet("$.b"), &to, COPY, OWN).await.unwrap();
+    assert_eq!((replayed(&to).await.len(), to.status.get().intake[&B256::ZERO].dead_letters), (1, 1));
+}

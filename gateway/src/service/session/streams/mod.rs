@@ -160,6 +160,8 @@ impl Session {
         self.streams.admitted = Some(publisher.admitted());
         self.streams.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
         self.streams.has_peers = !publisher.shared_streams().is_empty();
+        let unpublished = reporting::unpublished(&output);
+        state.subscriptions.keep(&unpublished).await;
         self.report_messages(state, &output);
         for (stream, query) in output.queries {
             self.streams.queries.start(self.chain.clone(), state.own, stream, query);

@@ -1,4 +1,5 @@
 //! Reports what the publisher does in the status, the metrics and the log.
+use crate::journal::JournaledMessage;
 use crate::service::{
     diagnosis::RejectedMessage,
     envelope,
@@ -13,6 +14,15 @@ use metrics::gauge;
 use pervade_contracts::{IThings, explain_revert};
 use pervade_rpc_types::{HoldReason, StreamStatus};
 use std::time::Instant;
+
+/// Returns the dropped entries that a replay may still publish. The others are in the transactions that rejected them.
+pub(super) fn unpublished(output: &Output) -> Vec<JournaledMessage> {
+    let is_kept = |dropped: &&Dropped| match &dropped.cause {
+        DropCause::Chain { error, .. } => error.starts_with(&IThings::EnrollmentDenied::SELECTOR),
+        DropCause::Gateway(_) => true,
+    };
+    output.dropped.iter().filter(is_kept).map(|dropped| dropped.entry.clone()).collect()
+}
 
 impl Session {
     /// Counts the messages that have left the journal, and names the cause for those that were not published.

@@ -1,0 +1,73 @@
+//! Turns the entries that leave the journal without being published into dead letters.
+use super::{Feed, SubscriptionManager};
+use crate::{
+    Journal,
+    identity::fingerprint,
+    journal::{EntryKind, JournaledMessage},
+    service::{
+        dead_letters::Letter,
+        intake::{Decoded, ONLINE_PAYLOAD, decode},
+    },
+};
+use pervade_contracts::OFFLINE_MAPPING;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+impl SubscriptionManager {
+    /// Stores entries durably, or else counts them as evicted, because a failing store must not hold back other
+    /// messages. Nothing is kept of a thing that has left its owner or this gateway.
+    pub(crate) async fn keep(&self, entries: &[JournaledMessage]) {
+        let (to, mut pending) = (&self.destinations, Vec::new());
+        for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD) {
+            let Some(feed) = self.feed_of(entry).filter(|feed| !has_letter(feed, entry, &to.journal)) else { continue };
+            // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
+            let may_repeat = entry.is_possible_duplicate
+                || entry.arrived_at_ms < to.started_at_ms
+                || !feed.has_mapping_of(entry);
+            let (stored, is_stored) = oneshot::channel();
+            let on_stored = Box::new(move || stored.send(()).unwrap_or_default());
+            to.dead_letters.before(on_stored, feed, letter(feed, entry), may_repeat)();
+            pending.push((entry.source, is_stored));
+            tokio::task::consume_budget().await;
+        }
+        for (source, is_stored) in pending {
+            if is_stored.await.is_err() {
+                to.dead_letters.count_lost(source);
+            }
+        }
+    }
+
+    /// Returns the subscription of an entry. Private and replayed entries are only recognized by their mapping.
+    fn feed_of(&self, entry: &JournaledMessage) -> Option<&Arc<Feed>> {
+        let feeds = self.things.get(&entry.source)?.tasks.iter().map(|running| &running.feed);
+        feeds.filter(|feed| feed.private.is_some() || feed.owner == entry.owner).max_by_key(|feed| {
+            (fingerprint([feed.affordance.as_bytes()]) as u32 == entry.feed, feed.has_mapping_of(entry))
+        })
+    }
+}
+
+impl Feed {
+    fn has_mapping_of(&self, entry: &JournaledMessage) -> bool {
+        self.mapping == entry.mapping || self.replay_mapping == Some(entry.mapping)
+    }
+}
+
+/// Returns whether an entry became a dead letter on its arrival, because it has no readings.
+fn has_letter(feed: &Feed, entry: &JournaledMessage, journal: &Journal) -> bool {
+    (feed.mapping == entry.mapping || entry.kind == EntryKind::Signed)
+        && !matches!(decode(feed, &entry.payload, entry.arrived_at_ms, journal), Decoded::Usable(_) | Decoded::Unknown)
+}
+
+fn letter(feed: &Feed, entry: &JournaledMessage) -> Letter {
+    let device = entry.device.clone().unwrap_or_default();
+    Letter {
+        arrived_at_ms: entry.arrived_at_ms,
+        earliest_ms: entry.earliest_ms,
+        affordance: feed.affordance.to_string(),
+        variables: device.variables,
+        private_device: feed.private.is_some().then_some(device.id),
+        is_opaque: !entry.signature.is_empty(),
+        payload: [&entry.payload[..], &entry.signature[..]].concat().into(),
+        ..Letter::default()
+    }
+}
