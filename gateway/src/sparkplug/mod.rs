@@ -11,7 +11,7 @@
 //! An on-chain mapping sees one message at a time, so it needs the names and types in each message. A birth is only
 //! valid for one broker connection: Sparkplug uses QoS 0, so a birth with different aliases may have been missed. The
 //! gateway adds no data of its own to a payload, which ensures that all gateways produce identical bytes.
-mod payload;
+pub(crate) mod payload;
 mod sequence;
 #[cfg(test)]
 mod tests;

@@ -8,13 +8,13 @@ use std::io::{self, Read};
 const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Payload {
+pub(crate) struct Payload {
     #[prost(uint64, optional, tag = "1")]
-    pub(super) timestamp: Option<u64>,
+    pub(crate) timestamp: Option<u64>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) metrics: Vec<Metric>,
+    pub(crate) metrics: Vec<Metric>,
     #[prost(uint64, optional, tag = "3")]
-    pub(super) seq: Option<u64>,
+    pub(crate) seq: Option<u64>,
 }
 
 /// The fields of a payload that are used for compression.
@@ -52,41 +52,41 @@ impl Payload {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Metric {
+pub(crate) struct Metric {
     #[prost(bytes = "vec", optional, tag = "1")]
-    pub(super) name: Option<Vec<u8>>,
+    pub(crate) name: Option<Vec<u8>>,
     #[prost(uint64, optional, tag = "2")]
-    pub(super) alias: Option<u64>,
+    pub(crate) alias: Option<u64>,
     #[prost(uint64, optional, tag = "3")]
-    pub(super) timestamp: Option<u64>,
+    pub(crate) timestamp: Option<u64>,
     #[prost(uint32, optional, tag = "4")]
-    pub(super) datatype: Option<u32>,
+    pub(crate) datatype: Option<u32>,
     #[prost(bool, optional, tag = "5")]
-    pub(super) is_historical: Option<bool>,
+    pub(crate) is_historical: Option<bool>,
     #[prost(bool, optional, tag = "6")]
-    pub(super) is_transient: Option<bool>,
+    pub(crate) is_transient: Option<bool>,
     #[prost(bool, optional, tag = "7")]
-    pub(super) is_null: Option<bool>,
+    pub(crate) is_null: Option<bool>,
     #[prost(bytes = "vec", optional, tag = "8")]
-    pub(super) metadata: Option<Vec<u8>>,
+    pub(crate) metadata: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "9")]
-    pub(super) properties: Option<Vec<u8>>,
+    pub(crate) properties: Option<Vec<u8>>,
     #[prost(uint32, optional, tag = "10")]
-    pub(super) int_value: Option<u32>,
+    pub(crate) int_value: Option<u32>,
     #[prost(uint64, optional, tag = "11")]
-    pub(super) long_value: Option<u64>,
+    pub(crate) long_value: Option<u64>,
     #[prost(float, optional, tag = "12")]
-    pub(super) float_value: Option<f32>,
+    pub(crate) float_value: Option<f32>,
     #[prost(double, optional, tag = "13")]
-    pub(super) double_value: Option<f64>,
+    pub(crate) double_value: Option<f64>,
     #[prost(bool, optional, tag = "14")]
-    pub(super) boolean_value: Option<bool>,
+    pub(crate) boolean_value: Option<bool>,
     #[prost(bytes = "vec", optional, tag = "15")]
-    pub(super) string_value: Option<Vec<u8>>,
+    pub(crate) string_value: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "16")]
-    pub(super) bytes_value: Option<Vec<u8>>,
+    pub(crate) bytes_value: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "17")]
-    pub(super) dataset_value: Option<Vec<u8>>,
+    pub(crate) dataset_value: Option<Vec<u8>>,
     #[prost(bytes = "vec", optional, tag = "18")]
-    pub(super) template_value: Option<Vec<u8>>,
+    pub(crate) template_value: Option<Vec<u8>>,
 }

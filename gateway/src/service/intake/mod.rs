@@ -5,6 +5,7 @@
 //!                  └──no──► dead letter, acknowledged  └──yes──► acknowledged
 //! ```
 mod decoding;
+mod formats;
 mod gaps;
 mod latest;
 mod redelivery;

@@ -1,13 +1,13 @@
 //! Divides a message that exceeds the chain's limits into messages with the same readings.
 //!
-//! The largest array of a JSON payload is halved until each part can be decoded. That is only right for a mapping that
+//! The largest array of a payload is halved until each part can be decoded. That is only right for a mapping that
 //! reads each element by itself, and not by its position or as part of a sum. Each part is therefore halved once more,
 //! which must not change its readings. The result depends only on the payload and the mapping, so gateways agree on it.
+use super::formats;
 use alloy_primitives::{B256, Bytes};
 use pervade_semantics::{
     Error, Format, Mapping, Meter, Observation,
     json::{self, DocumentValue},
-    limits::DEPTH_MAX,
 };
 use std::{collections::BTreeMap, ops::Range};
 
@@ -17,8 +17,8 @@ const PARTS_MAX: usize = 64;
 const WORK_MAX: u64 = 150_000_000;
 /// The arbitrary time at which all parts are decoded.
 const REFERENCE_MS: u64 = 1 << 41;
-/// The members of a SenML record that also apply to the later ones (RFC 8428, section 4.1).
-const BASE_FIELDS: [&str; 6] = ["bn", "bt", "bu", "bv", "bs", "bver"];
+/// The members of a SenML record that also apply to the later ones, in JSON and CBOR (RFC 8428, section 4.1).
+const BASE_FIELDS: [&str; 12] = ["bn", "bt", "bu", "bv", "bs", "bver", "-2", "-3", "-4", "-5", "-6", "-1"];
 
 /// The way in which a payload can reach the chain.
 #[derive(Debug, PartialEq, Eq)]
@@ -84,14 +84,12 @@ struct Backlog {
     envelope: DocumentValue,
     path: Vec<String>,
     elements: Vec<DocumentValue>,
-    is_senml: bool,
+    format: Format,
 }
 
 impl Backlog {
     fn find(format: Format, payload: &[u8]) -> Option<Self> {
-        let is_senml = format == Format::SenmlJson;
-        let (mut envelope, mut path) =
-            (json::parse(payload, DEPTH_MAX).ok().filter(|_| is_senml || format == Format::Json)?, Vec::new());
+        let (mut envelope, mut path) = (formats::parse(format, payload)?, Vec::new());
         loop {
             match member(&mut envelope, &path)? {
                 DocumentValue::Object(members) => {
@@ -100,7 +98,7 @@ impl Backlog {
                 DocumentValue::Array(elements) if elements.len() == 1 => path.push(String::new()),
                 DocumentValue::Array(elements) => {
                     let elements = std::mem::take(elements);
-                    return Some(Self { envelope, path, elements, is_senml });
+                    return Some(Self { envelope, path, elements, format });
                 }
                 _ => return None,
             }
@@ -110,20 +108,27 @@ impl Backlog {
     /// Returns a payload with some of the elements.
     fn payload(&self, envelope: &DocumentValue, range: Range<usize>) -> Option<Bytes> {
         let (mut document, mut elements) = (envelope.clone(), self.elements.get(range.clone())?.to_vec());
-        if let Some(DocumentValue::Object(first)) = elements.first_mut().filter(|_| self.is_senml) {
+        let is_senml = matches!(self.format, Format::SenmlJson | Format::SenmlCbor);
+        if let Some(DocumentValue::Object(first)) = elements.first_mut().filter(|_| is_senml) {
             let earlier = self.elements.get(..=range.start)?;
             let base = |name: &str| Some((name.to_owned(), earlier.iter().rev().find_map(|it| it.get(name))?.clone()));
             first.extend(BASE_FIELDS.into_iter().filter_map(base));
         }
         *member(&mut document, &self.path)? = DocumentValue::Array(elements);
-        Some(json::write(&document).into_bytes().into())
+        formats::write(self.format, &document).map(Bytes::from)
     }
 
-    /// Halves a range. SenML records with one time stay together, because a rule may combine them.
+    /// Halves a range. SenML records and Sparkplug metrics with one time stay together, because a rule may combine them.
     fn halves(&self, range: &Range<usize>) -> Option<[Range<usize>; 2]> {
         let field = |index: usize, name| self.elements.get(index).and_then(|record| record.get(name));
-        let is_boundary =
-            |cut: &usize| !self.is_senml || field(*cut, "bt").is_some() || field(*cut, "t") != field(cut - 1, "t");
+        let is_boundary = |cut: &usize| {
+            let (base_time, time) = match self.format {
+                Format::SenmlJson | Format::Sparkplug => ("bt", "t"),
+                Format::SenmlCbor => ("-3", "6"),
+                _ => return true,
+            };
+            field(*cut, base_time).is_some() || field(*cut, time) != field(cut - 1, time)
+        };
         let cuts = (range.start + 1..range.end).filter(is_boundary);
         cuts.min_by_key(|cut| cut.abs_diff(range.start.midpoint(range.end)))
             .map(|cut| [range.start..cut, cut..range.end])
@@ -142,6 +147,12 @@ impl Backlog {
                     if let Some([left, right]) = halves {
                         let apart = together(&read(&self.envelope, left)?, &read(&self.envelope, right)?);
                         is_verified = (apart == together(&readings, &common)).then_some(true)?;
+                    }
+                    // A line can take fields from its neighbors, which one cut would not reveal.
+                    if self.format == Format::Text {
+                        let lines: Option<Vec<_>> =
+                            range.clone().map(|line| read(&self.envelope, line..line + 1)).collect();
+                        (together(&lines?.concat(), &[]) == together(&readings, &[])).then_some(())?;
                     }
                     parts.push((range, readings));
                 }
@@ -204,7 +215,11 @@ mod tests {
 
     /// Returns the numbers that the chain reads from the parts, in the order of the parts and then by time.
     fn numbers(mapping: &Mapping, payload: &Value) -> Vec<i64> {
-        let Fit::Parts(parts) = fit(mapping, payload.to_string().as_bytes()) else { panic!("not split") };
+        numbers_in(mapping, payload.to_string().as_bytes())
+    }
+
+    fn numbers_in(mapping: &Mapping, payload: &[u8]) -> Vec<i64> {
+        let Fit::Parts(parts) = fit(mapping, payload) else { panic!("not split") };
         let read =
             |part: &Bytes| mapping.normalize(B256::ZERO, part, REFERENCE_MS, &mut WorkCounter::default()).unwrap();
         parts.iter().flat_map(|part| together(&read(part), &[])).map(|it| it.number.as_i64()).collect()
@@ -234,6 +249,48 @@ mod tests {
             numbers(&mapping(Format::SenmlJson, &json!([{"value": "level"}])), &pack.into()),
             Vec::from_iter(5..605)
         );
+    }
+
+    #[test]
+    fn splits_cbor_and_sparkplug() {
+        use crate::sparkplug::payload::{Metric, Payload};
+        let mut pack: Vec<_> = (0..600).map(|index| json!({"6": index, "2": index})).collect();
+        (pack[0]["-2"], pack[0]["-3"]) = ("level".into(), START.into());
+        let pack = pervade_semantics::cbor::write(&json::parse(json!(pack).to_string().as_bytes(), 4).unwrap());
+        let metric = |index: u64| Metric {
+            name: Some("level".into()),
+            timestamp: Some(REFERENCE_MS - 600 + index),
+            datatype: Some(8),
+            long_value: Some(index),
+            ..Metric::default()
+        };
+        let history = Payload { timestamp: Some(REFERENCE_MS), metrics: (0..600).map(metric).collect(), seq: None };
+        for (format, rule, payload) in [
+            (
+                Format::Cbor,
+                json!({"each": "$", "value": "@['2']", "time": {"path": "@['6']", "format": "unix-s"}}),
+                &pack,
+            ),
+            (Format::SenmlCbor, json!({"value": "level"}), &pack),
+            (Format::Sparkplug, json!({"value": "level"}), &prost::Message::encode_to_vec(&history)),
+        ] {
+            assert_eq!(numbers_in(&mapping(format, &json!([rule])), payload), Vec::from_iter(0..600), "{format:?}");
+        }
+    }
+
+    #[test]
+    fn splits_text_only_if_each_line_stands_alone() {
+        let model = SemanticModel::parse(br#"{"iri": "urn:m", "properties": [{"iri": "urn:t"}]}"#).unwrap();
+        let case = |separator: &str| {
+            let rule = json!({"property": "urn:t", "value": "v", "time": {"path": "ts", "format": "unix-s"}});
+            let pattern = ["at {ts}", "is {v}"].join(separator);
+            let program = json!({"lines": pattern.lines().collect::<Vec<_>>(), "observations": [rule]}).to_string();
+            let lines: Vec<_> = (0..400).map(|index| format!("at {}{separator}is {index}", START + index)).collect();
+            (Mapping::compile(&model, Format::Text, program.as_bytes()).unwrap(), lines.join("\n").into_bytes())
+        };
+        let [single, paired] = [",", "\n"].map(case);
+        assert_eq!(numbers_in(&single.0, &single.1), Vec::from_iter(0..400));
+        assert_eq!(fit(&paired.0, &paired.1), Fit::TooLarge);
     }
 
     #[test]
