@@ -55,6 +55,7 @@ async function main(port, directory) {
   variable("Profile", "UInt16", { dataType: DataType.UInt16, arrayType: ua.VariantArrayType.Array, value: [100, 150] }, { valueRank: 1 });
   variable("Batch", "String", { dataType: DataType.String, value: "B-17" }, readOnly);
   variable("Link", "NodeId", { dataType: DataType.NodeId, value: ua.coerceNodeId("i=85") }, readOnly);
+  variable("Link.Up", "Boolean", { dataType: DataType.Boolean, value: true }, { ...readOnly, browseName: "Up", componentOf: plant.findNode("s=Oven.Link") });
 
   const structure = (browseName, fields) => {
     const partialDefinition = fields.map(([name, type, more]) => ({ name, dataType: ua.resolveNodeId(type), valueRank: -1, ...more }));

@@ -53,7 +53,8 @@ async def main():
     profile = await variable("Profile", [100, 150], Type.UInt16)
     await profile.write_value_rank(1)
     await variable("Batch", "B-17", Type.String, writable=False)
-    await variable("Link", ua.NodeId(85), Type.NodeId, writable=False)
+    link = await variable("Link", ua.NodeId(85), Type.NodeId, writable=False)
+    await link.add_variable(ua.NodeId("Oven.Link.Up", index), f"{index}:Up", True)
 
     bearing, _ = await new_struct(server, index, "Bearing", [new_struct_field("Worn", Type.Boolean)])
     motor, _ = await new_struct(server, index, "Motor", [

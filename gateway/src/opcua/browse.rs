@@ -89,6 +89,8 @@ struct Found {
     path: Vec<String>,
     node: NodeId,
     is_method: bool,
+    /// The affordance without its form, unless its type is not supported.
+    described: Result<Option<Value>, Failure>,
 }
 
 /// Returns the variables and methods below `root` as the `properties` and `actions` of a Thing Description.
@@ -96,15 +98,12 @@ struct Found {
 pub(super) async fn affordances(connection: &Connection, root: NodeId) -> Result<Value, Failure> {
     let found = walk(connection, root).await?;
     let (mut properties, mut actions, mut skipped) = (Map::new(), Map::new(), Map::new());
-    for Found { path, node, is_method } in &found {
+    for Found { path, node, is_method, described } in &found {
         // A browse name is qualified with its path only if it occurs more than once.
         let is_unique = found.iter().filter(|other| other.path.last() == path.last()).count() == 1;
         let name = if is_unique { path.last().cloned().unwrap_or_default() } else { path.join(".") };
-        let (described, all) = match is_method {
-            true => (action(connection, node).await, &mut actions),
-            false => (variable(connection, node).await, &mut properties),
-        };
-        let reason = match described {
+        let all = if *is_method { &mut actions } else { &mut properties };
+        let reason = match described.clone() {
             Ok(_) if all.contains_key(&name) => "another node has the same name".to_owned(),
             Ok(Some(Value::Object(mut members))) => {
                 members.insert("forms".into(), json!([{"href": NodeName::of(node, &connection.namespaces).href()}]));
@@ -120,12 +119,11 @@ pub(super) async fn affordances(connection: &Connection, root: NodeId) -> Result
     Ok(json!({"properties": properties, "actions": actions, "skipped": skipped}))
 }
 
-/// Searches the objects below `root`, breadth first. The standard nodes, such as `Server`, are skipped.
+/// Searches the objects and variables below `root`, breadth first. The standard nodes, such as `Server`, are skipped.
 async fn walk(connection: &Connection, root: NodeId) -> Result<Vec<Found>, Failure> {
     let (mut seen, mut found) = (HashSet::from([root.clone()]), Vec::new());
-    let mut objects = VecDeque::from([(root, Vec::new())]);
-    while let Some((object, path)) = objects.pop_front() {
-        let kind = ReferenceTypeId::HierarchicalReferences;
+    let mut objects = VecDeque::from([(root, Vec::new(), ReferenceTypeId::HierarchicalReferences)]);
+    while let Some((object, path, kind)) = objects.pop_front() {
         for child in references(connection, &object, kind, BrowseDirection::Forward).await? {
             let node = child.node_id.node_id;
             if node.namespace == 0 || child.node_id.server_index != 0 || !seen.insert(node.clone()) {
@@ -136,9 +134,20 @@ async fn walk(connection: &Connection, root: NodeId) -> Result<Vec<Found>, Failu
             }
             let path = [path.clone(), vec![child.browse_name.name.to_string()]].concat();
             match child.node_class {
-                NodeClass::Object => objects.push_back((node, path)),
-                NodeClass::Variable => found.push(Found { path, node, is_method: false }),
-                NodeClass::Method => found.push(Found { path, node, is_method: true }),
+                NodeClass::Object => objects.push_back((node, path, kind)),
+                NodeClass::Variable => {
+                    let described = variable(connection, &node).await;
+                    // PLCs publish members as components, often without the definition of their structure.
+                    let is_whole = |schema: &Value| schema["type"] == "object" || schema["type"] == "array";
+                    if !matches!(&described, Ok(Some(schema)) if is_whole(schema)) {
+                        objects.push_back((node.clone(), path.clone(), ReferenceTypeId::HasComponent));
+                    }
+                    found.push(Found { path, node, is_method: false, described });
+                }
+                NodeClass::Method => {
+                    let described = action(connection, &node).await;
+                    found.push(Found { path, node, is_method: true, described });
+                }
                 _ => {}
             }
         }

@@ -139,7 +139,7 @@ async fn proposes_a_description(oven: &Oven, unit: &str) {
     let root = json!({"href": format!("opc.tcp://plc.example:{}?id=i=85", oven.proxy.port)});
     let found = oven.gateway("", "").discover(&thing_with(root, &json!({"scheme": "auto"})), "p").await.unwrap();
     let names = |kind: &str| found[kind].as_object().unwrap().keys().cloned().collect::<Vec<_>>();
-    assert_eq!(names("properties"), ["Batch", "Dwell", "Fan", "Profile", "Setpoint", "Temperature"]);
+    assert_eq!(names("properties"), ["Batch", "Dwell", "Fan", "Profile", "Setpoint", "Temperature", "Up"]);
     assert_eq!(names("actions"), ["BreakSensor", "Heat"]);
     let forms = json!([{"href": "?id=nsu=urn:example:plant;s=Oven.Temperature"}]);
     assert_eq!(
