@@ -14,7 +14,7 @@ mod serial;
 mod station;
 mod value;
 
-pub use point::{ABSENT_TERM, BITS_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
+pub use point::{ABSENT_TERM, BITS_TERM, OFFSET_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
 pub use station::{DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, TIMEOUT_TERM};
 
 use crate::{

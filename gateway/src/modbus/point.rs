@@ -18,6 +18,8 @@ use std::fmt;
 
 /// The form term for the factor by which a raw number is multiplied.
 pub const SCALE_TERM: &str = "pervade:scale";
+/// The form term for the number that is added after scaling.
+pub const OFFSET_TERM: &str = "pervade:offset";
 /// The form term for the address of a SunSpec scale factor, which is a power of ten in the same table.
 pub const SCALE_FACTOR_TERM: &str = "pervade:scaleFactor";
 /// The form term that lists the raw numbers with which a device reports that it has no value.
@@ -115,6 +117,7 @@ pub(super) struct Point {
     pub(super) swaps_bytes: bool,
     pub(super) swaps_words: bool,
     pub(super) scale: Rational,
+    pub(super) offset: Rational,
     /// The wire address of a SunSpec scale factor.
     pub(super) scale_factor: Option<u16>,
     pub(super) absent: Vec<Rational>,
@@ -175,6 +178,7 @@ impl Point {
             (given, needed) => given.or(needed).unwrap_or(1),
         };
         let scale = form.terms.get(SCALE_TERM).map_or(Some(Rational::one()), exact).filter(|scale| !scale.is_zero());
+        let offset = form.terms.get(OFFSET_TERM).map_or(Some(Rational::zero()), exact);
         let scale_factor = form.terms.get(SCALE_FACTOR_TERM).map(|address| {
             wire_address(form, address.as_u64().ok_or_else(|| invalid_term(SCALE_FACTOR_TERM, "an address"))?)
         });
@@ -195,6 +199,7 @@ impl Point {
             swaps_bytes: !flag(form, "modv:mostSignificantByte", true)?,
             swaps_words: !flag(form, "modv:mostSignificantWord", true)?,
             scale: scale.ok_or_else(|| invalid_term(SCALE_TERM, "a number other than 0"))?,
+            offset: offset.ok_or_else(|| invalid_term(OFFSET_TERM, "a number"))?,
             scale_factor: scale_factor.transpose()?,
             absent: absent.ok_or_else(|| invalid_term(ABSENT_TERM, "an array of numbers"))?,
             measured_in: form.schema.get("unit").and_then(Value::as_str).map(str::to_owned),

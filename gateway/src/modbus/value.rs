@@ -132,7 +132,7 @@ impl Point {
         }
         let power = Decimal::new(1, exponent.into());
         let scaled = power.and_then(|power| raw.to_rational().multiply(&power.to_rational())?.multiply(&self.scale));
-        scaled.and_then(|scaled| scaled.to_decimal()).map_err(|error| format!("{self}: {error}"))
+        scaled.and_then(|scaled| scaled.add(&self.offset)?.to_decimal()).map_err(|error| format!("{self}: {error}"))
     }
 
     /// Encodes the data of a write. An integer is never rounded or truncated.
@@ -141,7 +141,7 @@ impl Point {
     /// Returns a `Malformed` failure if the registers cannot hold the data.
     pub(super) fn encode(&self, data: &Value) -> Result<Vec<u16>, Failure> {
         let length = usize::from(self.quantity);
-        let raw = || exact(data)?.divide(&self.scale).ok();
+        let raw = || exact(data)?.subtract(&self.offset).ok()?.divide(&self.scale).ok();
         let decimal = || Some(raw()?.to_decimal().ok()?.to_string());
         let each = |word: fn(&Value) -> Option<u16>| match data {
             Value::Array(items) => items.iter().map(word).collect::<Option<Vec<u16>>>(),
@@ -209,7 +209,8 @@ mod tests {
     #[test]
     fn encodes_and_decodes_every_type_and_order() {
         let float = |byte: bool, word: bool| json!({"modv:type": "xsd:float", "modv:mostSignificantByte": byte, "modv:mostSignificantWord": word});
-        let cases: [(Value, &[u16], &str); 12] = [
+        let cases: [(Value, &[u16], &str); 13] = [
+            (json!({"pervade:scale": 0.1, "pervade:offset": -40}), &[215], "-18.5"),
             (float(true, true), &[0x41ad, 0x999a], "21.7"),
             (float(true, false), &[0x999a, 0x41ad], "21.7"),
             (float(false, true), &[0xad41, 0x9a99], "21.7"),

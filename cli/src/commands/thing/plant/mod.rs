@@ -40,7 +40,7 @@ pub struct PlantArgs {
     ///
     /// TABLE is coil, discrete, input or holding. ADDRESS counts from 0, as on the wire. The options are a type (uint16
     /// by default, int16, uint32, int32, uint64, int64, float32, float64, bool or text=REGISTERS), swap-words,
-    /// swap-bytes, bit=N, bits=LOWEST-HIGHEST, scale=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N,
+    /// swap-bytes, bit=N, bits=LOWEST-HIGHEST, scale=N, offset=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N,
     /// property=IRI, writable, write-multiple (function 15 or 16) and read-back=SECONDS or read-back=off.
     #[arg(long = "register", value_name = "NAME=TABLE:ADDRESS[,OPTION...]", requires = "modbus")]
     pub registers: Vec<String>,

@@ -1,8 +1,8 @@
 //! Builds the description of a Modbus device from `--register` arguments.
 use super::{Affordances, PlantArgs, invalid, milliseconds, observe};
 use pervade_gateway::{
-    ABSENT_TERM, BITS_TERM, DEADBAND_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, READ_BACK_TERM,
-    SCALE_FACTOR_TERM, SCALE_TERM, Scheme, TIMEOUT_TERM,
+    ABSENT_TERM, BITS_TERM, DEADBAND_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM,
+    READ_BACK_TERM, SCALE_FACTOR_TERM, SCALE_TERM, Scheme, TIMEOUT_TERM,
 };
 use pervade_node::NodeError;
 use serde_json::{Number, Value, json};
@@ -132,6 +132,7 @@ fn parse(text: &str) -> Result<Register, String> {
             (("swap-words", ""), _) => form["modv:mostSignificantWord"] = false.into(),
             (("swap-bytes", ""), _) => form["modv:mostSignificantByte"] = false.into(),
             (("scale", scale), _) => form[SCALE_TERM] = number(scale)?,
+            (("offset", offset), _) => form[OFFSET_TERM] = number(offset)?,
             (("scale-factor", address), _) => form[SCALE_FACTOR_TERM] = integer(address)?.into(),
             (("absent", raw), _) => absent.push(number(raw)?),
             (("deadband", deadband), _) => form[DEADBAND_TERM] = number(deadband)?,
