@@ -119,3 +119,13 @@ async fn each_command_adds_a_topic_or_a_polled_url() -> eyre::Result<()> {
     assert_eq!(json!(values(&testbed, &added, 4).await?), json!([3, 1, 4, 2]));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_assumed_unit_of_a_register_is_pointed_out() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "thing add urn:x:a --modbus meter --register power=input:0 --register voltage=input:1,unit=V --dry-run";
+    let report = String::from_utf8(testbed.command(add)?.output()?.stderr)?;
+    assert!(report.contains("power: unit ASSUMED to be W") && !report.contains("voltage: unit"), "{report}");
+    Ok(())
+}

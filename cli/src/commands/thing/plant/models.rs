@@ -52,6 +52,12 @@ pub(super) fn shared_decoders(
             format!("{name}: the model has no unused property {iri} with a compatible type and unit; see --model");
         return Err(invalid("register", reason));
     }
+    for (name, decoder) in best.iter().filter(|(name, _)| properties[*name].get("unit").is_none()) {
+        let mut all = decoder.model["properties"].as_array().into_iter().flatten();
+        if let Some(unit) = all.find(|it| it["iri"] == decoder.iri).and_then(|it| it["unit"].as_str()) {
+            eprintln!("{name}: unit ASSUMED to be {unit}; if it is not, use the register option unit=, or --model");
+        }
+    }
     Ok(best)
 }
 
