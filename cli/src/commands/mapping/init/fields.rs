@@ -56,6 +56,8 @@ const UNITS: [(&str, &str); 13] = [
 ];
 /// The members that name the elements of a list of different measurements.
 const KEYS: [&str; 7] = ["name", "type", "key", "label", "variable", "measurementId", "channel"];
+/// The members that do so unless the list is a series, whose records may be numbered.
+const IDS: [&str; 3] = ["id", "tag", "sensor"];
 
 /// A place at which the examples have a scalar.
 #[derive(Debug, Clone, Default)]
@@ -146,8 +148,9 @@ fn record(fields: &mut Vec<Field>, field: Field, value: Option<&DocumentValue>) 
 /// all arrays at a place are addressed in one way and no two selectors find the same value.
 pub(super) fn collect(found: Vec<(Field, &DocumentValue)>, fields: &mut Vec<Field>) {
     let arrays: Vec<_> = found.iter().filter_map(|(_, value)| value.as_array()).filter(|it| !it.is_empty()).collect();
-    let key = KEYS.iter().find(|key| arrays.iter().all(|elements| distinct(elements.iter(), key) == elements.len()));
     let (time, mut children) = (series_time(&arrays), Vec::new());
+    let mut keys = KEYS.iter().chain(IDS.iter().filter(|_| time.is_none()));
+    let key = keys.find(|key| arrays.iter().all(|elements| distinct(elements.iter(), key) == elements.len()));
     for (at, value) in found {
         match value {
             DocumentValue::Object(members) if !members.is_empty() => {

@@ -96,9 +96,11 @@ const UNIT_WORDS: &str = "kwh=kW.h wh=W.h kw=kW mv=mV ma=mA hz=Hz hpa=hPa kpa=kP
 /// The units that are tried for a unit that a payload spells in its own way.
 const COMMON_UNITS: &str = "Cel [degF] % V mV A mA W kW W.h kW.h Pa hPa kPa bar [ppm] [ppb] lx m mm m/s km/h deg s ug/m3 \
                             m3 L W/m2 uS/cm /min 1";
-/// The parts of names whose digits are not an amount.
-const IDENTIFIERS: [&str; 10] =
-    ["version", "firmware", "hardware", "software", "fw", "hw", "serial", "raw", "payload", "eui"];
+/// The words of names whose digits are not an amount.
+const IDENTIFIERS: [&str; 15] = [
+    "version", "firmware", "hardware", "software", "fw", "hw", "serial", "raw", "payload", "eui", "deveui", "id",
+    "deviceid", "iccid", "imei",
+];
 
 /// The source of a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,9 +129,22 @@ pub(super) fn number(value: &DocumentValue) -> Option<Decimal> {
         .and_then(|_| Decimal::parse(text).ok())
 }
 
+/// Returns the words of a name in camel case or with separators, in lowercase and separated by spaces.
+fn words(name: &str) -> String {
+    let mut words = String::new();
+    for (previous, character) in std::iter::once(' ').chain(name.chars()).zip(name.chars()) {
+        if !character.is_alphabetic() || previous.is_lowercase() && character.is_uppercase() {
+            words.push(' ');
+        }
+        words.extend(character.to_lowercase().filter(|it| it.is_alphabetic()));
+    }
+    words
+}
+
 fn kind(field: &Field) -> ValueKind {
-    let name = plain(&field.label.concat());
-    let is_identifier = name.ends_with("id") || IDENTIFIERS.iter().any(|part| name.contains(part));
+    // Only the field's own name counts, because a parent such as `payload` also holds amounts.
+    let own = field.label.iter().rfind(|name| name.contains(char::is_alphabetic) && *name != "value");
+    let is_identifier = own.is_some_and(|name| words(name).split(' ').any(|word| IDENTIFIERS.contains(&word)));
     let all = |test: fn(&DocumentValue) -> bool| field.values.iter().all(test);
     if all(|value| value.as_number().is_some()) || !is_identifier && all(|value| number(value).is_some()) {
         ValueKind::Number

@@ -192,6 +192,14 @@ impl Proposal {
                 fields.iter().any(|field| field.is_positional),
                 "arrays are mapped by position, up to their length in the examples",
             ),
+            (
+                fields.iter().any(|field| field.path.contains("[?")),
+                "list elements are mapped by name, so those that no example has are left out",
+            ),
+            (
+                fields.iter().any(|field| field.series.is_some()),
+                "records with a time are ASSUMED to be from one sensor; otherwise give their rules a \"subject\"",
+            ),
         ];
         self.report.push(format!("model {}; first values in the examples:", model["iri"].as_str().unwrap_or_default()));
         self.report.extend(draft.report);

@@ -76,6 +76,10 @@ fn infers_units_and_kinds() {
             r#"{"import_kwh":7,"voltage_c":230,"fw":"1.10","level":"1.10"}"#,
             r#"fw="1.10", import_kwh=7 kW.h, level=1.1, voltage_c=230"#,
         ),
+        (
+            r#"{"payload":{"grid":"1.50","currentDraw":"2","nodeId":"7"}}"#,
+            r#"payload.currentDraw=2, payload.grid=1.5, payload.nodeId="7""#,
+        ),
         (r#"{"soil":{"value":0,"unit":"°C"},"depth":3}"#, "depth=3, soil.value=0 Cel"),
         (
             r#"{"state":"72.5","attributes":{"device_class":"temperature","unit_of_measurement":"F"}}"#,
@@ -92,6 +96,9 @@ fn combines_examples_and_reads_arrays_of_another_length_or_order() {
     assert_eq!(readings(&both, r#"{"a":1.5,"b":false}"#), ["a=1.5", "b=false"]);
     let series = proposed(r#"[{"ts":1797609600,"v":1}]"#);
     assert_eq!(readings(&series, r#"[{"ts":1797609600,"v":2},{"ts":1797609660,"v":3}]"#), ["v=2", "v=3"]);
+    let tags = proposed(r#"[{"id":"a","v":1},{"id":"b","v":2}]"#);
+    assert_eq!(readings(&tags, r#"[{"id":"b","v":3}]"#), [r#"b.id="b""#, "b.v=3"]);
+    assert_reports(&tags, "those that no example has are left out");
     let named = proposed(r#"[{"type":"a","value":1},{"type":"b","value":2}]"#);
     assert_eq!(readings(&named, r#"[{"type":"b","value":3}]"#), [r#"b.type="b""#, "b.value=3"]);
 }
