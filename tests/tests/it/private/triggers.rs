@@ -54,6 +54,7 @@ async fn open(scene: &Scene, device: &Device, trigger: Trigger, words: &str) -> 
     let is_listed =
         |text: &str| text.contains(&format!(" {id}  waiting for the owner's approval")) && text.contains(words);
     owner.wait_for_output("private triggers", is_listed).await?;
+    owner.wait_for_output(&format!("explain --trigger {id}"), |text| text.contains("has not approved it")).await?;
     owner.run(&format!("private approve {id} --yes")).await?;
     Ok(id)
 }
@@ -88,6 +89,10 @@ pub async fn threshold(scene: &Scene) -> eyre::Result<()> {
     scene.other.publish(&scene.broker, readings).await?;
     wait_for_changes(scene, id, 1).await?;
     ensure!(firings(scene, id).await? == 1, "one excursion fires once");
+    let is_delivered = |text: &str| text.contains("fired      1 ") && text.contains("delivered  1 ");
+    for party in [&scene.north, &scene.retailer] {
+        println!("{}", party.wait_for_output(&format!("explain --trigger {id}"), is_delivered).await?);
+    }
     Ok(())
 }
 
