@@ -23,6 +23,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use pervade_contracts::fleet;
 use pervade_rpc_types::TrustLevel;
 use pervade_semantics::Mapping;
+use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -128,6 +129,8 @@ pub(crate) struct SubscriptionManager {
     things: BTreeMap<B256, SubscribedThing>,
     assignments: assignments::Assignments,
     pub(crate) destinations: Destinations,
+    /// The digests of the private entries that have become dead letters.
+    kept_private: LruMap<u64, ()>,
     looked_up: mpsc::Sender<(B256, Lookup)>,
     status: StatusBoard,
     /// The background task that looks up all things.
@@ -160,6 +163,7 @@ impl SubscriptionManager {
             assignments: Default::default(),
             status: destinations.status.clone(),
             destinations,
+            kept_private: LruMap::new(ByLength::new(unpublished::KEPT_PRIVATE_MAX)),
             looked_up,
             scan: None,
             chain: watch::Sender::default(),

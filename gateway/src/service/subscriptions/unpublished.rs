@@ -13,15 +13,23 @@ use pervade_contracts::OFFLINE_MAPPING;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
+/// The number of private entries that are remembered, so that each is kept once.
+pub(super) const KEPT_PRIVATE_MAX: u32 = 65_536;
+
 impl SubscriptionManager {
     /// Stores entries durably, or else counts them as evicted, because a failing store must not hold back other
     /// messages. Nothing is kept of a thing that has left its owner or this gateway.
-    pub(crate) async fn keep(&self, entries: &[JournaledMessage]) {
+    pub(crate) async fn keep(&mut self, entries: &[JournaledMessage]) {
         let (to, mut pending) = (&self.destinations, Vec::new());
         for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD) {
             let Some(feed) = self.feed_of(entry).filter(|feed| !has_letter(feed, entry, &to.journal)) else { continue };
+            // A private batch can be staged again, perhaps after the enrollment. A replayed entry has given up its letter.
+            let is_private = entry.kind == EntryKind::Private;
+            if is_private && feed.mapping == entry.mapping && self.kept_private.peek(&digest(entry)).is_some() {
+                continue;
+            }
             // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
-            let may_repeat = entry.is_possible_duplicate
+            let may_repeat = is_private || entry.is_possible_duplicate
                 || entry.arrived_at_ms < to.started_at_ms
                 || !feed.has_mapping_of(entry);
             let (stored, is_stored) = oneshot::channel();
@@ -34,6 +42,9 @@ impl SubscriptionManager {
             if is_stored.await.is_err() {
                 to.dead_letters.count_lost(source);
             }
+        }
+        for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Private) {
+            self.kept_private.insert(digest(entry), ());
         }
     }
 
@@ -50,6 +61,11 @@ impl Feed {
     fn has_mapping_of(&self, entry: &JournaledMessage) -> bool {
         self.mapping == entry.mapping || self.replay_mapping == Some(entry.mapping)
     }
+}
+
+fn digest(entry: &JournaledMessage) -> u64 {
+    let (device, time) = (entry.device.as_ref().map_or("", |device| &device.id), entry.arrived_at_ms.to_be_bytes());
+    fingerprint([entry.source.as_slice(), device.as_bytes(), &time[..], &entry.payload[..]])
 }
 
 /// Returns whether an entry became a dead letter on its arrival, because it has no readings.

@@ -134,7 +134,9 @@ async fn what_a_binding_cannot_read_is_kept_or_counted_as_evicted() -> eyre::Res
 async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let (testbed, id) = (&start(dir.path()).await?, "urn:x:{{N}}");
-    let add = |member| testbed.run(&format!("fleet add {id} {flags} --mqtt BROKER/f/{{{{N}}}} {}", mapping(dir.path(), member)?));
+    let add = |member| {
+        testbed.run(&format!("fleet add {id} {flags} --mqtt BROKER/f/{{{{N}}}} {}", mapping(dir.path(), member)?))
+    };
     let fleet = printed_id(&add("v")?, "fleet")?;
     for payload in [r#"{"w":1}"#, r#"{"v":2,"w":2}"#] {
         testbed.publish("f/new", payload).await?;
@@ -148,8 +150,8 @@ async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
     })
     .await?;
     explained(testbed, id, |output| output.contains("2 kept, 1 replayed")).await?;
-    testbed.run("fleet enroll urn:x:{{N}} N=new")?;
     add("w")?;
+    testbed.run("fleet enroll urn:x:{{N}} N=new")?;
     testbed.run("thing replay urn:x:{{N}}")?;
     explained(testbed, id, |output| output.contains("0 kept, 3 replayed")).await?;
     let found = readings(testbed, "fleet", fleet, 2, received_ms).await?;
@@ -160,5 +162,10 @@ async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_from_before_an_enrollment_are_replayed_once() -> eyre::Result<()> {
-    replays_after_an_enrollment("").await
+    replays_after_an_enrollment("--min-trust gateway").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_messages_from_before_an_enrollment_are_replayed_once() -> eyre::Result<()> {
+    replays_after_an_enrollment("--private --admit 0").await
 }

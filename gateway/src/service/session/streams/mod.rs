@@ -206,6 +206,7 @@ impl Session {
         }
         input.messages = self.receive_relayed(state, publisher)?;
         input.replies = self.streams.queries.take_replies();
+        state.subscriptions.keep(&std::mem::take(&mut self.streams.queries.unenrolled)).await;
         input.capacity = self.capacity(state);
         (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
         (input.now_ms, input.delay_ms) = (state.journal.now_ms(), state.bindings.batch_delay_ms());

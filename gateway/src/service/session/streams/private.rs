@@ -1,6 +1,7 @@
 //! Runs the publisher's queries about private streams. They are tasks, so that a large batch delays no request.
 use crate::{
-    GatewayError,
+    GatewayError, Tenant,
+    journal::JournaledMessage,
     service::{
         chain::Chain,
         publisher::{Hold, Query, Reply},
@@ -18,7 +19,9 @@ use tokio::task::JoinSet;
 /// The queries of one publisher, at most one for each stream. Dropping this stops them.
 #[derive(Default)]
 pub(crate) struct Queries {
-    running: JoinSet<(B256, Reply)>,
+    running: JoinSet<(StreamClient, Reply)>,
+    /// The messages that the node has left out of batches. They must be kept before the replies are applied.
+    pub(super) unenrolled: Vec<JournaledMessage>,
     replies: BTreeMap<B256, Reply>,
     /// The transaction of each stream's heartbeat, until its receipt is read.
     pub(super) heartbeats: BTreeMap<B256, B256>,
@@ -28,21 +31,30 @@ impl Queries {
     pub(super) fn start(&mut self, chain: Chain, gateway: Address, stream: B256, query: Query) {
         let heartbeat = self.heartbeats.remove(&stream);
         self.running.spawn(async move {
-            let reply = StreamClient { chain, gateway, stream }.run(query, heartbeat).await;
-            (stream, reply.unwrap_or_else(|error| Reply::Failed(Hold::node(error))))
+            let mut client = StreamClient { chain, gateway, stream, unenrolled: Vec::new() };
+            let reply = client.run(query, heartbeat).await;
+            (client, reply.unwrap_or_else(|error| Reply::Failed(Hold::node(error))))
         });
     }
 
     /// Waits for a reply, or returns `None` if no query is running. It is cancel safe.
     pub(crate) async fn wait(&mut self) -> Option<()> {
         let done = self.running.join_next().await?;
-        self.replies.extend(done.ok());
+        self.finish(done.ok());
         Some(())
+    }
+
+    fn finish(&mut self, done: Option<(StreamClient, Reply)>) {
+        let Some((StreamClient { stream, unenrolled, .. }, reply)) = done else { return };
+        let entry =
+            |left: DeviceMessage| JournaledMessage::private(Tenant::Anyone, stream, left.device_id, left.message);
+        self.unenrolled.extend(unenrolled.into_iter().map(entry));
+        self.replies.insert(stream, reply);
     }
 
     pub(super) fn take_replies(&mut self) -> BTreeMap<B256, Reply> {
         while let Some(done) = self.running.try_join_next() {
-            self.replies.extend(done.ok());
+            self.finish(done.ok());
         }
         std::mem::take(&mut self.replies)
     }
@@ -52,10 +64,11 @@ struct StreamClient {
     chain: Chain,
     gateway: Address,
     stream: B256,
+    unenrolled: Vec<DeviceMessage>,
 }
 
 impl StreamClient {
-    async fn run(self, query: Query, heartbeat: Option<B256>) -> Result<Reply, GatewayError> {
+    async fn run(&mut self, query: Query, heartbeat: Option<B256>) -> Result<Reply, GatewayError> {
         match query {
             Query::Locate => {
                 let has_heartbeat = match heartbeat {
@@ -77,14 +90,18 @@ impl StreamClient {
     }
 
     /// Has the node store the messages of the devices that are enrolled.
-    async fn stage(&self, sequence: U64, mut messages: Vec<DeviceMessage>) -> Result<PrivateBatchHeader, GatewayError> {
+    async fn stage(
+        &mut self,
+        sequence: U64,
+        mut messages: Vec<DeviceMessage>,
+    ) -> Result<PrivateBatchHeader, GatewayError> {
         let (method, stream, gateway) = ("pervade_submitPrivateBatch", self.stream, self.gateway);
         while !messages.is_empty() {
             let (count, encoded) = (messages.len(), encode_messages(&messages).into());
             let params = json!([PrivateSubmission { stream, gateway, sequence, messages: encoded }]);
             let PrivateStaging { header, not_enrolled } = self.chain.rpc(method, params).await?;
             let not_enrolled = BTreeSet::from_iter(not_enrolled);
-            messages.retain(|message| !not_enrolled.contains(&message.device_id));
+            self.unenrolled.extend(messages.extract_if(.., |message| not_enrolled.contains(&message.device_id)));
             if messages.len() < count {
                 count_messages("unenrolled", count - messages.len());
             } else if header.count as usize == count {
