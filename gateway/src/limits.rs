@@ -133,7 +133,7 @@ pub const OPCUA_MESSAGE_BYTES_MAX: usize = 2 * RESPONSE_BYTES_MAX;
 /// The maximum number of input arguments of an OPC UA method, and of output arguments.
 pub const OPCUA_ARGUMENTS_MAX: usize = 32;
 /// The maximum number of OPC UA nodes that are browsed, including the one at which browsing starts.
-pub const OPCUA_BROWSED_NODES_MAX: usize = 1_024;
+pub const OPCUA_BROWSED_NODES_MAX: usize = 4_096;
 /// The maximum nesting depth of the definition of an OPC UA structure.
 pub const OPCUA_STRUCTURE_DEPTH_MAX: usize = 8;
 /// The maximum number of data types that one OPC UA structure uses.

@@ -129,3 +129,21 @@ async fn an_assumed_unit_of_a_register_is_pointed_out() -> eyre::Result<()> {
     assert!(report.contains("power: unit ASSUMED to be W") && !report.contains("voltage: unit"), "{report}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_advised_parts_of_a_large_controller_fit_and_have_each_value_once() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let registers: Vec<_> = (0..500).map(|address| format!("--register r{address}=holding:{address}")).collect();
+    let add = |more: &str| testbed.run(&format!("thing add urn:x:a --modbus meter {} {more}", registers.join(" ")));
+    assert!(add("").unwrap_err().to_string().contains("--part 1/3 to --part 3/3"));
+    let mut all = String::new();
+    for part in 1..=3 {
+        let description = add(&format!("--part {part}/3 --dry-run"))?.parse::<Value>()?.to_string();
+        assert!(description.len() < 15 * 1_024);
+        all += &description;
+    }
+    assert!((0..500).all(|address| all.matches(&format!("\"r{address}\"")).count() == 1));
+    assert!(add("--part 0/3 --dry-run").is_err() && add("--part 4/3 --dry-run").is_err());
+    Ok(())
+}

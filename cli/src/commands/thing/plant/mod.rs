@@ -74,9 +74,34 @@ pub struct PlantArgs {
     /// Amount by which a Modbus or OPC UA number must change to be reported [default: any change]
     #[arg(long, value_name = "NUMBER", requires = "controller")]
     pub deadband: Option<Number>,
+    /// Share of the values to take, such as 1/3, if the controller has more than one thing holds. A value's part depends
+    /// only on its name and the number of parts
+    #[arg(long, value_name = "N/COUNT", requires = "controller", value_parser = Part::parse)]
+    pub part: Option<Part>,
     /// Print the proposed description, and its mappings to standard error, without sending a transaction
     #[arg(long, requires = "controller")]
     pub dry_run: bool,
+}
+
+/// One of the disjoint shares of a controller's values.
+#[derive(Debug, Clone, Copy)]
+pub struct Part {
+    index: usize,
+    count: usize,
+}
+
+impl Part {
+    fn parse(text: &str) -> Result<Self, String> {
+        let part = text.split_once('/').and_then(|(number, count)| {
+            Some(Self { index: number.parse::<usize>().ok()?.checked_sub(1)?, count: count.parse().ok()? })
+        });
+        part.filter(|part| part.index < part.count).ok_or_else(|| "expected N/COUNT, such as 1/3".to_owned())
+    }
+
+    fn contains(self, name: &str) -> bool {
+        let [high, low, ..] = alloy_primitives::keccak256(name).0;
+        usize::from(u16::from_be_bytes([high, low])) % self.count == self.index
+    }
 }
 
 fn milliseconds(seconds: &str) -> Result<u64, String> {
@@ -103,11 +128,15 @@ pub(super) async fn propose(args: &AddArgs) -> Result<Option<Proposal>, NodeErro
         "title": args.id.rsplit([':', '/']).next().filter(|name| !name.is_empty()).unwrap_or(&args.id),
         "security": "server",
     });
-    let chosen = match (&args.plant.modbus, &args.plant.opcua) {
+    let mut chosen = match (&args.plant.modbus, &args.plant.opcua) {
         (Some(address), _) => modbus::describe(&mut description, address, &args.plant)?,
         (None, Some(url)) => Box::pin(opcua::describe(&mut description, url, args)).await.map(|()| BTreeMap::new())?,
         (None, None) => return Ok(None),
     };
+    if let (Some(part), Some(properties)) = (args.plant.part, description["properties"].as_object_mut()) {
+        properties.retain(|name, _| part.contains(name));
+        chosen.retain(|name, _| part.contains(name));
+    }
     let size = |description: &Value| {
         description.to_string().len() + description["properties"].as_object().map_or(0, Map::len) * MAPPING_BYTES
     };
@@ -124,9 +153,12 @@ pub(super) async fn propose(args: &AddArgs) -> Result<Option<Proposal>, NodeErro
             .extend(models::own_decoders(if args.private.private { GENERATED_MODEL } else { &args.id }, &properties));
     }
     if size(&description) > DESCRIPTION_BYTES_MAX && !args.plant.dry_run {
+        // Parts differ in size, so each gets a quarter to spare.
+        let whole = size(&description) * args.plant.part.map_or(1, |part| part.count);
+        let parts = whole.div_ceil(DESCRIPTION_BYTES_MAX * 3 / 4);
         let reason = format!(
             "would have {} bytes, but the limit is {DESCRIPTION_BYTES_MAX}; divide the values among several things with \
-             --register, --node or --property. --dry-run lists them",
+             --part 1/{parts} to --part {parts}/{parts}, or select some with --node or --property. --dry-run lists them",
             size(&description)
         );
         return Err(invalid("description", reason));
