@@ -15,6 +15,7 @@ use crate::{
     },
     error::Error,
     json::DocumentValue,
+    mbus::SUMMER_TIME,
     meter::Work,
     number::{Decimal, Rational},
     raw_value::RawValue,
@@ -179,7 +180,11 @@ fn read(
             let chosen = match (is_daylight(standard), is_daylight(daylight)) {
                 (false, false) => Some(standard),
                 (true, true) => Some(daylight),
-                (false, true) => clock.choose(standard.min(daylight), standard.max(daylight)),
+                (false, true) => match is_summer_time(parts, scope, work)? {
+                    Some(true) => Some(daylight),
+                    // Some meters never set the bit, so the message's time comes first.
+                    bit => clock.choose(standard.min(daylight), standard.max(daylight)).or(bit.map(|_| standard)),
+                },
                 (true, false) => None,
             };
             let Some(ms) = chosen else { return Ok(Some(PayloadTime::Ambiguous(standard.min(daylight)))) };
@@ -188,6 +193,17 @@ fn read(
     };
     let is_now = ms == clock.now.ms && parts.iter().any(Operand::reads_now);
     Ok(Some(PayloadTime::Certain(Timestamp { ms, is_relative: is_now || matches!(format, TimeFormat::Ago(_)) })))
+}
+
+/// Returns the summer time bit of a timestamp that is exactly one record.
+fn is_summer_time(parts: &[Operand], scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<bool>, Error> {
+    let (Scope::Senml { pack, .. }, [part]) = (scope, parts) else { return Ok(None) };
+    let selectors = part.selectors();
+    let [Selector::Record(selector)] = selectors.as_slice() else { return Ok(None) };
+    work.spend(work.prices.scan_entry, pack.len())?;
+    let mut records = pack.iter().filter(|record| selector.matches(record));
+    let (Some(record), None) = (records.next(), records.next()) else { return Ok(None) };
+    Ok(record.other.get(SUMMER_TIME).and_then(DocumentValue::as_bool))
 }
 
 impl TimeFormat {

@@ -83,6 +83,11 @@ impl<'a> Data<'a> {
         }
     }
 
+    /// Returns the summer time bit of a date and time of type F.
+    pub(super) fn is_summer_time(&self) -> Option<bool> {
+        if let Self::Integer([_, hour, _, _]) = self { Some(hour & 0x80 != 0) } else { None }
+    }
+
     /// Decodes a date or a local date and time (types G, F and I).
     pub(super) fn time(&self) -> Option<String> {
         let Self::Integer(bytes) = self else { return None };

@@ -15,6 +15,7 @@ mod quantity;
 
 use crate::{
     error::Error,
+    json::DocumentValue,
     meter::Work,
     number::Decimal,
     recovery::Recovery,
@@ -57,7 +58,7 @@ pub(crate) fn parse(
         }
     }
     let time = Decimal::new(now_ms, -3)?;
-    let record = |(name, unit, value): MbusRecord| Record {
+    let record = |(name, unit, value, is_summer_time): MbusRecord| Record {
         name,
         unit: Some(unit.to_owned()).filter(|unit| !unit.is_empty()),
         time_ms: now_ms,
@@ -66,13 +67,18 @@ pub(crate) fn parse(
         value: Some(value),
         sum: None,
         update_time: None,
-        other: BTreeMap::new(),
+        other: BTreeMap::from_iter(
+            is_summer_time.filter(|_| !work.may_guess).map(|bit| (SUMMER_TIME.to_owned(), DocumentValue::Bool(bit))),
+        ),
     };
     Ok(found.into_iter().map(record).collect())
 }
 
-/// A record's name, UCUM unit and value.
-type MbusRecord = (String, &'static str, Measurement);
+/// A record's name, UCUM unit and value, and the summer time bit of a time.
+type MbusRecord = (String, &'static str, Measurement, Option<bool>);
+
+/// The property of a record that has its summer time bit, from protocol version 2.
+pub(crate) const SUMMER_TIME: &str = "summer time";
 
 /// The maximum number of extension bytes (DIFE or VIFE) after a DIF or VIF.
 const EXTENSIONS_MAX: usize = 10;
@@ -149,7 +155,7 @@ impl<'a> MbusReader<'a> {
     }
 
     fn number(&mut self, found: &mut Vec<MbusRecord>) -> Result<(), Error> {
-        found.push(("id".to_owned(), "", Measurement::Text(data::digits(self.take(4)?))));
+        found.push(("id".to_owned(), "", Measurement::Text(data::digits(self.take(4)?)), None));
         Ok(())
     }
 
@@ -158,7 +164,7 @@ impl<'a> MbusReader<'a> {
         let word = self.take(2)?.iter().rev().fold(0u16, |word, byte| word << 8 | u16::from(*byte));
         let letter = |shift: u32| u8::try_from(word.wrapping_shr(shift) & 0x1f).unwrap_or(0).saturating_add(b'@');
         let letters = [10, 5, 0].map(|shift| char::from(letter(shift))).iter().collect();
-        found.push(("manufacturer".to_owned(), "", Measurement::Text(letters)));
+        found.push(("manufacturer".to_owned(), "", Measurement::Text(letters), None));
         Ok(())
     }
 
@@ -199,11 +205,14 @@ impl<'a> MbusReader<'a> {
                 name.push_str(&format!(" {word} {number}"));
             }
         }
+        let is_summer_time = data.is_summer_time().filter(|_| quantity.is_time);
         let value = match quantity.is_time {
             true => data.time().map(Measurement::Text),
             false => data.value(quantity.exponent)?,
         };
-        Ok(value.map(|value| (name, if matches!(value, Measurement::Number(_)) { quantity.unit } else { "" }, value)))
+        Ok(value.map(|value| {
+            (name, if matches!(value, Measurement::Number(_)) { quantity.unit } else { "" }, value, is_summer_time)
+        }))
     }
 
     /// Reads the value information block (VIF and VIFEs).

@@ -162,3 +162,19 @@ fn conversion_keeps_any_timestamp_and_can_be_checked_afterward() {
     let check = |age_ms: u64| mapping.check_time(keccak256("urn:t"), MESSAGE.ms - age_ms, MESSAGE).unwrap().source;
     assert_eq!([60_000, 60_001].map(check), [Payload, Fallback]);
 }
+
+#[test]
+fn summer_time_bit_of_a_meter_resolves_the_repeated_hour() {
+    let time = json!({"path": "time", "format": "iso8601", "zone": "CET-1CEST,M3.5.0,M10.5.0/3"});
+    let rule = json!({"property": "urn:t", "constant": 1});
+    let mapping = compile(Format::MBus, &json!({"time": time, "observations": [rule]})).unwrap();
+    // The telegram says 02:30 on 2026-10-25.
+    let read = |hour: u8, message| {
+        let telegram = [0x04, 0x6d, 0x1e, hour, 0x59, 0x3a, 0x04, 0x13, 0x6a, 0, 0, 0];
+        let decoded = mapping.read_message(B256::ZERO, &telegram, message, &mut WorkCounter::default()).unwrap();
+        (decoded.observations[0].time_ms, decoded.observations[0].time_source)
+    };
+    let (first, second) = (1_792_888_200_000, 1_792_891_800_000);
+    assert_eq!([read(0x82, MESSAGE), read(0x02, MESSAGE)], [(first, Payload), (second, Payload)]);
+    assert_eq!([read(0x82, EventTime::message(second)), read(0x02, EventTime::message(first))], [(first, Payload); 2]);
+}
