@@ -121,12 +121,13 @@ async fn each_command_adds_a_topic_or_a_polled_url() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_assumed_unit_of_a_register_is_pointed_out() -> eyre::Result<()> {
+async fn the_assumed_unit_range_and_precision_of_a_register_are_pointed_out() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
-    let add = "thing add urn:x:a --modbus meter --register power=input:0 --register voltage=input:1,unit=V --dry-run";
+    let add = "thing add urn:x:a --modbus meter --register power=input:0 --register voltage=input:1,unit=V --register x=input:2 --dry-run";
     let report = String::from_utf8(testbed.command(add)?.output()?.stderr)?;
     assert!(report.contains("power: unit ASSUMED to be W") && !report.contains("voltage: unit"), "{report}");
+    assert!(report.contains("voltage: values outside of 0 to 1000000") && report.contains("6 decimals"), "{report}");
     Ok(())
 }
 
@@ -136,7 +137,7 @@ async fn the_advised_parts_of_a_large_controller_fit_and_have_each_value_once() 
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let registers: Vec<_> = (0..500).map(|address| format!("--register r{address}=holding:{address}")).collect();
     let add = |more: &str| testbed.run(&format!("thing add urn:x:a --modbus meter {} {more}", registers.join(" ")));
-    assert!(add("").unwrap_err().to_string().contains("--part 1/3 to --part 3/3"));
+    assert!(add("--no-check").unwrap_err().to_string().contains("--part 1/3 to --part 3/3"));
     let mut all = String::new();
     for part in 1..=3 {
         let description = add(&format!("--part {part}/3 --dry-run"))?.parse::<Value>()?.to_string();

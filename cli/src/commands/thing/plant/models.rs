@@ -52,9 +52,13 @@ pub(super) fn shared_decoders(
             format!("{name}: the model has no unused property {iri} with a compatible type and unit; see --model");
         return Err(invalid("register", reason));
     }
-    for (name, decoder) in best.iter().filter(|(name, _)| properties[*name].get("unit").is_none()) {
+    for (name, decoder) in &best {
         let mut all = decoder.model["properties"].as_array().into_iter().flatten();
-        if let Some(unit) = all.find(|it| it["iri"] == decoder.iri).and_then(|it| it["unit"].as_str()) {
+        let Some(property) = all.find(|it| it["iri"] == decoder.iri) else { continue };
+        if let (Some(minimum), Some(maximum)) = (property.get("minimum"), property.get("maximum")) {
+            eprintln!("{name}: values outside of {minimum} to {maximum} are rejected; for another range, pass --model");
+        }
+        if let Some(unit) = property["unit"].as_str().filter(|_| properties[name].get("unit").is_none()) {
             eprintln!("{name}: unit ASSUMED to be {unit}; if it is not, use the register option unit=, or --model");
         }
     }
@@ -91,6 +95,9 @@ pub(super) fn own_decoders(id: &str, properties: &Affordances) -> BTreeMap<Strin
         if let Some(model) = models.last_mut() {
             model.push((name, scalars));
         }
+    }
+    if models.iter().flatten().flat_map(|(_, scalars)| scalars).any(|scalar| scalar.property["exponent"] == EXPONENT) {
+        eprintln!("numbers are rounded to {} decimals; for smaller values, pass --model", -EXPONENT);
     }
     let mut decoders = BTreeMap::new();
     for members in models {
