@@ -61,6 +61,12 @@ pub(super) fn blocked(status: &GatewayStatus, owner: Address) -> Option<StagePro
     reasons.chain(status.tenant_of(owner).map(|tenant| &tenant.problem)).find_map(|reason| held_back(status, reason))
 }
 
+pub(super) fn not_enrolled(id: &str) -> Option<StageProblem> {
+    let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`; then publish the kept \
+               messages with `pervade thing replay`";
+    problem(format!("device {id} is not enrolled, so its messages are not published"), fix)
+}
+
 fn held_back(status: &GatewayStatus, text: &str) -> Option<StageProblem> {
     let (reason, fix) =
         text.split_once("; ").unwrap_or((text, "the gateway continues by itself once that is resolved"));
@@ -145,9 +151,7 @@ impl Reports {
         let thing = &device.thing;
         let of = |status: &GatewayStatus| {
             if let Some(waiting) = status.waiting.values().find(|waiting| waiting.fleet == thing.thing) {
-                let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`; \
-                           then publish the kept messages with `pervade thing replay`";
-                return problem(format!("device {} is not enrolled, so its messages are not published", waiting.id), fix);
+                return not_enrolled(&waiting.id);
             }
             let mut streams = status.streams.iter().filter(|stream| stream.id == device.stream);
             streams.find_map(|stream| held_back(status, &stream.problem)).or_else(|| blocked(status, thing.owner))

@@ -1,5 +1,9 @@
 //! The stages from a device to the chain.
-use super::{PathBuilder, gateways::Reports, newest, problem, trigger};
+use super::{
+    PathBuilder,
+    gateways::{Reports, not_enrolled},
+    newest, problem, trigger,
+};
 use crate::{RpcError, gateway::contacts, observations::recent, private::latest_state, things::find_thing};
 use alloy_primitives::B256;
 use pervade_contracts::{IThings::MessageRejected, batch::Stream, explain_revert};
@@ -103,7 +107,7 @@ impl Device {
         let decoded = reports.counts(self).map(|counts| counts.received.saturating_sub(counts.failed));
         path.stage("decoded", decoded, "messages", failure);
 
-        let mut failure = reports.uncommitted(self);
+        let mut failure = reports.uncommitted(self).or_else(|| self.turned_away(path));
         if failure.is_none() && !path.has_failed() {
             failure = self.rejection(path)?.or_else(|| self.lack_of_readings().filter(|_| needs_readings));
         }
@@ -117,6 +121,15 @@ impl Device {
         };
         path.stage("committed", count, counted.to_owned() + &block.unwrap_or_default(), failure);
         Ok(())
+    }
+
+    /// Names a device of a private fleet that this node has turned away, and that is still not enrolled.
+    fn turned_away(&self, path: &PathBuilder<'_>) -> Option<StageProblem> {
+        let service = path.api.context.private.as_ref().filter(|_| path.has_private_role && self.thing.private)?;
+        let status = service.status().ok()?.streams.into_iter().find(|status| status.stream == self.thing.thing)?;
+        let definition = Definition::decode(&service.definition(self.thing.thing).ok()??.definition).ok()?;
+        let rule = definition.enrollment().ok()??;
+        not_enrolled(status.waiting.iter().find(|id| !rule.devices.contains(*id))?)
     }
 
     /// Returns the chain's reason for rejecting a message after the newest reading.

@@ -26,6 +26,7 @@ const QUOTED_BYTES_MAX: usize = 160;
 pub(super) const INDIVISIBLE: &str =
     "the message exceeds the chain's limits and cannot be split; send fewer readings at a time";
 const UNDECODABLE: &str = "the mapping cannot decode the payload";
+const FLAWED: &str = "only a part of the payload counts; try one with `pervade mapping run --explain`";
 const UNMATCHED: &str = "the payload matches no rule of the mapping";
 
 /// The result of decoding a message.
@@ -33,11 +34,20 @@ const UNMATCHED: &str = "the payload matches no rule of the mapping";
 pub(crate) enum Decoded {
     /// The message is fine, or does not use the subscription's mapping. It has parts if it had to be split.
     Usable(Vec<Bytes>),
+    /// The message has readings, but some of its values are rejected.
+    Flawed(Vec<Bytes>),
     TooLarge,
     Unmatched,
     Invalid(String),
     /// The gateway has not been able to read the mapping.
     Unknown,
+}
+
+impl Decoded {
+    /// Returns the parts of a message that needs no dead letter.
+    pub(crate) fn parts(&self) -> Option<&[Bytes]> {
+        if let Self::Usable(parts) | Self::Flawed(parts) = self { Some(parts) } else { None }
+    }
 }
 
 /// The reason why a message is not published.
@@ -75,6 +85,7 @@ pub(crate) fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journa
     }
     match result {
         Ok(decoded) if decoded.observations.is_empty() => Decoded::Unmatched,
+        Ok(decoded) if !decoded.rejected.is_empty() => Decoded::Flawed(parts),
         Ok(_) => Decoded::Usable(parts),
         Err(error) => Decoded::Invalid(with_advice(&error)),
     }
@@ -108,8 +119,7 @@ impl Intake {
             self.report(&message, decoded);
         }
         // A redelivery is kept too, because a crash may have come between the journal's sync and that of the letter.
-        let is_settled =
-            matches!(decoded, Decoded::Usable(_)) || (is_duplicate && message.delivery == Delivery::Retained);
+        let is_settled = decoded.parts().is_some() || (is_duplicate && message.delivery == Delivery::Retained);
         let letter = (!is_settled).then(|| Letter { earliest_ms: window.start, ..self.letter(&message, window.end) });
         let ack_handle = message.ack_handle;
         let acknowledge: Acknowledge = Box::new(move || ack_handle.accept());
@@ -134,6 +144,13 @@ impl Intake {
                 });
             }
             Decoded::Usable(_) => return self.count(String::new()),
+            Decoded::Flawed(_) => {
+                // The chain reports the rejected values of a public message.
+                if self.feed.private.is_some() {
+                    self.to.status.reject(self.feed.source, FLAWED);
+                }
+                return self.count(String::new());
+            }
             Decoded::TooLarge => (INDIVISIBLE, None),
             Decoded::Unmatched => (UNMATCHED, Some(quote(&message.body))),
             Decoded::Invalid(error) => (UNDECODABLE, Some(error.clone())),

@@ -154,7 +154,7 @@ impl Intake {
             return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
         }
         let decoded = self.decode(&message, arrived_ms).await;
-        let parts = if let Decoded::Usable(parts) = &decoded { parts.clone() } else { Vec::new() };
+        let parts = decoded.parts().unwrap_or_default().to_vec();
         let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
         let converted = match is_refused {
             true => Err(rejected("rejected", INDIVISIBLE.to_owned())),

@@ -2,7 +2,7 @@
 //!
 //! The owner orders this in the description. The messages keep their arrival times, and name a marked copy of the
 //! mapping. The copy has another ID, so no measurement of the original counts them.
-use super::{Destinations, Intake, decoding::Decoded};
+use super::{Destinations, Intake};
 use crate::{
     InboundMessage, Thing,
     identity::fingerprint,
@@ -18,7 +18,10 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::{ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn}, fleet};
+use pervade_contracts::{
+    ISemantics::{defineMappingCall, mappingOfCall, mappingOfReturn},
+    fleet,
+};
 use pervade_private_streams::Message;
 use pervade_rpc_types::REPLAY_DESCRIPTION;
 use pervade_semantics::WorkCounter;
@@ -145,7 +148,8 @@ impl Intake {
         let first_ms = usable.first().map_or(0, |(stored, _)| stored.letter.arrived_at_ms);
         let feed = fingerprint([self.feed.affordance.as_bytes(), first_ms.to_be_bytes().as_slice()]) as u32;
         for (StoredLetter { letter, is_possible_duplicate, .. }, (entry, parts)) in usable {
-            let entry = Some(JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, feed, ..entry });
+            let entry =
+                Some(JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, feed, ..entry });
             journal.append(self.feed.tenant, Append { parts, entry, feed: None, on_synced: Box::new(|| ()) }).await;
         }
         journal.flush().await;
@@ -175,7 +179,7 @@ impl Intake {
         if read.is_ok_and(|decoded| decoded.signed.is_some()) {
             return None;
         }
-        let Decoded::Usable(parts) = self.decode(&message, letter.arrived_at_ms).await else { return None };
+        let parts = self.decode(&message, letter.arrived_at_ms).await.parts()?.to_vec();
         if let Some(id) = letter.private_device.clone() {
             let (time_ms, mapping) = (letter.arrived_at_ms, self.feed.mapping);
             let message = Message { time_ms, mapping, payload: message.body.into(), ..Message::default() };

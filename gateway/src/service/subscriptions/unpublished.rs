@@ -21,7 +21,8 @@ impl SubscriptionManager {
     /// messages. Nothing is kept of a thing that has left its owner or this gateway.
     pub(crate) async fn keep(&mut self, entries: &[JournaledMessage]) {
         let (to, mut pending) = (&self.destinations, Vec::new());
-        for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD) {
+        for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD)
+        {
             let Some(feed) = self.feed_of(entry).filter(|feed| !has_letter(feed, entry, &to.journal)) else { continue };
             // A private batch can be staged again, perhaps after the enrollment. A replayed entry has given up its letter.
             let is_private = entry.kind == EntryKind::Private;
@@ -29,7 +30,8 @@ impl SubscriptionManager {
                 continue;
             }
             // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
-            let may_repeat = is_private || entry.is_possible_duplicate
+            let may_repeat = is_private
+                || entry.is_possible_duplicate
                 || entry.arrived_at_ms < to.started_at_ms
                 || !feed.has_mapping_of(entry);
             let (stored, is_stored) = oneshot::channel();
@@ -71,7 +73,10 @@ fn digest(entry: &JournaledMessage) -> u64 {
 /// Returns whether an entry became a dead letter on its arrival, because it has no readings.
 fn has_letter(feed: &Feed, entry: &JournaledMessage, journal: &Journal) -> bool {
     (feed.mapping == entry.mapping || entry.kind == EntryKind::Signed)
-        && !matches!(decode(feed, &entry.payload, entry.arrived_at_ms, journal), Decoded::Usable(_) | Decoded::Unknown)
+        && matches!(
+            decode(feed, &entry.payload, entry.arrived_at_ms, journal),
+            Decoded::TooLarge | Decoded::Unmatched | Decoded::Invalid(_)
+        )
 }
 
 fn letter(feed: &Feed, entry: &JournaledMessage) -> Letter {

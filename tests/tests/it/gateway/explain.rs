@@ -208,3 +208,12 @@ async fn names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
     testbed.publish("a", r#"{"v":6}"#).await?;
     fails(testbed, "--trigger 1", "matched", "has no watch grant").await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_a_rejected_value_of_a_private_device_without_quoting_it() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = &start(dir.path()).await?;
+    testbed.run("thing add urn:x:a --private --mqtt BROKER/a --mapping models/climate/json-sensor.mapping.json")?;
+    testbed.publish("a", r#"{"temperature":4,"humidity":400.25}"#).await?;
+    explained(testbed, "urn:x:a", |output| output.contains("only a part") && !output.contains("400.25")).await
+}
