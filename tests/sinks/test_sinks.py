@@ -5,6 +5,8 @@ import json
 import os
 import random
 import signal
+import socket
+import ssl
 import subprocess
 import threading
 import unittest
@@ -254,6 +256,23 @@ class Sinks(unittest.TestCase):
         producer.flush()
         self.assertGreater(len(java), DEVICES)
         self.assertEqual({(record.key(), record.partition()) for record in records}, set(java.items()))
+
+    def test_kafka_presents_the_certificate_of_its_credentials(self):
+        # The mock cluster has no TLS, so this server ends after the handshake.
+        context, clients = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.scope.path / "ca.pem"), []
+        context.load_cert_chain(self.scope.path / "ca.pem", self.scope.path / "key.pem")
+        context.verify_mode = ssl.CERT_REQUIRED
+        listener = context.wrap_socket(socket.create_server(("127.0.0.1", 0)), server_side=True)
+        url = f"kafkas://127.0.0.1:{listener.getsockname()[1]}/events"
+
+        def accept():
+            with listener, listener.accept()[0] as client:
+                clients.append(client.getpeercert()["subject"])
+
+        threading.Thread(target=accept, daemon=True).start()
+        login = self.credentials(url, kind="certificate", certificate="ca.pem", key="key.pem")
+        self.once(url, "--cursor", "tls.cursor", "--ca", "ca.pem", *login, succeeds=False)
+        self.assertEqual(clients, [((("commonName", "Pervade test"),),)])
 
     def test_kafka_errors_lose_nothing(self):
         arguments = ["--cursor", "errors.cursor", "--events", "reading"]

@@ -182,3 +182,55 @@ fn mapping_run_warns_about_a_time_that_is_not_found() -> eyre::Result<()> {
     assert!(warned.contains("the time was not found") && warned.contains("$.timestmap"), "{warned}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn excursions_in_a_batch_a_late_backlog_and_the_end_of_a_day_each_raise_an_alarm() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let start_ms = now_ms() - 400 * 300_000;
+    let batch = |first: u64, values: &[i32]| {
+        let readings = values.iter().zip(first..).map(|(t, slot)| json!({"ts": start_ms + slot * 300_000, "t": t}));
+        readings.collect::<Value>().to_string()
+    };
+    let rule =
+        json!({"property": TEMPERATURE, "each": "$", "value": "@.t", "time": {"path": "@.ts", "format": "unix-ms"}});
+    let (_, alarm) = add_with_alarm(&testbed, dir.path(), rule, &batch(0, &[4])).await?;
+    let day = [vec![4; 278], vec![20; 10]].concat();
+    for (payload, alarms) in
+        [batch(10, &[12, 4]), batch(20, &[30, 4]), batch(15, &[19]), batch(30, &day)].iter().zip(1..)
+    {
+        testbed.publish("t", payload).await?;
+        wait_for_alarms(&testbed, alarm, alarms).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zero_after_a_restart_of_a_meter_is_rejected_and_adds_no_consumption() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    testbed.run("thing add urn:x:a --mqtt BROKER/a --mapping models/energy-meter/tasmota-energy.mapping.json")?;
+    let today = String::from_utf8(Command::new("date").args(["-u", "+%F"]).output()?.stdout)?;
+    for (total, count) in [94.5, 0.0, 94.501].into_iter().zip(1..) {
+        testbed.publish("a", json!({"ENERGY": {"Total": total}}).to_string()).await?;
+        wait_until("the reading", async || Ok(testbed.run("thing history urn:x:a")?.lines().count() == count)).await?;
+    }
+    let property = "http://qudt.org/vocab/quantitykind/ActiveEnergy";
+    let shown = testbed.run(&format!("thing consumption urn:x:a --property {property} --from {}", today.trim()))?;
+    assert!(shown.contains(" 1 W.h  (meters: 1, rejected readings: 1)"), "{shown}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gap_in_a_sparkplug_sequence_is_explained() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    testbed.run(
+        "thing add urn:x:a --mqtt BROKER/spBv1.0/g/NDATA/n --mapping models/climate/sparkplug-climate.mapping.json",
+    )?;
+    for (kind, sequence) in [("NBIRTH", 0), ("NDATA", 1), ("NDATA", 2), ("NDATA", 9)] {
+        testbed.publish(&format!("spBv1.0/g/{kind}/n"), [0x18_u8, sequence]).await?;
+    }
+    super::explain::explained(&testbed, "urn:x:a", |output| output.contains("6 of the edge node's messages were lost"))
+        .await
+}
