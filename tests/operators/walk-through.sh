@@ -3,14 +3,15 @@
 # and checks the network after each numbered step. run.sh starts this script.
 set -euo pipefail
 source /src/tests/fresh/systemd.sh
-declare -A address=([a]=192.0.2.1 [b]=192.0.2.2 [c]=192.0.2.3 [d]=192.0.2.4 [e]=192.0.2.5 [admin]=192.0.2.9)
+declare -A address=([a]=192.0.2.1 [b]=192.0.2.2 [c]=192.0.2.3 [d]=192.0.2.4 [e]=192.0.2.5 [courier]=192.0.2.9)
+declare -A commands=()
 steps=5 passed=0 step= head=0
 
 fail() {
   echo "FAILED  $step: $1"
   for host in a b c d e; do
     echo "--- $host"
-    on "$host" sh -c 'pervade status; journalctl --no-pager --output cat --lines 12 --unit pervade' || true
+    on "$host" sh -c '(. /etc/pervade/client.env; pervade status); journalctl --no-pager --output cat --lines 12 --unit pervade' || true
   done
   echo "$passed passed, 1 failed"
   exit 1
@@ -41,9 +42,14 @@ new_host() {
   on "$1" sh -ec "ip address add ${address[$1]}/24 dev eth0; ip link set eth0 up; systemctl start systemd-user-sessions ssh"
 }
 
+# client HOST ARGUMENTS...: runs pervade with the host's API key.
+client() {
+  on "$1" sh -c '. /etc/pervade/client.env; exec pervade "$@"' sh "${@:2}"
+}
+
 # status HOST FILTER: applies a jq filter to the node status. Fails if the node does not respond or the result is false.
 status() {
-  on "$1" pervade status --json 2> /dev/null | jq --exit-status --raw-output "$2"
+  client "$1" status --json 2> /dev/null | jq --exit-status --raw-output "$2"
 }
 
 await() {
@@ -54,14 +60,52 @@ await() {
   done
 }
 
+# count_commands HOST BLOCK: allows a founder five plain commands, none of which can write a file by hand.
+count_commands() {
+  local line allowed='^(apt-get|pervade|systemctl) [-a-z0-9 ./*]+$'
+  [ "$1" != courier ] || allowed='^scp [^;&|<>$`]+$'
+  while IFS= read -r line; do
+    [[ $line =~ $allowed ]] || fail "not a plain command: $line"
+    commands[$1]=$((${commands[$1]:-0} + 1))
+  done < <(grep -v '^#\|^$' <<< "$2")
+  [ "${commands[$1]}" -le 5 ] || fail "$1 needs more than five commands"
+}
+
+# Prints the hosts that have any of this host's passwords and keys.
+holders_of_secrets() {
+  local host
+  (
+    cd "/hosts/$1/etc/pervade"
+    jq --raw-output .crypto.ciphertext validator.json agent.json gateway.json
+    grep -ohE '[0-9a-f]{32,}' ./*password.txt api-keys.txt nodekey
+  ) > /tmp/secrets
+  [ "$(wc -l < /tmp/secrets)" -eq 8 ] || echo 'an unexpected number of secrets'
+  for host in a b c d e courier; do
+    ! grep -rqsFf /tmp/secrets --exclude '*.deb' "/hosts/$host"/{root,tmp,etc/pervade} || echo "$host"
+  done | xargs
+}
+
+check_members() {
+  local host
+  for host; do
+    [ "$(holders_of_secrets "$host")" = "$host" ] || fail "the secrets of $host are on: $(holders_of_secrets "$host")"
+    ! on "$host" pervade status > /dev/null 2>&1 || fail "$host serves clients without an API key"
+    on "$host" journalctl --unit pervade --grep 'gateway started' > /dev/null || fail "$host has no gateway"
+  done
+  [ "$(client a member list | grep -c '^account')" -eq $((2 * $#)) ] || fail 'a member lacks its agent or its gateway'
+}
+
 run_block() {
-  local hosts=${1%%$'\n'*} host
+  local hosts=${1%%$'\n'*} host sends='pervade (governance|member admit|member activate)'
   [[ $hosts = '# on '* ]] || fail "a code block has no '# on HOST' line: $1"
+  # An admission takes effect two blocks after its vote.
+  [[ $1 != *'member activate'* ]] || head=$((head + 2))
   for host in ${hosts#'# on '}; do
+    [[ $step != 1.* ]] || count_commands "$host" "$1"
     # Wait until this voter's node has the previous votes, as it would when people run the commands.
-    [[ ! $1 =~ pervade\ (governance|member) ]] || await "$host" ".cluster.height > $head"
+    [[ ! $1 =~ $sends ]] || await "$host" ".cluster.height > $head"
     on "$host" bash -euo pipefail -c "$1" > /tmp/output 2>&1 || fail "on $host"$'\n'"$1$(< /tmp/output)"
-    [[ ! $1 =~ pervade\ (governance|member) ]] || head=$(($(status "$host" .number)))
+    [[ ! $1 =~ $sends ]] || head=$(($(status "$host" .number)))
   done
 }
 
@@ -82,10 +126,17 @@ key_of_b() {
 check_step() {
   case $step in
     '') return ;;
-    1.*) all_sign a b c d ;;
+    1.*)
+      # A founder that starts after the first block does not sign the next two.
+      for host in a b c d; do await "$host" .cluster.height; done
+      await d ".cluster.height > $(status a .cluster.height) + 2"
+      all_sign a b c d
+      check_members a b c d
+      ;;
     2.*)
       all_sign a b c d e
-      on e pervade member list | grep epsilon > /dev/null || fail 'e is not a member'
+      check_members a b c d e
+      client e member list | grep epsilon > /dev/null || fail 'e is not a member'
       old_key=$(key_of_b)
       ;;
     3.*)
@@ -94,6 +145,7 @@ check_step() {
       ;;
     4.*)
       all_sign a b c d e
+      [ "$(holders_of_secrets c)" = 'c courier' ] || fail 'the search for secrets misses the backup'
       on c journalctl --unit pervade --grep 'signing is disabled through this height' > /dev/null || fail 'c did not disable signing'
       ;;
     5.*)
@@ -102,7 +154,7 @@ check_step() {
         [ "$(on "$host" dpkg-query --show pervade)" = $'pervade\t2' ] || fail "$host still has the old package"
         on "$host" sh -c 'test "/proc/$(systemctl show --value --property MainPID pervade)/exe" -ef /usr/bin/pervade' ||
           fail "$host still runs the old binary"
-        on "$host" pervade verify --rpc http://127.0.0.1:8545 --from-genesis /etc/pervade/genesis.json > /dev/null ||
+        client "$host" verify --from-genesis /etc/pervade/genesis.json > /dev/null ||
           fail "failed to verify the chain of $host"
       done
       ;;
