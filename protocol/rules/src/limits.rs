@@ -231,7 +231,7 @@ parameters! {
         halt_seconds_min: Option<u64>,
         /// The maximum time for which deadlines stay paused after a halt, in seconds.
         recovery_seconds_max: Option<u64>,
-        /// The maximum number of halts in one minute of uptime that are followed by a recovery.
+        /// The number of recoveries in one minute of uptime after which a halt must be twice as long to get one.
         recoveries_per_minute_max: Option<u64>,
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A block that comes much later than it was due ends a *halt*. Neither the halt nor the *recovery* after it, in which
 //! backlogs drain, counts as uptime. No block is due on an idle chain, so it is not halted. A chain whose blocks keep
-//! coming late is slow: once it has used up its recoveries, each late block counts like one that was on time.
+//! coming late is slow: each time it uses up its recoveries, a halt must be twice as long to get one. Any other late
+//! block counts like one that was on time.
 //!
 //! A deadline passes once validators with more than a third of the power have proposed a block at or after it. One of
 //! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
@@ -19,7 +20,7 @@ use crate::{
 };
 use alloy_primitives::U256;
 use pervade_chainspec::{BeneficiaryRule, params::THINGS_ADDRESS};
-use pervade_contracts::private::layout::{pack, unpack};
+use pervade_contracts::private::layout::{narrow, pack, unpack};
 
 const ROUND: u64 = 1;
 const PROPOSERS: u64 = 2;
@@ -179,7 +180,8 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     }
     let delay = clock.delay(frame)?;
     let mut counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
-    if delay >= halt_seconds && clock.recoveries < rule(limits.recoveries_per_minute_max)? {
+    let doublings = clock.recoveries.checked_div(rule(limits.recoveries_per_minute_max)?).unwrap_or_default();
+    if delay.unbounded_shr(narrow(doublings)) >= halt_seconds {
         let recovery = delay.min(rule(limits.recovery_seconds_max)?);
         clock.pause(frame, now.saturating_add(recovery))?;
         (clock.recoveries, counted) = (clock.recoveries.saturating_add(1), 0);

@@ -65,16 +65,28 @@ fn with_a_fixed_beneficiary_a_deadline_waits_for_one_block_per_validator() {
 
 #[test]
 fn deadlines_pass_on_a_chain_whose_blocks_are_all_late() {
-    for seconds in [15, 70, 3_600] {
+    for (seconds, doublings) in [(15, 1), (70, 3), (3_600, 9)] {
         let mut trip = Trip::new(Public).funded();
         trip.run_to(Stage::Grace);
         let is_open = |trip: &mut Trip| trip.progress().stage == Stage::Grace;
         // The recoveries, and three of the four blocks that make up the grace period.
-        (0..Rules::V2.limits.recoveries_per_minute_max.unwrap() + 3).for_each(|_| trip.block(seconds));
+        (0..doublings * Rules::V2.limits.recoveries_per_minute_max.unwrap() + 3).for_each(|_| trip.block(seconds));
         assert!(is_open(&mut trip), "{seconds}");
         (0..4).for_each(|_| trip.block(seconds));
         assert!(!is_open(&mut trip), "{seconds}");
     }
+}
+
+#[test]
+fn a_halt_of_a_slow_chain_leaves_time_for_the_backlog() {
+    let mut trip = Trip::new(Public).funded();
+    trip.run_to(Stage::Grace);
+    (0..=Rules::V2.limits.recoveries_per_minute_max.unwrap()).for_each(|_| trip.block(15));
+    for _ in 0..2 {
+        trip.block(300);
+        (0..19).for_each(|_| trip.block(15));
+    }
+    assert_eq!(trip.settle(&trip.messages(&[], READINGS)), PRICE);
 }
 
 #[test]
