@@ -1,16 +1,28 @@
 //! Defines [`BestTransactions`], which yields pooled transactions in the order of their inclusion in a block.
 use crate::{PooledTransaction, state::PoolState};
+use alloy_consensus::Transaction as _;
+use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
 use pervade_evm_ext::{ProposalTransaction, TransactionSource};
-use std::{cmp::Reverse, collections::BinaryHeap, sync::Arc, vec};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BinaryHeap},
+    sync::Arc,
+    vec,
+};
 
 /// The number of a sender's transactions fetched per lookup. It balances lock acquisitions against unused work.
 const LOOKUP_TRANSACTIONS: usize = 32;
+/// The gas limits of each member that compete by price alone, so that small blocks have the order of Ethereum.
+pub(crate) const PRICED_GAS: u64 = 1_000_000;
 
 /// An iterator over the best transactions for a block.
 ///
 /// Transactions are ordered by effective tip, then by arrival, and each sender's transactions are in nonce order. A
 /// transaction whose fee cap is below the base fee is skipped, along with the sender's later transactions.
+///
+/// Beyond a million gas each, members take turns: the one whose gas limits add up to the least goes next. All accounts
+/// without a member share one turn. No one can therefore make a member miss a deadline by filling blocks.
 ///
 /// A heap holds one candidate per sender, so each step takes O(log senders) and clones no transaction. The initial
 /// candidates are fixed when `TxPool::best` is called. Later transactions are fetched on demand, so they include
@@ -18,9 +30,37 @@ const LOOKUP_TRANSACTIONS: usize = 32;
 pub struct BestTransactions {
     pool: Arc<Mutex<PoolState>>,
     base_fee: Option<u64>,
+    lanes: Vec<Lane>,
+    /// The turn and the index of each lane that has a candidate, except for that of `last`.
+    turns: BinaryHeap<(Turn, usize)>,
+    /// The lane of the last yielded transaction, and that transaction unless its sender is skipped.
+    last: Option<(usize, Option<Candidate>)>,
+}
+
+/// The candidates of one member.
+struct Lane {
     candidates: BinaryHeap<Candidate>,
-    /// The last yielded transaction, whose successor has not been added to the heap yet.
-    last: Option<Candidate>,
+    /// The sum of the gas limits that have been yielded.
+    gas: u64,
+    /// The tie breaker. It changes with each block, because the first transaction can use up the proposer's time.
+    lot: B256,
+}
+
+/// The priority of a lane. The greatest goes next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    Shared { gas: Reverse<u64>, lot: B256 },
+    Priced((u128, Reverse<u64>)),
+}
+
+impl Lane {
+    fn turn(&self) -> Option<Turn> {
+        let next = self.candidates.peek()?;
+        Some(match self.gas.saturating_add(next.transaction.transaction.gas_limit()) <= PRICED_GAS {
+            true => Turn::Priced(next.rank()),
+            false => Turn::Shared { gas: Reverse(self.gas), lot: self.lot },
+        })
+    }
 }
 
 struct Candidate {
@@ -38,21 +78,27 @@ impl BestTransactions {
             let tip = transaction.effective_tip(base_fee)?;
             Some(Candidate { tip, transaction: transaction.clone(), following: Vec::new().into_iter() })
         });
-        let candidates = first_per_sender.collect();
+        let mut by_member = BTreeMap::<_, Vec<_>>::new();
+        for candidate in first_per_sender {
+            by_member.entry(candidate.transaction.member).or_default().push(candidate);
+        }
+        let number = state.rules().number;
         drop(state);
-        Self { pool, base_fee, candidates, last: None }
+        let lanes = by_member.into_iter().map(|(member, candidates)| {
+            let lot = keccak256([number, member.map_or(0, u64::from)].map(u64::to_be_bytes).as_flattened());
+            Lane { candidates: candidates.into(), gas: 0, lot }
+        });
+        let lanes: Vec<_> = lanes.collect();
+        let turns = lanes.iter().enumerate().filter_map(|(index, lane)| Some((lane.turn()?, index))).collect();
+        Self { pool, base_fee, lanes, turns, last: None }
     }
 
-    /// Adds the successor of the last yielded transaction to the heap.
-    fn advance(&mut self) {
-        let Some(Candidate { transaction: last, mut following, .. }) = self.last.take() else { return };
+    fn successor(&self, Candidate { transaction: last, mut following, .. }: Candidate) -> Option<Candidate> {
         if following.len() == 0 {
             following = self.fetch_successors(&last).into_iter();
         }
-        let Some(transaction) = following.next() else { return };
-        if let Some(tip) = transaction.effective_tip(self.base_fee) {
-            self.candidates.push(Candidate { tip, transaction, following });
-        }
+        let transaction = following.next()?;
+        Some(Candidate { tip: transaction.effective_tip(self.base_fee)?, transaction, following })
     }
 
     fn fetch_successors(&self, last: &PooledTransaction) -> Vec<Arc<PooledTransaction>> {
@@ -67,19 +113,27 @@ impl BestTransactions {
 
 impl TransactionSource for BestTransactions {
     fn next(&mut self) -> Option<ProposalTransaction> {
-        self.advance();
-        let best = self.candidates.pop()?;
+        if let Some((index, last)) = self.last.take() {
+            let successor = last.and_then(|last| self.successor(last));
+            let lane = self.lanes.get_mut(index)?;
+            lane.candidates.extend(successor);
+            self.turns.extend(lane.turn().map(|turn| (turn, index)));
+        }
+        let (_, index) = self.turns.pop()?;
+        let lane = self.lanes.get_mut(index)?;
+        let best = lane.candidates.pop()?;
+        lane.gas = lane.gas.saturating_add(best.transaction.transaction.gas_limit());
         let offer = ProposalTransaction {
             transaction: best.transaction.transaction.clone(),
             hash: best.transaction.hash,
             sender: best.transaction.sender,
         };
-        self.last = Some(best);
+        self.last = Some((index, Some(best)));
         Some(offer)
     }
 
     fn skip_sender(&mut self) {
-        self.last = None;
+        self.last = self.last.take().map(|(index, _)| (index, None));
     }
 }
 

@@ -27,12 +27,12 @@ pub(crate) trait PoolChain: Send + Sync {
     /// Converts an account at the head to a sender, or returns `None` if it is a contract.
     fn as_sender(&self, address: &Address, account: Option<&Account>) -> Option<SenderAccount>;
 
-    /// Returns an account's `PERMISSION_*` bits for the next block.
+    /// Returns an account's `PERMISSION_*` bits for the next block, and the ID of its member.
     ///
     /// # Errors
     /// Returns [`PoolError::Storage`] if the state cannot be read.
-    fn permissions(&self, _address: &Address) -> Result<u8, PoolError> {
-        Ok(PERMISSIONS_ALL)
+    fn permissions_and_member(&self, _address: &Address) -> Result<(u8, Option<u32>), PoolError> {
+        Ok((PERMISSIONS_ALL, None))
     }
 
     /// Returns the rules of the block after `head`.
@@ -74,12 +74,9 @@ impl PoolChain for StoredChain {
         }
     }
 
-    fn permissions(&self, address: &Address) -> Result<u8, PoolError> {
-        if self.spec.pervade().is_none() {
-            return Ok(PERMISSIONS_ALL);
-        }
+    fn permissions_and_member(&self, address: &Address) -> Result<(u8, Option<u32>), PoolError> {
         let view = self.storage.latest_view();
-        Ok(governance::permissions(&self.spec, &view, *address, view.number().saturating_add(1))?)
+        Ok(governance::permissions_and_member(&self.spec, &view, *address, view.number().saturating_add(1))?)
     }
 
     fn rules_after(&self, head: &Header, total_difficulty: U256) -> NextBlockRules {

@@ -21,6 +21,7 @@
 //! - A sender's executable transactions have consecutive nonces, starting at the account's nonce, and its balance
 //!   covers their total cost.
 //! - The number and total size of the transactions never exceed their limits.
+//! - Whatever others pay, each member gets its turn in a block and keeps a reserve in a full pool.
 //! - A journal write failure stops the pool. See [`TxPool::failure`].
 //!
 //! # Non-goals

@@ -191,7 +191,8 @@ impl TxPool {
         }
         rules.check_next_block(&transaction)?;
         rules.check_local_policy(&transaction)?;
-        if let Some(missing) = missing_permission(inner.chain.permissions(&sender)?, &transaction) {
+        let (permissions, member) = inner.chain.permissions_and_member(&sender)?;
+        if let Some(missing) = missing_permission(permissions, &transaction) {
             return Err(PoolError::NotPermitted { sender, missing });
         }
         // Blob transactions are stored and journaled without their sidecars.
@@ -205,7 +206,7 @@ impl TxPool {
         let encoded = without_blobs.as_deref().unwrap_or(encoded);
         let transaction = PooledTransaction::new(transaction, hash, sender, encoded.len(), Instant::now());
         let transaction = if rules.free_gas { transaction.with_free_gas() } else { transaction };
-        let (promoted, ticket) = inner.insert(&transaction, encoded, urgency)?;
+        let (promoted, ticket) = inner.insert(&PooledTransaction { member, ..transaction }, encoded, urgency)?;
         inner.announce(promoted);
         Ok((hash, ticket))
     }
@@ -461,6 +462,8 @@ fn restore_transaction(
     chain: &dyn PoolChain,
 ) -> Result<(), PoolError> {
     state.rules().check(&transaction.transaction)?;
+    let (_, member) = chain.permissions_and_member(&transaction.sender)?;
+    let transaction = PooledTransaction { member, ..transaction };
     let transaction = if state.rules().free_gas { transaction.with_free_gas() } else { transaction };
     let now = transaction.arrived;
     if let Insertion::AccountNeeded = state.insert(&transaction, None, InsertionOrigin::Journal, now)? {

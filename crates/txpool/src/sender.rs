@@ -30,7 +30,7 @@ pub(crate) struct SenderAccount {
 pub(crate) type Rank = (bool, u128, u128);
 
 /// The rank of a transaction that is not executable.
-const WAITING: Rank = (false, 0, 0);
+pub(crate) const WAITING: Rank = (false, 0, 0);
 
 /// The eviction order of senders' last transactions. The lowest rank is evicted first. Ties go to the sender with the
 /// most transactions, which keeps a network without fees fair, and then to the newest transaction.

@@ -24,6 +24,8 @@ pub struct PooledTransaction {
     pub arrived: Instant,
     /// The unique arrival sequence number, which breaks ties between equal prices.
     pub(crate) order: u64,
+    /// The ID of the sender's member at the time of arrival.
+    pub(crate) member: Option<u32>,
     pub(crate) nonce: u64,
     /// The fee cap in wei per gas, or zero if gas is free.
     pub(crate) fee_cap: u128,
@@ -44,6 +46,7 @@ impl PooledTransaction {
             bytes,
             arrived,
             order: 0,
+            member: None,
             nonce: transaction.nonce(),
             fee_cap,
             tip_cap: transaction.max_priority_fee_per_gas().unwrap_or(fee_cap),

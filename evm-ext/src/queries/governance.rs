@@ -11,7 +11,7 @@ use pervade_chainspec::{
 };
 use pervade_precompiles::{
     Frame, PrecompileError,
-    governance::{fork_time, gateways_at, invitation_of, member_nodes, permissions_at, set_at, settings_at},
+    governance::{fork_time, gateways_at, invitation_of, member_nodes, member_of, permissions_at, set_at, settings_at},
 };
 use pervade_storage::{StateReader, StorageError, Transaction};
 use std::collections::BTreeSet;
@@ -102,6 +102,22 @@ pub fn permissions(
     number: u64,
 ) -> Result<u8, StorageError> {
     Ok(permissions_in(spec, &mut BlockState::new(state), account, number)?)
+}
+
+/// Like [`permissions`], but also returns the ID of the account's member.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn permissions_and_member(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    account: Address,
+    number: u64,
+) -> Result<(u8, Option<u32>), StorageError> {
+    let found = query(spec, &mut BlockState::new(state), number, |frame, number| {
+        Ok((permissions_at(frame, account, number)?, member_of(frame, account)?))
+    })?;
+    Ok(found.unwrap_or((PERMISSIONS_ALL, None)))
 }
 
 /// Returns the action that a transaction needs permission for, if `permissions` does not allow it.

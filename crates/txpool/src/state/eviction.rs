@@ -2,7 +2,7 @@
 use super::PoolState;
 use crate::{
     PoolError, PooledTransaction, TRANSACTION_BYTES_MAX,
-    sender::{Rank, SenderAccount, SenderQueue},
+    sender::{Rank, SenderAccount, SenderQueue, WAITING},
 };
 use std::{sync::Arc, time::Instant};
 
@@ -93,14 +93,17 @@ impl PoolState {
     }
 
     /// Returns the next transaction to evict for `new`. It must have a lower rank, or the same rank and a sender with
-    /// more transactions.
+    /// more transactions. Ranks do not apply to executable transactions within their member's reserve.
     fn worst_tail(&self, new: &PooledTransaction, new_rank: Rank) -> Option<Evicted> {
-        let (rank, .., sender) = self.eviction_order.iter().find(|(.., sender)| *sender != new.sender)?;
-        let victims = self.senders.get(sender)?;
-        let (_, tail) = victims.transactions.last_key_value()?;
+        let (rank, victims, tail) = self.eviction_order.iter().find_map(|(rank, .., sender)| {
+            let victims = self.senders.get(sender).filter(|_| *sender != new.sender)?;
+            let (_, tail) = victims.transactions.last_key_value()?;
+            (*rank == WAITING || !self.reserves.protects(tail, &self.config)).then_some((rank, victims, tail))
+        })?;
+        let is_reserved = new_rank != WAITING && self.reserves.admits(new, &self.config);
         let own = self.senders.get(&new.sender).map_or(0, |queue| queue.transactions.len());
         let is_evictable = *rank < new_rank || *rank == new_rank && victims.transactions.len() > own.saturating_add(1);
-        is_evictable.then(|| Evicted {
+        (is_reserved || is_evictable).then(|| Evicted {
             transaction: tail.clone(),
             account: victims.account,
             nonce_changed_at: victims.nonce_changed_at,

@@ -15,6 +15,7 @@ use std::{
 };
 
 mod eviction;
+mod reserves;
 
 /// The maximum number of cached accounts of senders without pooled transactions. It exceeds what one block can hold.
 const RECENT_SENDERS_MAX: usize = 65_536;
@@ -30,6 +31,7 @@ pub(crate) struct PoolState {
     /// The senders of the head block that have no pooled transactions. They are likely to send again.
     recent: AddressMap<SenderAccount>,
     eviction_order: BTreeSet<EvictionKey>,
+    reserves: reserves::Reserves,
     bytes: usize,
     executable: usize,
     arrivals: u64,
@@ -73,6 +75,7 @@ impl PoolState {
             by_hash: B256Map::default(),
             recent: AddressMap::default(),
             eviction_order: BTreeSet::new(),
+            reserves: reserves::Reserves::default(),
             bytes: 0,
             executable: 0,
             arrivals: 0,
@@ -263,6 +266,7 @@ impl PoolState {
     ) -> Vec<Arc<PooledTransaction>> {
         let sender = transaction.sender;
         self.bytes = self.bytes.saturating_add(transaction.bytes);
+        self.reserves.add(&transaction);
         self.dropped.remove(&transaction.hash);
         self.by_hash.insert(transaction.hash, transaction.clone());
         let queue = self.senders.entry(sender).or_insert_with(|| SenderQueue::new(account, now));
@@ -283,6 +287,8 @@ impl PoolState {
         self.dropped.remove(&new.hash);
         self.by_hash.insert(new.hash, new.clone());
         self.bytes = self.bytes.saturating_sub(old.bytes).saturating_add(new.bytes);
+        self.reserves.remove(old);
+        self.reserves.add(&new);
         let sender = new.sender;
         let Some(queue) = self.senders.get_mut(&sender) else { return Vec::new() };
         let executable_before = queue.executable;
@@ -307,6 +313,7 @@ impl PoolState {
             return;
         }
         self.by_hash.remove(&removed.hash);
+        self.reserves.remove(removed);
         self.dropped.insert(removed.hash);
         self.bytes = self.bytes.saturating_sub(removed.bytes);
         queue.bytes = queue.bytes.saturating_sub(removed.bytes);
@@ -414,6 +421,7 @@ impl PoolState {
         queue.account = account;
         let kept = queue.transactions.split_off(&account.nonce);
         for removed in std::mem::replace(&mut queue.transactions, kept).into_values() {
+            self.reserves.remove(&removed);
             self.by_hash.remove(&removed.hash);
             self.bytes = self.bytes.saturating_sub(removed.bytes);
             queue.bytes = queue.bytes.saturating_sub(removed.bytes);

@@ -1,6 +1,7 @@
 //! Shared test fixtures: keys, transactions, rules and a mock chain.
 mod blobs;
 mod journal;
+mod members;
 mod model;
 mod pool;
 mod recovery;
