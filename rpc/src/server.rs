@@ -50,8 +50,8 @@ pub struct RpcHandle {
 }
 
 impl RpcHandle {
-    /// Stops accepting requests and waits a bounded time for in-flight ones.
-    pub async fn stop(self) {
+    /// Stops accepting requests and waits a bounded time for in-flight ones. Returns whether all of them ended.
+    pub async fn stop(self) -> bool {
         for server in &self.servers {
             // An error only means that the server has already stopped.
             let _ = server.stop();
@@ -61,10 +61,12 @@ impl RpcHandle {
                 server.stopped().await;
             }
         };
-        if tokio::time::timeout(STOP_TIME_MAX, stopped).await.is_err() {
+        let is_drained = tokio::time::timeout(STOP_TIME_MAX, stopped).await.is_ok();
+        if !is_drained {
             tracing::warn!("RPC servers stopped with requests still in flight");
         }
         drop(self.threads);
+        is_drained
     }
 }
 

@@ -10,15 +10,10 @@ use hyper::{
     header::{AUTHORIZATION, CONTENT_LENGTH},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use pervade_rpc::{RpcConfig, limits::STOP_TIME_MAX};
+use pervade_rpc::RpcConfig;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use serde_json::{Value, json};
-use std::{
-    convert::Infallible,
-    future::Future,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{convert::Infallible, future::Future, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
@@ -214,18 +209,14 @@ async fn unresponsive_peer_does_not_delay_shutdown() {
     let mut silent = TcpStream::connect(node.rpc.http.unwrap()).await.unwrap();
     silent.write_all(PREFACE).await.unwrap();
     with_timeout(silent.read_exact(&mut [0; 9])).await.unwrap();
-    let started = Instant::now();
-    node.rpc.stop().await;
-    assert!(started.elapsed() < STOP_TIME_MAX);
+    assert!(node.rpc.stop().await);
 
     let (node, trusting) = encrypted().await;
     let _silent = TcpStream::connect(node.rpc.http.unwrap()).await.unwrap();
     // Once the next connection is served, the idle one must have been accepted.
     let next = TcpStream::connect(node.rpc.http.unwrap()).await.unwrap();
     with_timeout(TlsConnector::from(Arc::new(trusting)).connect("localhost".try_into().unwrap(), next)).await.unwrap();
-    let started = Instant::now();
-    node.rpc.stop().await;
-    assert!(started.elapsed() < STOP_TIME_MAX);
+    assert!(node.rpc.stop().await);
 }
 
 /// Starts a node with a certificate for localhost, and returns a client configuration that trusts it.
