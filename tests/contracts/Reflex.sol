@@ -14,6 +14,10 @@ contract Reflex is ThingClient, TriggerClient {
         _createTrigger(_publishedTrigger(sensor), msg.value);
     }
 
+    function close(bytes32[20] calldata valves) external {
+        for (uint256 i; i < valves.length; i++) _write(valves[i], "open", "false");
+    }
+
     function _onFiring(uint256, IThings.Firing calldata) internal override { _write(valve, "open", "false"); }
 
     function _onResult(uint256, bytes calldata) internal override {}

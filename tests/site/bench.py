@@ -118,6 +118,7 @@ class Site:
         self.cli("keys", "new", "key.json", "--password", "password")
         self.account = "0x" + json.loads((self.dir / "key.json").read_text())["address"]
         self.transact(self.account, "0x", ether=1_000)
+        self.contract = self.transact(None, "0x" + (ROOT / "tests/contracts/Reflex.hex").read_text().strip())["contractAddress"]
 
     def spawn(self, *command, **options):
         process = subprocess.Popen(list(map(str, command)), cwd=self.dir, text=True, **options)
@@ -133,13 +134,18 @@ class Site:
         response = json.load(urllib.request.urlopen(urllib.request.Request(self.url, body, {"content-type": "application/json"})))
         return response["result"] if "result" in response else sys.exit(f"{method}: {response}")
 
+    def send(self, to, data, **fields):
+        return self.rpc("eth_sendTransaction", {"from": OWNER, "to": to, "data": data, **fields})
+
     def transact(self, to, data, ether=0):
-        sent = self.rpc("eth_sendTransaction", {"from": OWNER, "to": to, "data": data, "value": hex(ether * 10**18)})
+        sent = self.send(to, data, value=hex(ether * 10**18))
         return until("a receipt", lambda: self.rpc("eth_getTransactionReceipt", sent))
 
+    def encode(self, signature, *words):
+        return self.rpc("web3_sha3", "0x" + signature.encode().hex())[:10] + "".join(word[2:].rjust(64, "0") for word in words)
+
     def call(self, to, signature, *words, ether=0):
-        selector = self.rpc("web3_sha3", "0x" + signature.encode().hex())[:10]
-        self.transact(to, selector + "".join(word[2:].rjust(64, "0") for word in words), ether)
+        self.transact(to, self.encode(signature, *words), ether)
 
     def add_fleet(self, name, *options):
         self.cli("fleet", "add", f"urn:{name}:{{{{ID}}}}", "--mqtt", f"{self.broker}/{name}", "--device-field", "$.id",
@@ -147,7 +153,16 @@ class Site:
 
     def add_thing(self, name, *options):
         printed = self.cli("thing", "add", f"urn:{name}", "--gateway", self.account, "--no-check", *options)
-        return re.search(r"^thing .*(0x[0-9a-f]{64})", printed, re.M)[1]
+        thing = re.search(r"^thing .*(0x[0-9a-f]{64})", printed, re.M)[1]
+        self.call(THINGS, "grant(bytes32,address,uint8,uint64)", thing, self.contract, "0xf", hex(2**64 - 1))
+        return thing
+
+    def add_valve(self, name):
+        form = {"href": f"{self.broker}/valve/{name}", "op": "writeproperty"}
+        (self.dir / "valve.json").write_text(json.dumps({
+            "@context": "https://www.w3.org/2022/wot/td/v1.1", "id": f"urn:valve:{name}", "title": "Valve", "security": "none",
+            "securityDefinitions": {"none": {"scheme": "nosec"}}, "properties": {"open": {"type": "boolean", "forms": [form]}}}))
+        return self.add_thing(f"valve:{name}", "--description", "valve.json")
 
     def start_gateway(self, delay_ms):
         if self.gateway:
@@ -233,7 +248,7 @@ def large_site(site, options):
     yield f"At {options.rate:,}/s: µs of CPU per message", cpu / count * 1e6
 
     commands, site.link.delay = queue.Queue(), 0.025
-    valve = site.spawn("mosquitto_sub", "-h", "127.0.0.1", "-p", site.mqtt, "-t", "valve", stdout=subprocess.PIPE)
+    valve = site.spawn("mosquitto_sub", "-h", "127.0.0.1", "-p", site.mqtt, "-t", "valve/+", stdout=subprocess.PIPE)
     background(lambda: [commands.put(time.monotonic()) for _ in valve.stdout])
 
     def reflex():
@@ -251,6 +266,14 @@ def large_site(site, options):
     site.drain()
     yield "50 ms away: messages/s of a backlog", count / (time.monotonic() - site.link.connected_at)
 
+    site.link.delay = 0
+    calls = [site.encode("close(bytes32[20])", *(site.add_valve(f"{group}-{n}") for n in range(20))) for group in range(5)]
+    time.sleep(5)
+    site.link.delay, started = 0.025, time.monotonic()
+    for data in calls:
+        site.send(site.contract, data, gas=hex(16_000_000))
+    yield "50 ms away: ms for 100 commands to 100 devices", (max(commands.get(timeout=300) for _ in range(100)) - started) * 1e3
+
 
 def measure(binary, phase, block_period, options):
     with contextlib.ExitStack() as stack:
@@ -258,16 +281,8 @@ def measure(binary, phase, block_period, options):
         site.add_fleet("other")
         site.add_fleet("site", "--gateway", site.account, "--no-check")
         sensor = site.add_thing("sensor", "--mqtt", f"{site.broker}/sensor", "--mapping", MAPPING)
-        form = {"href": f"{site.broker}/valve", "op": "writeproperty"}
-        (site.dir / "valve.json").write_text(json.dumps({
-            "@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "urn:valve", "title": "Valve", "security": "none",
-            "securityDefinitions": {"none": {"scheme": "nosec"}}, "properties": {"open": {"type": "boolean", "forms": [form]}}}))
-        valve = site.add_thing("valve", "--description", "valve.json")
-        contract = site.transact(None, "0x" + (ROOT / "tests/contracts/Reflex.hex").read_text().strip())["contractAddress"]
-        for thing in sensor, valve:
-            site.call(THINGS, "grant(bytes32,address,uint8,uint64)", thing, contract, "0xf", hex(2**64 - 1))
-        site.call(THINGS, "fund(address)", contract, ether=100)
-        site.call(contract, "connect(bytes32,bytes32)", sensor, valve, ether=100)
+        site.call(THINGS, "fund(address)", site.contract, ether=100)
+        site.call(site.contract, "connect(bytes32,bytes32)", sensor, site.add_valve("main"), ether=100)
         results = {"Program: MB": site.program[0].stat().st_size / 1e6}
         for name, value in phase(site, options):
             print(f"{binary}: {name}: {value:,.1f}", file=sys.stderr)
