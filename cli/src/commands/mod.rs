@@ -182,5 +182,12 @@ fn print_field(label: &str, value: &str) {
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, NodeError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|e| NodeError::Stopped { part: "the runtime", reason: e.to_string() })?;
-    Ok(runtime.block_on(future))
+    Ok(run_on(&runtime, future))
+}
+
+/// Runs a future behind a trait object. Otherwise the compiler optimizes a copy of it, and of all that it awaits, for
+/// each of the three places in which Tokio may poll it.
+fn run_on<T>(runtime: &tokio::runtime::Runtime, future: impl Future<Output = T>) -> T {
+    let future: std::pin::Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(future);
+    runtime.block_on(future)
 }

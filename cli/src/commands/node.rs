@@ -59,7 +59,7 @@ pub fn run(args: NodeArgs, log: LogOptions, verbosity: Option<u8>) -> Result<(),
     files::raise_limit(config.network.max_peers)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|e| NodeError::Stopped { part: "the runtime", reason: e.to_string() })?;
-    runtime.block_on(serve(&config, source, args.lifeline, args.max_protocol_version))
+    super::run_on(&runtime, serve(&config, source, args.lifeline, args.max_protocol_version))
 }
 
 async fn serve(
