@@ -126,14 +126,12 @@ section! {
         owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
         /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
-        /// Megabytes beyond that quota for the streams whose readings the node needs as an arbiter [default: 102400]
-        evidence_quota: u64 ["private.evidence-quota", "PERVADE_PRIVATE_EVIDENCE_QUOTA", "MB"] = 102_400;
         /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
         /// owner's endorsement before it claims a silence [default: 5m]
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);
         /// Longest pause before a failed fetch or transaction is retried [default: 30s]
         retry_interval: Period ["private.retry-interval", "PERVADE_PRIVATE_RETRY_INTERVAL", "DURATION"] = Period::seconds(30);
-        /// Gas that the node may spend per hour and other member on endorsements, and again on its other transactions
+        /// Gas that the node may spend per hour and other member on each of statements, endorsements and the rest
         /// [default: 200000000]
         gas_budget: u64 ["private.gas-budget", "PERVADE_PRIVATE_GAS_BUDGET", "GAS"] = 200_000_000;
     }

@@ -2,10 +2,7 @@
 use super::{PrivateError, Result};
 use alloy_primitives::{Address, B256};
 use pervade_chainspec::{ChainSpec, NodeId, Rules};
-use pervade_contracts::{
-    IMeasurements::Stage,
-    private::{BatchHeader, PrivateStream},
-};
+use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::{
     governance::nodes_by_member,
     private::{self, PrivateState, Reader},
@@ -42,17 +39,6 @@ impl<'a> Head<'a> {
 
     pub(super) fn members(&self) -> Result<Members> {
         Ok(Members(nodes_by_member(self.spec, &self.view)?))
-    }
-
-    /// Returns whether a measurement of a stream waits for a member as its arbiter.
-    pub(super) fn awaits_ruling(&mut self, stream: B256, member: Option<u32>) -> Result<bool> {
-        for id in self.state.open_measurements(stream)? {
-            let progress = self.state.progress(id)?.filter(|progress| Some(progress.arbiter.member) == member);
-            if progress.is_some_and(|progress| matches!(progress.stage, Stage::Collecting | Stage::Ruling)) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Returns a batch that is known to exist.

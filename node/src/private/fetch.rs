@@ -1,6 +1,6 @@
 //! Fetches batches and definitions from peers, and stores those that match the chain.
 use super::{
-    Result,
+    PrivateError, Result,
     chain::is_registered,
     wire::{Request, decode_response},
 };
@@ -28,6 +28,9 @@ pub(super) trait Transport: Sync {
     /// Sends a request and blocks until it has a response.
     fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError>;
 }
+
+/// A function that verifies and consumes the bytes that a peer has sent for a batch.
+type Consumer<'a> = dyn FnMut(&Commitment, &[u8]) -> Result<()> + 'a;
 
 /// The data that a [`Job`] fetches.
 #[derive(Debug, Clone)]
@@ -76,10 +79,16 @@ impl Fetcher {
 
     /// Tries each source until everything is stored.
     pub(super) fn run(&self, job: Job, transport: &impl Transport) -> Fetched {
-        let sources = self.sources(&job);
         let stored = match &job.wanted {
-            Wanted::Definition(info) => self.definition(job.stream, info, &sources, transport).map(|()| Vec::new()),
-            Wanted::Batches { scope, commitments } => self.batches(&job, scope, commitments, &sources, transport),
+            Wanted::Definition(info) => {
+                self.definition(job.stream, info, &self.sources(&job), transport).map(|()| Vec::new())
+            }
+            Wanted::Batches { scope, commitments } => {
+                self.batches(&job, scope, commitments, transport, &mut |commitment, bytes| {
+                    self.store.import(job.stream, commitment, scope, &job.access, bytes)?;
+                    Ok(())
+                })
+            }
         };
         Fetched { job, stored }
     }
@@ -141,16 +150,18 @@ impl Fetcher {
         Ok(())
     }
 
-    fn batches(
+    /// Passes batches from the sources of a job to `consume`, and returns the numbers of those that it has accepted.
+    pub(super) fn batches(
         &self,
-        &Job { stream, ref access, .. }: &Job,
+        job: &Job,
         scope: &Scope,
         commitments: &[Commitment],
-        sources: &[NodeId],
         transport: &impl Transport,
+        consume: &mut Consumer<'_>,
     ) -> Result<Vec<u64>> {
         let (started, mut lacking, mut stored) = (Instant::now(), commitments.to_vec(), Vec::new());
-        for node in sources {
+        let stream = job.stream;
+        for node in &self.sources(job) {
             let mut rest = lacking.as_slice();
             // A response can end early. The node is asked for the rest as long as it delivers.
             while !rest.is_empty() && started.elapsed() < JOB_TIME_TARGET {
@@ -158,19 +169,18 @@ impl Fetcher {
                 let items = self.items(*node, &Request::Batches { stream, scope: scope.clone(), batches }, transport);
                 let before = stored.len();
                 for (item, commitment) in items.iter().zip(rest) {
-                    let outcome =
-                        match item.as_ref().map(|bytes| self.store.import(stream, commitment, scope, access, bytes)) {
-                            Some(Ok(_)) => {
-                                stored.push(commitment.number);
-                                "stored"
-                            }
-                            Some(Err(Error::Invalid(reason))) => {
-                                self.on_fault(*node, stream, &reason);
-                                "invalid"
-                            }
-                            None | Some(Err(Error::UnknownErasure { .. })) => "unavailable",
-                            Some(Err(error)) => return Err(error.into()),
-                        };
+                    let outcome = match item.as_ref().map(|bytes| consume(commitment, bytes)) {
+                        Some(Ok(())) => {
+                            stored.push(commitment.number);
+                            "stored"
+                        }
+                        Some(Err(PrivateError::Store(Error::Invalid(reason)))) => {
+                            self.on_fault(*node, stream, &reason);
+                            "invalid"
+                        }
+                        None | Some(Err(PrivateError::Store(Error::UnknownErasure { .. }))) => "unavailable",
+                        Some(Err(error)) => return Err(error),
+                    };
                     counter!("pervade_private_fetches_total", "outcome" => outcome).increment(1);
                 }
                 rest = if stored.len() > before { rest.get(items.len()..).unwrap_or_default() } else { &[] };

@@ -43,9 +43,8 @@ pub(super) struct Follower {
     others: Vec<B256>,
     /// The owners whose streams the operator has been told are ignored.
     declined: BTreeSet<u32>,
-    /// The owners that have reached their quota, and the streams of which the node therefore stores nothing more.
+    /// The owners that have reached their quota, and of which the node therefore stores nothing more.
     full: BTreeSet<u32>,
-    blocked: BTreeSet<B256>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     /// The stream of the last job. Streams take turns.
@@ -71,7 +70,6 @@ impl Follower {
             others: Vec::new(),
             declined: BTreeSet::new(),
             full: BTreeSet::new(),
-            blocked: BTreeSet::new(),
             jobs: Vec::new(),
             last_turn: B256::ZERO,
             has_caught_up: false,
@@ -129,7 +127,7 @@ impl Follower {
             }
             problem = stream.scan(&mut context).err().or(problem);
         }
-        self.apply_quotas(context.head, now)?;
+        self.apply_quotas(now);
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
@@ -197,9 +195,8 @@ impl Follower {
         Ok(false)
     }
 
-    /// Blocks the streams of the other members that have reached their quota. Evidence has a reserve, because a supplier
-    /// could otherwise delay a ruling by filling its quota.
-    fn apply_quotas(&mut self, head: &mut Head<'_>, now: Instant) -> Result<()> {
+    /// Blocks the streams of the other members that have reached their quota.
+    fn apply_quotas(&mut self, now: Instant) {
         let mut used = BTreeMap::<u32, u64>::new();
         for (id, stream) in self.streams.iter().filter(|(_, stream)| Some(stream.owner()) != self.member) {
             *used.entry(stream.owner()).or_default() += self.service.store.statistics(*id).bytes;
@@ -209,17 +206,11 @@ impl Follower {
         for owner in used.keys().filter(|owner| !self.full.contains(owner)) {
             tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
         }
-        (self.full, self.blocked) = (used.keys().copied().collect(), BTreeSet::new());
-        for (id, stream) in &mut self.streams {
-            let Some(bytes) = used.get(&stream.owner()) else { continue };
-            let has_reserve = bytes >> 20 < settings.owner_quota.saturating_add(settings.evidence_quota);
-            if !(has_reserve && stream.is_waiting() && head.awaits_ruling(*id, self.member)?) {
-                // The quota is this node's own outage, so it must lead to neither a challenge nor a ruling.
-                stream.on_resumed(now);
-                self.blocked.insert(*id);
-            }
+        self.full = used.into_keys().collect();
+        // The quota is this node's own outage, so it must not lead to a challenge.
+        for stream in self.streams.values_mut().filter(|stream| self.full.contains(&stream.owner())) {
+            stream.on_resumed(now);
         }
-        Ok(())
     }
 
     /// Adds jobs while there is capacity. Returns the error of a stream, if there is one.
@@ -233,7 +224,7 @@ impl Follower {
                 continue;
             };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.blocked.contains(id) {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
                 continue;
             }
             match stream.next_job(context) {

@@ -1,6 +1,6 @@
 //! Starts and stops the threads for private streams.
 use super::{
-    agent::{Agent, Sender},
+    agent::{Agent, Sender, Statements},
     chain::Identity,
     fetch::{Fetched, Fetcher, Transport},
     follower::Follower,
@@ -50,6 +50,8 @@ const REQUEST_SPACING: Duration = Duration::from_millis(25);
 const EVENTS_MAX: usize = 16;
 /// The longest time between two rounds of the agent, which has deadlines even if no block arrives.
 const AGENT_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The longest time between two steps of the work on statements.
+const STATEMENTS_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The private store and the agent's key, which are opened before anything else starts.
 pub(crate) struct PrivateSetup {
@@ -134,16 +136,24 @@ impl AttachedPrivate {
         pool: TxPool,
         shutdown: &Shutdown,
     ) -> Result<RunningPrivate, NodeError> {
-        let shared =
-            Threads { service: self.service, sync: self.sync, runtime: Handle::current(), shutdown: shutdown.clone() };
+        let shared = Threads {
+            service: self.service,
+            sync: self.sync,
+            runtime: Handle::current(),
+            shutdown: shutdown.clone(),
+            peers: Arc::new(Peers { network: self.network, turns: Mutex::default() }),
+            sending: Arc::default(),
+        };
         let (events, receiver) = mpsc::sync_channel(EVENTS_MAX);
         tokio::spawn(announce_heads(self.heads, events.clone(), shutdown.clone()));
-        let network = self.network;
-        let mut threads = vec![shared.spawn("private", move |shared| shared.follow(network, &events, receiver))?];
+        let mut threads = vec![shared.spawn("private", move |shared| shared.follow(&events, receiver))?];
         if let Some(requests) = requests {
             threads.push(shared.spawn("private-server", move |shared| shared.serve(requests))?);
         }
         if let Some(account) = self.account {
+            // Statements have a thread and budgets of their own, so that no flood of triggers or challenges delays them.
+            let sender = Sender::new(account.clone(), calls.clone(), pool.clone(), &shared.service.settings);
+            threads.push(shared.spawn("private-state", move |shared| shared.state_outcomes(sender))?);
             let sender = Sender::new(account, calls, pool, &shared.service.settings);
             threads.push(shared.spawn("private-agent", move |shared| shared.act(sender))?);
         }
@@ -225,6 +235,22 @@ struct Threads {
     sync: SyncState,
     runtime: Handle,
     shutdown: Shutdown,
+    peers: Arc<Peers>,
+    /// The problems of the two threads that send transactions. They share an account, so they send under this lock.
+    sending: Arc<Mutex<SendingProblems>>,
+}
+
+#[derive(Default)]
+struct SendingProblems {
+    panic: Option<String>,
+    statements: Option<String>,
+    agent: Option<String>,
+}
+
+impl SendingProblems {
+    fn first(&self) -> Option<String> {
+        [&self.panic, &self.statements, &self.agent].into_iter().find_map(Clone::clone)
+    }
 }
 
 impl Threads {
@@ -237,6 +263,7 @@ impl Threads {
             if catch_unwind(AssertUnwindSafe(|| work(&shared))).is_err() {
                 let problem = "a thread for private streams panicked; restart the node";
                 shared.service.suspend(problem.into());
+                shared.sending.lock().panic = Some(problem.into());
                 shared.service.set_agent_problem(Some(problem.into()));
             }
         });
@@ -256,12 +283,10 @@ impl Threads {
 
     fn follow(
         &self,
-        network: Option<NetworkHandle>,
         events: &mpsc::SyncSender<Event>,
         receiver: mpsc::Receiver<Event>,
     ) {
         let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
-        let peers = &Peers { threads: self, network, turns: Mutex::default() };
         let (mut follower, mut partners, mut has_caught_up) = (Follower::new(self.service.clone()), Vec::new(), false);
         // The closure owns the receiver, so that no job waits for the queue once the loop has ended.
         thread::scope(move |scope| {
@@ -269,9 +294,9 @@ impl Threads {
                 let is_behind = self.sync.is_behind();
                 has_caught_up = has_caught_up || (!is_behind && self.sync.has_caught_up());
                 for job in follower.step(has_caught_up && !is_behind, Instant::now()) {
-                    scope.spawn(move || drop(events.send(Event::Fetched(Box::new(fetcher.run(job, peers))))));
+                    scope.spawn(move || drop(events.send(Event::Fetched(Box::new(fetcher.run(job, self))))));
                 }
-                if let Some(network) = &peers.network {
+                if let Some(network) = &self.peers.network {
                     let current = follower.partners();
                     if current != partners {
                         self.wait(network.set_partners(current.iter().copied().filter_map(peer_id).collect()));
@@ -310,6 +335,34 @@ impl Threads {
         }
     }
 
+    fn state_outcomes(&self, mut sender: Sender) {
+        let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
+        // The queue holds at most one task for each member.
+        let (mut statements, (finished, receiver)) = (Statements::new(self.service.clone()), mpsc::channel());
+        let finished = &finished;
+        thread::scope(|scope| {
+            while !self.shutdown.is_triggered() {
+                if self.service.report().has_caught_up && !self.sync.is_behind() {
+                    sender.forget_included();
+                    let stepped = statements.step(Instant::now());
+                    let problem = stepped.as_ref().err().filter(|error| !error.is_outdated()).map(ToString::to_string);
+                    for task in stepped.unwrap_or_default() {
+                        scope.spawn(move || drop(finished.send(task.run(&self.service, fetcher, self))));
+                    }
+                    let (mut sending, time) = (self.sending.lock(), self.service.storage.head().header().timestamp);
+                    let failure = self.wait(sender.send(statements.actions(), time)).flatten();
+                    sending.statements = problem.or_else(|| statements.problem()).or(failure);
+                    self.service.set_agent_problem(sending.first());
+                } else {
+                    statements.pause();
+                }
+                for task in receiver.recv_timeout(STATEMENTS_PAUSE_MAX).into_iter().chain(receiver.try_iter()) {
+                    statements.on_finished(task, Instant::now());
+                }
+            }
+        });
+    }
+
     fn act(&self, mut sender: Sender) {
         let (mut agent, mut progress) = (Agent::new(self.service.clone()), self.service.progress.subscribe());
         while !self.shutdown.is_triggered() {
@@ -318,13 +371,13 @@ impl Threads {
                 // This comes first, so that the state includes the transactions that have left the pool.
                 sender.forget_included();
                 let (actions, problem) = agent.decide(unix_seconds(), Instant::now());
+                let mut sending = self.sending.lock();
                 let Some(failure) = self.wait(sender.send(actions, self.service.storage.head().header().timestamp))
                 else {
                     return;
                 };
-                self.service.set_agent_problem(
-                    problem.filter(|error| !error.is_outdated()).map(|error| error.to_string()).or(failure),
-                );
+                sending.agent = problem.filter(|error| !error.is_outdated()).map(|error| error.to_string()).or(failure);
+                self.service.set_agent_problem(sending.first());
             }
             if !(is_able && agent.is_catching_up()) {
                 self.wait(async { tokio::time::timeout(AGENT_PAUSE_MAX, progress.changed()).await });
@@ -334,25 +387,24 @@ impl Threads {
 }
 
 /// The peer-to-peer network as a blocking transport.
-struct Peers<'a> {
-    threads: &'a Threads,
+struct Peers {
     network: Option<NetworkHandle>,
     /// The earliest time of the next request to each peer that has had one recently.
     turns: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
-impl Transport for Peers<'_> {
+impl Transport for Threads {
     fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError> {
-        let (network, peer) = self.network.as_ref().zip(peer_id(node)).ok_or(RequestError::Stopped)?;
+        let (network, peer) = self.peers.network.as_ref().zip(peer_id(node)).ok_or(RequestError::Stopped)?;
         let now = Instant::now();
         let turn = {
-            let mut turns = self.turns.lock();
+            let mut turns = self.peers.turns.lock();
             turns.retain(|_, turn| *turn > now);
             let next = turns.entry(node).or_insert(now);
             std::mem::replace(next, *next + REQUEST_SPACING)
         };
         thread::sleep(turn.saturating_duration_since(now));
-        self.threads.wait(network.request(peer, Protocol::Private, request)).unwrap_or(Err(RequestError::Stopped))
+        self.wait(network.request(peer, Protocol::Private, request)).unwrap_or(Err(RequestError::Stopped))
     }
 }
 

@@ -32,7 +32,7 @@ mod tombstones;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{
-    Access, Commitment, Definition, DeviceMessage, DeviceProof, Error, Header, Invalid, Message, Scope, Span,
+    Access, Commitment, Definition, DeviceMessage, DeviceProof, Erasure, Error, Header, Invalid, Message, Scope, Span,
     Tombstone, batch::Contents, encode_messages, error::At,
 };
 use alloy_primitives::{Address, B256};
@@ -278,11 +278,38 @@ impl Store {
         access: &Access,
         bytes: &[u8],
     ) -> Result<usize, Error> {
+        let (kind, contents, _) = self.verified(stream, commitment, scope, access, bytes)?;
+        self.stream_or_create(stream)?.add(commitment, kind, contents)
+    }
+
+    /// Like [`Self::import`], but returns the messages that `access` allows and writes nothing.
+    pub fn inspect(
+        &self,
+        stream: B256,
+        commitment: &Commitment,
+        scope: &Scope,
+        access: &Access,
+        bytes: &[u8],
+    ) -> Result<Vec<StoredMessage>, Error> {
+        let (_, mut contents, erasure) = self.verified(stream, commitment, scope, access, bytes)?;
+        contents.hide(|tag, dated| erasure.covers(tag, dated.span) || !access.allows(tag, dated.span));
+        let entries = contents.entries.into_iter();
+        Ok(entries.flat_map(|entry| query::describe(*commitment, &entry.device, entry.messages.list)).collect())
+    }
+
+    fn verified(
+        &self,
+        stream: B256,
+        commitment: &Commitment,
+        scope: &Scope,
+        access: &Access,
+        bytes: &[u8],
+    ) -> Result<(Kind, Contents, Erasure), Error> {
         scope.check()?;
         let contents = Contents::decode(stream, bytes)?;
         contents.verify(&commitment.header, scope)?;
-        let files = self.stream_or_create(stream)?;
-        let (erasure, evidence) = (files.state.read().tombstones.of(commitment), &contents.evidence);
+        let erasure = self.stream(stream).map(|files| files.state.read().tombstones.of(commitment));
+        let (erasure, evidence) = (erasure.unwrap_or_else(|| Erasure::of(commitment, [])), &contents.evidence);
         if !evidence.erased.keys().all(|device| erasure.covers_batch(Some(*device)))
             || evidence.withheld(&erasure).any(|(device, span)| access.allows(device, span))
         {
@@ -293,7 +320,7 @@ impl Store {
             Scope::Whole if evidence.withheld(&erasure).next().is_some() => Kind::Redacted,
             Scope::Whole => Kind::Whole,
         };
-        files.add(commitment, kind, contents)
+        Ok((kind, contents, erasure))
     }
 
     /// Returns the batches that are held. It does not read from disk.

@@ -12,6 +12,7 @@ mod statements;
 
 pub(super) use evaluation::disclosures;
 pub(super) use sender::Sender;
+pub(super) use statements::Statements;
 
 use super::{
     PrivateError, Result,
@@ -29,7 +30,6 @@ use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
 use pervade_evm_ext::private::{Claim, PrivateTrigger};
 use pervade_private_streams::Scope;
 use policy::{Action, ClaimStep, Schedule, Subject};
-use statements::Statements;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -47,13 +47,12 @@ pub(super) struct Agent {
     is_catching_up: bool,
 }
 
-/// The open triggers and measurements of a stream in which the member has a part.
+/// The open triggers of a stream in which the member has a part.
 #[derive(Default)]
 struct StreamDuties {
     /// The revision of the stream at which they were listed.
     revision: Option<u64>,
     triggers: BTreeMap<U256, TriggerDuty>,
-    statements: Statements,
 }
 
 struct TriggerDuty {
@@ -119,11 +118,7 @@ impl Agent {
                 Err(error) => problem = Some(error),
             }
         }
-        // Older measurements come first, so that a supplier cannot keep spending the budget on new ones.
-        round.actions.sort_by_key(|action| match action.subject {
-            Subject::Statement { measurement } => (action.priority, measurement),
-            _ => (action.priority, u64::MAX),
-        });
+        round.actions.sort_by_key(|action| action.priority);
         (round.actions, problem)
     }
 }
@@ -156,11 +151,10 @@ impl Round<'_> {
                 let (id, evaluation) = (trigger.id, Evaluation::new(&mut self.head, trigger, stream.batches)?);
                 duties.triggers.insert(id, TriggerDuty { evaluation, is_endorsed: false });
             }
-            duties.statements.refresh(self, id)?;
             duties.revision = Some(stream.revision);
         }
         // One failure must not keep another trigger from being defended.
-        let mut result = duties.statements.act(self, &stream, report, is_healthy);
+        let mut result = Ok(());
         for duty in duties.triggers.values_mut() {
             result = self.trigger(duty, stream.batches).and(result);
         }
@@ -174,7 +168,7 @@ impl Round<'_> {
             self.now < duty.evaluation.judge.trigger().terms.expiry
                 && !duty.evaluation.scan.has_examined(stream.batches)
         };
-        result.map(|has_more| has_more || duties.triggers.values().any(is_behind))
+        result.map(|()| duties.triggers.values().any(is_behind))
     }
 
     fn trigger(&mut self, duty: &mut TriggerDuty, batches: u64) -> Result<()> {

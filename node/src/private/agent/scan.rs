@@ -118,6 +118,24 @@ impl DeviceScan {
         })
     }
 
+    /// Visits a batch that is not in the store, given all of its messages within the period.
+    pub(super) fn fill_gap(
+        &mut self,
+        head: &mut Head<'_>,
+        number: u64,
+        messages: &[StoredMessage],
+        visit: &mut dyn FnMut(B256, &BatchHeader, MessageRef<'_>),
+    ) -> Result<()> {
+        let (batch, mut mappings) = (head.batch(self.stream, number)?, Mappings::default());
+        for found in messages.iter().filter(|found| self.devices.contains(&found.position.device)) {
+            if !mappings.is_misdated(&mut head.state, found)? {
+                visit(found.position.device, &batch, borrowed(&found.message));
+            }
+        }
+        self.gaps.remove(number);
+        Ok(())
+    }
+
     /// Passes the batches that have become readable to `read`, in ascending order. If that fails, they come again.
     fn examine(
         &mut self,

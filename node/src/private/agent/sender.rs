@@ -55,7 +55,7 @@ pub(in crate::private) struct Sender {
     pool: TxPool,
     gas_per_hour: u64,
     /// The budgets by party, and by whether they are for endorsements. A hostile member can therefore neither disturb
-    /// the dealings with others, nor prevent a statement with a flood of triggers.
+    /// the dealings with others, nor prevent a challenge with a flood of triggers.
     budgets: BTreeMap<(u32, bool), Budget>,
     pause_max: Duration,
     pending: BTreeMap<Subject, Pending>,

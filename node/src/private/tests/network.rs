@@ -322,7 +322,7 @@ impl Network {
     }
 }
 
-struct Calls<'a>(&'a (dyn Fn(NodeId, &Request) -> Option<Vec<u8>> + Sync));
+pub(super) struct Calls<'a>(pub(super) &'a (dyn Fn(NodeId, &Request) -> Option<Vec<u8>> + Sync));
 
 impl Transport for Calls<'_> {
     fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError> {
@@ -336,7 +336,7 @@ pub(super) struct TestNode {
     pub(super) service: Arc<PrivateService>,
     pub(super) follower: Mutex<Follower>,
     pub(super) directory: PathBuf,
-    fetcher: Fetcher,
+    pub(super) fetcher: Fetcher,
     stream: B256,
 }
 

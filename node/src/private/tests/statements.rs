@@ -8,7 +8,7 @@ use alloy_primitives::{I256, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
     IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
-    ITotals,
+    IPrivateStreams, ITotals,
 };
 use pervade_evm_ext::private::Risk;
 
@@ -115,23 +115,50 @@ fn withheld_batches_are_gaps_only_after_the_arbiter_itself_has_tried_for_the_res
 }
 
 #[test]
-fn an_arbiter_at_its_quota_uses_its_reserve_and_never_rules_against_the_supplier_for_lack_of_one() {
+fn a_node_at_its_quota_states_the_outcome_at_once_and_stores_nothing() {
     let network = Network::new();
-    let [mut supplier, ..] = trip(&network, 1);
-    let with_reserve = |evidence_quota| {
-        Party::new(network.node_with(AUDITOR, 1, PrivateSettings { owner_quota: 0, evidence_quota, ..settings() }))
-    };
-    let mut arbiter = with_reserve(0);
-    supplier.act(&network, &[]);
-    run(&network, 2 * RESPONSE);
-    for _ in 0..RESPONSE / 2 {
-        assert!(arbiter.act(&network, &[&supplier.node]).is_empty());
-        network.wait(4);
+    let [supplier, ..] = trip(&network, 1);
+    network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
+    for member in [READER, AUDITOR] {
+        let mut party = Party::new(network.node_with(member, 1, PrivateSettings { owner_quota: 0, ..settings() }));
+        assert_eq!(party.act(&network, &[&supplier.node]), STATES);
+        assert!(party.node.service.store.streams().is_empty());
     }
-    assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
-    drop(arbiter);
-    assert_eq!(with_reserve(1).act(&network, &[&supplier.node]), STATES);
-    assert_eq!(ruling(&supplier, 1), Some(TRUTH));
+    assert_eq!((ruling(&supplier, 1), progress(&supplier, 1).customer.statement), (Some(TRUTH), TRUTH));
+}
+
+#[test]
+fn a_customer_that_stalls_the_followers_fetches_does_not_affect_the_ruling() {
+    let network = Network::new();
+    let [supplier, _, mut arbiter] = trip(&network, 1);
+    run(&network, 2 * RESPONSE);
+    let never_finished = arbiter.node.follower.lock().step(true, network.instant());
+    assert!(!never_finished.is_empty());
+    assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
+    assert_eq!(ruling(&arbiter, 1), Some(TRUTH));
+}
+
+#[test]
+fn new_erasures_and_outages_of_the_arbiter_do_not_restart_its_time() {
+    let network = Network::new();
+    let [_, _, mut arbiter] = trip(&network, 1);
+    run(&network, 2 * RESPONSE);
+    network.sync(&arbiter.node, &[]);
+    for day in 1..=10 {
+        assert_eq!(arbiter.assess(&network, &[]), 0);
+        // The follower never gets to apply these.
+        let erase = IPrivateStreams::eraseCall {
+            stream: network.stream,
+            device: network.tag("b"),
+            firstDay: day,
+            lastDay: day,
+        };
+        network.send(OWNER, &erase);
+        network.wait(RESPONSE / 10);
+        assert_eq!(arbiter.assess(&network, &[]), usize::from(day == 10));
+        arbiter.statements.pause();
+        network.wait(RESPONSE);
+    }
 }
 
 #[test]
@@ -157,18 +184,20 @@ fn a_node_reports_the_risks_that_last() {
 }
 
 #[test]
-fn a_supplier_that_keeps_the_fetches_busy_delays_the_ruling_by_at_most_ten_response_times() {
+fn a_supplier_that_keeps_the_arbiter_busy_delays_the_ruling_by_at_most_ten_response_times() {
     let network = Network::new();
-    let [supplier, _, mut arbiter] = trip(&network, 1);
+    let [_, _, mut arbiter] = trip(&network, 2);
     run(&network, 2 * RESPONSE);
-    let never_finished = arbiter.node.follower.lock().step(true, network.instant());
-    assert!(!never_finished.is_empty());
-    for seconds in [0, 10 * RESPONSE - 1] {
+    arbiter.node.follower.lock().step(true, network.instant());
+    let never_finished = arbiter.statements.step(network.instant()).unwrap();
+    assert_eq!(never_finished.len(), 1);
+    // The day for which the arbiter's own node hangs counts as ten seconds.
+    for seconds in [86_400, 9].into_iter().chain([10; RESPONSE as usize - 2]) {
         network.wait(seconds);
-        assert!(arbiter.act(&network, &[&supplier.node]).is_empty());
+        assert_eq!(arbiter.assess(&network, &[]), 0);
     }
     network.wait(1);
-    assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
+    assert_eq!(arbiter.assess(&network, &[]), 1);
 }
 
 /// The games of the precompiles' tests model the nodes. These run the real ones, for each way to lie and to withhold.
