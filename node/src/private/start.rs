@@ -50,6 +50,8 @@ const REQUEST_SPACING: Duration = Duration::from_millis(25);
 const EVENTS_MAX: usize = 16;
 /// The longest time between two rounds of the agent, which has deadlines even if no block arrives.
 const AGENT_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The age up to which a head counts as the latest. While a deadline runs, an older one means that the chain is halted.
+const HEAD_AGE_SECONDS_MAX: u64 = 15;
 /// The longest time between two steps of the work on statements.
 const STATEMENTS_PAUSE_MAX: Duration = Duration::from_millis(200);
 
@@ -186,8 +188,9 @@ struct SyncState {
 impl SyncState {
     /// Returns whether the node lacks blocks, or has no peer that would tell it so.
     fn is_behind(&self) -> bool {
+        let age = unix_seconds().saturating_sub(self.ledger.head().header().timestamp);
         let is_cut_off = |view: &LocalView| view.peer_count() == 0 && !self.is_sole_validator(view);
-        self.view.as_deref().is_some_and(|view| view.is_behind() || is_cut_off(view))
+        self.view.as_deref().is_some_and(|view| lacks_blocks(view.is_behind(), age) || is_cut_off(view))
     }
 
     /// Returns whether there is evidence that the node has the blocks that were decided while it was offline.
@@ -204,6 +207,12 @@ impl SyncState {
         view.status().validator.is_some()
             && validators(self.ledger.spec(), self.ledger.storage(), next).is_ok_and(|set| set.len() == 1)
     }
+}
+
+/// Returns whether to believe the peers' claims of later blocks, given the age of the head. They are not proven, and a
+/// member with many nodes could use them to keep this one from stating an outcome or serving the evidence.
+const fn lacks_blocks(peers_claim_more: bool, head_age_seconds: u64) -> bool {
+    peers_claim_more && head_age_seconds > HEAD_AGE_SECONDS_MAX
 }
 
 /// A reason for the follower to take a step.
@@ -281,11 +290,7 @@ impl Threads {
         })
     }
 
-    fn follow(
-        &self,
-        events: &mpsc::SyncSender<Event>,
-        receiver: mpsc::Receiver<Event>,
-    ) {
+    fn follow(&self, events: &mpsc::SyncSender<Event>, receiver: mpsc::Receiver<Event>) {
         let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
         let (mut follower, mut partners, mut has_caught_up) = (Follower::new(self.service.clone()), Vec::new(), false);
         // The closure owns the receiver, so that no job waits for the queue once the loop has ended.
@@ -414,4 +419,16 @@ fn node_id(peer: PeerId) -> Option<NodeId> {
 
 fn peer_id(node: NodeId) -> Option<PeerId> {
     PeerId::from_bytes(&node.peer_id_bytes()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_cannot_silence_a_node_while_deadlines_run() {
+        let limits = &pervade_chainspec::Rules::LATEST.limits;
+        let halt = limits.heartbeat_seconds.unwrap() + limits.halt_seconds_min.unwrap();
+        assert!(!lacks_blocks(true, halt) && lacks_blocks(true, halt + 1) && !lacks_blocks(false, u64::MAX));
+    }
 }
