@@ -205,13 +205,16 @@ abstract contract Escrow {
 /// @title Base contract for an escrow that pays a supplier according to the time that its device spends beyond a limit
 /// @notice Override `_amountOwed`.
 abstract contract Agreement is Escrow {
+    /// @dev The most gas that `_amountOwed` may use.
+    uint256 private constant AMOUNT_GAS = 500_000;
+
     constructor(IMeasurements.MeasurementTerms memory terms, Payment memory payment_)
         Escrow(MEASUREMENTS.createMeasurement(terms), terms.supplier, terms.customer, terms.arbiter, payment_, 0)
     {}
 
     /// @dev Returns what the supplier has earned, of which it gets at most the price. The result must depend only on the arguments and
-    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival. If it reverts with a reason or
-    /// an arithmetic error, the supplier has earned nothing.
+    /// on fixed terms. It must not grow with a longer breach or with a later or missing arrival. If it reverts, or needs more
+    /// than 500,000 gas, the supplier has earned nothing.
     /// @param breachSeconds The time beyond the limit or without readings. A gap that cost less would pay for withholding a reading.
     /// @param arrivalTime The time of the arrival, or zero.
     function _amountOwed(uint64 breachSeconds, uint64 arrivalTime) internal view virtual returns (uint256);
@@ -231,11 +234,12 @@ abstract contract Agreement is Escrow {
 
     /// @dev Like `amountFor`, but a party cannot lock the funds with an outcome on which `_amountOwed` reverts.
     function _earned(IMeasurements.Outcome memory outcome) private view returns (uint256) {
-        try this.amountFor(outcome) returns (uint256 amount) {
+        uint256 available = gasleft();
+        try this.amountFor{gas: AMOUNT_GAS}(outcome) returns (uint256 amount) {
             return amount;
-        } catch (bytes memory reason) {
-            // The caller chooses the gas, so running out of it must not count.
-            require(reason.length != 0);
+        } catch {
+            // The caller chooses the gas, so a failure counts only if the call had all of it.
+            require(available > AMOUNT_GAS * 11 / 10);
             return 0;
         }
     }
