@@ -92,16 +92,9 @@ impl Sender {
         let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
         self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
         let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
-        // The parties for which a statement waits for the budget. Later statements must not take what it refills.
-        let mut exhausted = BTreeSet::new();
-        for action in actions {
+        for action in within_budget(actions, &self.attempts) {
             let now = Instant::now();
             let attempts = self.attempts.get(&action.subject);
-            let is_statement = matches!(action.subject, Subject::Statement { .. });
-            if is_statement && exhausted.contains(&action.party) {
-                continue;
-            }
-            exhausted.extend((is_statement && attempts.is_some_and(|last| last.lacks_budget)).then_some(action.party));
             if self.pending.len() >= PENDING_MAX {
                 break;
             } else if self.pending.contains_key(&action.subject) || attempts.is_some_and(|last| now < last.next) {
@@ -175,6 +168,19 @@ impl Sender {
     }
 }
 
+/// Leaves out a party's statements that follow one which waits for the budget. They would keep taking what it refills.
+fn within_budget(mut actions: Vec<Action>, attempts: &BTreeMap<Subject, Attempts>) -> Vec<Action> {
+    let mut exhausted = BTreeSet::new();
+    actions.retain(|action| match action.subject {
+        Subject::Statement { .. } if attempts.get(&action.subject).is_some_and(|last| last.lacks_budget) => {
+            exhausted.insert(action.party)
+        }
+        Subject::Statement { .. } => !exhausted.contains(&action.party),
+        _ => true,
+    });
+    actions
+}
+
 /// An in-process connection to the node.
 struct LocalNode(LocalCalls);
 
@@ -187,4 +193,28 @@ impl RpcClient for LocalNode {
 
 fn transport(method: &'static str, error: &serde_json::Error) -> ClientError {
     ClientError::Transport { method, reason: error.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::budget::Priority, *};
+    use pervade_contracts::ITotals::submitTotalsCall;
+
+    #[test]
+    fn newer_statements_for_a_party_wait_behind_one_that_lacks_budget() {
+        let [older, waiting, newer, of_other] = [(1, 7), (2, 7), (3, 7), (4, 8)].map(|(measurement, party)| {
+            let call = submitTotalsCall { measurement, totals: Vec::new() };
+            Action::new(Subject::Statement { measurement }, party, Priority::Outcome, &call)
+        });
+        let last = Attempts {
+            input: waiting.input.clone(),
+            count: 1,
+            next: Instant::now(),
+            lacks_budget: true,
+            problem: None,
+        };
+        let all = vec![older.clone(), waiting.clone(), newer, of_other.clone()];
+        let sent = within_budget(all, &[(waiting.subject, last)].into());
+        assert_eq!(sent, [older, waiting, of_other]);
+    }
 }
