@@ -18,6 +18,8 @@ const ID: &str = "urn:example:measured";
 const DAY: u32 = 86_400;
 /// The number of calls of each function that changes a measurement.
 const CALLS: u64 = 32;
+/// The number of blocks within which a deadline of one second passes.
+const GRACE_BLOCKS: u64 = 16;
 
 /// Registers a public thing whose messages the caller attests.
 pub(super) fn register(bench: &mut GasBench, id: &str) -> eyre::Result<()> {
@@ -38,6 +40,25 @@ pub(super) fn register(bench: &mut GasBench, id: &str) -> eyre::Result<()> {
         encoded(&IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }),
     ];
     bench.call(THINGS_ADDRESS, &calls, 1).map(drop)
+}
+
+fn next_id(bench: &GasBench) -> eyre::Result<u64> {
+    Ok(bench.chain.storage.latest_view().storage(&THINGS_ADDRESS, &U256::from(38))?.to::<u64>() + 1)
+}
+
+/// Runs short private measurements past their grace period, and returns the calls that state their outcomes.
+fn statements(bench: &mut GasBench, private: &MeasurementTerms) -> eyre::Result<Vec<Bytes>> {
+    let (first, now) = (next_id(bench)?, bench.chain.storage.head().header().timestamp);
+    let terms =
+        MeasurementTerms { startTime: now, endTime: now + 2, interval: 1, responseSeconds: DAY, ..private.clone() };
+    let mut setup = vec![encoded(&abi::createMeasurementCall { terms }); CALLS as usize];
+    setup.extend((first..first + CALLS).map(|measurement| encoded(&abi::approveMeasurementCall { measurement })));
+    bench.call(THINGS_ADDRESS, &setup, 8)?;
+    for _ in 0..GRACE_BLOCKS {
+        bench.chain.storage.commit(bench.chain.propose(Vec::new())?)?;
+    }
+    let state = |measurement| encoded(&abi::submitStatementCall { measurement, statement: abi::Outcome::default() });
+    Ok((first..first + CALLS).map(state).collect())
 }
 
 /// Returns the cases for a public thing and for the private fleet of `threshold`, whose mapping they use.
@@ -61,10 +82,11 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<V
         ..MeasurementTerms::at_most(threshold.property, I256::ZERO)
     };
     let private = MeasurementTerms { thing: threshold.thing, device: public.thing, ..public.clone() };
+    let statements = statements(bench, &private)?;
     let (thing, mapping) = (public.thing, public.mappingId);
     let [public, private] = [public, private].map(|terms| encoded(&abi::createMeasurementCall { terms }));
     let approve = |measurement| encoded(&abi::approveMeasurementCall { measurement });
-    let measurement = bench.chain.storage.latest_view().storage(&THINGS_ADDRESS, &U256::from(38))?.to::<u64>() + 1;
+    let measurement = next_id(bench)?;
     let proposed = measurement + count as u64..measurement + count as u64 + CALLS;
     let creations = vec![private; CALLS as usize];
     let setup = [vec![public; count], creations.clone(), (measurement..proposed.start).map(approve).collect()];
@@ -90,6 +112,7 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<V
         case("measurements.publishBatch", &format!("{count} measurements"), StorageLoop::Load).calls(1, vec![batch; 8]),
         case("measurements.createMeasurement", "", StorageLoop::Fill).calls(8, creations),
         case("measurements.approveMeasurement", "", StorageLoop::Fill).calls(8, proposed.clone().map(approve)),
+        case("measurements.submitStatement", "", StorageLoop::Fill).calls(8, statements),
         case("measurements.cancelMeasurement", "", StorageLoop::Overwrite)
             .calls(8, proposed.map(|measurement| encoded(&abi::cancelMeasurementCall { measurement }))),
     ])
