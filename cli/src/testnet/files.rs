@@ -108,7 +108,10 @@ impl Testnet {
         let members = keys.iter().zip(&agents).enumerate().map(|(index, ((signer, peer_id), agent))| {
             let name = plan.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"));
             let node = peer_id.parse().map_err(|reason| NodeError::Setting { setting: "nodekey", reason })?;
-            let accounts = accounts.get(index).into_iter().chain([agent]).map(PrivateKeySigner::address).collect();
+            // The last account is that of the first validator's gateway, which needs its member's share of each block.
+            let gateway = accounts.last().filter(|_| index == 0 && keys.len() < accounts.len());
+            let accounts =
+                accounts.get(index).into_iter().chain([agent]).chain(gateway).map(PrivateKeySigner::address).collect();
             Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, signer.address()) })
         });
         let members = members.collect::<Result<Vec<_>, NodeError>>()?;
