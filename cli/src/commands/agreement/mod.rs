@@ -16,10 +16,10 @@ use crate::{
 use alloy_primitives::{Address, B256, I256, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::{Args, Subcommand};
-use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_chainspec::params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     Agreement::{self, Payment, Phase},
-    ColdChain,
+    ColdChain, IGovernance,
     IMeasurements::{self, MeasurementTerms, Outcome, Progress, Stage},
     ISemantics, IThings,
     ITotals::Meter,
@@ -214,6 +214,7 @@ impl<'a> Escrow<'a> {
         }
         self.print_terms().await?;
         self.print_trust().await?;
+        self.print_powers().await?;
         let call = IMeasurements::outcomeOfCall { measurement: self.measurement };
         if let Some(outcome) = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await? {
             print_field(
@@ -326,10 +327,28 @@ impl<'a> Escrow<'a> {
             );
             print_field(
                 "shares",
-                "the readings with the customer and, in that case, the arbiter; the outcome with everyone",
+                "the readings of the whole period with the customer and, in that case, the arbiter; the outcome with everyone",
             );
         } else if self.progress.stage == Stage::Proposed && terms.lead_time() < now() {
             print_field("warning", "readings that are already on chain do not count, and may leave gaps");
+        }
+        Ok(())
+    }
+
+    /// Warns of the ways in which the accounts give one party power over the other.
+    async fn print_powers(&self) -> Result<(), NodeError> {
+        let call = IThings::gatewaysOfCall { thing: self.terms.thing };
+        let gateways = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await?.unwrap_or_default();
+        let mut members = Vec::new();
+        for account in [self.terms.supplier, self.terms.customer].into_iter().chain(gateways) {
+            let found =
+                self.node.view_unless_reverted(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?;
+            members.push(found.map_or(0, |found| found.memberId));
+        }
+        if let [supplier, customer, gateways @ ..] = &members[..]
+            && let Some(warning) = power_over(*supplier, *customer, gateways)
+        {
+            print_field("warning", warning);
         }
         Ok(())
     }
@@ -345,5 +364,33 @@ impl<'a> Escrow<'a> {
             "{} s beyond the limit, {} s of gaps{arrival}, which pays {amount}",
             outcome.exposedSeconds, outcome.gapSeconds
         ))
+    }
+}
+
+/// Describes the power that one party has over the other, given the IDs of the members. Zero stands for none.
+fn power_over(supplier: u32, customer: u32, gateways: &[u32]) -> Option<&'static str> {
+    if customer != 0 && supplier == customer {
+        Some("both parties belong to one member, whose admin can revoke their accounts")
+    } else if customer != 0 && gateways.contains(&customer) {
+        Some("a gateway of the device belongs to the customer, which can use it to cause gaps")
+    } else if supplier == 0 || !gateways.contains(&supplier) {
+        Some(
+            "no gateway of the device is an account of the supplier's member, so others can keep its readings out of blocks",
+        )
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::power_over;
+
+    #[test]
+    fn warns_unless_the_supplier_has_a_member_and_a_gateway_of_its_own() {
+        assert_eq!([power_over(1, 2, &[1, 3]), power_over(1, 0, &[0, 1])], [None; 2]);
+        assert!(power_over(1, 1, &[1]).unwrap().contains("revoke"));
+        assert!(power_over(1, 2, &[1, 2]).unwrap().contains("belongs to the customer"));
+        assert!([0, 1].into_iter().all(|supplier| power_over(supplier, 2, &[0]).unwrap().contains("out of blocks")));
     }
 }
