@@ -7,7 +7,7 @@ use crate::private::{
     devices::{self, DESTINATION, Device, Registered, Source, TEMPERATURE},
     network::{self, Member, now},
 };
-use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, I256, TxKind, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
@@ -16,12 +16,12 @@ use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     Agreement, DeviceMessage, IGovernance,
     IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
-    IPrivateStreams, IThings, digest,
+    IPrivateStreams, IThings, JoinMember, digest,
 };
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{AccountClient, Mosquitto, wait_until},
-    harness::dev_account,
+    gateway::{AccountClient, Mosquitto, gateway_key, wait_until},
+    harness::{DEV_CHAIN_ID, Fees, dev_account, parse_quantity, sign},
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -194,15 +194,85 @@ async fn slow_no_party_gains_by_a_known_attack() -> eyre::Result<()> {
     Steps::in_directory(run).await
 }
 
-async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_customer_gains_nothing_by_filling_blocks() -> eyre::Result<()> {
+    Steps::in_directory(run_flood).await
+}
+
+async fn start(root: &Path, sources: &[Source]) -> eyre::Result<(LocalCluster, Market)> {
     std::fs::create_dir(root.join("broker"))?;
-    let (broker, sources) = (Mosquitto::start(&root.join("broker"))?, ["tracker"; 11].map(Source::thing));
+    let broker = Mosquitto::start(&root.join("broker"))?;
     devices::write_mapping(root)?;
     let config = sources.iter().fold(GATEWAY_SETTINGS.to_owned(), |config, it| config + &it.gateway_rule(&broker));
     let (cluster, members) = network::start(root, [config.as_str(); 2]).await?;
     network::upgrade(&members).await?;
     let [north, south, retailer, auditor] = members;
-    let market = &Market { broker, north, south, retailer, auditor };
+    Ok((cluster, Market { broker, north, south, retailer, auditor }))
+}
+
+/// South outbids north's gateway for all gas of 200 blocks, which take longer than the grace period.
+async fn run_flood(root: &Path, _: &Steps) -> eyre::Result<()> {
+    const PER_BLOCK: u64 = 20;
+    let sources = ["tracker"; 2].map(Source::thing);
+    let (cluster, market) = start(root, &sources).await?;
+    let (Market { north, south, .. }, gateway) = (&market, gateway_key(0));
+    let consent = digest(&JoinMember { member: north.name.into() }, north.rpc.signing_domain().await?);
+    let add = IGovernance::addAccountCall {
+        account: gateway.address(),
+        consent: gateway.sign_hash_sync(&consent)?.as_bytes().into(),
+    };
+    let mut admin = AccountClient::new(north.rpc.url(), cluster.signer(north.index)?).await?;
+    admin.call(GOVERNANCE_ADDRESS, &add, U256::ZERO).await?;
+
+    let key = cluster.signer(south.index)?;
+    let first: u64 =
+        parse_quantity(&south.rpc.call("eth_getTransactionCount", json!([key.address(), "latest"])).await?)?.to();
+    let latest = async || south.rpc.call("eth_getBlockByNumber", json!(["latest", false])).await;
+    let gas = parse_quantity(&latest().await?["gasLimit"])?.to::<u64>() / PER_BLOCK;
+    // An invalid instruction uses all gas.
+    let burn = async |nonce: u64| {
+        let (_, raw) = sign(
+            &key,
+            DEV_CHAIN_ID,
+            nonce,
+            TxKind::Create,
+            U256::ZERO,
+            Bytes::from_static(&[0xfe]),
+            gas,
+            Fees::default(),
+        );
+        south.rpc.call("eth_sendRawTransaction", json!([raw])).await
+    };
+    for nonce in first + 1..first + 200 * PER_BLOCK {
+        burn(nonce).await?;
+    }
+    let mut trips = Vec::new();
+    for (source, visibility) in sources.iter().zip([Public, Private]) {
+        let trip = market.trip(source, visibility, [north, south]).await?;
+        trips.push((trip.agree().await?, trip));
+    }
+    trips[0].1.wait_for(trips[0].0, |it| it.stage == Stage::Grace).await?;
+    burn(first).await?;
+    cluster.node(north.index).wait_for_height(south.height().await? + 8, HALT).await?;
+    ensure!(
+        parse_quantity(&latest().await?["gasUsed"])? >= U256::from(gas * PER_BLOCK / 2),
+        "the flood has not started"
+    );
+    for (_, trip) in &trips {
+        trip.report(|_| {}).await?;
+    }
+    trips[1].1.wait_for(trips[1].0, |it| it.closedAt != 0).await?;
+    trips[1].1.wait_for(trips[1].0, |it| it.stage == Stage::Final).await?;
+    for (escrow, trip) in &trips {
+        trip.expect(*escrow, PRICE - SLOT, 0).await?;
+    }
+    Ok(())
+}
+
+async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
+    let sources = ["tracker"; 11].map(Source::thing);
+    let (cluster, market) = start(root, &sources).await?;
+    let market = &market;
     let alter = |all: &mut Vec<IThings::Message>| {
         all[WARM].payload =
             String::from_utf8_lossy(&all[WARM].payload).replace("\"t\":12", "\"t\":4").into_bytes().into();
