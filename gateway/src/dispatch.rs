@@ -78,6 +78,11 @@ impl Bindings {
         self.config.batch.delay_ms.unwrap_or(crate::service::limits::BATCH_DELAY_MS)
     }
 
+    /// Returns whether the operator has ruled out a rollback of the host's disk.
+    pub(crate) fn never_rolled_back(&self) -> bool {
+        self.config.never_rolled_back
+    }
+
     /// Returns the settings for private streams.
     pub(crate) fn private_settings(&self) -> crate::config::PrivateSettings {
         self.config.private

@@ -3,6 +3,7 @@
 //! ```toml
 //! ca = ["consortium-ca.pem"]        # additional trusted certificate authorities
 //! attempt_ms = 10000                # timeout of one attempt, at most 10,000
+//! never_rolled_back = false         # if true, open commands are still sent after a reboot
 //!
 //! [fees]                            # optional; in wei per gas
 //! tip = 0                           # the priority fee
@@ -75,7 +76,8 @@ use std::{
 };
 
 /// The top-level fields that belong to no binding.
-const COMMON_FIELDS: &str = "ca, attempt_ms, fees, batch, private, allow, alias, credential, ipfs, keys, tenant";
+const COMMON_FIELDS: &str =
+    "ca, attempt_ms, never_rolled_back, fees, batch, private, allow, alias, credential, ipfs, keys, tenant";
 
 /// The parsed configuration section of a binding, which [`GatewayConfig::settings`] finds by its type.
 pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
@@ -100,6 +102,8 @@ pub struct GatewayConfig {
     pub(crate) tenants: Vec<RawTenant>,
     /// Whether a tenant without its own gas budget gets the default one. Otherwise its gas is unlimited.
     pub(crate) has_default_budget: bool,
+    /// Whether the host never returns to a snapshot or image, so that the journal is still complete after a reboot.
+    pub(crate) never_rolled_back: bool,
     pub(crate) fees: FeeSettings,
     pub(crate) batch: BatchSettings,
     pub(crate) private: PrivateSettings,
@@ -135,6 +139,8 @@ struct RawConfig {
     #[serde(default)]
     ca: Vec<PathBuf>,
     attempt_ms: Option<u64>,
+    #[serde(default)]
+    never_rolled_back: bool,
     #[serde(default)]
     fees: FeeSettings,
     #[serde(default)]
@@ -197,6 +203,7 @@ impl Default for GatewayConfig {
             keys: Vec::new(),
             tenants: Vec::new(),
             has_default_budget: true,
+            never_rolled_back: false,
             fees: FeeSettings::default(),
             batch: BatchSettings::default(),
             private: PrivateSettings::default(),
@@ -286,6 +293,7 @@ impl GatewayConfig {
         Ok(Self {
             attempt_timeout: Duration::from_millis(attempt_ms),
             tenants: parsed.tenant,
+            never_rolled_back: parsed.never_rolled_back,
             fees: parsed.fees,
             batch: parsed.batch.check()?,
             private: parsed.private.check()?.with_delay(parsed.batch.delay_ms),

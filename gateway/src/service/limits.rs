@@ -36,6 +36,10 @@ pub const COMMAND_LISTENERS_MAX: usize = 512;
 /// The assumed maximum time from the decision to send a command until the device or its broker has it. The order of
 /// commands depends on it whenever a copy is not acknowledged.
 pub const COMMAND_TRANSIT_MAX: Duration = Duration::from_secs(5);
+/// The amount by which the timestamp of a new request may precede the host's time, including rounding.
+pub const COMMAND_CLOCK_ERROR_SECONDS: u64 = 2;
+/// The maximum number of iterations in which a new session only looks for signs of a restore, and sends no command.
+pub const RESTORE_CHECKS_MAX: u8 = 8;
 /// The time after which an unconfirmed command yields to a newer one.
 pub const COMMAND_YIELD_AFTER: Duration = crate::limits::ATTEMPT_TIMEOUT;
 /// The time after the submission of its claim in which one of several gateways may send a command.

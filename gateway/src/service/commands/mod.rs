@@ -22,12 +22,13 @@ mod seal;
 mod store;
 
 pub(super) use command::CommandId;
+pub(super) use store::Startup;
 
 use super::{
     attempt::attempt,
     chain::{Chain, ThingRequest},
-    clock::ChainClock,
-    limits::COMMANDS_MAX,
+    clock::{ChainClock, host_seconds},
+    limits::{COMMAND_CLOCK_ERROR_SECONDS, COMMANDS_MAX},
     ownership::Ownership,
     status::{AttemptFailure, StatusBoard, count_attempt},
     usage::{AttemptPermit, Usage},
@@ -82,6 +83,8 @@ pub(super) struct Commands {
     own: Address,
     tenants: usize,
     durable: Arc<DurableQueues>,
+    /// The Unix time in seconds at which the journal was created or last restored.
+    inherited_at: u64,
     /// Whether the backlog has followed the chain without a gap. Nothing is started otherwise.
     is_complete: bool,
     running: JoinSet<()>,
@@ -92,20 +95,21 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    /// Loads the records from the journal. `newest` is at least the ID of every open request.
+    /// Loads the records from the journal.
     pub(super) async fn open(
         journal: &Journal,
         own: Address,
         tenants: usize,
-        newest: U256,
+        startup: Startup,
     ) -> Result<Self, JournalError> {
-        let stored = store::load(journal, newest).await?;
+        let stored = store::load(journal, startup, seal::boot_id()).await?;
         let queues = Queues::new(stored.records, stored.inherited, Instant::now());
         Ok(Self {
             backlog: CommandBacklog::new(0),
             own,
             tenants,
             durable: Arc::new(DurableQueues::new(queues, stored.block, journal.clone())),
+            inherited_at: stored.inherited_at,
             is_complete: false,
             running: JoinSet::new(),
             stops: BTreeMap::new(),
@@ -147,8 +151,13 @@ impl Commands {
     }
 
     fn enqueue(&self, queues: &mut Queues, ids: impl IntoIterator<Item = CommandId>) {
+        let inherited_before = self.inherited_at.min(host_seconds()).saturating_sub(COMMAND_CLOCK_ERROR_SECONDS);
         for id in ids {
             if let Some((request, tenant)) = self.backlog.get(id) {
+                // A node that was restored together with the journal shows old commands as new while it catches up.
+                if request.created.to::<u64>() < inherited_before {
+                    queues.inherit(id.request);
+                }
                 queues.insert(request::command(id, request, tenant, self.own), Instant::now());
             }
         }

@@ -92,6 +92,11 @@ impl Queues {
         self.devices.get_mut(self.things.get(&id)?)?.commands.get_mut(&id)
     }
 
+    /// Notes that a request, which is about to be added, may have been sent without a record.
+    pub(super) fn inherit(&mut self, request: U256) {
+        self.inherited = self.inherited.max(request);
+    }
+
     /// Adds an open command. All older open commands of its device must be added before the next [`Self::poll`].
     pub(super) fn insert(&mut self, command: Command, now: Instant) {
         if let Some(known) = self.get(command.id) {

@@ -2,6 +2,7 @@
 //!
 //! The *seal* is an empty file next to the journal, which records its number and creation time. It is replaced before
 //! any command leaves. An older journal thus names a deleted file, and no copy of that file has its creation time.
+//! A disk image does keep it, but needs a reboot, so the journal records the host's boot ID too.
 use std::{
     fs::{self, File, Metadata},
     io,
@@ -41,6 +42,11 @@ impl Seal {
         }
         Ok(())
     }
+}
+
+/// Returns the random ID that Linux chooses at each boot, unless a sandbox hides it.
+pub(super) fn boot_id() -> Option<Vec<u8>> {
+    fs::read("/proc/sys/kernel/random/boot_id").ok()
 }
 
 fn path(directory: &Path, number: u64) -> PathBuf {

@@ -16,6 +16,8 @@ use std::{collections::BTreeMap, io, path::Path};
 const RECORDS: Table = Table("commands");
 const MARKS: Table = Table("command_marks");
 const INHERITED: &[u8] = b"inherited";
+const INHERITED_AT: &[u8] = b"inherited_at";
+const BOOT: &[u8] = b"boot";
 const BLOCK: &[u8] = b"block";
 const SEAL: &[u8] = b"seal";
 const CORRUPT: JournalError = JournalError::Corrupt("command");
@@ -28,33 +30,67 @@ pub(super) struct StoredCommands {
     pub(super) records: BTreeMap<CommandId, CommandRecord>,
     /// The highest request ID that may have been sent without a record.
     pub(super) inherited: U256,
+    /// The Unix time in seconds before which any request may have been. The node may not have known them all.
+    pub(super) inherited_at: u64,
     /// The newest block that the records reflect.
     pub(super) block: u64,
 }
 
-/// Loads the records. A new or restored journal notes `newest`, which is at least the ID of every open request, and a
-/// restored one keeps only the outcomes.
-pub(super) async fn load(journal: &Journal, newest: U256) -> Result<StoredCommands, JournalError> {
+/// The facts that decide which commands may have been sent without a record.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Startup {
+    /// At least the ID of every open request that the node knows.
+    pub(crate) newest: U256,
+    /// The host's time in Unix seconds.
+    pub(crate) now: u64,
+    /// Whether the chain has shown that the journal was restored.
+    pub(crate) is_restored: bool,
+    /// Whether the operator has ruled out a rollback of the disk.
+    pub(crate) never_rolled_back: bool,
+}
+
+/// Loads the records. A journal that is new or may have been restored inherits all requests so far, and keeps only
+/// the outcomes.
+pub(super) async fn load(
+    journal: &Journal,
+    startup: Startup,
+    boot_id: Option<Vec<u8>>,
+) -> Result<StoredCommands, JournalError> {
     let directory = journal.directory().map(Path::to_owned);
     let work = move |transaction: &mut Transaction<'_>| {
         let mark =
             |key| transaction.get(MARKS, key)?.map(|bytes| U256::try_from_be_slice(&bytes).ok_or(CORRUPT)).transpose();
-        let (mut inherited, block) =
-            (mark(INHERITED)?.unwrap_or(newest), mark(BLOCK)?.unwrap_or_default().saturating_to());
+        let (marked, block) = (mark(INHERITED)?, mark(BLOCK)?.unwrap_or_default().saturating_to());
+        let mut inherited = marked.unwrap_or_default();
+        let mut inherited_at = mark(INHERITED_AT)?.unwrap_or_default().saturating_to::<u64>().min(startup.now);
         let rows = transaction.rows(RECORDS, &[], None, usize::MAX)?;
         let mut records: BTreeMap<_, _> = rows.iter().map(decode).collect::<Option<_>>().ok_or(CORRUPT)?;
+        let mut is_restored = startup.is_restored;
         if let Some((directory, bytes)) = directory.as_deref().zip(transaction.get(MARKS, SEAL)?) {
             let (number, created_ns) = <(u64, i128)>::abi_decode_params(&bytes).map_err(|_| CORRUPT)?;
-            if !(Seal { number, created_ns }).is_intact(directory) {
-                tracing::warn!("the journal was restored or copied; open commands end as unknown");
-                inherited = inherited.max(newest);
-                for (id, _) in records.extract_if(.., |_, record| record.verdict.is_none()) {
-                    transaction.delete(RECORDS, &key(id))?;
-                }
+            is_restored |= !(Seal { number, created_ns }).is_intact(directory);
+        }
+        let may_be_rolled_back = !startup.never_rolled_back
+            && transaction.get(MARKS, BOOT)?.is_some_and(|known| boot_id.as_deref() != Some(&known[..]));
+        if is_restored {
+            tracing::warn!("the journal was restored or copied; open commands end as unknown");
+        } else if may_be_rolled_back {
+            tracing::warn!(
+                "open commands end as unknown after a reboot, which may follow a rollback of the disk; \
+                 if this host never returns to a snapshot or image, set never_rolled_back = true"
+            );
+        }
+        if is_restored || may_be_rolled_back || marked.is_none() {
+            (inherited, inherited_at) = (inherited.max(startup.newest), startup.now);
+            for (id, _) in records.extract_if(.., |_, record| record.verdict.is_none()) {
+                inherited = inherited.max(id.request);
+                transaction.delete(RECORDS, &key(id))?;
             }
         }
         transaction.put(MARKS, INHERITED, &inherited.to_be_bytes::<32>())?;
-        Ok(StoredCommands { records, inherited, block })
+        transaction.put(MARKS, INHERITED_AT, &inherited_at.to_be_bytes())?;
+        transaction.put(MARKS, BOOT, boot_id.as_deref().unwrap_or(b"unknown"))?;
+        Ok(StoredCommands { records, inherited, inherited_at, block })
     };
     transact_sealed(journal, work).await
 }
@@ -115,6 +151,31 @@ fn decode(row: &Row) -> Option<(CommandId, CommandRecord)> {
 mod tests {
     use super::*;
 
+    async fn load(journal: &Journal, newest: U256) -> Result<StoredCommands, JournalError> {
+        super::load(journal, Startup { newest, ..Startup::default() }, Some(vec![1])).await
+    }
+
+    #[tokio::test]
+    async fn reboot_counts_as_a_restore_unless_the_host_is_never_rolled_back() {
+        let journal = Journal::in_memory();
+        for (now, boot, never_rolled_back, is_restored, expected) in [
+            (1_u64, Some(1), false, false, 1_u64),
+            (2, Some(1), false, false, 1),
+            (3, Some(2), false, false, 3),
+            (4, Some(2), false, false, 3),
+            (5, Some(3), true, false, 3),
+            (6, Some(3), true, true, 6),
+            (7, None, false, false, 7),
+            (8, None, false, false, 8),
+        ] {
+            save(&journal, [(U256::ONE.into(), Some(CommandRecord::default()))].into(), 0).await.unwrap();
+            let startup = Startup { newest: U256::from(now), now, is_restored, never_rolled_back };
+            let stored = super::load(&journal, startup, boot.map(|id: u8| vec![id])).await.unwrap();
+            assert_eq!((stored.inherited.to::<u64>(), stored.inherited_at), (expected, expected), "start {now}");
+            assert_eq!(stored.records.is_empty(), expected == now);
+        }
+    }
+
     #[tokio::test]
     async fn records_match_golden_bytes_and_survive() {
         let verdict = CommandVerdict {
@@ -133,7 +194,8 @@ mod tests {
             .await
             .unwrap();
         save(&journal, [(deleted, None)].into(), 6).await.unwrap();
-        let expected = StoredCommands { records: [(kept, record)].into(), inherited: newest, block: 6 };
+        let expected =
+            StoredCommands { records: [(kept, record)].into(), inherited: newest, inherited_at: 0, block: 6 };
         assert_eq!(load(&journal, U256::MAX).await.unwrap(), expected);
     }
 

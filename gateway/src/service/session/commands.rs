@@ -5,7 +5,8 @@ use crate::{
     service::{
         admission::ServedRequest,
         chain::is_command,
-        commands::{AttemptContext, Commands, Submission},
+        clock::host_seconds,
+        commands::{AttemptContext, Commands, Startup, Submission},
     },
 };
 use alloy_primitives::U256;
@@ -19,7 +20,15 @@ impl Session {
             let unlisted = cursor.unwrap_or_default().saturating_sub(U256::ONE);
             let newest = page.first().map_or(unlisted, |request| request.request_id);
             let tenants = state.bindings.tenants().limits().len();
-            state.commands = Some(Commands::open(&state.journal, state.own, tenants, newest).await?);
+            let restored_at_ms = state.journal.summary().restored_at_ms;
+            let startup = Startup {
+                newest,
+                now: host_seconds(),
+                is_restored: restored_at_ms != state.known_restore_ms,
+                never_rolled_back: state.bindings.never_rolled_back(),
+            };
+            state.commands = Some(Commands::open(&state.journal, state.own, tenants, startup).await?);
+            state.known_restore_ms = restored_at_ms;
         }
         let backlog = state.commands.as_mut().and_then(|commands| commands.begin_listing(self.head.number.to()));
         let (Some(mut backlog), mut open) = (backlog, BTreeSet::new()) else { return Ok(()) };
@@ -43,6 +52,15 @@ impl Session {
 
     /// Performs the due steps of all commands.
     pub(super) async fn run_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        // The publisher goes first, because the blocks that it has missed can show that the journal was restored.
+        if self.restore_checks > 0 && self.streams.has_more {
+            self.restore_checks -= 1;
+            return Ok(());
+        }
+        self.restore_checks = 0;
+        if state.journal.summary().restored_at_ms != state.known_restore_ms {
+            state.commands = None;
+        }
         if state.commands.as_ref().is_none_or(|commands| commands.needs_listing(self.head.number.to())) {
             self.list_commands(state).await?;
         }

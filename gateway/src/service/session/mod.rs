@@ -21,7 +21,7 @@ use super::{
     intake::Destinations,
     job::{JobAction, JobTime},
     keys::KeyCache,
-    limits::{IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
+    limits::{IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY, RESTORE_CHECKS_MAX},
     link::Mirror,
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
@@ -69,6 +69,8 @@ pub(super) struct ServiceState {
     bindings: Arc<Bindings>,
     /// The commands, once their records have been read from the journal.
     commands: Option<Commands>,
+    /// The time at which the publisher found the last restore that the commands reflect.
+    known_restore_ms: Option<u64>,
     jobs: Jobs,
     evicted: EvictedJobs,
     running: JoinSet<FinishedAttempt>,
@@ -98,6 +100,7 @@ impl ServiceState {
             usage: Usage::new(bindings.tenants(), Instant::now()),
             bindings,
             commands: None,
+            known_restore_ms: None,
             jobs: Jobs::new(),
             evicted: EvictedJobs::default(),
             running: JoinSet::new(),
@@ -129,6 +132,8 @@ pub(super) struct Session {
     has_more: bool,
     /// The time at which the last page was fetched, and the cursor of the next page.
     listed: (Instant, Option<U256>),
+    /// The number of iterations for which commands may still wait for the publisher to catch up.
+    restore_checks: u8,
     keys: KeyCache,
     streams: Streams,
     following: updates::Following,
@@ -164,6 +169,7 @@ impl Session {
             processed_block: head.number.to(),
             has_more: false,
             listed: (now, None),
+            restore_checks: RESTORE_CHECKS_MAX,
             keys: KeyCache::default(),
             streams: Streams::default(),
             following: updates::Following::default(),

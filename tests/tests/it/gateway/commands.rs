@@ -6,7 +6,7 @@ use pervade_tests::gateway::{
     ActuatorProtocol::{self, Amqp, Coap, Http, Modbus, Mqtt, Opcua},
     BrokerProtocol, CliTestbed, CommandOptions, CommandSite,
     ContractOutcome::{Confirmed, HandedOver, Refused, Replaced, Unknown},
-    command_faults, mqtt_responder, now_ms, wait_until,
+    GatewayProcess, allow, command_faults, gateway_key, mqtt_responder, now_ms, printed_id, wait_until,
 };
 use pervade_tests::{
     harness::{NodeOptions, RunningNode, dev_account},
@@ -14,6 +14,7 @@ use pervade_tests::{
 };
 use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
 use serde_json::{Value, json};
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 /// The lifetime in seconds of a command that must not expire.
@@ -79,6 +80,41 @@ async fn restored_journal_repeats_nothing() -> eyre::Result<()> {
     site.issue(&[(0, "dispense")], LONG).await?;
     assert_eq!(site.check().await?, [Confirmed, Unknown, Confirmed]);
     Ok(())
+}
+
+/// A hard link keeps the seal's creation time, as a snapshot does. Only the reading on chain exposes the rollback.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolled_back_file_system_repeats_nothing() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let (port, home) = (testbed.broker.port(), dir.path().join("gateway"));
+    let config = allow("mqtt", "site.test", "127.0.0.1", port);
+    let mut gateway = GatewayProcess::start(&home, 0, testbed.node.rpc.url(), &config).await?;
+    let (count, received) = tokio::sync::watch::channel(0_u32);
+    let _plug = mqtt_responder(port, "cmnd/plug/Power", move |_| {
+        count.send_modify(|count| *count += 1);
+        vec![("stat/plug/RESULT".to_owned(), json!({ "POWER": "ON" }))]
+    })
+    .await?;
+    let added = testbed.run(&format!(
+        "thing add urn:x:plug --mqtt mqtt://site.test:{port}/tele/plug/SENSOR --commands tasmota --no-check \
+         --mapping models/climate/zigbee2mqtt-climate.mapping.json --gateway {}",
+        gateway_key(0).address()
+    ))?;
+    let shell = |script: &str| Command::new("sh").args(["-ec", script]).current_dir(&home).status();
+    testbed.run("thing write urn:x:plug power ON")?;
+    gateway.kill()?;
+    assert!(shell("cp -a journal snapshot; ln -f journal/*.seal snapshot")?.success());
+    gateway.restart().await?;
+    testbed.publish_until_observed(printed_id(&added, "thing")?, "tele/plug/SENSOR", r#"{"temperature": 5}"#).await?;
+    let write = testbed.command("thing write urn:x:plug power OFF")?.stdout(Stdio::piped()).spawn()?;
+    wait_until("the command", async || Ok(*received.borrow() == 2)).await?;
+    gateway.kill()?;
+    assert!(shell("rm -r journal; mv snapshot journal")?.success());
+    gateway.restart().await?;
+    let output = String::from_utf8(write.wait_with_output()?.stdout)?;
+    assert!(output.contains("unknown") && *received.borrow() == 2, "{output}");
+    testbed.run("thing write urn:x:plug power ON").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -177,7 +177,7 @@ fn one_of_several_gateways_cannot_report_the_failure_of_a_signing_device() {
 #[tokio::test]
 async fn full_backlog_keeps_the_oldest_commands_and_lets_none_overtake() {
     let mut commands =
-        Commands::open(&Journal::in_memory(), Address::ZERO, COMMANDS_MAX / 2, U256::ZERO).await.unwrap();
+        Commands::open(&Journal::in_memory(), Address::ZERO, COMMANDS_MAX / 2, Startup::default()).await.unwrap();
     let mut backlog = commands.begin_listing(0).unwrap();
     [3, 2, 1].into_iter().for_each(|id| drop(backlog.insert(write(id, ""), Tenant::Anyone)));
     commands.finish_listing(backlog, &BTreeSet::new());
@@ -192,6 +192,7 @@ async fn full_backlog_keeps_the_oldest_commands_and_lets_none_overtake() {
 #[tokio::test]
 async fn gate_journals_the_copy_and_the_block_and_limits_listeners() {
     let journal = Journal::in_memory();
+    store::load(&journal, Startup::default(), seal::boot_id()).await.unwrap();
     let mut fixture = Fixture::new(&[action(1)]);
     fixture.poll(ZERO);
     let _permit = gate::listeners(1).try_acquire_owned().unwrap();
@@ -205,8 +206,8 @@ async fn gate_journals_the_copy_and_the_block_and_limits_listeners() {
     };
     assert!(gate.open(false).await.is_ok() && gate.open(false).await.is_err());
     assert_eq!([gate.keep_listening(), gate.keep_listening()], [true, false]);
-    assert_eq!(store::load(&journal, U256::ZERO).await.unwrap().records[&FIRST].sends, 1);
-    let mut restarted = Commands::open(&journal, Address::ZERO, 1, U256::ZERO).await.unwrap();
+    assert_eq!(store::load(&journal, Startup::default(), seal::boot_id()).await.unwrap().records[&FIRST].sends, 1);
+    let mut restarted = Commands::open(&journal, Address::ZERO, 1, Startup::default()).await.unwrap();
     assert!(restarted.begin_listing(6).is_none() && restarted.begin_listing(7).is_some());
 }
 
@@ -214,7 +215,7 @@ async fn gate_journals_the_copy_and_the_block_and_limits_listeners() {
 async fn fleet_command_shares_the_queue_of_an_instance_but_a_foreign_tag_does_not() {
     let (replaced, data) = (report(CommandOutcome::Replaced), r#"{"data": 1}"#);
     for (private, first) in [(false, replaced), (true, Step::Start)] {
-        let mut commands = Commands::open(&Journal::in_memory(), Address::ZERO, 1, U256::ZERO).await.unwrap();
+        let mut commands = Commands::open(&Journal::in_memory(), Address::ZERO, 1, Startup::default()).await.unwrap();
         commands.finish_listing(CommandBacklog::new(9), &BTreeSet::new());
         let devices = [(1, DeviceStatus::Confirmed), (0, DeviceStatus::Pending)]
             .map(|(byte, status)| CommandedDevice { device: B256::repeat_byte(byte), status });
@@ -225,5 +226,23 @@ async fn fleet_command_shares_the_queue_of_an_instance_but_a_foreign_tag_does_no
         assert_eq!(steps, [(FIRST, first), (CommandId { request: U256::from(2), device: Some(1) }, Step::Start)]);
         commands.close(U256::from(2), false);
         assert!(commands.backlog.iter().eq([FIRST]));
+    }
+}
+
+#[tokio::test]
+async fn node_that_catches_up_after_a_restore_causes_no_second_send() {
+    let newer = 100 - COMMAND_CLOCK_ERROR_SECONDS;
+    for (created, step) in [(newer - 1, report(CommandOutcome::Unknown)), (newer, Step::Start)] {
+        let journal = Journal::in_memory();
+        let open = async |now: u64| {
+            Commands::open(&journal, Address::ZERO, 1, Startup { now, ..Startup::default() }).await.unwrap()
+        };
+        // The gateway restarts once more before its node has the request.
+        open(100).await;
+        let mut commands = open(200).await;
+        commands.finish_listing(CommandBacklog::new(1), &BTreeSet::new());
+        commands.admit(ThingRequest { created: U64::from(created), ..write(1, "") }, Tenant::Anyone);
+        let later = Moment { unix_ms: 0, own: Instant::now() + COMMAND_TRANSIT_MAX };
+        assert_eq!(commands.durable.queues.lock().poll(later, |_, _, _| true), [(FIRST, step)]);
     }
 }
