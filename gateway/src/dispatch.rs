@@ -3,7 +3,7 @@ use crate::{
     DescriptionOrigin, Input, Operation, Thing,
     binding::Call,
     call,
-    command::{Convention, Handover, Stage},
+    command::{Convention, Handover, Stage, insert_ids},
     compression,
     config::GatewayConfig,
     device_field::DeviceField,
@@ -441,6 +441,7 @@ impl BindingContext {
     {
         let mut best_failure: Option<Failure> = None;
         for mut form in thing.forms(operation, affordance)? {
+            insert_ids(&mut form, key);
             let chosen = async {
                 let target =
                     locate(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;

@@ -1,5 +1,5 @@
 //! The way in which a device expects commands and confirms them, as its description states it.
-use crate::{error::Failure, limits::REPLY_TOPICS_MAX};
+use crate::{error::Failure, limits::REPLY_TOPICS_MAX, thing::Form};
 use alloy_primitives::hex;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -64,16 +64,9 @@ impl Convention {
 
     /// Sets the placeholders. All identifiers derive from the idempotency key, so they are the same in every attempt.
     pub(crate) fn for_command(mut self, key: [u8; 32], data: Option<&Value>, deadline_ms: u64) -> Self {
-        let ([a, b, c, d, ..], text) = (key, hex::encode(key));
-        let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|digits| text.get(digits).unwrap_or_default()).join("-");
-        let values: [(&str, Value); 4] = [
-            ("$key", text.into()),
-            ("$uuid", uuid.into()),
-            // Firmware often stores the number in a signed 32-bit integer.
-            ("$number", (u32::from_be_bytes([a, b, c, d]) >> 1).into()),
-            ("$deadline", pervade_semantics::write_rfc3339(deadline_ms).into()),
-        ];
-        let values = values.into_iter().chain(data.map(|data| (DATA, data.clone())));
+        self.topics.iter_mut().for_each(|topic| *topic = with_ids(topic, key));
+        let deadline = ("$deadline", Value::from(pervade_semantics::write_rfc3339(deadline_ms)));
+        let values = ids(key).into_iter().chain([deadline]).chain(data.map(|data| (DATA, data.clone())));
         self.values = values.map(|(name, value)| (name.to_owned(), value)).collect();
         self
     }
@@ -169,6 +162,44 @@ impl Convention {
                 wanted.iter().all(|(name, wanted)| members.get(name).is_some_and(|found| self.shows(wanted, found)))
             }
             _ => data == state,
+        }
+    }
+}
+
+/// Returns the placeholders that identify a command, with their values.
+fn ids(key: [u8; 32]) -> [(&'static str, Value); 3] {
+    let ([a, b, c, d, ..], text) = (key, hex::encode(key));
+    let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|digits| text.get(digits).unwrap_or_default()).join("-");
+    // Firmware often stores the number in a signed 32-bit integer.
+    [("$key", text.into()), ("$uuid", uuid.into()), ("$number", (u32::from_be_bytes([a, b, c, d]) >> 1).into())]
+}
+
+fn id_texts(key: [u8; 32]) -> [(&'static str, String); 3] {
+    ids(key).map(|(name, id)| (name, id.as_str().map_or_else(|| id.to_string(), str::to_owned)))
+}
+
+/// Fills in the levels of a topic or path that are the placeholder of an identifier.
+fn with_ids(topic: &str, key: [u8; 32]) -> String {
+    let ids = id_texts(key);
+    let levels =
+        topic.split('/').map(|level| ids.iter().find(|(name, _)| *name == level).map_or(level, |(_, id)| id.as_str()));
+    levels.collect::<Vec<_>>().join("/")
+}
+
+/// Returns whether a level of a topic identifies the command.
+pub(crate) fn has_id(topic: &str, key: [u8; 32]) -> bool {
+    id_texts(key).iter().any(|(_, id)| topic.split('/').any(|level| level == id.as_str()))
+}
+
+/// Puts a command's identifiers into the address of its form, if the affordance has a convention.
+pub(crate) fn insert_ids(form: &mut Form, key: [u8; 32]) {
+    if !form.schema.contains_key(COMMAND_TERM) {
+        return;
+    }
+    form.href = with_ids(&form.href, key);
+    for term in ["mqv:topic", "mqv:responseTopic"] {
+        if let Some(Value::String(topic)) = form.terms.get_mut(term) {
+            *topic = with_ids(topic, key);
         }
     }
 }

@@ -4,6 +4,6 @@ mod handover;
 mod outcome;
 
 pub use convention::COMMAND_TERM;
-pub(crate) use convention::{Convention, Meaning};
+pub(crate) use convention::{Convention, Meaning, has_id, insert_ids};
 pub(crate) use handover::{Gate, Handover, Stage};
 pub use outcome::CommandOutcome;

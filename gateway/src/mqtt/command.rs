@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     binding::Call,
-    command::{COMMAND_TERM, Convention, Meaning, Stage},
+    command::{COMMAND_TERM, Convention, Meaning, Stage, has_id},
     error::Failure,
     exchange::{BindingResponse, Exchange},
     limits,
@@ -198,6 +198,7 @@ impl<'a> MqttCommand<'a> {
                         && self.reply_topics.iter().any(|topic| topic_matches(&message.topic, topic));
                     // A device that uses MQTT 3.1.1 sees no correlation data, whatever the broker supports.
                     let is_reply = message.correlation.as_deref() == Some(&self.exchange.key[..])
+                        || has_id(&message.topic, self.exchange.key)
                         || self.exchange.has_matching_key(&message.payload);
                     is_forwarded |= is_relevant && self.convention.is_forwarded(&message.payload);
                     if is_relevant

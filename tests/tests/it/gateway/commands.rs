@@ -345,3 +345,27 @@ async fn presets_are_commanded_from_the_command_line() -> eyre::Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn id_in_a_topic_level_ties_a_reply_to_its_command() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let _valve = mqtt_responder(testbed.broker.port(), "valve/request/+", |message| {
+        let own = json!({ "error": &message.payload[..] == b"7", "topic": message.topic });
+        vec![("valve/response/1".to_owned(), json!({})), (message.topic.replace("request", "response"), own)]
+    })
+    .await?;
+    let action = |form: Value, topic: &str| json!({ "forms": [form], "pervade:command": { "topics": [topic] } });
+    let actions = json!({
+        "dose": action(json!({ "href": "<BROKER>/valve/request/$number" }), "valve/response/$number"),
+        "flush": action(json!({ "href": "<BROKER>", "mqv:topic": "valve/request/$uuid" }), "valve/response/$uuid"),
+    });
+    let preset = dir.path().join("preset.json");
+    std::fs::write(&preset, json!({ "dataTopics": ["<DEVICE>"], "actions": actions }).to_string())?;
+    testbed.run(&format!("thing add urn:x:valve --mqtt BROKER/valve --commands {}", preset.display()))?;
+    let confirmed = testbed.run("thing invoke urn:x:valve dose 1")?;
+    assert!(confirmed.contains("valve/request/") && !confirmed.contains('$'), "{confirmed}");
+    let output = testbed.command("thing invoke urn:x:valve flush 7")?.output()?;
+    assert!(String::from_utf8_lossy(&output.stdout).contains("refused"), "{output:?}");
+    Ok(())
+}
