@@ -81,6 +81,11 @@ impl Convention {
         Ok(Some(payload))
     }
 
+    /// Returns whether patterns decide on the confirmation, so that the requester need not read it.
+    pub(crate) fn has_patterns(&self) -> bool {
+        !self.confirmed.is_empty()
+    }
+
     /// Returns the value of `$data` or `$data.MEMBER`.
     fn data(&self, name: &str) -> Option<&Value> {
         let data = self.values.get(DATA)?;

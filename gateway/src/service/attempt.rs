@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayError, Input, Principal, Thing,
-    command::Handover,
+    command::{Convention, Handover},
 };
 use alloy_primitives::{B256, Bytes, I256, hex::encode_prefixed};
 use alloy_sol_types::SolValue;
@@ -158,9 +158,25 @@ async fn perform(
         input.set_variable(NONCE_VARIABLE, encode_prefixed(nonce).into());
     }
     // The challenge is unique across requests and chains, so it is also the idempotency key.
-    bindings
-        .perform_with(&thing, request.operation.into(), &request.affordance, &input, request.challenge.0, handover)
-        .await
+    let operation: crate::Operation = request.operation.into();
+    let mut response =
+        bindings.perform_with(&thing, operation, &request.affordance, &input, request.challenge.0, handover).await?;
+    // A state, such as a LoRaWAN uplink with its metadata, confirms a command even if it does not fit into the result.
+    let is_raw =
+        request.aggregation == Aggregation::Gateway && request.mapping_id.is_zero() && request.provider.is_none();
+    if operation.is_command()
+        && is_raw
+        && response.body.len() > result_bytes_max(request)
+        && let Some(form) = thing.forms(operation, &request.affordance)?.first()
+        && Convention::of(&form.schema)?.has_patterns()
+    {
+        response.body.clear();
+    }
+    Ok(response)
+}
+
+fn result_bytes_max(request: &ThingRequest) -> usize {
+    usize::try_from(request.max_result_bytes).unwrap_or(usize::MAX).min(Rules::LATEST.limits.request_result_bytes_max)
 }
 
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.
@@ -188,9 +204,7 @@ async fn to_result(
         }
         _ => apply_mapping(chain, request.mapping_id, request.thing, &response.body).await?,
     };
-    let bytes_max = usize::try_from(request.max_result_bytes)
-        .unwrap_or(usize::MAX)
-        .min(Rules::LATEST.limits.request_result_bytes_max);
+    let bytes_max = result_bytes_max(request);
     if outcome.result.len() > bytes_max {
         let reason = format!("result has {} bytes, but the limit is {bytes_max}", outcome.result.len());
         return Ok(AttemptOutcome::failed(FailureCode::TooLarge as u16, reason));

@@ -369,3 +369,19 @@ async fn id_in_a_topic_level_ties_a_reply_to_its_command() -> eyre::Result<()> {
     assert!(String::from_utf8_lossy(&output.stdout).contains("refused"), "{output:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_confirms_a_command_even_if_it_exceeds_the_result_limit() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let _lamp = mqtt_responder(testbed.broker.port(), "lamp/set", |message| {
+        let bytes = serde_json::from_slice::<Value>(&message.payload).unwrap()["bytes"].as_u64().unwrap() as usize;
+        let padding = "x".repeat(bytes - r#"{"bytes":4096,"p":""}"#.len());
+        vec![("lamp".to_owned(), json!({ "bytes": bytes, "p": padding }))]
+    })
+    .await?;
+    testbed.run("thing add urn:x:lamp --mqtt BROKER/lamp --commands zigbee2mqtt")?;
+    assert!(testbed.run(r#"thing write urn:x:lamp settings {"bytes":4096}"#)?.contains("reply"));
+    assert!(!testbed.run(r#"thing write urn:x:lamp settings {"bytes":4097}"#)?.contains("reply"));
+    Ok(())
+}
