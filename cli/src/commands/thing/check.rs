@@ -46,7 +46,17 @@ pub(super) async fn probe(
     args: &CheckArgs,
 ) -> Result<(), NodeError> {
     // The chain explains best why a description is invalid.
-    let Some(thing) = Thing::parse(description.as_bytes()).ok().filter(|_| !args.no_check) else { return Ok(()) };
+    let Ok(thing) = Thing::parse(description.as_bytes()) else { return Ok(()) };
+    let commanded = if thing.is_model() { sample_instance(description) } else { Some(thing.clone()) };
+    for warning in Bindings::command_warnings(commanded.as_ref().unwrap_or(&thing)) {
+        print_field("warning", &warning);
+    }
+    if args.no_check {
+        if description.contains(COMMAND_TERM) {
+            print_field("warning", "commands were not checked; an MQTT 3.1.1 broker can deliver them late");
+        }
+        return Ok(());
+    }
     let failed = |name: &str, failure: Failure| unusable(&format!("{name}: {}", failure.reason));
     let mut affordances = thing.subscribable();
     for (operation, name) in &affordances {
@@ -60,7 +70,6 @@ pub(super) async fn probe(
             _ => {}
         }
     }
-    Bindings::command_warnings(&thing).iter().for_each(|warning| print_field("warning", warning));
     let is_verified_later = !affordances.is_empty() && embedded(account, gateways).await?.is_some();
     if affordances.is_empty() && !thing.is_model() {
         affordances.extend(thing.first_requestable());
@@ -68,7 +77,7 @@ pub(super) async fn probe(
     let configured = args.gateway_config.as_deref().map(|file| bindings(Some(file), &[], &[], None)).transpose()?;
     let mut printed = BTreeSet::new();
     let required = affordances.len();
-    let commanded = if thing.is_model() { sample_instance(description) } else { Some(thing.clone()) };
+    let commanded = commanded.filter(|_| !thing.is_model() || description.contains(COMMAND_TERM));
     affordances.extend(commands.into_iter().filter(|_| commanded.is_some()));
     for (index, (operation, name)) in affordances.into_iter().enumerate() {
         let thing = commanded.as_ref().filter(|_| index >= required).unwrap_or(&thing);
@@ -105,10 +114,10 @@ pub(super) async fn probe(
     Ok(())
 }
 
-/// Returns a made-up device of a fleet that describes its commands, to learn what its broker cannot guarantee.
+/// Returns a made-up device of a fleet, to learn what its broker cannot guarantee.
 fn sample_instance(model: &str) -> Option<Thing> {
     let values: Vec<_> = fleet::variables("", model).into_iter().map(|name| (name, name)).collect();
-    let description = fleet::describe(model, "", "", &values).ok().filter(|_| model.contains(COMMAND_TERM))?;
+    let description = fleet::describe(model, "", "", &values).ok()?;
     Thing::parse(description.as_bytes()).ok()
 }
 

@@ -385,3 +385,17 @@ async fn state_confirms_a_command_even_if_it_exceeds_the_result_limit() -> eyre:
     assert!(!testbed.run(r#"thing write urn:x:lamp settings {"bytes":4097}"#)?.contains("reply"));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limits_of_the_guarantees_are_shown_for_a_fleet_and_without_a_connection_check() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let action = |href: &str| json!({ "forms": [{ "href": href }], "pervade:command": { "warning": "it is slow" } });
+    let actions = json!({ "open": action("mqtt://a.test/<DEVICE>"), "close": action("mqtt://b.test/<DEVICE>") });
+    let preset = dir.path().join("preset.json");
+    std::fs::write(&preset, json!({ "dataTopics": ["up/<DEVICE>"], "actions": actions }).to_string())?;
+    let add = "fleet add urn:x:{{NAME}} --mqtt BROKER/up/{{NAME}} --no-check";
+    let added = testbed.run(&format!("{add} --commands {}", preset.display()))?;
+    assert!(["it is slow", "overtaken", "not checked"].iter().all(|warning| added.contains(warning)), "{added}");
+    Ok(())
+}
