@@ -16,6 +16,7 @@ use pervade_node::NodeError;
 use pervade_rpc_types::{GatewayStatus, ThingRequest};
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeMap,
     num::NonZeroU64,
     time::{Duration, UNIX_EPOCH},
 };
@@ -158,8 +159,14 @@ async fn send(
         // The callback releases the deposit.
         let deposit = account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: contract }).await?.reserved;
         if !request.is_open() && deposit.is_zero() || now() > deadline + GRACE_SECONDS {
+            let mut counts = BTreeMap::<String, usize>::new();
             for (name, device) in args.devices.iter().zip(&request.devices) {
                 print_field("device", &format!("{name}: {}", device.status));
+                *counts.entry(device.status.to_string()).or_default() += 1;
+            }
+            if args.devices.len() > 1 {
+                let parts: Vec<_> = counts.iter().map(|(status, count)| format!("{count} {status}")).collect();
+                print_field("summary", &parts.join(", "));
             }
             break if request.is_open() { CommandOutcome::Unknown } else { CommandOutcome::from_code(request.code) };
         }

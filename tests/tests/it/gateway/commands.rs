@@ -143,6 +143,7 @@ async fn private_devices_are_commanded_by_tag_without_revealing_their_names_or_r
         !output.status.success() && String::from_utf8_lossy(&output.stdout).contains("marked-a: confirmed"),
         "{output:?}"
     );
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 confirmed, 1 "), "{output:?}");
     let status = rpc.call("pervade_gatewayStatus", json!([])).await?.to_string();
     assert!(status.contains("private device failed") && !(status + &testbed.node.log()).contains("marked-"));
     Ok(())
