@@ -50,14 +50,14 @@ contract DemandResponse is FleetClient, SemanticClient {
         if (address(this).balance < _pumps.length * reward) revert Underfunded(_pumps.length * reward);
     }
 
-    /// @notice Tells all pumps to pause for an hour. The value sent pays for the request.
-    function pause() external payable beforePause returns (uint256 requestId) {
-        end = block.timestamp + 1 hours;
+    /// @notice Tells all pumps to pause for `duration` seconds. The value sent pays for the request.
+    function pause(uint32 duration) external payable beforePause returns (uint256 requestId) {
+        end = block.timestamp + duration;
         for (uint256 i = 0; i < _pumps.length; i++) {
             Household storage household = households[_pumps[i]];
             (household.canClaim, household.startWh,) = _signedEnergy(_pumps[i]);
         }
-        return _invokeFleet(fleet, _pumps, "pause", '{"minutes":60}');
+        return _invokeFleet(fleet, _pumps, "pause", abi.encodePacked('{"seconds":', _decimal(duration), "}"));
     }
 
     /// @notice Pays a household. Any account can call this, best at the first reading after the pause.
@@ -92,6 +92,13 @@ contract DemandResponse is FleetClient, SemanticClient {
             isSigned = SEMANTICS.trustLevelOf(pump, pump, model, ENERGY) == ISemantics.TrustLevel.Device;
             return (isSigned, SEMANTICS.convertRounded(found.number, found.exponent, found.unit, "W.h", 0), found.timeMs);
         } catch {}
+    }
+
+    function _decimal(uint256 number) private pure returns (bytes memory digits) {
+        do {
+            digits = abi.encodePacked(uint8(48 + number % 10), digits);
+            number /= 10;
+        } while (number > 0);
     }
 
     function _pay(address to, uint256 value) private {

@@ -29,7 +29,7 @@ contract DemandResponseTest is PervadeTest, FleetClient {
         DemandResponse program = new DemandResponse{value: 6}("fleet", "model", 50, 1);
         for (uint256 i = 0; i < 6; i++) program.enroll(pumps[i], HOME);
         for (uint256 i = 0; i < 5; i++) meter(pumps[i], 1000);
-        uint256 requestId = program.pause();
+        uint256 requestId = program.pause(1 hours);
         // The reply of the only pump that obeys is lost.
         for (uint256 i = 1; i < 6; i++) things.endDevice(requestId, pumps[i], IFleetCommands.DeviceStatus.Confirmed);
         vm.warp(program.end());

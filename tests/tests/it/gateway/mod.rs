@@ -2,6 +2,7 @@
 mod commands;
 mod dead_letters;
 mod delivery;
+mod demand_response;
 mod devices;
 mod explain;
 mod flaws;
