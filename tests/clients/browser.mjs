@@ -124,6 +124,15 @@ await step('displays the lifecycle of a request and the gateways that agreed', a
   await done(page);
 });
 
+await step('counts the outcomes of a fleet command', async () => {
+  const devices = JSON.stringify([{ device: container, status: 'handedOver' }]);
+  const page = await openForged((body) => body.replace(/"maxAttempts":/g, `"devices":${devices},$&`));
+  await page.goto(`${url}/#/request/1`);
+  await shows(page, '1 handed over');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.context().close();
+});
+
 await step('search finds things, blocks and transactions', async () => {
   const page = await open(url);
   await page.getByText('Latest block').waitFor();

@@ -173,6 +173,8 @@ export interface RequestRecord {
   code: number;
   resultHash: Hex;
   gateways: Hex[];
+  /** The devices of a fleet command. */
+  devices?: { device: Hex; status: string }[];
 }
 
 export interface Log {

@@ -137,6 +137,7 @@ function Details({ request, callback, steps, unreported, result, callbackError }
         </ol>
         {callbackError && <p class="problem">The callback failed: {callbackError}</p>}
       </Panel>
+      {request.devices && <Devices devices={request.devices} />}
       <Panel title="Details">
         <DetailList
           items={[
@@ -150,6 +151,23 @@ function Details({ request, callback, steps, unreported, result, callbackError }
         />
       </Panel>
     </>
+  );
+}
+
+/** The number of devices that are named for each outcome. Each name takes a query. */
+const NAMED_MAX = 10;
+
+function Devices({ devices }: Required<Pick<RequestRecord, "devices">>) {
+  return (
+    <Panel title="Devices">
+      <DetailList
+        items={[...new Set(devices.map(({ status }) => status))].map((status) => {
+          const group = devices.filter((listed) => listed.status === status);
+          const names = group.slice(0, NAMED_MAX).map(({ device }, index) => <span key={device}>{index > 0 && ", "}<Thing id={device} /></span>);
+          return [`${count(group.length)} ${status.replace(/[A-Z]/, " $&").toLowerCase()}`, <>{names}{group.length > NAMED_MAX && ", …"}</>];
+        })}
+      />
+    </Panel>
   );
 }
 
