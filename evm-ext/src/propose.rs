@@ -68,6 +68,9 @@ pub trait TransactionSource {
     fn next(&mut self) -> Option<ProposalTransaction>;
     /// Marks the last candidate as not included, so that its sender's later transactions are skipped.
     fn skip_sender(&mut self);
+    /// Reports the gas that the last candidate took from the block. With the evaluation of triggers, that can be far
+    /// more than its gas limit.
+    fn on_included(&mut self, _gas: u64) {}
 }
 
 /// Executes candidates until the block is full, and computes its header. The block need not be executed again.
@@ -158,8 +161,10 @@ pub(crate) fn select_transactions(
             source.skip_sender();
             continue;
         }
+        let gas_before = executor.gas_left();
         match executor.transact(&candidate.transaction, candidate.sender) {
             Ok(()) => {
+                source.on_included(gas_before.saturating_sub(executor.gas_left()));
                 bytes = bytes.saturating_add(length);
                 selected.transactions.push(Transaction::clone(&candidate.transaction));
                 selected.senders.push(candidate.sender);

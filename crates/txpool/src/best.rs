@@ -15,13 +15,16 @@ use std::{
 const LOOKUP_TRANSACTIONS: usize = 32;
 /// The gas limits of each member that compete by price alone, so that small blocks have the order of Ethereum.
 pub(crate) const PRICED_GAS: u64 = 1_000_000;
+/// The gas of a block after which prices do not order the members in the next one. A single cheap transaction can use up
+/// the proposer's time with the triggers that it causes, so no one may keep buying the first place.
+pub(crate) const BUSY_GAS: u64 = 4 * PRICED_GAS;
 
 /// An iterator over the best transactions for a block.
 ///
 /// Transactions are ordered by effective tip, then by arrival, and each sender's transactions are in nonce order. A
 /// transaction whose fee cap is below the base fee is skipped, along with the sender's later transactions.
 ///
-/// Beyond a million gas each, members take turns: the one whose gas limits add up to the least goes next. All accounts
+/// Beyond a million gas each, and from the start after a busy block, members take turns of a million gas. All accounts
 /// without a member share one turn. No one can therefore make a member miss a deadline by filling blocks.
 ///
 /// A heap holds one candidate per sender, so each step takes O(log senders) and clones no transaction. The initial
@@ -40,8 +43,10 @@ pub struct BestTransactions {
 /// The candidates of one member.
 struct Lane {
     candidates: BinaryHeap<Candidate>,
-    /// The sum of the gas limits that have been yielded.
+    /// The sum of the gas limits that have been yielded, and of what the transactions took beyond them.
     gas: u64,
+    /// The gas that competes by price.
+    priced_gas: u64,
     /// The tie breaker. It changes with each block, because the first transaction can use up the proposer's time.
     lot: B256,
 }
@@ -49,16 +54,16 @@ struct Lane {
 /// The priority of a lane. The greatest goes next.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
-    Shared { gas: Reverse<u64>, lot: B256 },
+    Shared { taken: Reverse<u64>, lot: B256 },
     Priced((u128, Reverse<u64>)),
 }
 
 impl Lane {
     fn turn(&self) -> Option<Turn> {
         let next = self.candidates.peek()?;
-        Some(match self.gas.saturating_add(next.transaction.transaction.gas_limit()) <= PRICED_GAS {
+        Some(match self.gas.saturating_add(next.transaction.transaction.gas_limit()) <= self.priced_gas {
             true => Turn::Priced(next.rank()),
-            false => Turn::Shared { gas: Reverse(self.gas), lot: self.lot },
+            false => Turn::Shared { taken: Reverse(self.gas / PRICED_GAS), lot: self.lot },
         })
     }
 }
@@ -83,10 +88,11 @@ impl BestTransactions {
             by_member.entry(candidate.transaction.member).or_default().push(candidate);
         }
         let number = state.rules().number;
+        let priced_gas = if state.rules().parent_gas < BUSY_GAS { PRICED_GAS } else { 0 };
         drop(state);
         let lanes = by_member.into_iter().map(|(member, candidates)| {
             let lot = keccak256([number, member.map_or(0, u64::from)].map(u64::to_be_bytes).as_flattened());
-            Lane { candidates: candidates.into(), gas: 0, lot }
+            Lane { candidates: candidates.into(), gas: 0, priced_gas, lot }
         });
         let lanes: Vec<_> = lanes.collect();
         let turns = lanes.iter().enumerate().filter_map(|(index, lane)| Some((lane.turn()?, index))).collect();
@@ -134,6 +140,14 @@ impl TransactionSource for BestTransactions {
 
     fn skip_sender(&mut self) {
         self.last = self.last.take().map(|(index, _)| (index, None));
+    }
+
+    fn on_included(&mut self, gas: u64) {
+        if let Some((index, Some(last))) = &self.last
+            && let Some(lane) = self.lanes.get_mut(*index)
+        {
+            lane.gas = lane.gas.saturating_add(gas.saturating_sub(last.transaction.transaction.gas_limit()));
+        }
     }
 }
 

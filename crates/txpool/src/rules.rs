@@ -22,6 +22,8 @@ pub(crate) struct NextBlockRules {
     pub(crate) merged: bool,
     /// The base fee in wei per gas, or `None` before London.
     pub(crate) base_fee: Option<u64>,
+    /// The gas that the parent block has used.
+    pub(crate) parent_gas: u64,
     /// The block gas limit.
     pub(crate) gas_limit: u64,
     /// The maximum gas limit of a transaction, which applies from Osaka.
@@ -47,6 +49,7 @@ impl NextBlockRules {
             version: spec.version_of(head),
             merged,
             base_fee: spec.next_base_fee(head, spec.forks_at(number, timestamp, merged)),
+            parent_gas: head.gas_used,
             gas_limit: head.gas_limit,
             transaction_gas_limit: spec.pervade().map_or(TRANSACTION_GAS_MAX, |chain| chain.transaction_gas_limit),
             free_gas: spec.has_free_gas(),

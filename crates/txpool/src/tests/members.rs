@@ -1,6 +1,10 @@
 //! Tests that a member which pays no tip keeps its share of blocks and of the pool.
 use super::*;
-use crate::{BestTransactions, best::PRICED_GAS, state::InsertionOrigin};
+use crate::{
+    BestTransactions,
+    best::{BUSY_GAS, PRICED_GAS},
+    state::InsertionOrigin,
+};
 use pervade_evm_ext::TransactionSource;
 
 const HONEST: Option<u32> = Some(1);
@@ -16,12 +20,30 @@ fn submit(pool: &mut PoolState, account: u8, member: Option<u32>, gas_limit: u64
 
 /// Returns the places of three honest transactions among those of 40 hostile accounts, half of which have no member.
 fn places(number: u64, gas_limit: u64) -> Vec<usize> {
-    let mut pool = PoolState::new(config(), Arc::new(NextBlockRules { number, ..rules_of(SpecId::OSAKA) }), 0);
+    places_after(0, number, gas_limit, gas_limit)
+}
+
+/// Like [`places`], if each hostile transaction takes `hostile_gas` from the block.
+fn places_after(parent_gas: u64, number: u64, gas_limit: u64, hostile_gas: u64) -> Vec<usize> {
+    let rules = NextBlockRules { number, parent_gas, ..rules_of(SpecId::OSAKA) };
+    let mut pool = PoolState::new(config(), Arc::new(rules), 0);
     assert!((10..50).all(|account| submit(&mut pool, account, HOSTILE.filter(|_| account < 30), gas_limit)));
     assert!((0..3).all(|account| submit(&mut pool, account, HONEST, gas_limit)));
     let mut best = BestTransactions::new(Arc::new(Mutex::new(pool)), Some(0));
-    let offers = std::iter::from_fn(|| best.next()).enumerate();
-    offers.filter(|(_, offer)| offer.sender < sender(3)).map(|(place, _)| place).collect()
+    let offers = std::iter::from_fn(|| {
+        let is_honest = best.next()?.sender < sender(3);
+        best.on_included(if is_honest { gas_limit } else { hostile_gas });
+        Some(is_honest)
+    });
+    offers.enumerate().filter(|(_, is_honest)| *is_honest).map(|(place, _)| place).collect()
+}
+
+#[test]
+fn the_triggers_of_cheap_transactions_cannot_displace_a_member() {
+    let after = |parent_gas| (1..20).map(move |number| places_after(parent_gas, number, 100_000, 64_000_000));
+    assert!(after(BUSY_GAS - 1).all(|places| places == [2, 3, 4]));
+    assert!(after(BUSY_GAS).all(|places| places[2] <= 4));
+    assert!(after(BUSY_GAS).any(|places| places == [0, 1, 2]));
 }
 
 #[test]

@@ -53,6 +53,7 @@ static PERVADE: LazyLock<Arc<ChainSpec>> = LazyLock::new(|| {
 pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
     let number = FORKS.iter().position(|known| *known == fork).unwrap() as u64;
     NextBlockRules {
+        parent_gas: 0,
         version: pervade_chainspec::ProtocolVersion::V1,
         spec: if fork == SpecId::OSAKA { PERVADE.clone() } else { ETHEREUM.clone() },
         number,
