@@ -33,7 +33,10 @@ impl<I> Default for InFlight<I> {
 
 impl<I: Ord> InFlight<I> {
     /// Records a request if it is within the protocol's total, untrusted and per-peer limits.
-    fn admit(&mut self, protocol: Protocol, id: I, peer: PeerId, is_untrusted: bool) -> bool {
+    ///
+    /// A partner always has one slot for private data. Peers that never read their responses could otherwise keep the
+    /// evidence of an agreement from its arbiter.
+    fn admit(&mut self, protocol: Protocol, id: I, peer: PeerId, is_untrusted: bool, is_partner: bool) -> bool {
         let (mut all, mut untrusted, mut own) = (0usize, 0usize, 0usize);
         for ((other, _), (sender, was_untrusted)) in &self.0 {
             if *other == protocol {
@@ -42,9 +45,10 @@ impl<I: Ord> InFlight<I> {
                 own = own.saturating_add(usize::from(*sender == peer));
             }
         }
-        let admitted = all < limits::REQUESTS_IN_MAX
+        let is_free = all < limits::REQUESTS_IN_MAX
             && own < limits::REQUESTS_PER_PEER_MAX
             && (!is_untrusted || untrusted < limits::UNTRUSTED_REQUESTS_MAX);
+        let admitted = is_free || (is_partner && protocol == Protocol::Private && own == 0);
         if admitted {
             self.0.insert((protocol, id), (peer, is_untrusted));
         }
@@ -151,8 +155,9 @@ impl Driver {
             return;
         }
         let Some(commands) = self.commands.responses.upgrade() else { return };
-        let is_untrusted = !self.swarm.behaviour().gate.is_trusted(&peer);
-        if !self.in_flight.admit(protocol, id, peer, is_untrusted) {
+        let gate = &self.swarm.behaviour().gate;
+        let (is_untrusted, is_partner) = (!gate.is_trusted(&peer), gate.partners().contains(&peer));
+        if !self.in_flight.admit(protocol, id, peer, is_untrusted, is_partner) {
             count_request(wire.name, "busy");
             return;
         }
@@ -197,7 +202,7 @@ mod tests {
     fn untrusted_peers_get_half_of_the_slots() {
         let mut slots = InFlight::<usize>::default();
         let try_admit = |slots: &mut InFlight<usize>, id: usize, is_untrusted| {
-            slots.admit(Protocol::Sync, id, PeerId::random(), is_untrusted)
+            slots.admit(Protocol::Sync, id, PeerId::random(), is_untrusted, true)
         };
         for id in 0..limits::REQUESTS_IN_MAX {
             assert_eq!(try_admit(&mut slots, id, true), id < limits::UNTRUSTED_REQUESTS_MAX, "{id}");
@@ -207,5 +212,14 @@ mod tests {
         }
         slots.finish(Protocol::Sync, 0);
         assert!(try_admit(&mut slots, 0, true));
+    }
+
+    #[test]
+    fn a_partner_has_one_slot_for_private_data_when_all_are_taken() {
+        let (mut slots, partner, taken) = (InFlight::<usize>::default(), PeerId::random(), limits::REQUESTS_IN_MAX);
+        assert!((0..taken).all(|id| slots.admit(Protocol::Private, id, PeerId::random(), false, false)));
+        assert!(!slots.admit(Protocol::Private, taken, PeerId::random(), true, false));
+        assert!(slots.admit(Protocol::Private, taken, partner, true, true));
+        assert!(!slots.admit(Protocol::Private, usize::MAX, partner, true, true));
     }
 }
