@@ -25,6 +25,9 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// The margins of a transaction. A call costs much more than estimated if the other party's endorsement comes first,
 /// because it then establishes facts and queues firings.
 const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 2, gas_margin_divisor: 1, gas_margin: 300_000 };
+/// The highest tip, in wei per gas. Under a dynamic base fee, a validator can raise the suggested tip at no cost, to
+/// collect it or to put a statement above the node's fee cap.
+const TIP_MAX: u128 = 1_000_000_000;
 /// The JSON-RPC error code of a call that reverts.
 const REVERTED: i32 = 3;
 
@@ -137,7 +140,7 @@ impl Sender {
         if !budget.allows(action.priority, gas, now) {
             return Ok(false);
         }
-        let fees = sender.suggested_fees().await?;
+        let fees = capped(sender.suggested_fees().await?);
         // The nonce is read each time, because the account may have other users.
         let method = "eth_getTransactionCount";
         let nonce = self.node.call(method, vec![json!(from), json!("pending")]).await?;
@@ -155,7 +158,7 @@ impl Sender {
     async fn replace_underpriced(&mut self) -> Result<(), ClientError> {
         let sender = TransactionSender::new(&self.node, PRICING);
         for pending in self.pending.values_mut().filter(|pending| !self.pool.is_includable(&pending.hash)) {
-            let Fees { max_fee_per_gas, max_priority_fee_per_gas: tip } = sender.suggested_fees().await?;
+            let Fees { max_fee_per_gas, max_priority_fee_per_gas: tip } = capped(sender.suggested_fees().await?);
             let base_fee = max_fee_per_gas.saturating_sub(tip) / PRICING.base_fee_multiplier;
             if pending.fees.max_fee_per_gas < base_fee {
                 let fees = PRICING.replacement_fees(pending.fees, base_fee, tip);
@@ -165,6 +168,14 @@ impl Sender {
             }
         }
         Ok(())
+    }
+}
+
+fn capped(fees: Fees) -> Fees {
+    let excess = fees.max_priority_fee_per_gas.saturating_sub(TIP_MAX);
+    Fees {
+        max_fee_per_gas: fees.max_fee_per_gas.saturating_sub(excess),
+        max_priority_fee_per_gas: fees.max_priority_fee_per_gas.min(TIP_MAX),
     }
 }
 
@@ -216,5 +227,12 @@ mod tests {
         let all = vec![older.clone(), waiting.clone(), newer, of_other.clone()];
         let sent = within_budget(all, &[(waiting.subject, last)].into());
         assert_eq!(sent, [older, waiting, of_other]);
+    }
+
+    #[test]
+    fn a_suggested_tip_is_capped() {
+        for (suggested, paid) in [(1, 1), (TIP_MAX, TIP_MAX), (TIP_MAX + 1, TIP_MAX)] {
+            assert_eq!(capped(PRICING.fees(7, suggested)), PRICING.fees(7, paid));
+        }
     }
 }
