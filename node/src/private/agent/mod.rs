@@ -10,6 +10,7 @@ mod scan;
 mod sender;
 mod statements;
 
+pub(super) use budget::Priority;
 pub(super) use evaluation::disclosures;
 pub(super) use sender::Sender;
 pub(super) use statements::Statements;
@@ -22,7 +23,6 @@ use super::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
-use budget::Priority;
 use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
 use pervade_chainspec::Rules;

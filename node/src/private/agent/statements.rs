@@ -53,6 +53,8 @@ pub(in crate::private) struct Statements {
 struct Duty {
     stream: B256,
     progress: Progress,
+    /// A supplier can make up any number of measurements, which must not use up the gas for those with funds at stake.
+    priority: Priority,
     /// The number of the stream's tombstones when the duty arose. Later ones cannot cover the evidence.
     tombstones: u64,
     /// The evidence so far, unless a task has it or the statement is made.
@@ -102,9 +104,12 @@ impl Statements {
         Self { service, member: None, block: None, revisions, duties, busy, last_step: None }
     }
 
-    /// Returns the statements to send. Older ones come first, so that new ones cannot keep using up the gas budget.
+    /// Returns the statements to send. Within a priority, older ones come first, so that new ones cannot keep using up
+    /// the gas budget.
     pub(in crate::private) fn actions(&self) -> Vec<Action> {
-        self.duties.values().filter_map(|duty| duty.statement.clone()).collect()
+        let mut actions: Vec<_> = self.duties.values().filter_map(|duty| duty.statement.clone()).collect();
+        actions.sort_by_key(|action| action.priority);
+        actions
     }
 
     /// Returns the reason why a statement cannot be computed.
@@ -140,8 +145,7 @@ impl Statements {
                 && ((has_tried_all && duty.fruitless >= response) || duty.tried >= response * RESPONSE_TIMES_MAX);
             evidence.backlog.queue_due(now);
             if gives_up || (is_examined && evidence.scan.gaps.is_empty()) {
-                let party = if Some(supplier) == self.member { duty.progress.customer.member } else { supplier };
-                duty.statement = Some(evidence.statement(measurement, party));
+                duty.statement = Some(evidence.statement(measurement, supplier, duty.priority));
             } else if !(is_scanned && evidence.backlog.queue().is_empty()) && self.busy.insert(supplier) {
                 let requested: Vec<_> = evidence.backlog.queue().iter().take(REQUEST_BATCHES_MAX).collect();
                 requested.iter().for_each(|batch| evidence.backlog.on_requested(*batch));
@@ -207,13 +211,28 @@ impl Statements {
             if let Some(progress) = head.state.progress(id)?.filter(|progress| is_due(progress, self.member))
                 && let Some(assessor) = head.state.assessor(id)?
             {
+                let priority = match Some(progress.supplier.member) == self.member {
+                    true => Priority::Defense,
+                    false if head.has_funded(assessor.terms().customer, progress.creator)? => Priority::Outcome,
+                    false => Priority::Routine,
+                };
                 let (devices, times) = (assessor.devices().collect(), assessor.times());
                 let scan = DeviceScan::new(head, stream, devices, times, progress.lastBatch)?;
                 let backlog = Backlog::new(self.service.settings.retry_interval.0, now);
                 let evidence = Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0 }));
                 let (statement, tried, fruitless, problem) = Default::default();
-                let duty =
-                    Duty { stream, progress, tombstones, evidence, statement, tried, fruitless, due: now, problem };
+                let duty = Duty {
+                    stream,
+                    progress,
+                    priority,
+                    tombstones,
+                    evidence,
+                    statement,
+                    tried,
+                    fruitless,
+                    due: now,
+                    problem,
+                };
                 self.duties.insert(id, duty);
             }
         }
@@ -229,13 +248,13 @@ impl Duty {
 }
 
 impl Evidence {
-    fn statement(&mut self, measurement: u64, party: u32) -> Action {
+    fn statement(&mut self, measurement: u64, party: u32, priority: Priority) -> Action {
         let subject = Subject::Statement { measurement };
         if let Some(totals) = self.assessor.totals() {
-            return Action::new(subject, party, Priority::Outcome, &submitTotalsCall { measurement, totals });
+            return Action::new(subject, party, priority, &submitTotalsCall { measurement, totals });
         }
         let statement = self.assessor.statement();
-        Action::new(subject, party, Priority::Outcome, &submitStatementCall { measurement, statement })
+        Action::new(subject, party, priority, &submitStatementCall { measurement, statement })
     }
 }
 

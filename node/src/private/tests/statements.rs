@@ -1,12 +1,13 @@
 //! Tests the statements of the parties' and the arbiter's nodes. The trip has three slots, of which the second is warm.
 use super::{
     agent::Party,
-    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, key, settings},
+    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
 };
-use crate::config::PrivateSettings;
-use alloy_primitives::{I256, keccak256};
-use alloy_sol_types::SolValue;
+use crate::{config::PrivateSettings, private::agent::Priority};
+use alloy_primitives::{Address, I256, TxKind, U256, hex, keccak256};
+use alloy_sol_types::{SolCall, SolEvent, SolValue};
 use pervade_contracts::{
+    Agreement,
     IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
     IPrivateStreams, ITotals,
 };
@@ -19,6 +20,11 @@ const STATES: [&str; 1] = ["submitStatement"];
 
 /// Returns the supplier, the customer and the arbiter once the grace period of `count` measurements has ended.
 fn trip(network: &Network, count: u64) -> [Party; 3] {
+    trip_with(network, count, |_| {})
+}
+
+/// Like [`trip`], and lets `agree` add further measurements with the same terms.
+fn trip_with(network: &Network, count: u64, agree: impl FnOnce(MeasurementTerms)) -> [Party; 3] {
     let parties = [network.owner(), network.node(READER, 0), network.node(AUDITOR, 0)].map(Party::new);
     // The nodes have already seen the stream, which did not concern them.
     parties.iter().for_each(|party| network.sync(&party.node, &[]));
@@ -40,6 +46,7 @@ fn trip(network: &Network, count: u64) -> [Party; 3] {
         network.send(READER, &abi::createMeasurementCall { terms: terms.clone() });
         network.send(OWNER, &abi::approveMeasurementCall { measurement });
     }
+    agree(terms);
     for value in [4, 12, 5] {
         network.commit(&parties[0].node, &[("a", value), ("b", 99)]);
         run(network, SLOT);
@@ -278,4 +285,32 @@ fn nodes_state_the_totals_of_a_fleet_and_the_arbiter_corrects_a_false_one() {
     assert_eq!([1, 2].map(|id| progress(customer, id).stage), [Stage::Final, Stage::Collecting]);
     assert_eq!(arbiter.act(&network, &[&customer.node]), ["submitTotals"]);
     assert_eq!(progress(arbiter, 2).stage, Stage::Final);
+}
+
+#[test]
+fn measurements_without_funds_do_not_compete_with_a_funded_one_for_gas() {
+    let network = Network::new();
+    let [mut supplier, mut customer, _] = trip_with(&network, 1, |terms| {
+        let code = hex::decode(include_str!("../../../../tests/contracts/ColdChain.hex").trim()).unwrap();
+        let payment = Agreement::Payment { token: Address::ZERO, price: 1, arbitrationFee: 0 };
+        let input = [code, (terms, payment, 0u32, 0u64).abi_encode_params()].concat();
+        let logs = network.transact(OWNER, TxKind::Create, U256::ZERO, input);
+        let escrow = abi::MeasurementCreated::decode_log_data(&logs[0].data).unwrap().creator;
+        network.send(OWNER, &abi::approveMeasurementCall { measurement: 2 });
+        network.transact(OWNER, escrow, U256::ZERO, Agreement::acceptCall {}.abi_encode());
+        network.transact(READER, escrow, U256::ONE, Agreement::fundCall {}.abi_encode());
+        let node = network.node(AUDITOR, 1);
+        assert!(!node.service.head().unwrap().has_funded(key(AUDITOR).address(), escrow).unwrap());
+    });
+    let planned =
+        |party: &mut Party, online: &[&TestNode]| {
+            network.sync(&party.node, online);
+            party.assess(&network, online);
+            let actions = party.statements.actions().into_iter();
+            Vec::from_iter(actions.map(|action| {
+                (abi::submitStatementCall::abi_decode(&action.input).unwrap().measurement, action.priority)
+            }))
+        };
+    assert_eq!(planned(&mut supplier, &[]), [(1, Priority::Defense), (2, Priority::Defense)]);
+    assert_eq!(planned(&mut customer, &[&supplier.node]), [(2, Priority::Outcome), (1, Priority::Routine)]);
 }
