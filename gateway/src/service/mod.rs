@@ -67,11 +67,11 @@ pub use status::{
 };
 
 use crate::{Bindings, GatewayError, Journal};
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use limits::{NODE_BOOT_WAIT, NODE_RETRY, NODE_RETRY_MAX, NODE_STABLE_AFTER};
 use session::{ServiceState, Session};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{sync::Arc, time::Instant};
 
 /// A gateway, consisting of protocol bindings, an account, a journal and a connection to a node.
 pub struct Gateway {
@@ -124,13 +124,13 @@ impl Gateway {
             ServiceState::new(self.bindings.clone(), self.key.address(), self.journal.clone(), self.status.clone());
         self.status.set_tenants(state.tenant_statuses());
         // The journal reports its own failures.
-        let stored = state.subscriptions.load_assignments().await.unwrap_or_default();
-        let (mut stored, mut last_logged, mut outage_start) = (Some(stored), None, Instant::now());
+        let _ = state.subscriptions.load_assignments().await;
+        let (mut last_logged, mut outage_start) = (None, Instant::now());
         let mut connecting = Box::pin(self.connect());
         let mut connected = match tokio::time::timeout(NODE_BOOT_WAIT, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {
-                self.collect_offline(&mut state, stored.take());
+                state.subscriptions.collect_offline();
                 connecting.await
             }
         };
@@ -138,9 +138,7 @@ impl Gateway {
             let connected_at = Instant::now();
             let opened = async {
                 connected?;
-                let session = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await;
-                // A node that responds has newer assignments.
-                session.inspect(|_| stored = None)
+                Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await
             };
             let error = match opened.await {
                 Ok(mut session) => match session.step(&mut state).await {
@@ -155,7 +153,7 @@ impl Gateway {
                 Err(error) => error,
             };
             self.node.link().into_iter().for_each(Link::disconnect);
-            self.collect_offline(&mut state, stored.take());
+            state.subscriptions.collect_offline();
             let problem = error.to_string();
             self.status.update(|status| status.problem.clone_from(&problem));
             // Log only when the error changes, so that a long outage produces one line.
@@ -169,13 +167,5 @@ impl Gateway {
             tokio::time::sleep((outage_start.elapsed() / 8).clamp(NODE_RETRY, NODE_RETRY_MAX)).await;
             connected = self.connect().await;
         }
-    }
-
-    /// Subscribes to the things that the journal has stored, unless that has happened or a node has listed them.
-    fn collect_offline(&self, state: &mut ServiceState, stored: Option<BTreeMap<B256, subscriptions::StoredThing>>) {
-        let Some(stored) = stored else { return };
-        tracing::info!(things = stored.len(), "node is unreachable; collecting from the stored assignments");
-        stored.into_iter().for_each(|(id, thing)| state.subscriptions.set_stored(id, thing));
-        self.status.update(|status| status.subscriptions = state.subscriptions.len());
     }
 }

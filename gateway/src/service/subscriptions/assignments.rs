@@ -28,7 +28,7 @@ const MAPPINGS: Table = Table("assigned mappings");
 
 /// The value of an assignment. The name of a private one is its stream's identifier followed by zeros.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct StoredThing {
+struct StoredThing {
     #[serde(flatten)]
     registered: RegisteredThing,
     /// The salt of a private stream, and whether it is a fleet.
@@ -73,6 +73,8 @@ pub(super) async fn load_mapping(feed: &Feed, journal: &Journal, chain: &watch::
 #[derive(Default)]
 pub(super) struct Assignments {
     pub(super) stored: BTreeSet<B256>,
+    /// The stored things that had been neither looked up nor subscribed to by the last save.
+    dormant: BTreeMap<B256, StoredThing>,
     /// The things that were looked up since the last save.
     pub(super) changed: BTreeSet<B256>,
 }
@@ -97,8 +99,8 @@ impl SubscriptionManager {
         accounts.into_iter().rfind(|account| description.contains(&format!("{account:x}"))).unwrap_or(self.own)
     }
 
-    /// Returns the stored things. Every scan looks them up again, which removes those that no longer name this gateway.
-    pub(crate) async fn load_assignments(&mut self) -> Result<BTreeMap<B256, StoredThing>, JournalError> {
+    /// Loads the stored things. Every scan looks them up again, which removes those that no longer name this gateway.
+    pub(crate) async fn load_assignments(&mut self) -> Result<(), JournalError> {
         let load = |transaction: &mut Transaction<'_>| {
             let private = transaction.secrets(&[])?.into_iter().filter(|row| row.key.ends_with(&[0; 32]));
             Ok(Vec::from_iter(private.chain(transaction.rows(ASSIGNMENTS, &[], None, usize::MAX)?)))
@@ -109,11 +111,24 @@ impl SubscriptionManager {
             self.assignments.stored.insert(id);
             Some((id, serde_json::from_slice(&value).ok()?))
         };
-        Ok(rows.into_iter().filter_map(decode).collect())
+        let dormant = rows.into_iter().filter_map(decode).collect();
+        self.assignments.dormant = dormant;
+        Ok(())
+    }
+
+    /// Subscribes to the stored things about which no node has answered yet.
+    pub(crate) fn collect_offline(&mut self) {
+        let mut dormant = std::mem::take(&mut self.assignments.dormant);
+        dormant.retain(|id, _| !self.assignments.changed.contains(id));
+        if !dormant.is_empty() {
+            tracing::info!(things = dormant.len(), "node is unreachable; collecting from the stored assignments");
+            dormant.into_iter().for_each(|(id, thing)| self.set_stored(id, thing));
+            self.status.update(|status| status.subscriptions = self.len());
+        }
     }
 
     /// Subscribes to a stored thing.
-    pub(crate) fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed }: StoredThing) {
+    fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed }: StoredThing) {
         let former = self.former_accounts();
         if !registered.gateways.contains(&self.own) {
             registered.gateways.iter_mut().filter(|one| former.contains(one)).for_each(|one| *one = self.own);
@@ -129,6 +144,7 @@ impl SubscriptionManager {
     pub(crate) async fn save_assignments(&mut self) -> Result<(), JournalError> {
         let (mut rows, mut mappings) = (Vec::new(), BTreeSet::new());
         for id in &self.assignments.changed {
+            self.assignments.dormant.remove(id);
             let thing = self.things.get(id).filter(|thing| !thing.tasks.is_empty());
             mappings.extend(thing.iter().flat_map(|thing| &thing.tasks).map(|task| mapping_key(&task.feed)));
             if thing.is_some() || self.assignments.stored.contains(id) {

@@ -4,8 +4,6 @@ mod shares;
 mod task;
 mod unpublished;
 
-pub(super) use assignments::StoredThing;
-
 use super::{
     chain::{Chain, RegisteredThing},
     intake::{Destinations, ReplayOrder},

@@ -211,3 +211,42 @@ impl crate::Resolve for PrivateResolver {
         Box::pin(async { Ok(vec![IpAddr::from([192, 168, 1, 1])]) })
     }
 }
+
+const OLD_KEY: Address = Address::repeat_byte(1);
+const DOORS: [B256; 3] = [B256::repeat_byte(1), B256::repeat_byte(2), B256::repeat_byte(3)];
+
+fn door(manager: &SubscriptionManager, gateway: Address) -> OwnedThing {
+    let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
+    let registered = RegisteredThing { description, gateways: vec![gateway], ..Default::default() };
+    OwnedThing { registered, principal: manager.bindings.tenants().principal(Address::ZERO) }
+}
+
+/// Returns a manager that has just started with a journal in which [`DOORS`] name [`OLD_KEY`].
+async fn restarted(directory: &std::path::Path, own: Address) -> SubscriptionManager {
+    drop(Journal::open(directory, 1, OLD_KEY).unwrap());
+    let journal = Journal::open(directory, 1, own).unwrap();
+    let [mut before, mut after] = [OLD_KEY, own].map(|own| {
+        let mut manager = subscriptions().0;
+        (manager.own, manager.destinations.journal) = (own, journal.clone());
+        manager
+    });
+    let to = std::mem::replace(&mut before.destinations, destinations(StatusBoard::default()));
+    for id in DOORS {
+        before.set(id, Some(door(&before, OLD_KEY)));
+    }
+    before.destinations = to;
+    before.save_assignments().await.unwrap();
+    after.load_assignments().await.unwrap();
+    after
+}
+
+#[tokio::test]
+async fn collects_the_things_that_the_node_had_not_listed_when_the_link_broke() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut manager = restarted(directory.path(), OLD_KEY).await;
+    manager.set(DOORS[0], None);
+    manager.save_assignments().await.unwrap();
+    manager.set(DOORS[1], None);
+    manager.collect_offline();
+    assert!(manager.things.keys().eq(&DOORS[2..]));
+}
