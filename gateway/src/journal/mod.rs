@@ -359,6 +359,12 @@ impl Journal {
         self.shared.progress.lock().private.keys().copied().collect()
     }
 
+    /// Returns whether `gateways` has an earlier account of this gateway, but not its current one.
+    pub(crate) fn awaits_replacement(&self, gateways: &[Address]) -> bool {
+        let mut named = self.accounts().into_iter().map(|account| gateways.contains(&account));
+        named.next_back() == Some(false) && named.any(|is_named| is_named)
+    }
+
     /// Returns the number of the newest entry that was ever committed, or 0.
     pub(crate) fn last_number(&self) -> u64 {
         self.shared.progress.lock().last_number

@@ -20,6 +20,7 @@ use serde_json::json;
 use std::sync::Arc;
 use tokio::time::sleep;
 
+const UNREPLACED: &str = "the stream names this gateway's old key; its owner must run `pervade gateway replace`";
 const UNASSIGNED: &str = "the stream was retired or assigned to other gateways before its messages were committed";
 
 pub(super) struct StreamTask {
@@ -60,6 +61,12 @@ impl StreamTask {
         let (context, stream) = (self.context.clone(), self.stream);
         let head_seconds = context.chain.head().await.map_err(Hold::node)?.timestamp.to();
         let thing = context.ownership.thing(&context.chain, stream).await.map_err(Hold::node)?;
+        if thing.as_ref().is_some_and(|thing| context.journal.awaits_replacement(&thing.registered.gateways)) {
+            self.withdraw().await;
+            self.report(Some(Hold::node(UNREPLACED)));
+            self.wait_until_outdated().await;
+            return Ok(None);
+        }
         let is_registered = thing.is_some();
         let Some(OwnedThing { registered, principal }) =
             thing.filter(|thing| thing.registered.gateways.contains(&context.own))
@@ -170,6 +177,10 @@ impl StreamTask {
     /// Leaves the stream to the publisher, and waits until it changes on chain.
     async fn publish(&self, principal: Principal) {
         self.state.lock().payer = Some(principal.tenant);
+        self.wait_until_outdated().await;
+    }
+
+    async fn wait_until_outdated(&self) {
         while !self.state.lock().is_outdated {
             sleep(PRIVATE_TICK).await;
         }

@@ -8,8 +8,9 @@ impl ServiceState {
     pub(super) fn on_looked_up(&mut self, id: B256, lookup: Lookup) {
         match lookup {
             Lookup::Public(thing) => {
+                let is_kept = thing.as_ref().is_some_and(|thing| self.subscriptions.keep_until_replaced(id, thing));
                 // A private stream that no longer names this gateway is not told apart from a public thing.
-                if !self.private.refresh(id) {
+                if !self.private.refresh(id) && !is_kept {
                     self.subscriptions.set(id, thing);
                 }
             }

@@ -127,6 +127,17 @@ impl SubscriptionManager {
         }
     }
 
+    /// Keeps the stored assignment of a thing that its owner has yet to move to this gateway's new key. Returns `false`
+    /// for any other thing.
+    pub(crate) fn keep_until_replaced(&mut self, id: B256, thing: &OwnedThing) -> bool {
+        let is_kept =
+            thing.principal.is_ok() && self.destinations.journal.awaits_replacement(&thing.registered.gateways);
+        if is_kept && let Some(stored) = self.assignments.dormant.remove(&id) {
+            self.set_stored(id, stored);
+        }
+        is_kept
+    }
+
     /// Subscribes to a stored thing.
     fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed }: StoredThing) {
         let former = self.former_accounts();

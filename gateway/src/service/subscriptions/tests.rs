@@ -250,3 +250,16 @@ async fn collects_the_things_that_the_node_had_not_listed_when_the_link_broke() 
     manager.collect_offline();
     assert!(manager.things.keys().eq(&DOORS[2..]));
 }
+
+#[tokio::test]
+async fn new_key_collects_for_the_things_that_still_name_the_old_one() {
+    let (directory, new_key) = (tempfile::tempdir().unwrap(), Address::repeat_byte(2));
+    let mut manager = restarted(directory.path(), new_key).await;
+    for (id, gateway) in DOORS.into_iter().zip([OLD_KEY, new_key, Address::ZERO]) {
+        assert_eq!(manager.keep_until_replaced(id, &door(&manager, gateway)), gateway == OLD_KEY);
+    }
+    assert!(manager.things.keys().eq(&DOORS[..1]));
+    let version = manager.last_version;
+    manager.set(DOORS[0], Some(door(&manager, new_key)));
+    assert!(manager.is_current_version(version), "the replacement interrupted the subscription");
+}
