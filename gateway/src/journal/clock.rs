@@ -3,9 +3,6 @@ use super::spans::{Boot, Spans};
 use crate::service::limits::CLOCK_SKEW_MAX;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// The amount by which the host's clock must be behind the journal at a start to count as not set.
-const UNSET_BEHIND_MS: u64 = 60_000;
-
 /// A reading of the host's wall clock and of its monotonic clock.
 #[derive(Debug, Clone, Copy)]
 struct HostTime {
@@ -30,20 +27,27 @@ pub(super) struct ArrivalClock {
     anchor: HostTime,
     /// The amount by which the chain has shown the host's clock to be fast.
     host_ahead_ms: u64,
+    current_boot: fn() -> Option<Boot>,
     pub(super) spans: Spans,
     pub(super) has_seen_block: bool,
 }
 
 impl ArrivalClock {
     pub(super) fn new() -> Self {
-        Self { anchor: HostTime::now(), host_ahead_ms: 0, spans: Spans::default(), has_seen_block: false }
+        Self {
+            anchor: HostTime::now(),
+            host_ahead_ms: 0,
+            current_boot: Boot::current,
+            spans: Spans::default(),
+            has_seen_block: false,
+        }
     }
 
     /// Continues from the state in the journal.
     pub(super) fn resume(&mut self, spans: Spans, stored_ms: u64, last_number: u64, boot: Option<Boot>) {
         let host = HostTime::now();
         self.spans = spans;
-        let unix_ms = self.spans.resume(stored_ms, last_number, host.unix_ms + UNSET_BEHIND_MS < stored_ms, boot);
+        let unix_ms = self.spans.resume(stored_ms, last_number, host.unix_ms, boot);
         self.anchor = HostTime { unix_ms, ..host };
     }
 
@@ -55,8 +59,15 @@ impl ArrivalClock {
         let elapsed_ms = host.instant.saturating_duration_since(self.anchor.instant).as_millis() as u64;
         let steady_ms = self.anchor.unix_ms.saturating_add(elapsed_ms);
         let host_ms = host.unix_ms.saturating_sub(self.host_ahead_ms);
+        let is_step_from = |from_ms: u64| host_ms.saturating_sub(from_ms) > CLOCK_SKEW_MAX.as_secs() * 1_000;
+        if is_step_from(steady_ms) {
+            let by_uptime = (self.current_boot)().and_then(|boot| self.spans.time_by_uptime(&boot));
+            let from_ms = steady_ms.max(by_uptime.unwrap_or_default());
+            if is_step_from(from_ms) {
+                self.spans.close(from_ms, host_ms);
+            }
+        }
         if host_ms > steady_ms {
-            self.spans.close(steady_ms, host_ms);
             self.anchor = HostTime { unix_ms: host_ms, ..host };
         }
         steady_ms.max(host_ms)
@@ -107,6 +118,22 @@ mod tests {
         let (mut time_ms, true_ms) = (clock.read(host(10, 10)), start.unix_ms + HOUR_MS);
         clock.read(host(50, true_ms));
         assert!(!clock.spans.correct(None, &mut time_ms) && time_ms == true_ms - 40);
+    }
+
+    #[test]
+    fn time_that_the_host_restored_at_boot_is_corrected_but_not_for_a_suspension() {
+        let mut clock = ArrivalClock::new();
+        for id in ["a", "b"] {
+            clock.resume(clock.spans.clone(), 1, 0, Some(Boot { id: id.into(), uptime_ms: 0 }));
+        }
+        let start = clock.anchor;
+        let host = |ahead_ms| HostTime { unix_ms: start.unix_ms + ahead_ms, ..start };
+        let mut time_ms = clock.read(host(1));
+        clock.current_boot = || Some(Boot { id: "b".into(), uptime_ms: HOUR_MS });
+        clock.read(host(HOUR_MS));
+        clock.read(host(9 * HOUR_MS));
+        assert!(!clock.spans.correct(None, &mut time_ms));
+        assert_eq!(time_ms, start.unix_ms + 1 + 8 * HOUR_MS);
     }
 
     #[test]

@@ -121,11 +121,7 @@ fn evict(file: &File) -> io::Result<()> {
 
 impl Medium for Directory {
     fn boot(&self) -> Option<Boot> {
-        let seconds: f64 = fs::read_to_string("/proc/uptime").ok()?.split(' ').next()?.parse().ok()?;
-        Some(Boot {
-            id: fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?,
-            uptime_ms: (seconds * 1e3) as u64,
-        })
+        Boot::current()
     }
 
     fn open(&mut self) -> Result<Database, JournalError> {
