@@ -386,6 +386,13 @@ impl Journal {
         self.shared.clock.lock().see_block(timestamp);
     }
 
+    /// Like [`Self::see_block`], but a clock that is in doubt takes the node's time, because an idle chain's head is old.
+    pub(crate) fn see_node(&self, head_seconds: u64, node_seconds: Option<u64>) {
+        let mut clock = self.shared.clock.lock();
+        let node_seconds = node_seconds.filter(|_| clock.spans.is_open());
+        clock.see_block(head_seconds.max(node_seconds.unwrap_or_default()));
+    }
+
     /// Sets the clock back to the chain's time, after the chain has shown that arrival times are in the future.
     pub(crate) fn set_clock_back(&self, chain_ms: u64) {
         self.shared.clock.lock().set_back(chain_ms);

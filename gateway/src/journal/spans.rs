@@ -15,7 +15,10 @@ pub(super) struct Boot {
 impl Boot {
     pub(super) fn current() -> Option<Self> {
         let seconds: f64 = fs::read_to_string("/proc/uptime").ok()?.split(' ').next()?.parse().ok()?;
-        Some(Self { id: fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?, uptime_ms: (seconds * 1e3) as u64 })
+        Some(Self {
+            id: fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?,
+            uptime_ms: (seconds * 1e3) as u64,
+        })
     }
 }
 
@@ -84,6 +87,10 @@ impl Spans {
         first_ms
     }
 
+    pub(super) fn is_open(&self) -> bool {
+        self.open().is_some()
+    }
+
     fn open(&self) -> Option<&Span> {
         self.all.last().filter(|span| span.last_ms.is_none())
     }
@@ -148,7 +155,10 @@ mod tests {
         assert_eq!([spans.resume(9, 3, 0, boot(5)), spans.resume(12, 4, 0, boot(25))], [10, 30]);
         spans.close(31, 40);
         assert_eq!(spans.resume(50, 7, 50, boot(45)), 50);
-        assert_eq!(alloy_primitives::hex::encode(spans.encode_to_vec()), "0a11080a101f18092003280732016238054001120162");
+        assert_eq!(
+            alloy_primitives::hex::encode(spans.encode_to_vec()),
+            "0a11080a101f18092003280732016238054001120162"
+        );
         for (first_number, private_ms, kept) in [(7, 32, 1), (8, 31, 1), (8, 32, 0)] {
             spans.prune(first_number, private_ms);
             assert_eq!(spans.all.len(), kept);

@@ -32,4 +32,9 @@ pub trait NodeConnector: Send + Sync + 'static {
     /// # Errors
     /// Returns [`GatewayError::Node`] if no node accepts it.
     async fn connect(&self) -> Result<GatewayEnd, GatewayError>;
+
+    /// Returns the current time of the last connection's node in Unix seconds, if it has a clock of its own.
+    fn node_seconds(&self) -> Option<u64> {
+        None
+    }
 }

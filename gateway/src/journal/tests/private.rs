@@ -85,12 +85,12 @@ async fn messages_from_before_the_clock_was_set_are_dated_afterward_or_marked() 
     let mut journal = disk.restart(None);
     // The host's clock is a day behind.
     let start_ms = journal.now_ms() + DAY_MS;
-    journal.see_block(start_ms / 1_000);
+    journal.see_node(start_ms / 1_000, Some((start_ms + 9 * DAY_MS) / 1_000));
     for is_last in [false, false, true] {
         journal.push(JournaledMessage { arrived_at_ms: journal.now_ms(), ..JournaledMessage::default() }).await;
         journal.push_private(STREAM, [message(journal.now_ms())]).await;
         if is_last {
-            journal.see_block((start_ms + 5 * DAY_MS) / 1_000);
+            journal.see_node(start_ms / 1_000, Some((start_ms + 5 * DAY_MS) / 1_000));
             journal.flush().await;
         }
         journal = disk.restart(Some(journal));

@@ -13,17 +13,22 @@ use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use hyper::{
     Uri,
-    header::{AUTHORIZATION, HeaderValue, SEC_WEBSOCKET_PROTOCOL},
+    header::{AUTHORIZATION, DATE, HeaderValue, SEC_WEBSOCKET_PROTOCOL},
 };
 use hyper_util::client::legacy::connect::{HttpConnector, proxy::Tunnel};
+use jiff::fmt::rfc2822::DateTimeParser;
+use parking_lot::Mutex;
 use pervade_client::rpc::redact_url;
 use pervade_link::{GATEWAY_QUEUE_MAX, GatewayEnd, PROTOCOL, ToGateway, Unmetered, channel, pump, socket_config};
 use pervade_tls::Trust;
 use rumqttc::tokio_rustls::TlsConnector;
 use rustls::pki_types::ServerName;
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Instant,
 };
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
@@ -38,6 +43,8 @@ pub struct NodeDialer {
     proxy: Option<Url>,
     trust: Arc<Trust>,
     attempts: AtomicUsize,
+    /// The `Date` of the last handshake in Unix seconds, and when it arrived.
+    date: Mutex<Option<(u64, Instant)>>,
 }
 
 impl NodeDialer {
@@ -59,6 +66,7 @@ impl NodeDialer {
             proxy: proxy.map(|text| parse("--proxy", text, &["http"], "expected http://HOST:PORT")).transpose()?,
             trust: trust.map_err(|_| invalid("--ca", "file".into(), "expected PEM certificates"))?,
             attempts: AtomicUsize::new(0),
+            date: Mutex::default(),
         })
     }
 
@@ -85,7 +93,12 @@ impl NodeDialer {
             format!("ws://{}", &node[Position::BeforeHost..Position::AfterQuery]).into_client_request()?;
         request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(PROTOCOL));
         request.headers_mut().extend(credentials(node).map(|value| (AUTHORIZATION, value)));
-        Ok(client_async_with_config(request, stream, Some(socket_config())).await?.0)
+        let (socket, response) = client_async_with_config(request, stream, Some(socket_config())).await?;
+        *self.date.lock() = response.headers().get(DATE).and_then(|date| {
+            let time = DateTimeParser::new().parse_timestamp(date.as_bytes()).ok()?;
+            Some((u64::try_from(time.as_second()).ok()?, Instant::now()))
+        });
+        Ok(socket)
     }
 }
 
@@ -115,6 +128,10 @@ impl NodeConnector for NodeDialer {
             }
         }
         Err(link_error(problems.join("; ")))
+    }
+
+    fn node_seconds(&self) -> Option<u64> {
+        self.date.lock().map(|(seconds, arrived)| seconds + arrived.elapsed().as_secs())
     }
 }
 

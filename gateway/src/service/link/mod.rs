@@ -124,6 +124,10 @@ impl Link {
         Ok(())
     }
 
+    pub(super) fn node_seconds(&self) -> Option<u64> {
+        self.connector.node_seconds()
+    }
+
     pub(super) fn disconnect(&self) {
         self.state.lock().connection = Err(CLOSED.to_owned());
     }

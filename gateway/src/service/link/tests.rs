@@ -12,6 +12,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use pervade_link::{Head, NodeEnd, Relayed, ThingsLog, channel};
 use pervade_rpc_types::TypedDataDomain;
+use tokio_tungstenite::tungstenite::handshake::server::{Callback, ErrorResponse, Request, Response};
 
 struct Prepared(Mutex<Vec<GatewayEnd>>);
 
@@ -127,4 +128,24 @@ fn updates_beyond_the_limit_become_a_gap_and_relayed_messages_are_dropped() {
         let taken = mirror.take_update().unwrap();
         assert_eq!((taken.has_gap, taken.logs.len(), mirror.responses.take().len()), expected);
     }
+}
+
+struct DatedHandshake;
+
+impl Callback for DatedHandshake {
+    fn on_request(self, _: &Request, mut response: Response) -> Result<Response, ErrorResponse> {
+        response.headers_mut().insert("date", "Fri, 01 Jan 2100 00:00:00 GMT".parse().unwrap());
+        response.headers_mut().insert("sec-websocket-protocol", pervade_link::PROTOCOL.parse().unwrap());
+        Ok(response)
+    }
+}
+
+#[tokio::test]
+async fn learns_the_time_from_the_handshake() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let dialer = NodeDialer::new(&[format!("http://{}", listener.local_addr().unwrap())], None, &[]).unwrap();
+    let node =
+        async { tokio_tungstenite::accept_hdr_async(listener.accept().await.unwrap().0, DatedHandshake).await.ok() };
+    let _ends = tokio::join!(dialer.connect(), node);
+    assert_eq!(dialer.node_seconds().map(|seconds| seconds / 86_400), Some(47_482));
 }

@@ -22,7 +22,7 @@ use super::{
     job::{JobAction, JobTime},
     keys::KeyCache,
     limits::{IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY, RESTORE_CHECKS_MAX},
-    link::Mirror,
+    link::{Link, Mirror},
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
     ownership::Ownership,
@@ -147,7 +147,7 @@ impl Session {
         status: StatusBoard,
         state: &mut ServiceState,
     ) -> Result<Self, GatewayError> {
-        let chain = Chain::open(node).await?;
+        let chain = Chain::open(node.clone()).await?;
         state.journal.bind(chain.domain.genesis_hash).await?;
         // The lists below cover the blocks so far.
         let first = chain.pushed(Mirror::take_update)?.map(|update| update.head);
@@ -155,7 +155,7 @@ impl Session {
             Some(head) => head.into(),
             None => chain.head().await?,
         };
-        state.journal.see_block(head.timestamp.to());
+        state.journal.see_node(head.timestamp.to(), node.link().and_then(Link::node_seconds));
         let transactions = Transactions::open(&chain, &head, key.clone(), state.bindings.fees()).await?;
         let now = Instant::now();
         let mut session = Self {
