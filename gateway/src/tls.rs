@@ -21,7 +21,7 @@ use std::{
 
 /// The start of 2026. A host that reports an earlier time has no clock.
 const PLAUSIBLE_SINCE: Duration = Duration::from_secs(1_767_225_600);
-/// The last time that a journal of this process has stored, in Unix milliseconds.
+/// The last time that a journal of this process has read, in Unix milliseconds.
 static STORED_MS: AtomicU64 = AtomicU64::new(0);
 
 /// The time at which certificates are checked. Without a clock, none would be valid yet.
@@ -92,5 +92,17 @@ impl Tls {
         config.time_provider = known_time();
         config.alpn_protocols.extend(alpn.map(Vec::from));
         Ok((Arc::new(config).into(), name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_for_certificates_follows_the_journals_clock() {
+        let journal = crate::Journal::in_memory();
+        journal.see_block(journal.now_ms().max(STORED_MS.load(Ordering::Relaxed)) / 1_000 + 86_400);
+        assert!(journal.now_ms() <= STORED_MS.load(Ordering::Relaxed));
     }
 }

@@ -373,7 +373,9 @@ impl Journal {
     /// Returns the time for a message that arrives now, in Unix milliseconds. It does not run backward, even across
     /// restarts, unless [`Self::set_clock_back`] is called.
     pub(crate) fn now_ms(&self) -> u64 {
-        self.shared.clock.lock().now_ms()
+        let now_ms = self.shared.clock.lock().now_ms();
+        crate::tls::note_time(now_ms);
+        now_ms
     }
 
     /// Returns whether the clock has been compared with the chain. Until then, it may be far behind.
