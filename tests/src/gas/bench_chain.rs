@@ -14,7 +14,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{Context, OptionExt};
 use pervade_chainspec::{
-    PrecompileActivations, ProtocolVersion, ValidatorConfig,
+    BeneficiaryRule, PrecompileActivations, ProtocolVersion, ValidatorConfig,
     params::{THINGS_ADDRESS, TRANSACTION_GAS_MAX},
 };
 use pervade_contracts::IThings;
@@ -126,6 +126,8 @@ impl GasBench {
         let validators = validators.collect::<eyre::Result<Vec<_>>>()?;
         let chain = BenchChain::with(parent, funded, options, |network| {
             network.validators = validators;
+            // No validator proposes these blocks, so deadlines would otherwise never pass.
+            network.beneficiary = BeneficiaryRule::Fixed { address: Address::ZERO };
             network.protocol_version = ProtocolVersion::LATEST;
             network.members = super::governance::members(caller);
             network.precompiles = PrecompileActivations::all_from_genesis();
