@@ -31,7 +31,7 @@ impl Postgres {
 
     fn command(&self, program: &str) -> Command {
         let programs = Command::new("pg_config").arg("--bindir").output().expect("PostgreSQL must be installed").stdout;
-        let mut command = Command::new(Path::new(String::from_utf8(programs).unwrap().trim()).join(program));
+        let mut command = Command::new(std::path::Path::new(String::from_utf8(programs).unwrap().trim()).join(program));
         command.current_dir(&self.0).env("PGHOST", self.0.path()).env("PGDATA", self.0.path().join("data"));
         if rustix::process::geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY);
