@@ -23,11 +23,8 @@ const IN_FLIGHT: u16 = 100;
 const BURST_MAX: usize = 4;
 /// The AMQP delivery mode of a message that the broker stores on disk.
 const PERSISTENT: u8 = 2;
-/// 70,000 zero bytes as zlib data. A gateway lists this message as too large, and neither stores nor forwards it.
-const PROBE: &[u8] = &hex!(
-    "78daedc13101000000c2a0f54f6d094fa0000000000000000000000000000000000000000000000000000000000000000000"
-    "0000000000000000000000000000000000000000000000000000000000000000000080b701117f0001"
-);
+/// The parts of 1,100,000 zero bytes as zlib data. A gateway lists this message as too large, and does not forward it.
+const PROBE: [&[u8]; 3] = [&hex!("78daedc13101000000c2a0f54f6d0d0fa0"), &[0; 1_065], &hex!("803703c9d00001")];
 
 /// The connection that all devices of a scenario share.
 pub(super) struct Devices {
@@ -85,7 +82,7 @@ impl Devices {
                 == sources
         };
         wait_until("the gateways' subscriptions", async || {
-            self.send((0..sources).map(|device| (device, PROBE.to_vec())).collect()).await?;
+            self.send((0..sources).map(|device| (device, PROBE.concat())).collect()).await?;
             testbed.check_processes().await?;
             Ok(testbed.gateway_statuses().await.iter().all(is_subscribed))
         })
