@@ -58,7 +58,7 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
     if balance.is_zero() {
         print_field("warning", &format!("{new} has no funds for gas"));
     }
-    print_field("next", "restart the gateway with the new key and the same journal directory");
+    print_field("next", "restart the gateway with the new key and the same journal directory, unless you already have");
     Ok(())
 }
 
