@@ -40,6 +40,15 @@ fn dsmr_vectors() {
     }
 }
 
+#[test]
+fn two_gas_meters_in_one_telegram_are_rejected() {
+    let telegram = String::from_utf8(payload("smart-meter/dsmr")).unwrap().replace("(007)", "(003)");
+    let telegram = format!("{}!391B\r\n", telegram.split_once('!').unwrap().0);
+    let decoded = read(&bundled("smart-meter/dsmr"), telegram.as_bytes()).unwrap();
+    assert_eq!([IMPORT, "GasVolume"].map(|name| series(&decoded, name).len()), [1, 0]);
+    assert!(!decoded.rejected.is_empty());
+}
+
 /// The tests of the Things precompile verify the signatures of the same records.
 #[test]
 fn ocmf_vectors() {
