@@ -28,6 +28,8 @@ impl Table {
     const USAGE: Self = Self("usage");
     /// The number of each subscription's entries.
     const ORIGINS: Self = Self("origins");
+    /// The removed public entries that are about to become dead letters, by number.
+    const ASIDE: Self = Self("aside");
 }
 
 /// Returns the keys under which an entry is indexed.
@@ -162,6 +164,19 @@ impl<'a> Transaction<'a> {
         let backlog = self.backlog_mut(entry.tenant)?;
         *backlog = Backlog { entries: backlog.entries.saturating_sub(1), bytes: backlog.bytes.saturating_sub(bytes) };
         Ok(Some(entry))
+    }
+
+    /// Holds removed public entries until [`Self::release`], so that a crash cannot lose them on their way to the dead
+    /// letters. Returns all that are held, including those of an earlier process.
+    pub(crate) fn set_aside(&mut self, entries: &[JournaledMessage]) -> Result<Vec<JournaledMessage>, JournalError> {
+        entries.iter().try_for_each(|entry| self.put(Table::ASIDE, &entry.number.to_be_bytes(), &entry.encode()))?;
+        let rows = self.rows(Table::ASIDE, &[], None, usize::MAX)?;
+        rows.iter().map(|row| JournaledMessage::decode(decode_count(&row.key)?, &row.value)).collect()
+    }
+
+    /// Deletes entries that were set aside.
+    pub(crate) fn release(&mut self, entries: &[JournaledMessage]) -> Result<(), JournalError> {
+        entries.iter().try_for_each(|entry| self.delete(Table::ASIDE, &entry.number.to_be_bytes()))
     }
 
     /// Inserts an entry under a number that is not in use.

@@ -433,3 +433,20 @@ async fn format_is_stable() {
     ];
     assert_eq!(journal.transact(dump).await.unwrap(), golden);
 }
+
+#[tokio::test]
+async fn entries_that_are_set_aside_survive_a_power_loss_until_they_are_released() {
+    let disk = CrashingDisk::new(0);
+    let journal = disk.restart(None);
+    let number = journal.push(JournaledMessage { payload: vec![7].into(), ..JournaledMessage::default() }).await;
+    let remove = move |transaction: &mut Transaction<'_>| {
+        let removed = transaction.remove(number)?;
+        transaction.set_aside(removed.as_slice())
+    };
+    let held = journal.transact(remove).await.unwrap();
+    assert_eq!((held[0].number, &held[0].payload[..]), (number, &[7][..]));
+    let journal = disk.restart(Some(journal));
+    assert_eq!(journal.transact(remove).await.unwrap(), held);
+    journal.transact(move |transaction| transaction.release(&held)).await.unwrap();
+    assert_eq!(disk.restart(Some(journal)).transact(remove).await.unwrap(), []);
+}

@@ -150,18 +150,21 @@ impl Session {
         let (signed, outcomes) = (state.fleets.signed.clone(), std::mem::take(&mut self.streams.outcomes));
         let private = state.private.hand_over();
         let input = Input { progress, signed, private, outcomes, waiting: state.subscriptions.waiting(), ..input };
-        let (mut publisher, input, output) = state
+        let (mut publisher, input, output, unpublished) = state
             .journal
             .transact(move |transaction| {
                 let output = publisher.step(transaction, &input)?;
-                Ok((publisher, input, output))
+                let unpublished = transaction.set_aside(&reporting::unpublished(&output))?;
+                Ok((publisher, input, output, unpublished))
             })
             .await?;
         self.streams.admitted = Some(publisher.admitted());
         self.streams.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
         self.streams.has_peers = !publisher.shared_streams().is_empty();
-        let unpublished = reporting::unpublished(&output);
-        state.subscriptions.keep(&unpublished).await;
+        if !unpublished.is_empty() {
+            state.subscriptions.keep(&unpublished).await;
+            state.journal.transact(move |transaction| transaction.release(&unpublished)).await?;
+        }
         self.report_messages(state, &output);
         for (stream, query) in output.queries {
             self.streams.queries.start(self.chain.clone(), state.own, stream, query);
