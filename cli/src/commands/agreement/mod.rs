@@ -13,7 +13,7 @@ use crate::{
     account::{Account, AccountArgs},
     remote::{Remote, RemoteArgs},
 };
-use alloy_primitives::{Address, B256, I256, U256};
+use alloy_primitives::{Address, B256, Bytes, I256, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::{Args, Subcommand};
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
@@ -215,6 +215,7 @@ impl<'a> Escrow<'a> {
         self.print_terms().await?;
         self.print_trust().await?;
         self.print_powers().await?;
+        self.print_assumptions().await?;
         let call = IMeasurements::outcomeOfCall { measurement: self.measurement };
         if let Some(outcome) = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await? {
             print_field(
@@ -353,6 +354,23 @@ impl<'a> Escrow<'a> {
         Ok(())
     }
 
+    /// Warns if the customer's account or the chain's fees are outside the guarantee.
+    async fn print_assumptions(&self) -> Result<(), NodeError> {
+        let code: Bytes = self.node.call("eth_getCode", json!([self.terms.customer, "latest"])).await?;
+        if self.is_private() && !code.is_empty() {
+            print_field("warning", "the customer is a contract wallet, so the supplier can delay the arbiter's ruling");
+        }
+        let tip: U256 = self.node.call("eth_maxPriorityFeePerGas", json!([])).await?;
+        let fee: U256 = self.node.call("eth_baseFee", json!([])).await?;
+        // A pruned node may lack this block.
+        let genesis = self.node.call::<Value>("eth_getBlockByNumber", json!(["0x0", false])).await.unwrap_or_default();
+        let first_fee = genesis["baseFeePerGas"].as_str().and_then(|text| text.parse::<U256>().ok());
+        if is_fee_dynamic(first_fee.unwrap_or(fee), fee, tip) {
+            print_field("warning", "the base fee is dynamic, so a party can raise it beyond what the other can pay");
+        }
+        Ok(())
+    }
+
     async fn describe(&self, outcome: &Outcome) -> Result<String, NodeError> {
         let amount = self.amount(self.view(&Agreement::amountForCall::from(outcome)).await?);
         let arrival = match outcome.arrivalTime {
@@ -382,9 +400,23 @@ fn power_over(supplier: u32, customer: u32, gateways: &[u32]) -> Option<&'static
     }
 }
 
+/// Infers the rule of the base fee, which no RPC method reports. Unless it is dynamic, the fee is that of the genesis,
+/// and the suggested tip is 1 wei, or zero if gas is free.
+fn is_fee_dynamic(first_fee: U256, fee: U256, tip: U256) -> bool {
+    fee != first_fee || tip != U256::from(u8::from(!fee.is_zero()))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::power_over;
+    use super::{U256, is_fee_dynamic, power_over};
+
+    #[test]
+    fn a_changed_fee_or_a_sampled_tip_shows_a_dynamic_base_fee() {
+        let check =
+            |first: u64, fee: u64, tip: u64| is_fee_dynamic(U256::from(first), U256::from(fee), U256::from(tip));
+        assert_eq!([check(7, 7, 1), check(0, 0, 0)], [false; 2]);
+        assert_eq!([check(9, 7, 1), check(7, 7, 0), check(7, 7, 2)], [true; 3]);
+    }
 
     #[test]
     fn warns_unless_the_supplier_has_a_member_and_a_gateway_of_its_own() {
