@@ -18,7 +18,7 @@ use pervade_evm_ext::mapping;
 use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption, TrustLevel};
 use pervade_semantics::{
     Property, TimeSource, ValueKind,
-    counter::{Counter, Exchange, Quality, Reading, Series},
+    counter::{Counter, Curve, Exchange, Quality, Reading, Series},
 };
 use pervade_storage::{Direction, IndexedObservation, ObservationOrder};
 use serde::Deserialize;
@@ -133,6 +133,20 @@ struct Installation {
 
 fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
     one.start.max(other.start)..one.end.min(other.end)
+}
+
+/// Returns the curve of readings that are in the order of their milliseconds, and those that it rejects. A curve sorts
+/// the readings of one second by value, which would turn a fall into an increase.
+fn validate(counter: &Counter, series: &Series) -> (Curve, BTreeSet<Reading>) {
+    let (mut kept, mut rejected) = (series.clone(), BTreeSet::new());
+    kept.readings.dedup_by(|later, earlier| {
+        let is_fall = later.time == earlier.time && later.value < earlier.value;
+        rejected.extend(is_fall.then_some(*later));
+        is_fall
+    });
+    let curve = counter.curve(&kept);
+    rejected.extend(curve.rejected());
+    (curve, rejected)
 }
 
 impl Run<'_> {
@@ -272,7 +286,7 @@ impl Run<'_> {
         let Installation { counter, max_gap, service, exchanges } = self.installation(device, property);
         let own = register.samples.iter().filter(|it| it.device == device && service.contains(&it.reading.time));
         let series = Series { readings: own.map(|it| it.reading).collect(), exchanges };
-        let (unbilled, shown) = (counter.curve(&series), overlap(&service, &self.times));
+        let ((unbilled, outliers), shown) = (validate(&counter, &series), overlap(&service, &self.times));
         let billed = self.billing(device).filter_map(|view| {
             view.curve(device, property, &register.samples)
                 .map(|(curve, accepted)| (view.total.period(), curve, accepted))
@@ -293,7 +307,6 @@ impl Run<'_> {
             let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(quality == it));
             PeriodConsumption { quantity, estimated, doubtful }
         });
-        let outliers = BTreeSet::from_iter(unbilled.rejected().iter().copied());
         let is_rejected = |it: &Reading| {
             shown.contains(&it.time)
                 && series.exchanges.iter().all(|exchange| exchange.time != it.time)
@@ -301,5 +314,21 @@ impl Run<'_> {
         };
         let rejected = BTreeSet::from_iter(series.readings.iter().copied().filter(is_rejected));
         (values.collect(), (register.unusable + rejected.len()) as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zero_is_rejected_with_whichever_neighbor_it_shares_a_second() {
+        for times in [[5, 5, 5], [5, 5, 6], [5, 6, 6], [5, 6, 7]] {
+            let readings = times.into_iter().zip([94_500, 0, 94_501]).map(|(time, value)| Reading { time, value });
+            let series = Series { readings: readings.collect(), exchanges: Vec::new() };
+            let (curve, rejected) = validate(&Counter::UNLIMITED, &series);
+            assert_eq!(curve.consumption(0..10, GAP_SECONDS).quantity, 1, "{times:?}");
+            assert_eq!(Vec::from_iter(rejected), [series.readings[1]]);
+        }
     }
 }
