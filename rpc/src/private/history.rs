@@ -15,13 +15,11 @@ use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     num::NonZeroU64,
     ops::RangeInclusive,
-    time::Duration,
+    time::Instant,
 };
 
 /// The maximum number of a device's newest messages in which its latest values are sought.
 const LATEST_MESSAGES_MAX: usize = 1_024;
-/// The time that this search gets in addition to that of a page. No cursor resumes it, so load should not cut it short.
-const LATEST_EXTRA_TIME: Duration = Duration::from_secs(4);
 /// The maximum number of a device's newest messages in which a list seeks one with readings.
 const LISTED_MESSAGES_MAX: usize = 16;
 
@@ -181,7 +179,8 @@ impl History for PrivateHistory<'_> {
     /// Searches the device's newest messages. The cursor counts the series on earlier pages.
     fn latest(&mut self, limit: usize) -> Result<Page<Found>, RpcError> {
         let mut scan = self.scan.clone().newest_first(LATEST_MESSAGES_MAX);
-        scan.deadline += LATEST_EXTRA_TIME;
+        // No cursor resumes this search, so it gets the time of a call instead of that of a page.
+        scan.deadline = Instant::now() + self.view.api.limits.call_time_max;
         // The number of series is only known if the filter names them. Any older message could have another one.
         let [subjects, properties] =
             [&scan.selection.subjects, &scan.selection.properties].map(|names| BTreeSet::from_iter(names).len());

@@ -117,7 +117,9 @@ async fn private_device_has_provenance_latest_values_aggregates_and_a_catalog() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn latest_values_report_the_period_beyond_the_search_limit() {
-    let mut fixture = Fixture::start(OWNER).await;
+    // Only the number of messages may end the search.
+    let config = crate::harness::limited(|limits| limits.call_time_max = std::time::Duration::from_secs(3_600));
+    let mut fixture = Fixture::start_with(OWNER, true, config).await;
     for batch in 0..8 {
         fixture.commit(&Vec::from_iter((1..=128).map(|index| (1, batch * 128 + index, 0)))).await;
     }
