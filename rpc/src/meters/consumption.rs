@@ -123,6 +123,14 @@ struct Register {
     unusable: usize,
 }
 
+impl Register {
+    /// Returns whether only an earlier reading can tell if the first increase is the end of a run of spurious zeros.
+    fn rises_from_zero(&self) -> bool {
+        let mut readings = self.samples.iter().map(|sample| sample.reading);
+        readings.clone().min().is_some_and(|first| first.value == 0) && readings.any(|reading| reading.value > 0)
+    }
+}
+
 /// The limits of a device's counter, and the time in which it has served as a meter.
 struct Installation {
     counter: Counter,
@@ -214,7 +222,8 @@ impl Run<'_> {
             return Ok(());
         }
         let mut registers = BTreeMap::<_, Register>::new();
-        let mut take = |IndexedObservation { block, record }: IndexedObservation| {
+        let insert = |registers: &mut BTreeMap<_, Register>,
+                      IndexedObservation { block, record }: IndexedObservation| {
             let (time, is_signed) = (record.time_ms / 1_000, record.trust_level == TrustLevel::Device as u8);
             let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
@@ -227,6 +236,7 @@ impl Run<'_> {
                 _ => register.unusable += usize::from(record.source == device && times.contains(&time)),
             }
         };
+        let mut take = |found| insert(&mut registers, found);
         let mut wide = times.clone();
         for view in self.billing(device) {
             let context = view.context(&times);
@@ -238,10 +248,17 @@ impl Run<'_> {
         for margin in [wide.start..times.start, times.end..wide.end].into_iter().filter(|it| !it.is_empty()) {
             self.visit(select(device, margin).retained(), &mut take)?;
         }
-        self.nearest(device, &ids, 0..wide.start * 1_000, Direction::Backward)?.into_iter().for_each(&mut take);
         self.nearest(device, &ids, wide.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
         let gaps = self.visit(select(device, times.clone()), &mut take)?;
         self.page.gaps.extend(gaps);
+        let mut before_ms = Some(wide.start * 1_000);
+        while let Some(end_ms) = before_ms {
+            self.check_time()?;
+            let earlier = self.nearest(device, &ids, 0..end_ms, Direction::Backward)?;
+            let oldest_ms = earlier.last().map(|found| found.record.time_ms).filter(|time_ms| *time_ms > 0);
+            earlier.into_iter().rev().for_each(|found| insert(&mut registers, found));
+            before_ms = oldest_ms.filter(|_| registers.values().any(Register::rises_from_zero));
+        }
         for ((position, unit, exponent), register) in registers {
             let (property, iri) = (counters[position].id, Some(counters[position].iri.clone()));
             let (values, rejected) = self.consumption(device, property, &register);

@@ -405,3 +405,18 @@ async fn a_meters_own_signature_counts_once_on_both_paths() {
         assert!(super::values(fixture, world.device(path, 2)).await.is_empty());
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_run_of_zeros_before_the_range_is_no_baseline() {
+    let mut world = Community::new(mapping()).await;
+    world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
+    let mut sent = vec![reading(1, MIDNIGHT - 200, 90_000)];
+    sent.extend((1..=130).map(|seconds| reading(1, MIDNIGHT - seconds, 0)));
+    sent.extend([reading(1, time(1), 90_000), reading(1, time(2), 90_005)]);
+    for batch in sent.chunks(50) {
+        world.deliver(world.mapping, batch).await;
+    }
+    for path in [0, 1] {
+        assert_eq!(world.consumption("source", world.device(path, 1), "hour").await[0], [5, 0, 0], "{path}");
+    }
+}
