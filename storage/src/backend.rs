@@ -260,7 +260,7 @@ impl DatabaseBatch<'_> {
                 .sum(),
         }
     }
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Self::Rocks { batch, .. } => batch.len(),
             Self::Memory { changes } => changes.len(),

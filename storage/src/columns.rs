@@ -92,6 +92,8 @@ pub(crate) enum Column {
     ObservationDirectory,
     /// name or field -> number, and the reverse; instance -> fleet
     ObservationNames,
+    /// span of blocks and fleet -> counts, extremes and sums
+    ObservationRollups,
     /// contract, event or function, block and log -> mapping
     Bindings,
     /// marker name -> marker value
@@ -99,7 +101,7 @@ pub(crate) enum Column {
 }
 
 impl Column {
-    pub(crate) const ALL: [Self; 26] = [
+    pub(crate) const ALL: [Self; 27] = [
         Self::Headers,
         Self::Bodies,
         Self::Transactions,
@@ -124,6 +126,7 @@ impl Column {
         Self::ObservationIndex,
         Self::ObservationDirectory,
         Self::ObservationNames,
+        Self::ObservationRollups,
         Self::Bindings,
         Self::Meta,
     ];
@@ -155,6 +158,7 @@ impl Column {
             Self::ObservationIndex => "observation_index",
             Self::ObservationDirectory => "observation_directory",
             Self::ObservationNames => "observation_names",
+            Self::ObservationRollups => "observation_rollups",
             Self::Bindings => "bindings",
             Self::Meta => "meta",
         }
@@ -174,6 +178,7 @@ impl Column {
                 | Self::ObservationBlocks
                 | Self::ObservationDirectory
                 | Self::ObservationNames
+                | Self::ObservationRollups
                 | Self::Bindings
                 | Self::Meta
         )
@@ -194,9 +199,11 @@ impl Column {
             Self::Headers | Self::Transactions | Self::Receipts | Self::LogIndex | Self::Code | Self::HistoryIndex => {
                 DBCompressionType::Zstd
             }
-            Self::ObservationBlocks | Self::Observations | Self::ObservationIndex | Self::ObservationDirectory => {
-                DBCompressionType::Zstd
-            }
+            Self::ObservationBlocks
+            | Self::Observations
+            | Self::ObservationIndex
+            | Self::ObservationDirectory
+            | Self::ObservationRollups => DBCompressionType::Zstd,
             _ => DBCompressionType::Snappy,
         }
     }

@@ -97,7 +97,7 @@ pub use observations::{
     AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations, Enrollment,
     IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate,
     ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery,
-    ObservationRecord, RetainedHistory, SearchedBlocks,
+    ObservationRecord, ROLLUP_CELLS_MAX, RetainedHistory, SearchedBlocks,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,

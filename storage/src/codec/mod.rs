@@ -8,6 +8,7 @@ pub(crate) mod key;
 pub(crate) mod meta;
 pub(crate) mod observation;
 pub(crate) mod patch;
+pub(crate) mod rollup;
 
 use crate::StorageError;
 
@@ -20,9 +21,10 @@ use crate::StorageError;
 /// 4. Stores observations as compact rows, and adds the columns `observation_blocks`, `observation_directory` and
 ///    `observation_names`.
 /// 5. Stores most previous versions of branch nodes as patches.
+/// 6. Adds the column `observation_rollups`.
 ///
 /// An older directory is upgraded when it is opened for writing.
-pub const FORMAT_VERSION: u32 = 5;
+pub const FORMAT_VERSION: u32 = 6;
 
 /// A sequential decoder for one record.
 pub(crate) struct RecordCursor<'a> {

@@ -1,13 +1,22 @@
 //! Aggregates numeric observations over intervals of event time, with integer arithmetic only.
 use super::{
-    ObservationCursor, ObservationFilter, ObservationRecord, SearchedBlocks, chain_order,
-    search::{Flow, Search},
+    ObservationCursor, ObservationFilter, ObservationRecord, SearchedBlocks,
+    chain_order::{self, block_start},
+    dictionary::Dictionary,
+    rollups::{self, BlockSpan},
+    search::{Flow, Hit, Position, Search},
     time_order,
 };
-use crate::{Direction, Storage, StorageError};
-use alloy_primitives::{B256, U256, U512, aliases::I512};
+use crate::{
+    Direction, Storage, StorageError,
+    codec::{
+        observation::Field,
+        rollup::{Cell, Summary},
+    },
+};
+use alloy_primitives::{B256, aliases::I512};
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     convert::Infallible,
     num::NonZeroU64,
 };
@@ -15,7 +24,7 @@ use std::{
 /// The maximum number of aggregates per page. A month of hours with five properties fits.
 pub const AGGREGATES_MAX: usize = 4_096;
 /// The values of `ISemantics.ValueKind` that are aggregated: Number, and Bool as 0 or 1.
-const AGGREGATED_KINDS: [u8; 2] = [0, 2];
+pub(super) const AGGREGATED_KINDS: [u8; 2] = [0, 2];
 
 /// A query for one page of aggregates.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,13 +79,20 @@ pub struct AggregatePage {
     pub searched: SearchedBlocks,
 }
 
-/// The parts of an observation that an [`Aggregator`] reads for each value.
+/// One value, or several of one interval that share their attributes.
 #[derive(Debug, Clone, Copy)]
-struct Sample {
+struct Sample<'a> {
     kind: u8,
     possible_duplicate: bool,
-    time_ms: u64,
-    number: U256,
+    summary: &'a Summary,
+}
+
+/// The attributes that an aggregate takes from its first sample.
+struct Quantity {
+    property: B256,
+    mapping_id: B256,
+    unit: String,
+    exponent: i8,
 }
 
 /// The aggregates of one page. Observations with the same `K` have the same property, unit and scale.
@@ -93,24 +109,28 @@ impl<K: Ord> Aggregator<K> {
         Self { interval_ms, excludes_possible_duplicates, groups: BTreeMap::new() }
     }
 
-    /// Adds a value, or returns `false` if the page is full. `record` is only called for the first one of an aggregate.
+    fn interval_start(&self, time_ms: u64) -> u64 {
+        time_ms.saturating_sub(time_ms % self.interval_ms)
+    }
+
+    /// Adds a sample, or returns `false` if the page is full. `quantity` is only called for a new aggregate.
     fn add<E>(
         &mut self,
         key: K,
-        sample: Sample,
-        record: impl FnOnce() -> Result<ObservationRecord, E>,
+        sample: Sample<'_>,
+        quantity: impl FnOnce() -> Result<Quantity, E>,
     ) -> Result<bool, E> {
         if (sample.possible_duplicate && self.excludes_possible_duplicates) || !AGGREGATED_KINDS.contains(&sample.kind)
         {
             return Ok(true);
         }
-        let start_time_ms = sample.time_ms.saturating_sub(sample.time_ms % self.interval_ms);
-        let (number, is_full) = (widen(sample.number), self.groups.len() == AGGREGATES_MAX);
+        let Summary { first_ms, count, min, max, sum, .. } = *sample.summary;
+        let (start_time_ms, is_full) = (self.interval_start(first_ms), self.groups.len() == AGGREGATES_MAX);
         let aggregate = match self.groups.entry((start_time_ms, key)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(_) if is_full => return Ok(false),
             Entry::Vacant(entry) => {
-                let ObservationRecord { property, mapping_id, unit, exponent, .. } = record()?;
+                let Quantity { property, mapping_id, unit, exponent } = quantity()?;
                 entry.insert(ObservationAggregate {
                     start_time_ms,
                     property,
@@ -119,16 +139,18 @@ impl<K: Ord> Aggregator<K> {
                     exponent,
                     count: 0,
                     possible_duplicates: 0,
-                    min: number,
-                    max: number,
+                    min,
+                    max,
                     sum: I512::ZERO,
                 })
             }
         };
-        aggregate.count = aggregate.count.saturating_add(1);
-        aggregate.possible_duplicates = aggregate.possible_duplicates.saturating_add(sample.possible_duplicate.into());
-        (aggregate.min, aggregate.max) = (aggregate.min.min(number), aggregate.max.max(number));
-        aggregate.sum = aggregate.sum.wrapping_add(number);
+        aggregate.count = aggregate.count.saturating_add(count);
+        if sample.possible_duplicate {
+            aggregate.possible_duplicates = aggregate.possible_duplicates.saturating_add(count);
+        }
+        (aggregate.min, aggregate.max) = (aggregate.min.min(min), aggregate.max.max(max));
+        aggregate.sum = aggregate.sum.wrapping_add(sum);
         Ok(true)
     }
 
@@ -143,11 +165,114 @@ impl<K: Ord> Aggregator<K> {
 impl Aggregator<(B256, String, i8)> {
     /// Adds an observation from outside the index, or returns `false` if the page is full.
     pub fn add_record(&mut self, record: ObservationRecord) -> bool {
-        let ObservationRecord { kind, possible_duplicate, time_ms, number, .. } = record;
-        let key = (record.property, record.unit.clone(), record.exponent);
-        let Ok(is_added) =
-            self.add(key, Sample { kind, possible_duplicate, time_ms, number }, || Ok::<_, Infallible>(record));
+        let summary = Summary::of(record.time_ms, record.number);
+        let ObservationRecord { kind, possible_duplicate, property, mapping_id, unit, exponent, .. } = record;
+        let key = (property, unit.clone(), exponent);
+        let quantity = || Ok::<_, Infallible>(Quantity { property, mapping_id, unit, exponent });
+        let Ok(is_added) = self.add(key, Sample { kind, possible_duplicate, summary: &summary }, quantity);
         is_added
+    }
+}
+
+/// A page of aggregates from the rows and rollups of the index.
+struct IndexAggregator {
+    page: Aggregator<u64>,
+    /// The first field with each property, unit and scale, which stands for all of them.
+    first_fields: BTreeMap<(u64, String, i8), u64>,
+    group_of: BTreeMap<u64, u64>,
+}
+
+impl IndexAggregator {
+    fn group(&mut self, number: u64, field: &Field) -> u64 {
+        *self.group_of.entry(number).or_insert_with(|| {
+            *self.first_fields.entry((field.property, field.unit.clone(), field.exponent)).or_insert(number)
+        })
+    }
+
+    fn add(&mut self, dictionary: &mut Dictionary<'_>, field: &Field, cell: &Cell) -> Result<bool, StorageError> {
+        let group = self.group(cell.field, field);
+        let sample = Sample { kind: field.kind, possible_duplicate: field.possible_duplicate, summary: &cell.summary };
+        self.page.add(group, sample, || {
+            let (property, mapping_id) = (dictionary.name(field.property)?, dictionary.name(field.mapping)?);
+            Ok(Quantity { property, mapping_id, unit: field.unit.clone(), exponent: field.exponent })
+        })
+    }
+
+    fn add_hit(&mut self, dictionary: &mut Dictionary<'_>, hit: &Hit<'_>) -> Result<Flow, StorageError> {
+        let cell = Cell { field: hit.value.field, summary: Summary::of(hit.row.time_ms, hit.value.number) };
+        Ok(if self.add(dictionary, hit.field, &cell)? { Flow::Continue } else { Flow::Stop })
+    }
+
+    /// Adds the rollups of a span. Adds nothing and returns `false` if they do not fit on the page, or if the edge of an
+    /// interval or of the time range divides a cell.
+    fn add_span(&mut self, search: &mut Search<'_>, span: BlockSpan) -> Result<bool, StorageError> {
+        let (Some(mut cells), Some(times_ms)) = (span.cells(search)?, search.times_ms()) else { return Ok(false) };
+        cells.retain(|cell| cell.summary.last_ms >= *times_ms.start() && cell.summary.first_ms <= *times_ms.end());
+        let mut new = BTreeSet::new();
+        for cell in &cells {
+            let Summary { first_ms, last_ms, .. } = cell.summary;
+            let field = search.dictionary.field(cell.field)?;
+            let (start_ms, group) = (self.page.interval_start(first_ms), self.group(cell.field, &field));
+            if !self.page.groups.contains_key(&(start_ms, group)) {
+                new.insert((start_ms, group));
+            }
+            let is_whole = times_ms.contains(&first_ms)
+                && times_ms.contains(&last_ms)
+                && self.page.interval_start(last_ms) == start_ms;
+            if !is_whole || self.page.groups.len().saturating_add(new.len()) > AGGREGATES_MAX {
+                return Ok(false);
+            }
+        }
+        for cell in &cells {
+            let field = search.dictionary.field(cell.field)?;
+            self.add(&mut search.dictionary, &field, cell)?;
+        }
+        Ok(true)
+    }
+
+    /// Adds the longest usable span that starts at `at` and ends before the block `end`, and returns its last block.
+    fn add_longest(&mut self, search: &mut Search<'_>, at: Position, end: u64) -> Result<Option<u64>, StorageError> {
+        if at == block_start(at.block, Direction::Forward) {
+            for span in BlockSpan::starting_at(at.block) {
+                if span.last() < end && self.add_span(search, span)? {
+                    return Ok(Some(span.last()));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds what [`chain_order::scan`] would visit, but reads only the rows that no rollup can stand for.
+    fn add_blocks(
+        &mut self,
+        search: &mut Search<'_>,
+        from: Option<Position>,
+    ) -> Result<Option<Position>, StorageError> {
+        let (first, last) = (*search.blocks.start(), *search.blocks.end());
+        let has_rollups = search.fleets.is_given() && search.times_ms().is_some();
+        let end = if has_rollups { rollups::next_block(search.database)?.min(last.saturating_add(1)) } else { 0 };
+        let start = from.filter(|from| from.block >= first).unwrap_or(block_start(first, Direction::Forward));
+        let mut at = start;
+        while at.block <= last {
+            if at != start && search.is_exhausted() {
+                return Ok(Some(at));
+            }
+            let done = match self.add_longest(search, at, end)? {
+                Some(done) => done,
+                None => {
+                    let until = if at.block < end { BlockSpan::shortest(at.block).last().min(last) } else { last };
+                    search.blocks = at.block..=until;
+                    let paused = chain_order::scan(search, Some(at), &mut |names, hit| self.add_hit(names, hit))?;
+                    search.blocks = first..=last;
+                    if paused.is_some() {
+                        return Ok(paused);
+                    }
+                    until
+                }
+            };
+            at = block_start(done.saturating_add(1), Direction::Forward);
+        }
+        Ok(None)
     }
 }
 
@@ -158,27 +283,15 @@ impl Storage {
     /// See [`Self::observations`].
     pub fn aggregate_observations(&self, query: &AggregateQuery) -> Result<AggregatePage, StorageError> {
         let mut search = Search::new(self, &query.filter, Direction::Forward, query.steps_max)?;
-        let scan = if query.filter.has_time_order() { time_order::scan } else { chain_order::scan };
-        // Several fields can have the same property, unit and scale. The first of them stands for all.
-        let (mut first_fields, mut group_of) = (BTreeMap::new(), BTreeMap::new());
-        let mut aggregator = Aggregator::new(query.interval_ms, query.excludes_possible_duplicates);
-        let next = scan(&mut search, query.cursor.and_then(|cursor| cursor.position), &mut |dictionary, hit| {
-            let field = hit.field;
-            let group = *group_of.entry(hit.value.field).or_insert_with(|| {
-                *first_fields.entry((field.property, field.unit.clone(), field.exponent)).or_insert(hit.value.field)
-            });
-            let (kind, possible_duplicate) = (field.kind, field.possible_duplicate);
-            let sample = Sample { kind, possible_duplicate, time_ms: hit.row.time_ms, number: hit.value.number };
-            let is_added = aggregator.add(group, sample, || dictionary.record(hit.row, hit.value))?;
-            Ok(if is_added { Flow::Continue } else { Flow::Stop })
-        })?;
-        let found = aggregator.finish();
+        let page = Aggregator::new(query.interval_ms, query.excludes_possible_duplicates);
+        let mut aggregator = IndexAggregator { page, first_fields: BTreeMap::new(), group_of: BTreeMap::new() };
+        let from = query.cursor.and_then(|cursor| cursor.position);
+        let next = if query.filter.has_time_order() {
+            time_order::scan(&mut search, from, &mut |names, hit| aggregator.add_hit(names, hit))?
+        } else {
+            aggregator.add_blocks(&mut search, from)?
+        };
+        let found = aggregator.page.finish();
         Ok(AggregatePage { found, next: next.map(ObservationCursor::at), searched: search.finish()? })
     }
-}
-
-/// Extends the sign of a number in two's complement.
-fn widen(number: U256) -> I512 {
-    let ([a, b, c, d], sign) = (number.into_limbs(), if number.bit(255) { u64::MAX } else { 0 });
-    I512::from_raw(U512::from_limbs([a, b, c, d, sign, sign, sign, sign]))
 }

@@ -67,7 +67,7 @@ pub(super) fn scan_blocks(
     Ok(None)
 }
 
-const fn block_start(block: u64, direction: Direction) -> Position {
+pub(super) const fn block_start(block: u64, direction: Direction) -> Position {
     let row = match direction {
         Direction::Forward => 0,
         Direction::Backward => u32::MAX,

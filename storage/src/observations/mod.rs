@@ -16,6 +16,7 @@
 //!   is ordered, so after a crash the index is consistent with an earlier block and resumes from its marker.
 //! - Observations disappear from queries when their block is pruned, and are deleted once their whole epoch is. The
 //!   dictionary and the bindings are never pruned.
+//! - The aggregates of fleets come from [`rollups`] wherever those give the same result as the rows.
 //! - If the marker is absent, there is no index. Any remaining records are left over from an interrupted removal.
 mod aggregate;
 mod chain_order;
@@ -24,6 +25,7 @@ mod entries;
 mod numbered;
 mod query;
 mod retention;
+mod rollups;
 mod search;
 mod time_order;
 mod write;
@@ -35,6 +37,7 @@ pub use query::{
     ObservationQuery, SearchedBlocks,
 };
 pub use retention::RetainedHistory;
+pub use rollups::ROLLUP_CELLS_MAX;
 pub(crate) use write::{COLUMNS, prune_all, unwind};
 
 use crate::{

@@ -4,6 +4,7 @@ use super::{
     dictionary::Dictionary,
     entries::{EntryWriter, delete_block},
     retention::put_postdated,
+    rollups,
 };
 use crate::{
     Storage, StorageError,
@@ -20,12 +21,13 @@ use crate::{
 use std::{mem, ops::Range, sync::atomic::Ordering};
 
 /// The columns of the index.
-pub(crate) const COLUMNS: [Column; 6] = [
+pub(crate) const COLUMNS: [Column; 7] = [
     Column::ObservationBlocks,
     Column::Observations,
     Column::ObservationIndex,
     Column::ObservationDirectory,
     Column::ObservationNames,
+    Column::ObservationRollups,
     Column::Bindings,
 ];
 /// The number of old blocks deleted per indexed block. It exceeds one so that pruning catches up.
@@ -58,6 +60,7 @@ impl Storage {
         let mut batch = database.batch();
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
+        batch.delete(Column::Meta, meta::ROLLED_UP)?;
         // The new index records postdated observations by name instead.
         batch.delete(Column::Meta, meta::OBSERVED_LEAD)?;
         set_backfilled(store, &mut batch, 0..0)?;
@@ -143,7 +146,7 @@ impl Storage {
         store.database.write(batch, false)?;
         store.observations.next.set(next);
         *guard = writer;
-        Ok(())
+        rollups::advance(&store.database, store.observations.first.load(Ordering::SeqCst)..next)
     }
 
     /// Adds the observations of block [`Self::next_backfilled_block`]. The older blocks become visible together, with
@@ -176,6 +179,8 @@ impl Storage {
         set_backfilled(store, &mut batch, if is_last { 0..0 } else { start..next })?;
         if is_last {
             batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(start))?;
+            // The rollups start over, because they lack the blocks that now become visible.
+            batch.delete(Column::Meta, meta::ROLLED_UP)?;
         }
         store.database.write(batch, false)?;
         if is_last {
@@ -270,7 +275,9 @@ fn prune(
     }
     let (end, _) = epoch_around(first);
     if writer.prune_from < end {
-        writer.prune_from = delete_blocks(&store.database, batch, writer.prune_from..end, blocks_max)?;
+        let start = writer.prune_from;
+        writer.prune_from = delete_blocks(&store.database, batch, start..end, blocks_max)?;
+        rollups::delete(&store.database, batch, start..writer.prune_from)?;
     }
     Ok(writer.prune_from >= end)
 }
@@ -328,6 +335,7 @@ pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
     if state.next.get() > next {
         writer.entries = EntryWriter::default();
         delete_blocks(database, &mut batch, next..u64::MAX, usize::MAX)?;
+        rollups::unwind(database, &mut batch, next)?;
         batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
         state.next.set(next);
     }

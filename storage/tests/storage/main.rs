@@ -16,6 +16,7 @@ mod old_blocks;
 mod opening;
 mod reading;
 mod recovery;
+mod rollups;
 mod seals;
 mod snapshots;
 mod speed;

@@ -47,7 +47,7 @@ fn block_time_ms(number: u64) -> u64 {
 }
 
 /// The count, possible duplicates, minimum, maximum and sum for each interval, property, unit and exponent.
-type Aggregates = BTreeMap<(u64, B256, String, i8), (u64, u64, I512, I512, I512)>;
+pub type Aggregates = BTreeMap<(u64, B256, String, i8), (u64, u64, I512, I512, I512)>;
 
 struct World {
     random: Random,
@@ -241,6 +241,24 @@ impl World {
         .collect()
     }
 
+    /// Aggregates whole fleets, which uses rollups where the intervals and ranges allow it.
+    fn check_fleets(&mut self) {
+        let fleets = [&[1_u8][..], &[2], &[1, 2, 3]][self.random.below(3) as usize];
+        let fleets = fleets.iter().copied().map(B256::with_last_byte).collect();
+        let mut filter = ObservationFilter { fleets, sources: Vec::new(), subjects: Vec::new(), ..self.filter() };
+        filter.from_block = filter.from_block.map(|block| block.max(self.storage().first_indexed_block()));
+        let intervals_ms = [HOUR_MS / 4, HOUR_MS, 24 * HOUR_MS, 1 + self.random.below(HOUR_MS)];
+        let query = AggregateQuery {
+            filter,
+            interval_ms: NonZeroU64::new(intervals_ms[self.random.below(4) as usize]).unwrap(),
+            excludes_possible_duplicates: self.random.one_in(2),
+            cursor: None,
+            steps_max: [0, 300, OBSERVATION_STEPS_MAX][self.random.below(3) as usize],
+        };
+        let expected = model_aggregates(&self.matches(&query.filter), &query);
+        assert!(index_aggregates(self.storage(), &query) == expected, "{query:?}");
+    }
+
     /// Runs one random query of each kind.
     fn check(&mut self) {
         let filter = self.filter();
@@ -339,7 +357,7 @@ fn add(aggregates: &mut Aggregates, key: (u64, B256, String, i8), part: (u64, u6
     *sum = (sum.0 + part.0, sum.1 + part.1, sum.2.min(part.2), sum.3.max(part.3), sum.4 + part.4);
 }
 
-fn model_aggregates(matches: &[IndexedObservation], query: &AggregateQuery) -> Aggregates {
+pub fn model_aggregates(matches: &[IndexedObservation], query: &AggregateQuery) -> Aggregates {
     let (mut aggregates, interval_ms) = (Aggregates::new(), query.interval_ms.get());
     for IndexedObservation { record, .. } in matches {
         if record.kind == 0 && !(record.possible_duplicate && query.excludes_possible_duplicates) {
@@ -352,7 +370,7 @@ fn model_aggregates(matches: &[IndexedObservation], query: &AggregateQuery) -> A
     aggregates
 }
 
-fn index_aggregates(storage: &Storage, query: &AggregateQuery) -> Aggregates {
+pub fn index_aggregates(storage: &Storage, query: &AggregateQuery) -> Aggregates {
     let (mut aggregates, mut query) = (Aggregates::new(), query.clone());
     loop {
         let page = storage.aggregate_observations(&query).unwrap();
@@ -377,6 +395,7 @@ fn run(seed: u64, disk: Option<MemoryDisk>) {
     while world.head() < 2 * EPOCH + EPOCH / 2 {
         world.step();
         (0..6).for_each(|_| world.check());
+        (0..6).for_each(|_| world.check_fleets());
     }
 }
 

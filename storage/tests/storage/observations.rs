@@ -10,7 +10,8 @@ use rocksdb::{DB, IteratorMode, Options};
 use std::{num::NonZeroU64, path::Path, time::Duration};
 
 /// The columns whose entries belong to blocks.
-const BLOCK_COLUMNS: [&str; 4] = ["observation_blocks", "observations", "observation_index", "observation_directory"];
+const BLOCK_COLUMNS: [&str; 5] =
+    ["observation_blocks", "observations", "observation_index", "observation_directory", "observation_rollups"];
 
 pub fn record(subject: u8, source: u8, property: u8) -> ObservationRecord {
     ObservationRecord {
@@ -57,7 +58,10 @@ fn chain(history: HistoryMode, blocks: u64) -> Chain {
 
 fn block_observations(number: u64) -> BlockObservations {
     let subjects = 1..=(number % 5) as u8;
-    let observations = subjects.map(|subject| record(subject, (number % 3) as u8, subject % 2)).collect();
+    let fleet = (number > 1).then_some(B256::repeat_byte(7));
+    let observations = subjects
+        .map(|subject| ObservationRecord { fleet, ..record(subject, (number % 3) as u8, subject % 2) })
+        .collect();
     let bindings = if number.is_multiple_of(4) { vec![binding(0, number as u8)] } else { Vec::new() };
     BlockObservations { observations, bindings }
 }
@@ -295,9 +299,9 @@ fn clearing_spans_several_batches() {
 #[test]
 fn unwind_removes_observations_and_bindings() {
     let short = chain(HistoryMode::Archive, 17);
-    let mut long = chain(HistoryMode::Archive, 30);
-    long.models = vec![Default::default(); 31];
-    long.changes = vec![StateChanges::default(); 30];
+    let mut long = chain(HistoryMode::Archive, 40);
+    long.models = vec![Default::default(); 41];
+    long.changes = vec![StateChanges::default(); 40];
     long.unwind(17);
     assert_eq!(dump_all(long.dir.path()), dump_all(short.dir.path()));
     assert!(!long.storage().wait_for_block_after(17, Duration::ZERO));
