@@ -1,7 +1,7 @@
 //! Defines [`ChainSpec`], a parsed and validated genesis file.
 use crate::{
-    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, ProtocolVersion, UpgradeRequired,
-    error::FieldError, fees, genesis_json, header, network_check, params,
+    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, ProtocolVersion, Recovery, RecoveryBlock,
+    UpgradeRequired, ValidatorConfig, error::FieldError, fees, genesis_json, header, network_check, params,
 };
 use alloy_consensus::Header;
 use alloy_genesis::Genesis;
@@ -18,6 +18,7 @@ pub struct ChainSpec {
     forks: ForkSchedule,
     pervade: Option<Arc<PervadeConfig>>,
     supported_version: ProtocolVersion,
+    recoveries: Vec<Recovery>,
 }
 
 impl ChainSpec {
@@ -79,7 +80,15 @@ impl ChainSpec {
         let hash = header.hash_slow();
         let is_test_chain = pervade.as_ref().is_some_and(|pervade| pervade.test_version);
         let supported_version = if is_test_chain { ProtocolVersion::TEST } else { ProtocolVersion::LATEST };
-        Ok(Self { genesis, header, hash, forks, pervade: pervade.map(Arc::new), supported_version })
+        Ok(Self {
+            genesis,
+            header,
+            hash,
+            forks,
+            pervade: pervade.map(Arc::new),
+            supported_version,
+            recoveries: Vec::new(),
+        })
     }
 
     /// Returns the EIP-155 chain ID.
@@ -137,6 +146,33 @@ impl ChainSpec {
     #[must_use]
     pub fn limited_to(&self, version: ProtocolVersion) -> Self {
         Self { supported_version: self.supported_version.min(version).max(ProtocolVersion::V1), ..self.clone() }
+    }
+
+    /// Returns the same chain with a recovery from a lost quorum.
+    ///
+    /// # Errors
+    /// Returns a message if another recovery has a block with the same number.
+    pub fn with_recovery(mut self, recovery: Recovery) -> Result<Self, String> {
+        if let Some(other) = self.recoveries.iter().find(|other| other.number.abs_diff(recovery.number) <= 1) {
+            return Err(format!("this node has already accepted a plan that ends with block {}", other.number));
+        }
+        self.recoveries.push(recovery);
+        Ok(self)
+    }
+
+    /// Returns the recoveries from a lost quorum, in any order.
+    pub fn recoveries(&self) -> &[Recovery] {
+        &self.recoveries
+    }
+
+    /// Returns block `number` if a recovery prescribes it.
+    pub fn recovery_block(&self, number: u64) -> Option<&RecoveryBlock> {
+        self.recoveries.iter().find_map(|recovery| recovery.block(number))
+    }
+
+    /// Returns the validators of the following blocks if a recovery ends with block `number`.
+    pub fn recovered_validators(&self, number: u64) -> Option<&[ValidatorConfig]> {
+        self.recoveries.iter().find(|recovery| recovery.number == number).map(|recovery| recovery.validators.as_slice())
     }
 
     /// Checks that this build can execute block `number`, which has the given version.

@@ -20,6 +20,7 @@ use crate::commands::{
     node::NodeArgs,
     private::PrivateCommand,
     readings::ReadingsCommand,
+    recovery::RecoveryCommand,
     reference::{CompletionsArgs, ManArgs},
     register_abi::RegisterAbiArgs,
     signer::SignerArgs,
@@ -92,6 +93,9 @@ pub enum Command {
     Backup(BackupArgs),
     /// Set up a node from its backup
     Restore(RestoreArgs),
+    /// Restart a chain that has lost a third or more of its validators' keys
+    #[command(subcommand)]
+    Recovery(RecoveryCommand),
     /// Export or import a verifiable snapshot of the chain's state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),

@@ -10,7 +10,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Connect devices", &["thing", "fleet", "mapping", "explain", "gateway", "device"]),
     ("Write and use contracts", &["new-contract", "agreement", "tables", "register-abi"]),
     ("Share and verify readings", &["readings", "sink", "private", "verify"]),
-    ("Set up and govern a network", &["keys", "genesis", "testnet", "member", "governance", "fund"]),
+    ("Set up and govern a network", &["keys", "genesis", "testnet", "member", "governance", "fund", "recovery"]),
     (
         "Operate a node",
         &["node", "admin", "signer", "backup", "restore", "datadir", "snapshot", "checkpoint", "import", "export"],

@@ -190,7 +190,8 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
         if self.is_pervade {
             let announcement = HeaderVersions::announcement_in(header);
-            self.as_protocol(GOVERNANCE_ADDRESS, |frame| governance::advance_upgrades(frame, announcement))?;
+            let recovered = self.spec.recovered_validators(header.number);
+            self.as_protocol(GOVERNANCE_ADDRESS, |frame| governance::start_block(frame, recovered, announcement))?;
         }
         if self.is_active(THINGS_ADDRESS) && header.number > 0 {
             self.as_protocol(THINGS_ADDRESS, |frame| things::keep_parent_hash(frame, header.parent_hash))?;

@@ -8,11 +8,12 @@
 //! DIR/private/       the batches and definitions of private streams
 //! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
+//! DIR/recoveries/    the accepted plans of recoveries from a lost quorum
 //! DIR/snapshots/     snapshots for new nodes, kept while they are requested
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
 //! DIR/peers          the address book of known peers
 //! ```
-use crate::NodeError;
+use crate::{NodeError, recovery};
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::sign_state::{SIGN_STATE_FILE, SignStateFile};
@@ -84,6 +85,11 @@ impl DataDir {
         self.root.join("consensus")
     }
 
+    /// Returns the directory of the accepted plans of recoveries from a lost quorum.
+    pub fn recoveries(&self) -> PathBuf {
+        self.root.join("recoveries")
+    }
+
     /// Returns the path of the peer address book.
     pub fn peers(&self) -> PathBuf {
         self.root.join("peers")
@@ -94,7 +100,8 @@ impl DataDir {
         self.root.join("snapshots")
     }
 
-    /// Reads the chain specification from `chain`, or from the stored genesis file if `chain` is `None`.
+    /// Reads the chain specification from `chain`, or from the stored genesis file if `chain` is `None`, and adds the
+    /// accepted recoveries.
     ///
     /// # Errors
     /// Returns an error if there is no genesis file or it is invalid.
@@ -109,7 +116,7 @@ impl DataDir {
                 return Err(NodeError::Setting { setting: "chain", reason });
             }
         };
-        Ok(Arc::new(ChainSpec::read(file)?))
+        Ok(Arc::new(recovery::with_accepted(ChainSpec::read(file)?, self)?))
     }
 
     /// Opens the database, initializing a new one with the genesis state. Once the database has accepted the chain,

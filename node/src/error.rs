@@ -54,6 +54,12 @@ pub enum NodeError {
         /// The problem and how to fix it.
         reason: String,
     },
+    /// A recovery from a lost quorum is invalid or unsafe.
+    #[error("recovery: {reason}")]
+    Recovery {
+        /// The problem and how to fix it.
+        reason: String,
+    },
     /// A keystore or password file is invalid.
     #[error("{}: {field}: {reason}", file.display())]
     Key {

@@ -47,6 +47,7 @@ pub mod observer;
 pub mod pacing;
 pub mod private;
 pub mod producer;
+pub mod recovery;
 mod relay;
 pub mod reload;
 pub mod service;

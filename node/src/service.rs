@@ -156,6 +156,7 @@ impl Node {
         };
         blobs::ensure(&spec, &storage, is_networked.then(network).transpose()?, &shutdown).await?;
         let mut ledger = open_ledger(spec.clone(), storage.clone()).await?;
+        ledger.follow_recovery()?;
         match config.network.checkpoint {
             Some(checkpoint) if is_networked => {
                 ledger = checkpoint.enforce(ledger, network()?, &datadir, &shutdown).await?

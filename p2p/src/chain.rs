@@ -7,7 +7,8 @@ use pervade_chainspec::{Activation, ChainSpec, ForkCondition, ProtocolVersion, R
 /// The properties that a peer must share with this node: the chain ID, the genesis hash, a compatible fork schedule,
 /// and the same rules for every protocol version that both support.
 ///
-/// Fork compatibility follows EIP-2124, with timestamps as in EIP-6122. Precompile activations count as forks.
+/// Fork compatibility follows EIP-2124, with timestamps as in EIP-6122. Precompile activations count as forks, and so
+/// do recoveries from a lost quorum.
 ///
 /// Upgrades by vote are not part of the fork ID. A node learns of them only by executing blocks, so it must be able to
 /// download those blocks from peers that are already past an upgrade, even if it will then have to stop.
@@ -36,6 +37,7 @@ impl ChainIdentity {
                 Activation::Never => None,
             })
         });
+        let pervade = pervade.chain(spec.recoveries().iter().map(|recovery| ForkFilterKey::Block(recovery.first())));
         let time = spec.genesis_header().timestamp;
         let versions = (1..=spec.supported_version().get()).map(ProtocolVersion::new);
         let rules = versions.map_while(Rules::for_version).scan(B256::ZERO, |digest, rules| {

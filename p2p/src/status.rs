@@ -131,7 +131,7 @@ impl HandshakeResult {
             Self::ChainIdMismatch => "chain ID mismatch",
             Self::GenesisMismatch => "genesis hash mismatch",
             Self::ForkMismatch => {
-                "fork schedule mismatch; one of the nodes needs an upgrade or a different genesis file"
+                "fork schedule mismatch; one of the nodes needs an upgrade, another genesis file or a recovery plan"
             }
             Self::RulesMismatch => {
                 "the nodes have different rules for the same protocol version; run official releases"

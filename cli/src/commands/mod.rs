@@ -22,6 +22,7 @@ pub mod new_contract;
 pub mod node;
 pub mod private;
 pub mod readings;
+pub mod recovery;
 pub mod reference;
 pub mod register_abi;
 pub mod signer;
@@ -131,6 +132,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Export(args) => export::run(&args),
         Command::Backup(args) => backup::run(&args),
         Command::Restore(args) => backup::restore(&args),
+        Command::Recovery(command) => recovery::run(&command),
         Command::Snapshot(command) => snapshot::run(&command),
         Command::Genesis(GenesisCommand::New(args)) => genesis::new(args),
         Command::Genesis(GenesisCommand::Check(args)) => genesis::check(args),

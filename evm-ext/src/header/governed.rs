@@ -35,7 +35,10 @@ pub(crate) fn governed<R: StateReader>(
     let version = version_in(spec, state, number)?;
     spec.check_supported(number, version)?;
     let Some(settings) = chain_settings_in(spec, state, number)? else { return Ok(None) };
-    let next_validators = encode_validator_set(&validator_set_in(spec, state, number.saturating_add(1))?);
+    let next_validators = match spec.recovered_validators(number) {
+        Some(set) => encode_validator_set(set),
+        None => encode_validator_set(&validator_set_in(spec, state, number.saturating_add(1))?),
+    };
     let extra_data = keccak256(&next_validators).into();
     Ok(Some(GovernedFields {
         version,

@@ -157,15 +157,17 @@ impl Executor {
     fn decide(&mut self, decided: &DecidedBlock, following: &[DecidedBlock]) -> Result<JobOutcome, NodeError> {
         let started = Instant::now();
         let pool = &self.pool;
-        let run = self
+        let mut run = self
             .ledger
             .decide_run(decided, following, &self.verifier, &|transaction| pool.recover_sender(transaction))?;
+        let rounds = iter::once(decided).chain(following).map(|block| block.certificate.round).chain(iter::repeat(0));
+        run.extend(self.ledger.ledger().follow_recovery()?);
         let elapsed = started.elapsed() / run.len().max(1) as u32;
-        for (executed, block) in run.into_iter().zip(iter::once(decided).chain(following)) {
+        for (executed, round) in run.into_iter().zip(rounds) {
             self.pool.on_block(&executed);
             metrics::block_committed(&executed, elapsed);
             self.view.committed(&executed.block);
-            self.log.record(&executed, block.certificate.round);
+            self.log.record(&executed, round);
             // Sending fails only if there are no subscribers.
             let _ = self.heads.send(executed.without_state());
         }

@@ -212,13 +212,13 @@ impl ClusterLedger {
 }
 
 /// Decodes an RLP-encoded block and rejects trailing bytes.
-pub(super) fn decode(mut bytes: &[u8]) -> Result<Block, String> {
+pub(crate) fn decode(mut bytes: &[u8]) -> Result<Block, String> {
     let block = Block::decode(&mut bytes).map_err(|error| format!("block: RLP: {error}"))?;
     if bytes.is_empty() { Ok(block) } else { Err(format!("block: {} trailing bytes", bytes.len())) }
 }
 
 /// Returns whether the block's body matches the roots in its header.
-fn body_matches_header(bytes: &[u8]) -> bool {
+pub(crate) fn body_matches_header(bytes: &[u8]) -> bool {
     decode(bytes).is_ok_and(|Block { header, body }| {
         let withdrawals_root = body.withdrawals.as_ref().map(|withdrawals| calculate_withdrawals_root(withdrawals));
         header.transactions_root == calculate_transaction_root(&body.transactions)

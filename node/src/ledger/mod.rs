@@ -18,8 +18,10 @@ mod recovery;
 mod validators;
 
 pub use cluster::{BlockValidation, ClusterLedger, ProposedBlock};
+pub(crate) use cluster::{body_matches_header, decode as decode_block};
 pub use importer::{Importer, Trust};
 pub use proof::Certificates;
+pub(crate) use proof::check_planned;
 pub use recovery::replay_lost_state;
 pub use validators::validators;
 
@@ -27,6 +29,7 @@ use crate::{NodeError, checkpoint::Ancestry};
 use alloy_consensus::Header;
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_chainspec::{BeneficiaryRule, ChainSpec};
+use pervade_consensus::CommitCertificate;
 use pervade_evm_ext::{
     BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
     propose_block, recover_block, upgrades, validate_block,
@@ -163,6 +166,12 @@ impl Ledger {
         // Check this first, because a block of a later version may also violate the rules that this build knows.
         let number = head.number().saturating_add(1);
         self.spec.check_supported(number, upgrades::version(&self.spec, view, number)?)?;
+        if let Some(planned) = self.spec.recovery_block(number).filter(|planned| planned.hash != block.hash) {
+            return Err(BlockError::Invalid {
+                field: "hash",
+                reason: format!("the accepted recovery has {}", planned.hash),
+            });
+        }
         validate_block(&self.spec, head.header(), parent_difficulty, &block, &self.storage)?;
         self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, parent_difficulty);
@@ -196,6 +205,32 @@ impl Ledger {
     /// Returns a fatal error if the write fails.
     pub fn commit(&self, executed: ExecutedBlock) -> Result<(), NodeError> {
         Ok(self.storage.commit(executed)?)
+    }
+
+    /// Commits and returns the blocks that an accepted recovery prescribes after the head. Call this before consensus
+    /// starts a height, so that no validator signs at theirs.
+    ///
+    /// # Errors
+    /// Returns a fatal error if the blocks do not continue the stored chain or the write fails.
+    pub fn follow_recovery(&self) -> Result<Vec<ExecutedBlock>, NodeError> {
+        let mut committed = Vec::new();
+        loop {
+            let height = self.head().number().saturating_add(1);
+            let Some(planned) = self.spec.recovery_block(height) else { return Ok(committed) };
+            if !self.fits_checkpoint(height, planned.hash)? {
+                return Err(NodeError::Recovery {
+                    reason: format!("its block {height} does not lead to --checkpoint"),
+                });
+            }
+            let block = decode_block(&planned.bytes).map_err(|reason| NodeError::Recovery { reason })?;
+            let executed = self.validate(Arc::new(Self::recover(block, &|_| None)?))?;
+            // Exports, snapshots and block sync need a certificate for every block.
+            let unsigned = CommitCertificate { height, round: 0, block_hash: planned.hash, signatures: Vec::new() };
+            self.storage.commit_certified(executed.clone(), &Bytes::from(unsigned.encoded()))?;
+            self.note_checkpoint();
+            tracing::warn!(height, block_hash = %planned.hash, "committed a block of the accepted recovery");
+            committed.push(executed);
+        }
     }
 
     /// Commits a block and its optional certificate without syncing, for bulk import. The block becomes durable with

@@ -2,7 +2,7 @@
 use super::validators;
 use crate::{NodeError, dev};
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::{ChainSpec, ValidatorConfig};
+use pervade_chainspec::{ChainSpec, RecoveryBlock, ValidatorConfig};
 use pervade_consensus::{ChainIdentity, CommitCertificate, Secp256k1Verifier, ValidatorSet, Verifier};
 use pervade_light::LightError;
 use pervade_storage::{Storage, StorageError};
@@ -61,6 +61,9 @@ impl Certificates {
     ) -> Result<(), NodeError> {
         let unverified = |error: LightError| NodeError::Unverified { number, hash, reason: error.to_string() };
         let certificate = CommitCertificate::decode_exact(certificate).map_err(unverified)?;
+        if let Some(planned) = self.spec.recovery_block(number) {
+            return check_planned(planned, number, hash, &certificate);
+        }
         let validator_set = match self.validator_set.take().filter(|set| set.hash()[..] == *set_hash) {
             Some(validator_set) => validator_set,
             None => ValidatorSet::new(&members(self)?).map_err(unverified)?,
@@ -98,4 +101,17 @@ impl Certificates {
         problems.append(&mut failures);
         Ok(found)
     }
+}
+
+/// Checks a block at a height of an accepted recovery, where only the hash counts.
+pub(crate) fn check_planned(
+    planned: &RecoveryBlock,
+    number: u64,
+    hash: B256,
+    certificate: &CommitCertificate,
+) -> Result<(), NodeError> {
+    if hash == planned.hash && (certificate.height, certificate.block_hash) == (number, hash) {
+        return Ok(());
+    }
+    Err(NodeError::Unverified { number, hash, reason: format!("the accepted recovery has {}", planned.hash) })
 }

@@ -3,7 +3,7 @@
 use crate::{
     NodeError,
     checkpoint::Checkpoint,
-    ledger::{Certificates, Ledger},
+    ledger::{Certificates, Ledger, check_planned},
 };
 use alloy_consensus::{
     Header, ReceiptWithBloom, TxReceipt,
@@ -11,7 +11,7 @@ use alloy_consensus::{
 };
 use alloy_primitives::{B256, Bytes};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
-use pervade_chainspec::{ChainSpec, decode_validator_set};
+use pervade_chainspec::{ChainSpec, decode_validator_set, validator_set_hash};
 use pervade_light::{
     CommitCertificate, LightError, LightState, LightStep, Secp256k1Verifier,
     signing::{ChainIdentity, Verifier},
@@ -196,7 +196,25 @@ impl<'a> HeadWalk<'a> {
         {
             return Err(unverified("it is not signed by the validators of the checkpoint".to_owned()));
         }
-        self.state.advance(&step, &chain, &*self.verifier).map_err(rejected)?;
+        // The lost keys can still sign, so a step must not pass over the recovery that has removed them.
+        if self.spec.recoveries().iter().any(|recovery| {
+            (self.state.height..height).contains(&recovery.number) && validator_set_hash(&recovery.validators) != before
+        }) {
+            return Err(unverified("it is not signed by the validators of the accepted recovery".to_owned()));
+        }
+        match self.spec.recovery_block(height).filter(|_| height > self.state.height) {
+            Some(planned) => {
+                check_planned(planned, height, block_hash, &step.certificate)?;
+                if step.extra_data == before {
+                    (self.state.height, self.state.block_hash) = (height, block_hash);
+                } else {
+                    let next = step.next_validators.unwrap_or_default();
+                    self.state =
+                        LightState::from_trusted(height, block_hash, step.extra_data, &next).map_err(rejected)?;
+                }
+            }
+            None => self.state.advance(&step, &chain, &*self.verifier).map_err(rejected)?,
+        }
         Ok(self.state.validators.hash() != before)
     }
 }

@@ -77,6 +77,9 @@ impl CommitCertificate {
         verifier: &dyn Verifier,
     ) -> Result<(), LightError> {
         let height = self.height;
+        if self.signatures.is_empty() {
+            return Err(LightError::Unsigned { height });
+        }
         let mut signed = 0_u64;
         let mut previous: Option<Address> = None;
         for CommitSignature { address, .. } in &self.signatures {

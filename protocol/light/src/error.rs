@@ -67,6 +67,14 @@ pub enum LightError {
         /// The total voting power of the set.
         total: u64,
     },
+    /// The certificate has no signatures, like those of the blocks of a recovery from a lost quorum.
+    #[error(
+        "block {height} has no signatures; if the members have recovered from a lost quorum, ask them for a new checkpoint"
+    )]
+    Unsigned {
+        /// The height of the certificate.
+        height: u64,
+    },
     /// A header does not follow from the trusted state.
     #[error("header {height}: {reason}")]
     LightStep {

@@ -3,7 +3,7 @@
 //! ```text
 //! BACKUP/manifest.json   the chain, its head, and the hash of every file; written last
 //! BACKUP/node/           the directory of the settings and keys
-//! BACKUP/data/           the private store, the sinks' cursors, and the node key if the data directory has one
+//! BACKUP/data/           the private store, the sinks' cursors, accepted recoveries, and any node key
 //! ```
 //!
 //! A backup never has a sign state, with which a validator could sign twice, or the embedded gateway's journal, which
@@ -110,6 +110,7 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path) -> Result<Manifest, NodeE
     for name in [GENESIS_FILE, NODE_KEY_FILE] {
         copy_tree(&datadir.root().join(name), &copy.root().join(name), datadir.root())?;
     }
+    copy_tree(&datadir.recoveries(), &copy.recoveries(), datadir.root())?;
     copy_tree(&datadir.sinks(), &copy.sinks(), datadir.root())?;
     if datadir.private().exists() {
         Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;

@@ -3,7 +3,9 @@
 mod entry;
 mod file;
 mod journal;
+mod locked;
 
 pub(crate) use entry::{BlockValidity, WalEntry, timeout_step};
 pub use file::{RecoveredWal, WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile};
 pub(crate) use journal::WalBuffer;
+pub use locked::LockedBlock;

@@ -62,7 +62,10 @@ pub use validators::set_at;
 use crate::{Access, Frame, Precompile, PrecompileError, PrecompileRevert};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS};
+use pervade_chainspec::{
+    Announcement, ValidatorConfig,
+    params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS},
+};
 use pervade_contracts::IGovernance::{self, ProposalFault};
 
 const PROPOSAL_COUNT: U256 = U256::ZERO;
@@ -96,6 +99,20 @@ type Validation<T = ()> = Result<T, PrecompileRevert>;
 
 fn invalid(fault: ProposalFault) -> PrecompileRevert {
     PrecompileRevert::new(&IGovernance::InvalidProposal { fault })
+}
+
+/// Runs the protocol step before a block's transactions. If the block ends a recovery from a lost quorum, `recovered`
+/// has the validators of the following blocks, sorted by account.
+pub fn start_block(
+    frame: &mut Frame<'_>,
+    recovered: Option<&[ValidatorConfig]>,
+    announcement: Option<Announcement>,
+) -> Result<(), PrecompileError> {
+    if let Some(set) = recovered {
+        let next = frame.call().block_number.saturating_add(1);
+        validators::store(frame, next, set)?;
+    }
+    advance_upgrades(frame, announcement)
 }
 
 /// The Governance precompile.
@@ -163,12 +180,9 @@ impl Precompile for Governance {
     }
 }
 
-fn to_abi_validators(set: Vec<pervade_chainspec::ValidatorConfig>) -> Vec<IGovernance::Validator> {
-    let to_abi = |v: pervade_chainspec::ValidatorConfig| IGovernance::Validator {
-        account: v.account,
-        publicKey: v.public_key,
-        power: v.power,
-    };
+fn to_abi_validators(set: Vec<ValidatorConfig>) -> Vec<IGovernance::Validator> {
+    let to_abi =
+        |v: ValidatorConfig| IGovernance::Validator { account: v.account, publicKey: v.public_key, power: v.power };
     set.into_iter().map(to_abi).collect()
 }
 

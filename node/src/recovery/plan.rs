@@ -1,0 +1,166 @@
+//! Builds the two blocks of a recovery. The same reports always give the same blocks.
+use super::{FORMAT, Report, check_origin, next_sets, rejected, verify_lock};
+use crate::{
+    NodeError,
+    ledger::{Ledger, decode_block},
+};
+use alloy_primitives::{B256, Bytes};
+use pervade_chainspec::{ChainSpec, Recovery, ValidatorConfig, check_validator_set};
+use pervade_consensus::{Validator, ValidatorSet, wal::LockedBlock};
+use pervade_evm_ext::{
+    ProposalAttributes, ProposalTransaction, TransactionSource, governance::validator_set, propose_block, upgrades,
+};
+use pervade_storage::{ExecutedBlock, StagedBlocks};
+use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
+
+/// The file on which the operators agree. The hash of its last block commits to both blocks and to the validators.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Plan {
+    /// The version of the file.
+    pub format: u32,
+    /// The hash of the genesis block.
+    pub genesis: B256,
+    /// The new validators, sorted by account.
+    pub validators: Vec<ValidatorConfig>,
+    /// The prevotes of a quorum for the first block, if it is a locked one.
+    pub polka: Option<Bytes>,
+    /// The RLP-encoded blocks, oldest first.
+    pub blocks: [Bytes; 2],
+}
+
+/// The policy for reports that cannot rule out a later certified block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LostBlocks {
+    /// Make no plan.
+    Reject,
+    /// Abandon such a block if it exists.
+    Allow,
+}
+
+impl Plan {
+    /// Plans a recovery from the head of `ledger`. The validators that have reported keep their power, and `added` join
+    /// them or replace those with the same account. Nothing is written.
+    ///
+    /// # Errors
+    /// Returns an error if a report is invalid or has another head than this node's or an ancestor of it, if there are
+    /// too few reports, or if the new set is invalid.
+    pub fn new(
+        ledger: &Ledger,
+        reports: &[Report],
+        added: &[ValidatorConfig],
+        lost_blocks: LostBlocks,
+    ) -> Result<Self, NodeError> {
+        let (lock, [first, second]) = (latest_lock(ledger, reports)?, next_sets(ledger)?);
+        // Without a lock, the first block was not decided, so the validators of the second one have not voted.
+        let is_covered =
+            meets_every_quorum(&first, reports) && (lock.is_none() || meets_every_quorum(&second, reports));
+        if !is_covered && lost_blocks == LostBlocks::Reject {
+            return Err(rejected(
+                "the validators that have reported all their votes have less than a third of the power, so the others \
+                 may have decided more blocks; add reports, or give up such blocks with --allow-lost-blocks",
+            ));
+        }
+        let mut validators = added.to_vec();
+        for Validator { account, public_key, power, .. } in second.members().iter().chain(first.members()) {
+            let has_reported = reports.iter().any(|report| report.validator == Some(*public_key));
+            if has_reported && validators.iter().all(|listed| listed.account != *account) {
+                let public_key = Bytes::copy_from_slice(public_key.as_slice());
+                validators.push(ValidatorConfig { account: *account, public_key, power: *power });
+            }
+        }
+        if validators.is_empty() {
+            return Err(rejected("no validator has reported; name the new ones with --validator"));
+        }
+        validators.sort_by_key(|validator| validator.account);
+        check_validator_set(&validators).map_err(rejected)?;
+        Self::build(ledger, lock.as_ref(), validators)
+    }
+
+    /// Executes the two blocks on top of the head.
+    pub(super) fn build(
+        ledger: &Ledger,
+        lock: Option<&LockedBlock>,
+        validators: Vec<ValidatorConfig>,
+    ) -> Result<Self, NodeError> {
+        let number = ledger.head().number() + 2;
+        let recovery = Recovery { number, validators: validators.clone(), ..Recovery::default() };
+        let spec = ChainSpec::clone(ledger.spec()).with_recovery(recovery).map_err(rejected)?;
+        let mut staged = StagedBlocks::new(ledger.storage());
+        let first = match lock {
+            Some(lock) => {
+                let block = Ledger::recover(decode_block(&lock.body).map_err(rejected)?, &|_| None)?;
+                if block.hash != lock.vote.block_hash {
+                    return Err(rejected("a locked block does not match its prevotes; its file was altered"));
+                }
+                ledger.validate(Arc::new(block))?
+            }
+            None => empty_block(&spec, &staged)?,
+        };
+        let encoded = Bytes::from(alloy_rlp::encode(&first.block.block));
+        staged.push(first, Bytes::new())?;
+        let blocks = [encoded, alloy_rlp::encode(&empty_block(&spec, &staged)?.block.block).into()];
+        let polka = lock.map(|lock| lock.polka.clone().into());
+        Ok(Self { format: FORMAT, genesis: spec.genesis_hash(), validators, polka, blocks })
+    }
+}
+
+/// Checks that no report has a block that `ledger` lacks, and returns the lock of the latest round after its head.
+///
+/// Once a block is decided, no other one gets a polka in a later round. An earlier lock can therefore be dropped.
+fn latest_lock(ledger: &Ledger, reports: &[Report]) -> Result<Option<LockedBlock>, NodeError> {
+    let (head, mut locks) = (ledger.head().number(), Vec::new());
+    for Report { format, genesis, head: reported, polka, locked_block, .. } in reports {
+        check_origin(ledger.spec(), *format, *genesis)?;
+        if reported.number > head {
+            return Err(rejected(format!(
+                "a report has block {reported}, but this node has only {head}; plan on that node"
+            )));
+        }
+        if ledger.storage().block_hash(reported.number)? != Some(reported.hash) {
+            return Err(rejected(format!("a report has block {reported}, which is not among this node's blocks")));
+        }
+        if let Some(polka) = polka.as_ref().filter(|_| reported.number == head) {
+            locks.push(verify_lock(ledger, polka, locked_block)?);
+        }
+    }
+    locks.sort_by_key(|lock| lock.vote.round);
+    if locks.windows(2).any(|pair| pair[0].vote.round == pair[1].vote.round && pair[0].vote != pair[1].vote) {
+        return Err(rejected("two blocks have a quorum in one round, so a third of the validators have signed twice"));
+    }
+    Ok(locks.pop())
+}
+
+/// Returns whether every quorum of `set` has a validator that has reported all its votes.
+fn meets_every_quorum(set: &ValidatorSet, reports: &[Report]) -> bool {
+    let is_known = |key| reports.iter().any(|report| report.has_all_votes && report.validator == Some(key));
+    let unknown = set.members().iter().filter(|member| !is_known(member.public_key));
+    !set.is_quorum(unknown.map(|member| member.power).sum())
+}
+
+/// Builds a block without user transactions or an announcement, at the time of its parent.
+fn empty_block(spec: &ChainSpec, staged: &StagedBlocks) -> Result<ExecutedBlock, NodeError> {
+    let (parent, view) = (staged.head(), staged.view());
+    let number = parent.number() + 1;
+    let proposer = validator_set(spec, &view, number)?.first().map(|validator| validator.account).unwrap_or_default();
+    let attributes = ProposalAttributes {
+        timestamp: parent.header().timestamp,
+        proposer,
+        supported_version: upgrades::announced(spec, &view, proposer)?,
+        time_max: Duration::ZERO,
+    };
+    propose_block(spec, parent.header(), parent.hash, &view, &attributes, &mut NoTransactions)
+        .map(|proposal| proposal.executed)
+        .map_err(|error| NodeError::Propose { number, source: Box::new(error) })
+}
+
+struct NoTransactions;
+
+impl TransactionSource for NoTransactions {
+    fn next(&mut self) -> Option<ProposalTransaction> {
+        None
+    }
+
+    fn skip_sender(&mut self) {}
+}
