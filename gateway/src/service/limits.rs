@@ -40,6 +40,9 @@ pub const COMMAND_TRANSIT_MAX: Duration = Duration::from_secs(5);
 pub const COMMAND_CLOCK_ERROR_SECONDS: u64 = 2;
 /// The maximum number of iterations in which a new session only looks for signs of a restore, and sends no command.
 pub const RESTORE_CHECKS_MAX: u8 = 8;
+/// The smallest jump of the time of day that counts as a return to a memory snapshot. A node's time can arrive up to
+/// [`NODE_CONNECT_TIMEOUT`] late.
+pub const ROLLBACK_JUMP_SECONDS: u64 = 2 * NODE_CONNECT_TIMEOUT.as_secs();
 /// The time after which an unconfirmed command yields to a newer one.
 pub const COMMAND_YIELD_AFTER: Duration = crate::limits::ATTEMPT_TIMEOUT;
 /// The time after the submission of its claim in which one of several gateways may send a command.

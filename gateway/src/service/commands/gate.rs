@@ -2,6 +2,7 @@
 use super::{
     command::{CommandId, CommandVerdict, Ending, Moment},
     queue::{Changes, Queues},
+    rollback::{RollbackDetector, TimeSource},
     store,
 };
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
     journal::{Journal, JournalError},
     service::{
         attempt::{AttemptOutcome, SelfProof},
-        clock::{ChainClock, host_milliseconds},
+        clock::{ChainClock, host_milliseconds, host_seconds},
         limits::COMMAND_LISTENERS_MAX,
         usage::AttemptPermit,
     },
@@ -38,6 +39,8 @@ pub(super) struct DurableQueues {
     pub(super) queues: Mutex<Queues>,
     /// The newest block that the queues may reflect.
     pub(super) block: AtomicU64,
+    /// The detector, unless the operator has ruled out a rollback.
+    pub(super) rollback: Option<Mutex<RollbackDetector>>,
     journal: Journal,
     /// The changes that are not known to be durable. Concurrent attempts wait for this lock, and share one commit.
     unsaved: tokio::sync::Mutex<Changes>,
@@ -45,7 +48,23 @@ pub(super) struct DurableQueues {
 
 impl DurableQueues {
     pub(super) fn new(queues: Queues, block: u64, journal: Journal) -> Self {
-        Self { queues: Mutex::new(queues), block: block.into(), journal, unsaved: Default::default() }
+        Self {
+            queues: Mutex::new(queues),
+            block: block.into(),
+            rollback: Some(Mutex::default()),
+            journal,
+            unsaved: Default::default(),
+        }
+    }
+
+    /// Returns whether the queues may come from a memory snapshot. No command may leave then.
+    pub(super) fn is_rolled_back(&self) -> bool {
+        self.see_time(TimeSource::Host, host_seconds())
+    }
+
+    /// Works like [`Self::is_rolled_back`] with the time of any source, in Unix seconds.
+    pub(super) fn see_time(&self, source: TimeSource, seconds: u64) -> bool {
+        self.rollback.as_ref().is_some_and(|detector| detector.lock().see(source, seconds, Instant::now()))
     }
 
     /// Makes all earlier changes durable. This method is cancel safe.
@@ -96,7 +115,7 @@ impl Gate for CommandGate {
         }
         self.durable.save().await.map_err(|error| Failure::unreachable(error.to_string()))?;
         let now = moment(self.clock);
-        if self.durable.queues.lock().is_late(self.id, now) {
+        if self.durable.is_rolled_back() || self.durable.queues.lock().is_late(self.id, now) {
             return Err(Failure::unreachable(WITHHELD));
         }
         Ok(Duration::from_millis(self.deadline_ms.saturating_sub(now.unix_ms)))

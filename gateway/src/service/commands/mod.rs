@@ -18,6 +18,7 @@ mod device;
 mod gate;
 mod queue;
 mod request;
+mod rollback;
 mod seal;
 mod store;
 
@@ -46,6 +47,7 @@ use device::DefinitionCache;
 use gate::{CommandGate, DurableQueues, Occupancy, WITHHELD, moment};
 use pervade_rpc_types::DeviceStatus;
 use queue::{Queues, Step};
+use rollback::TimeSource;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -103,12 +105,19 @@ impl Commands {
         startup: Startup,
     ) -> Result<Self, JournalError> {
         let stored = store::load(journal, startup, seal::boot_id()).await?;
-        let queues = Queues::new(stored.records, stored.inherited, Instant::now());
+        let mut queues = Queues::new(stored.records, stored.inherited, Instant::now());
+        if startup.is_restored {
+            queues.hold(Instant::now());
+        }
+        let mut durable = DurableQueues::new(queues, stored.block, journal.clone());
+        if startup.never_rolled_back {
+            durable.rollback = None;
+        }
         Ok(Self {
             backlog: CommandBacklog::new(0),
             own,
             tenants,
-            durable: Arc::new(DurableQueues::new(queues, stored.block, journal.clone())),
+            durable: Arc::new(durable),
             inherited_at: stored.inherited_at,
             is_complete: false,
             running: JoinSet::new(),
@@ -116,6 +125,18 @@ impl Commands {
             listeners: BTreeMap::new(),
             definitions: DefinitionCache::default(),
         })
+    }
+
+    /// Returns whether the process may have been resumed from a snapshot, given the node's time in Unix seconds. The
+    /// commands then make no progress, and must be opened again as restored.
+    pub(super) fn is_rolled_back(&self, node_seconds: Option<u64>) -> bool {
+        node_seconds.is_some_and(|seconds| self.durable.see_time(TimeSource::Node, seconds))
+            || self.durable.is_rolled_back()
+    }
+
+    /// Ends all attempts, so that none of them writes to the journal later.
+    pub(super) async fn stop(&mut self) {
+        self.running.shutdown().await;
     }
 
     /// Notes that the commands may reflect the chain up to a block.
@@ -221,7 +242,7 @@ impl Commands {
         while self.running.try_join_next().is_some() {}
         self.stops.retain(|_, stop| !stop.is_closed());
         let (mut permits, mut submissions) = (BTreeMap::new(), Vec::new());
-        if !self.is_complete {
+        if !self.is_complete || self.durable.is_rolled_back() {
             return Ok(submissions);
         }
         let steps = self.durable.queues.lock().poll(moment(context.clock), |id, tenant, number| {

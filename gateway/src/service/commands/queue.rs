@@ -92,6 +92,11 @@ impl Queues {
         self.devices.get_mut(self.things.get(&id)?)?.commands.get_mut(&id)
     }
 
+    /// Holds all commands until those that were sent without a record have arrived.
+    pub(super) fn hold(&mut self, now: Instant) {
+        self.own_hold = now + COMMAND_TRANSIT_MAX;
+    }
+
     /// Notes that a request, which is about to be added, may have been sent without a record.
     pub(super) fn inherit(&mut self, request: U256) {
         self.inherited = self.inherited.max(request);

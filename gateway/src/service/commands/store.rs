@@ -43,9 +43,9 @@ pub(crate) struct Startup {
     pub(crate) newest: U256,
     /// The host's time in Unix seconds.
     pub(crate) now: u64,
-    /// Whether the chain has shown that the journal was restored.
+    /// Whether the chain or the clock has shown that the journal was restored.
     pub(crate) is_restored: bool,
-    /// Whether the operator has ruled out a rollback of the disk.
+    /// Whether the operator has ruled out a rollback of the host.
     pub(crate) never_rolled_back: bool,
 }
 

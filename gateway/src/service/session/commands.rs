@@ -7,16 +7,30 @@ use crate::{
         chain::is_command,
         clock::host_seconds,
         commands::{AttemptContext, Commands, Startup, Submission},
+        link::Link,
     },
 };
 use alloy_primitives::U256;
 use std::{collections::BTreeSet, time::Instant};
 
 impl Session {
+    fn is_rolled_back(&self, commands: &Commands) -> bool {
+        commands.is_rolled_back(self.chain.link().and_then(Link::node_seconds))
+    }
+
     /// Loads all open commands. The node lists the newest first, so none may start before the last page.
     pub(super) async fn list_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+        let outdated = state.commands.as_mut().filter(|commands| self.is_rolled_back(commands));
+        let is_rolled_back = outdated.is_some();
+        if let Some(commands) = outdated {
+            tracing::warn!(
+                "the time has jumped ahead, as after a return to a memory snapshot; \
+                 if this host never returns to a snapshot or image, set never_rolled_back = true"
+            );
+            commands.stop().await;
+        }
         let (mut page, mut cursor) = self.chain.open_requests(state.own, None).await?;
-        if state.commands.is_none() {
+        if is_rolled_back || state.commands.is_none() {
             let unlisted = cursor.unwrap_or_default().saturating_sub(U256::ONE);
             let newest = page.first().map_or(unlisted, |request| request.request_id);
             let tenants = state.bindings.tenants().limits().len();
@@ -24,7 +38,7 @@ impl Session {
             let startup = Startup {
                 newest,
                 now: host_seconds(),
-                is_restored: restored_at_ms != state.known_restore_ms,
+                is_restored: is_rolled_back || restored_at_ms != state.known_restore_ms,
                 never_rolled_back: state.bindings.never_rolled_back(),
             };
             state.commands = Some(Commands::open(&state.journal, state.own, tenants, startup).await?);
@@ -61,7 +75,9 @@ impl Session {
         if state.journal.summary().restored_at_ms != state.known_restore_ms {
             state.commands = None;
         }
-        if state.commands.as_ref().is_none_or(|commands| commands.needs_listing(self.head.number.to())) {
+        let head = self.head.number.to();
+        if state.commands.as_ref().is_none_or(|commands| self.is_rolled_back(commands) || commands.needs_listing(head))
+        {
             self.list_commands(state).await?;
         }
         let Some(commands) = &mut state.commands else { return Ok(()) };

@@ -51,6 +51,7 @@ pub struct CommandSite {
     /// The commands of each request that has not ended, as indexes of `issued`.
     open: BTreeMap<u64, Range<usize>>,
     requests: u64,
+    options: NodeOptions,
     dir: PathBuf,
     owner: AccountClient,
     contract: Address,
@@ -122,7 +123,8 @@ impl CommandSite {
             .arg("100ms")
             .arg("--dev.protocol-version")
             .arg(version.to_string());
-        let node = RunningNode::start(&node.arg("--dev.gaslimit").arg("200000000")).await?;
+        let options = node.arg("--dev.gaslimit").arg("200000000");
+        let node = RunningNode::start(&options).await?;
         let mut gateways = Vec::new();
         for index in 0..gateway_count {
             gateways.push(
@@ -157,6 +159,7 @@ impl CommandSite {
             rabbitmq,
             open: BTreeMap::new(),
             requests: 0,
+            options,
             dir: dir.to_owned(),
             owner,
             contract,
@@ -257,6 +260,18 @@ impl CommandSite {
         for (command, outcome) in self.issued[range].iter_mut().zip(outcomes) {
             (command.outcome, command.open_ms[1]) = (Some(outcome), now_ms());
         }
+        Ok(())
+    }
+
+    /// Restarts the node with a clock that is a minute ahead, as it appears to a gateway from an old memory snapshot.
+    ///
+    /// # Errors
+    /// Returns an error if the node fails to restart.
+    pub async fn skip_a_minute(&mut self) -> eyre::Result<()> {
+        self.node.kill()?;
+        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        let ahead = self.options.clone().env("LD_PRELOAD", library).env("FAKETIME", "+60s");
+        self.node = RunningNode::start_at(&ahead.env("FAKETIME_DONT_FAKE_MONOTONIC", "1"), self.node.ports).await?;
         Ok(())
     }
 

@@ -82,6 +82,21 @@ async fn restored_journal_repeats_nothing() -> eyre::Result<()> {
     Ok(())
 }
 
+/// The gateway may have sent the waiting command in the minute that it does not remember.
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_from_a_memory_snapshot_repeats_nothing() -> eyre::Result<()> {
+    let (_dir, mut site) = start(&[Http], 0).await?;
+    site.issue(&[(0, "dispense")], 2 * LONG).await?;
+    wait_until("a failed attempt", async || Ok(site.gateways[0].log().contains("attempt failed"))).await?;
+    site.skip_a_minute().await?;
+    wait_until("the warning", async || Ok(site.gateways[0].log().contains("memory snapshot"))).await?;
+    site.actuators[0].wake().await?;
+    site.check().await?;
+    site.issue(&[(0, "dispense")], 2 * LONG).await?;
+    assert_eq!((site.check().await?, site.actuators[0].received()), (vec![Unknown, Confirmed], vec![2]));
+    Ok(())
+}
+
 /// A hard link keeps the seal's creation time, as a snapshot does. Only the reading on chain exposes the rollback.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolled_back_file_system_repeats_nothing() -> eyre::Result<()> {

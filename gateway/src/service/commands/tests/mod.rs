@@ -246,3 +246,21 @@ async fn node_that_catches_up_after_a_restore_causes_no_second_send() {
         assert_eq!(commands.durable.queues.lock().poll(later, |_, _, _| true), [(FIRST, step)]);
     }
 }
+
+#[tokio::test]
+async fn attempt_from_a_memory_snapshot_sends_nothing_once_the_clock_is_corrected() {
+    for never_rolled_back in [false, true] {
+        let startup = Startup { never_rolled_back, ..Startup::default() };
+        let mut commands = Commands::open(&Journal::in_memory(), Address::ZERO, 1, startup).await.unwrap();
+        commands.finish_listing(CommandBacklog::new(1), &BTreeSet::new());
+        commands.admit(write(1, ""), Tenant::Anyone);
+        let (durable, clock) = (commands.durable.clone(), ChainClock::new(0, 0, Instant::now()));
+        assert_eq!(durable.queues.lock().poll(moment(clock), |_, _, _| true), [(FIRST, Step::Start)]);
+        assert!(!durable.see_time(TimeSource::Host, host_seconds() - 3_600));
+        let listeners = gate::listeners(1);
+        let occupancy = Occupancy::Listener { _permit: listeners.clone().try_acquire_owned().unwrap() }.into();
+        let gate = CommandGate { id: FIRST, deadline_ms: u64::MAX, clock, durable, listeners, occupancy };
+        assert_eq!(gate.open(false).await.is_ok(), never_rolled_back);
+        assert_eq!(commands.is_rolled_back(None), !never_rolled_back);
+    }
+}
