@@ -6,7 +6,8 @@ use super::print_field;
 use crate::account::Account;
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
-use pervade_contracts::fleet;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::{IGovernance, fleet};
 use pervade_gateway::{
     Bindings, COMMAND_TERM, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants,
     Thing, limits::ATTEMPT_TIMEOUT,
@@ -23,6 +24,10 @@ use std::{
 /// The maximum time to wait for the gateway to see the thing and to try its first connection.
 const CHECK_TIME_MAX: Duration = ATTEMPT_TIMEOUT.saturating_add(Duration::from_secs(5));
 const POLL: Duration = Duration::from_millis(25);
+const SOLE_GATEWAY: &str = "with one gateway, a reboot ends open commands as unknown unless it sets never_rolled_back, \
+                            and a return to a snapshot can repeat one; a second gateway limits both to the one in flight";
+const COPIED_CLAIMS: &str = "with several gateways in protocol version 1, any account can block a command by copying \
+                             its claim; use one gateway, or upgrade the chain";
 
 /// The arguments that control the connection check.
 #[derive(Debug, Args)]
@@ -50,6 +55,15 @@ pub(super) async fn probe(
     let commanded = if thing.is_model() { sample_instance(description) } else { Some(thing.clone()) };
     for warning in Bindings::command_warnings(commanded.as_ref().unwrap_or(&thing)) {
         print_field("warning", &warning);
+    }
+    // A property is writable by default, so that alone does not show that the thing will be commanded.
+    let has_actions = thing.commandable().iter().any(|(operation, _)| *operation == Operation::InvokeAction);
+    if has_actions || description.contains(COMMAND_TERM) {
+        if gateways.len() == 1 {
+            print_field("warning", SOLE_GATEWAY);
+        } else if account.view(GOVERNANCE_ADDRESS, &IGovernance::protocolVersionCall {}).await?.version == 1 {
+            print_field("warning", COPIED_CLAIMS);
+        }
     }
     if args.no_check {
         if description.contains(COMMAND_TERM) {

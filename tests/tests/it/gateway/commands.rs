@@ -9,7 +9,7 @@ use pervade_tests::gateway::{
     GatewayProcess, allow, command_faults, gateway_key, mqtt_responder, now_ms, printed_id, wait_until,
 };
 use pervade_tests::{
-    harness::{NodeOptions, RunningNode, dev_account},
+    harness::{NodeOptions, RunningNode, dev_account, run_command},
     journey::request,
 };
 use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
@@ -412,6 +412,23 @@ async fn limits_of_the_guarantees_are_shown_for_a_fleet_and_without_a_connection
     std::fs::write(&preset, json!({ "dataTopics": ["up/<DEVICE>"], "actions": actions }).to_string())?;
     let add = "fleet add urn:x:{{NAME}} --mqtt BROKER/up/{{NAME}} --no-check";
     let added = testbed.run(&format!("{add} --commands {}", preset.display()))?;
-    assert!(["it is slow", "overtaken", "not checked"].iter().all(|warning| added.contains(warning)), "{added}");
+    assert!(["it is slow", "overtaken", "not checked", "snapshot"].iter().all(|warning| added.contains(warning)), "{added}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owner_of_several_gateways_is_warned_of_copied_claims_only_in_version_1() -> eyre::Result<()> {
+    for version in ["1", "2"] {
+        let dir = tempfile::tempdir()?;
+        let node = RunningNode::start(&NodeOptions::dev(dir.path()).arg("--dev.protocol-version").arg(version)).await?;
+        let ([first, second], rpc) = ([0, 1].map(|index| gateway_key(index).address()), node.rpc.url());
+        let line = format!(
+            "thing add urn:x:plug --mqtt mqtt://a.test/tele/plug/SENSOR --commands tasmota --no-check \
+             --gateway {first} --gateway {second} --rpc {rpc}"
+        );
+        let added = run_command(line.split(' '))?;
+        assert!(added.status.success() && !added.stdout.contains("snapshot"), "{}{}", added.stdout, added.stderr);
+        assert_eq!(added.stdout.contains("copying its claim"), version == "1", "{}", added.stdout);
+    }
     Ok(())
 }
