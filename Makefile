@@ -60,12 +60,12 @@ test-delivery: test-deps ## Check that messages reach the chain once and in orde
 test-agreements: deps ## Play random games against each party of an agreement: GAMES=100000 SEED=N
 	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements::
 
-COMMANDS ?= 50000
+COMMANDS ?= 100000
+COMMAND_CHECK = ulimit -n $$(ulimit -Hn) && $(TARGET_DIR)/release/gateway commands $(if $(SEED),--seed $(SEED))
 test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and three gateways and on version 1: COMMANDS=N SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
-	for setup in --gateways=1 --gateways=3 --protocol-version=1; do \
-	  $(TARGET_DIR)/release/gateway commands $$setup --count $(COMMANDS) --faults $$(($(COMMANDS) / 200)) $(if $(SEED),--seed $(SEED)) || exit; \
-	done
+	$(COMMAND_CHECK) --gateways 1,1,1,3,3,3 --devices 64 --count $(COMMANDS) --faults $$(($(COMMANDS) / 200))
+	$(COMMAND_CHECK) --gateways 1,3 --protocol-version 1 --count $$(($(COMMANDS) / 25)) --faults $$(($(COMMANDS) / 2500))
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(TEST_BIN)/pervade

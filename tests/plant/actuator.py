@@ -25,7 +25,7 @@ async def modbus():
     async def on_access(_function, _start, _address, _count, _registers, written):
         is_refused = written and not execute(written[0])
         if written and is_mute():
-            await asyncio.sleep(3)
+            await asyncio.sleep(9)
         return ExcCodes.ILLEGAL_VALUE if is_refused else None
 
     device = SimDevice(1, [SimData(0, values=[0], datatype=DataType.REGISTERS)], action=on_access)

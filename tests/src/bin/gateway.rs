@@ -1,5 +1,6 @@
 //! Runs the end-to-end gateway scenarios against real nodes, brokers and servers. See `pervade_tests::gateway`.
 use clap::{Parser, Subcommand};
+use eyre::WrapErr;
 use pervade_tests::gateway::{
     BrokerProtocol, CommandOptions, FleetOptions, ThroughputOptions, archive, asset_tracking, cellar, command_faults,
     encounter, fleet, hostile_callbacks, intermittent_delivery, manufacturing, shipping_cost, throughput,
@@ -44,8 +45,8 @@ enum Scenario {
 
 #[tokio::main]
 async fn main() -> eyre::Result<()> {
-    let dir = tempfile::Builder::new().prefix("pervade-gateway-").tempdir()?;
-    let dir = dir.path();
+    let temporary = tempfile::Builder::new().prefix("pervade-gateway-").tempdir()?;
+    let dir = temporary.path();
     match Args::parse().scenario {
         Scenario::Cellar => println!("{}", cellar(dir).await?),
         Scenario::Shipping => println!("{}", shipping_cost(dir).await?),
@@ -59,7 +60,10 @@ async fn main() -> eyre::Result<()> {
         Scenario::Tracking => println!("{}", asset_tracking(dir).await?),
         Scenario::Manufacturing => println!("{}", manufacturing(dir).await?),
         Scenario::Archive => println!("{}", archive(dir).await?),
-        Scenario::Commands(options) => println!("{:?}", command_faults(dir, &options).await?),
+        Scenario::Commands(options) => {
+            let report = command_faults(dir, &options).await;
+            println!("{}", report.wrap_err_with(|| format!("the logs are in {}", temporary.keep().display()))?);
+        }
         Scenario::Hostile => println!("{}", hostile_callbacks(dir).await?),
         Scenario::Fleet(options) => println!("{}", fleet(dir, options).await?),
         Scenario::Throughput(options) => println!("{}", throughput(dir, options).await?),

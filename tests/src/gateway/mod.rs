@@ -39,7 +39,8 @@ pub use cli_testbed::{AlarmProbe, CliTestbed, printed_id, wait_until};
 pub use client::{AccountClient, proved_slot};
 pub use coap_server::CoapServer;
 pub use commands::{
-    Actuator, ActuatorProtocol, CommandOptions, CommandSite, ContractOutcome, command_faults, mqtt_responder,
+    Actuator, ActuatorProtocol, CommandOptions, CommandReport, CommandSite, ContractOutcome, command_faults,
+    mqtt_responder,
 };
 pub use delivery::{DeliveryReport, intermittent_delivery};
 pub use device::{SimulatedDevice, now_ms};

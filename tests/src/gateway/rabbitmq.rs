@@ -121,6 +121,8 @@ fn run(dir: &Path, port: u16, epmd_port: u16) -> eyre::Result<Child> {
         .env("RABBITMQ_ENABLED_PLUGINS_FILE", dir.join("enabled_plugins"))
         .env("RABBITMQ_MNESIA_BASE", dir.join("data"))
         .env("RABBITMQ_LOG_BASE", dir.join("log"))
+        // Erlang's schedulers would otherwise spin while they wait.
+        .env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "+sbwt none +sbwtdcpu none +sbwtdio none")
         // This makes the startup script `exec` the broker, so that there is only one process to kill.
         .env("RUNNING_UNDER_SYSTEMD", "true")
         .stdin(Stdio::null())

@@ -56,7 +56,7 @@ impl ActuatorProtocol {
         let form = match self {
             Self::Amqp => json!({ "href": href(""), "amqv:queue": name, "amqv:reply": true }),
             Self::Modbus => {
-                json!({ "href": href("1/0"), "modv:entity": "HoldingRegister", "modv:type": "xsd:unsignedShort", "modv:zeroBasedAddressing": true })
+                json!({ "href": href("1/0"), "modv:entity": "HoldingRegister", "modv:type": "xsd:unsignedShort", "modv:zeroBasedAddressing": true, "modv:timeout": 8_000 })
             }
             Self::Opcua => json!({ "href": href("?id=ns=2;s=level") }),
             _ => json!({ "href": href(name) }),

@@ -1,11 +1,10 @@
 //! Compares what one device has received with what the contract was told. It uses no code of the gateway.
+use crate::gateway::now_ms;
 use eyre::ensure;
 use std::collections::BTreeMap;
 
 /// The time by which a receipt may follow the start of the deadline's second. Brokers count in whole seconds too.
 const ROUNDING_MS: u64 = 2_000;
-/// The time after a repair within which devices and gateways have reconnected.
-const RECOVERY_MS: u64 = 2_000;
 
 /// The enum `CommandOutcome` of `ThingClient.sol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +42,15 @@ pub(super) struct Issued {
     pub(super) outcome: Option<ContractOutcome>,
 }
 
+impl Issued {
+    /// Notes an outcome on chain, which must never change.
+    pub(super) fn end(&mut self, outcome: ContractOutcome) -> eyre::Result<()> {
+        ensure!(*self.outcome.get_or_insert(outcome) == outcome, "false outcome: {outcome:?} after {self:?}");
+        self.open_ms[1] = self.open_ms[1].min(now_ms());
+        Ok(())
+    }
+}
+
 /// A command that a device has received.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Receipt {
@@ -73,16 +81,5 @@ pub(super) fn check(issued: &[Issued], receipts: &[Receipt]) -> eyre::Result<()>
         ensure!(is_true, "false outcome: {command:?}, received at {times:?}");
     }
     ensure!(times.is_empty(), "commands that nobody issued: {times:?}");
-    Ok(())
-}
-
-/// Checks that only commands that were open during a fault have an indefinite outcome.
-pub(super) fn check_explained(issued: &[Issued], faults_ms: &[[u64; 2]]) -> eyre::Result<()> {
-    for command in issued {
-        let is_definite = !matches!(command.outcome, Some(ContractOutcome::Unknown | ContractOutcome::HandedOver));
-        let overlaps =
-            |[start, end]: &[u64; 2]| *start <= command.open_ms[1] && command.open_ms[0] <= end + RECOVERY_MS;
-        ensure!(is_definite || faults_ms.iter().any(overlaps), "no fault explains {command:?}");
-    }
     Ok(())
 }

@@ -2,25 +2,33 @@
 //! checker compares what the devices have received with what the contract was told.
 mod actuator;
 mod checker;
+mod faults;
+mod in_flight;
 mod site;
 
 pub use actuator::{Actuator, ActuatorProtocol, mqtt_responder};
 pub use checker::ContractOutcome;
 pub use site::CommandSite;
 
-use crate::gateway::now_ms;
-use eyre::ensure;
+use eyre::WrapErr;
+use in_flight::{Fault, FaultKind};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    path::Path,
+    time::{Duration, Instant},
+};
+use tokio::{runtime::Handle, task::JoinSet};
 
-/// The number of single commands that are issued at once.
+/// The number of single commands in a round. Half of them go to one device.
 const ROUND: usize = 10;
 /// The number of open commands at which a device gets no more, so that a stalled one holds up no other.
-const OPEN_MAX: usize = 24;
-/// The time for which a gateway stays away so that another takes over.
-const FAILOVER: Duration = Duration::from_secs(6);
-/// The longest other fault in milliseconds. A pause must stay within the bound that the guarantees assume.
-const FAULT_MS_MAX: u64 = 1_500;
+const OPEN_MAX: usize = 3;
+/// The time without an outcome after which the next round starts, although most of the previous one is still open.
+const STALL_TIME: Duration = Duration::from_secs(3);
+/// The lifetime of a command in seconds, which outlasts several takeovers.
+const LIFETIME_SECONDS: u64 = 600;
 
 /// The options of the commands scenario.
 #[derive(Debug, Clone, clap::Args)]
@@ -31,9 +39,9 @@ pub struct CommandOptions {
     /// Number of faults
     #[arg(long, default_value_t = 20)]
     pub faults: usize,
-    /// Number of gateways
-    #[arg(long, default_value_t = 1)]
-    pub gateways: u32,
+    /// Number of gateways of each site. The sites are independent, run at once, and share the commands and faults
+    #[arg(long, value_delimiter = ',', default_value = "1")]
+    pub gateways: Vec<u32>,
     /// Protocol version of the chain. Version 1 has no fleet commands
     #[arg(long, default_value_t = 2)]
     pub protocol_version: u16,
@@ -43,117 +51,148 @@ pub struct CommandOptions {
     /// Protocols of the devices
     #[arg(long, value_enum, value_delimiter = ',', default_value = "mqtt,amqp,http,coap,modbus,opcua")]
     pub protocols: Vec<ActuatorProtocol>,
-    /// Lifetime of a command, in seconds
-    #[arg(long, default_value_t = 90)]
-    pub seconds: u64,
-    /// Seed that decides the commands and the faults
+    /// Seed that decides the commands and the faults. Each further site uses the next one
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }
 
-/// Runs the scenario, and returns the number of commands with each outcome.
+/// The outcomes of the commands scenario.
+#[derive(Debug, Default)]
+pub struct CommandReport {
+    /// The number of commands with each outcome.
+    pub outcomes: BTreeMap<ContractOutcome, usize>,
+    /// The effects for each number of gateways and kind of fault.
+    effects: BTreeMap<(u32, FaultKind), FaultEffects>,
+}
+
+#[derive(Debug, Default)]
+struct FaultEffects {
+    faults: usize,
+    outcomes: BTreeMap<ContractOutcome, usize>,
+}
+
+impl fmt::Display for CommandReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "gateways  fault              count  unknown  handed over  not sent")?;
+        for ((gateways, kind), FaultEffects { faults, outcomes }) in &self.effects {
+            let [unknown, handed, unsent] =
+                [ContractOutcome::Unknown, ContractOutcome::HandedOver, ContractOutcome::NotSent]
+                    .map(|outcome| outcomes.get(&outcome).copied().unwrap_or_default());
+            let kind = format!("{kind:?}");
+            writeln!(f, "{gateways:>8}  {kind:<17}  {faults:>5}  {unknown:>7}  {handed:>11}  {unsent:>8}")?;
+        }
+        let faults: usize = self.effects.values().map(|effects| effects.faults).sum();
+        write!(f, "{} commands, {faults} faults: {:?}", self.outcomes.values().sum::<usize>(), self.outcomes)
+    }
+}
+
+/// The checked history of one site.
+struct SiteHistory {
+    gateways: u32,
+    outcomes: Vec<ContractOutcome>,
+    faults: Vec<Fault>,
+    causes: Vec<(FaultKind, ContractOutcome)>,
+}
+
+/// Runs the scenario. It needs a multi-threaded runtime.
 ///
 /// # Errors
-/// Returns an error if a command was out of order, repeated, late or misreported, or if more commands have an
-/// indefinite outcome than the faults explain.
-pub async fn command_faults(dir: &Path, options: &CommandOptions) -> eyre::Result<BTreeMap<ContractOutcome, usize>> {
-    println!("seed {}", options.seed);
-    let mut rng = StdRng::seed_from_u64(options.seed);
+/// Returns an error if a command was out of order, repeated, late or misreported, or if it has failed although it was
+/// not in flight during a fault.
+pub async fn command_faults(dir: &Path, options: &CommandOptions) -> eyre::Result<CommandReport> {
+    let (mut sites, mut report) = (JoinSet::new(), CommandReport::default());
+    for (seed, gateways) in (options.seed..).zip(options.gateways.clone()) {
+        let [count, faults] = [options.count, options.faults].map(|all| all.div_ceil(options.gateways.len()));
+        let (dir, share) = (dir.join(seed.to_string()), CommandOptions { count, faults, seed, ..options.clone() });
+        println!("seed {seed}: {gateways} gateways");
+        // Faults block their thread, which must not prolong a pause at another site.
+        sites.spawn_blocking(move || {
+            let history = Handle::current().block_on(Box::pin(run_site(&dir, &share, gateways)));
+            history.inspect_err(|error| eprintln!("seed {seed}: {error:#}"))
+        });
+    }
+    for history in sites.join_all().await {
+        let SiteHistory { gateways, outcomes, faults, causes } = history?;
+        outcomes.into_iter().for_each(|outcome| *report.outcomes.entry(outcome).or_default() += 1);
+        faults.iter().for_each(|fault| report.effects.entry((gateways, fault.kind)).or_default().faults += 1);
+        for (kind, outcome) in causes {
+            *report.effects.entry((gateways, kind)).or_default().outcomes.entry(outcome).or_default() += 1;
+        }
+    }
+    Ok(report)
+}
+
+async fn run_site(dir: &Path, options: &CommandOptions, gateways: u32) -> eyre::Result<SiteHistory> {
+    let (mut rng, started) = (StdRng::seed_from_u64(options.seed), Instant::now());
     let copies = |protocol: &ActuatorProtocol| match protocol {
         ActuatorProtocol::Modbus | ActuatorProtocol::Opcua => vec![*protocol; options.devices.min(2)],
         _ => vec![*protocol; options.devices],
     };
     let protocols: Vec<_> = options.protocols.iter().flat_map(copies).collect();
-    let mut site = CommandSite::start(dir, &protocols, options.gateways, options.protocol_version).await?;
+    let mut site = CommandSite::start(dir, &protocols, gateways, options.protocol_version).await?;
     for actuator in &mut site.actuators {
         actuator.wake().await?;
     }
-    let (mut faults_ms, mut affected) = (Vec::new(), 0);
-    while site.issued.len() < options.count || faults_ms.len() < options.faults {
-        issue_round(&mut site, options, &mut rng).await?;
-        if faults_ms.len() < options.faults.min(options.faults * site.issued.len() / options.count.max(1)) {
-            let start_ms = now_ms();
-            affected += inject(&mut site, faults_ms.len(), &mut rng).await?;
-            faults_ms.push([start_ms, now_ms()]);
+    // A fault waits until commands flow again, because it would test nothing while the gateway holds them back.
+    let (mut faults, mut is_flowing) = (Vec::new(), false);
+    while site.issued.len() < options.count || faults.len() < options.faults {
+        let first = site.issued.len();
+        let device = issue_round(&mut site, &options.protocols, &mut rng).await?;
+        let due = options.faults.min(options.faults * site.issued.len() / options.count.max(1));
+        if is_flowing && faults.len() < due {
+            let fault = faults::inject(&mut site, faults.len(), device, &mut rng).await?;
+            let (seconds, commands) = (started.elapsed().as_secs(), site.issued.len());
+            println!("seed {}: {seconds} s, {commands} commands, {:?}", options.seed, fault.kind);
+            faults.push(fault);
+            is_flowing = false;
+        } else {
+            is_flowing = wait_for_round(&mut site, first).await?;
         }
     }
-    let (mut counts, faults) = (BTreeMap::new(), faults_ms.len());
-    site.check().await?.into_iter().for_each(|outcome| *counts.entry(outcome).or_default() += 1);
-    checker::check_explained(&site.issued, &faults_ms)?;
-    let indefinite = [ContractOutcome::Unknown, ContractOutcome::HandedOver]
-        .iter()
-        .filter_map(|outcome| counts.get(outcome))
-        .sum::<usize>();
-    let is_explained = indefinite <= affected && (faults > 0 || !counts.contains_key(&ContractOutcome::NotSent));
-    ensure!(is_explained, "{faults} faults do not explain {counts:?}\n{}", site.gateways[0].log());
-    Ok(counts)
+    // Without a newer command, one that has lost its reply or its gateway would wait for its deadline.
+    let busy = site.open_commands().into_iter().enumerate().filter(|(_, open)| *open > 0);
+    site.issue(&Vec::from_iter(busy.map(|(device, _)| (device, "dispense"))), LIFETIME_SECONDS).await?;
+    let (outcomes, mut causes) = (site.check().await?, Vec::new());
+    for (device, actuator) in site.actuators.iter().enumerate() {
+        let own: Vec<_> = faults.iter().filter(|fault| fault.devices.contains(&device)).collect();
+        let explained = in_flight::explain(&site.issued_to(device), &actuator.receipts(), &own, gateways);
+        causes.extend(explained.wrap_err_with(|| format!("over {:?}", actuator.protocol))?);
+    }
+    Ok(SiteHistory { gateways, outcomes, faults, causes })
 }
 
-/// Issues single commands and a fleet command, to the devices that have room for them.
-async fn issue_round(site: &mut CommandSite, options: &CommandOptions, rng: &mut StdRng) -> eyre::Result<()> {
-    site.drain(OPEN_MAX).await?;
+/// Waits until half of the commands from the index `first` on have ended, or all commands stall. Returns whether any
+/// of the former has ended.
+async fn wait_for_round(site: &mut CommandSite, first: usize) -> eyre::Result<bool> {
+    let ended = |site: &CommandSite| site.issued[first..].iter().filter(|command| command.outcome.is_some()).count();
+    loop {
+        let (before, limit) = (site.open_commands(), Instant::now() + STALL_TIME);
+        let is_half_done = |site: &CommandSite| 2 * ended(site) >= site.issued.len() - first;
+        site.collect_until(|site| is_half_done(site) || Instant::now() >= limit).await?;
+        if is_half_done(site) || site.open_commands() == before {
+            return Ok(ended(site) > 0);
+        }
+    }
+}
+
+/// Issues single commands and commands a fleet, as far as the devices have capacity. Returns the busiest device.
+async fn issue_round(site: &mut CommandSite, protocols: &[ActuatorProtocol], rng: &mut StdRng) -> eyre::Result<usize> {
+    // A busy machine must slow down the workload. Commands behind another always proceed, because they make it yield.
+    let has_capacity = |site: &CommandSite| {
+        let open = site.open_commands();
+        let queued: usize = open.iter().map(|open| open.saturating_sub(1)).sum();
+        queued < open.len() / 2 + ROUND && open.iter().any(|open| *open < OPEN_MAX)
+    };
+    site.collect_until(has_capacity).await?;
     let open = site.open_commands();
-    let mut ready: Vec<_> = (0..open.len()).filter(|device| open[*device] < OPEN_MAX).collect();
-    let mut choose = || (*ready.choose(rng).unwrap(), if rng.random() { "level" } else { "dispense" });
-    let (commands, (member, affordance)) = ([(); ROUND].map(|()| choose()), choose());
-    site.issue(&commands, options.seconds).await?;
-    if options.protocol_version > 1 {
-        ready.retain(|device| site.actuators[*device].protocol == site.actuators[member].protocol);
-        site.issue_fleet(&ready, affordance, options.seconds).await?;
-    }
-    Ok(())
-}
-
-/// Injects a fault while commands are in flight, and repairs it. The kinds take turns. Returns the number of commands
-/// that may lose their outcome, which is normally the one that each device has in flight.
-async fn inject(site: &mut CommandSite, number: usize, rng: &mut StdRng) -> eyre::Result<usize> {
-    tokio::time::sleep(Duration::from_millis(rng.random_range(0..100))).await;
-    let (index, actuator) = (rng.random_range(0..site.gateways.len()), rng.random_range(0..site.actuators.len()));
-    let (gateway, actuator) = (&mut site.gateways[index], &mut site.actuators[actuator]);
-    let outage = tokio::time::sleep(Duration::from_millis(rng.random_range(0..=FAULT_MS_MAX)));
-    match number % 9 {
-        0 => {
-            gateway.kill()?;
-            site.copy_journal(index, "journal", "backup")?;
-            outage.await;
-            site.gateways[index].restart().await?;
-        }
-        1 => {
-            actuator.sleep().await;
-            outage.await;
-            actuator.wake().await?;
-        }
-        2 => {
-            actuator.set_mute(true);
-            outage.await;
-            actuator.set_mute(false);
-        }
-        3 => site.mosquitto.restart()?,
-        6 => {
-            gateway.kill()?;
-            tokio::time::sleep(FAILOVER).await;
-            gateway.restart().await?;
-        }
-        7 => {
-            gateway.kill()?;
-            site.copy_journal(index, "backup", "journal")?;
-            site.gateways[index].restart().await?;
-            return Ok(site.open_commands().iter().sum::<usize>() + site.actuators.len() + ROUND);
-        }
-        8 => {
-            let Some(broker) = &mut site.rabbitmq else { return Ok(0) };
-            broker.restart().await?;
-            for actuator in site.actuators.iter_mut().filter(|actuator| actuator.protocol == ActuatorProtocol::Amqp) {
-                actuator.sleep().await;
-                actuator.wake().await?;
-            }
-        }
-        kind => {
-            let pid = if kind == 4 { gateway.pid() } else { site.node.pid() }.to_string();
-            Command::new("kill").args(["-STOP", &pid]).status()?;
-            outage.await;
-            Command::new("kill").args(["-CONT", &pid]).status()?;
-        }
-    }
-    Ok(site.actuators.len())
+    let ready = |protocol: &ActuatorProtocol| Vec::from_iter(site.devices(*protocol).filter(|at| open[*at] < OPEN_MAX));
+    let fleets: Vec<_> = protocols.iter().map(ready).filter(|fleet| !fleet.is_empty()).collect();
+    let affordance = |rng: &mut StdRng| if rng.random() { "level" } else { "dispense" };
+    let mut devices = [(); ROUND].map(|()| *fleets.choose(rng).unwrap().choose(rng).unwrap());
+    let busiest = devices[0];
+    devices[..ROUND / 2].fill(busiest);
+    site.issue(&devices.map(|device| (device, affordance(rng))), LIFETIME_SECONDS).await?;
+    let fleet = fleets.choose_weighted(rng, Vec::len)?;
+    site.issue_to_all(fleet, affordance(rng)).await?;
+    Ok(busiest)
 }

@@ -1,22 +1,24 @@
 //! A node, gateways, brokers and actuators, with a contract that commands them.
 use super::{
+    LIFETIME_SECONDS,
     actuator::{Actuator, ActuatorProtocol, HOST},
     checker::{self, ContractOutcome, Issued},
 };
 use crate::{
     gateway::{
         AccountClient, GatewayProcess, Mosquitto, RabbitMq, allow, allow_rule, gateway_key, large_budget, now_ms,
-        testbed::ether,
+        testbed::ether, wait_until,
     },
     harness::{NodeOptions, RunningNode, dev_account, free_ports, parse_quantity},
     journey::request,
 };
-use alloy_primitives::{Address, B256, U64, U256};
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use alloy_sol_types::SolEvent;
 use clap::ValueEnum;
 use eyre::{WrapErr, ensure};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IFleetCommands,
+    IFleetCommands::{self, DevicesUpdated},
     IThings::{self, Operation},
     fleet::instance_name,
     thing_name,
@@ -51,6 +53,7 @@ pub struct CommandSite {
     /// The commands of each request that has not ended, as indexes of `issued`.
     open: BTreeMap<u64, Range<usize>>,
     requests: u64,
+    version: u16,
     options: NodeOptions,
     dir: PathBuf,
     owner: AccountClient,
@@ -150,7 +153,7 @@ impl CommandSite {
             }
         }
         let (last_values, issued) = (vec![0; things.len()], Vec::new());
-        Ok(Self {
+        let site = Self {
             actuators,
             gateways,
             mosquitto,
@@ -159,6 +162,7 @@ impl CommandSite {
             rabbitmq,
             open: BTreeMap::new(),
             requests: 0,
+            version,
             options,
             dir: dir.to_owned(),
             owner,
@@ -166,7 +170,34 @@ impl CommandSite {
             things,
             last_values,
             next_block: 0,
-        })
+        };
+        site.wait_for_gateways().await?;
+        Ok(site)
+    }
+
+    /// Waits until every gateway has listed the open commands. A new or restored journal gives up on those.
+    pub(super) async fn wait_for_gateways(&self) -> eyre::Result<()> {
+        for gateway in &self.gateways {
+            wait_until("the gateway's first block", async || Ok(gateway.status().await?["head"].as_u64() > Some(0)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn devices(&self, protocol: ActuatorProtocol) -> impl Iterator<Item = usize> {
+        (0..self.actuators.len()).filter(move |device| self.actuators[*device].protocol == protocol)
+    }
+
+    pub(super) fn issued_to(&self, device: usize) -> Vec<Issued> {
+        self.issued.iter().filter(|command| command.device == device).copied().collect()
+    }
+
+    /// Commands devices with the same protocol, with one request if the chain has fleet commands.
+    pub(super) async fn issue_to_all(&mut self, devices: &[usize], affordance: &str) -> eyre::Result<()> {
+        if self.version > 1 {
+            return self.issue_fleet(devices, affordance, LIFETIME_SECONDS).await;
+        }
+        self.issue(&Vec::from_iter(devices.iter().map(|device| (*device, affordance))), LIFETIME_SECONDS).await
     }
 
     /// Issues commands, each given as a device and an affordance. The values count from 1 for each device.
@@ -222,18 +253,30 @@ impl CommandSite {
         }
     }
 
-    /// Returns the number of each device's commands whose request has not ended.
+    /// Returns the number of each device's commands that have no outcome.
     pub(super) fn open_commands(&self) -> Vec<usize> {
         let mut counts = vec![0; self.things.len()];
-        self.open.values().cloned().flatten().for_each(|index| counts[self.issued[index].device] += 1);
+        let commands = self.open.values().flat_map(|range| &self.issued[range.clone()]);
+        commands.filter(|command| command.outcome.is_none()).for_each(|command| counts[command.device] += 1);
         counts
     }
 
-    /// Collects outcomes until some device has fewer than `limit` open commands, or until no command is open.
-    pub(super) async fn drain(&mut self, limit: usize) -> eyre::Result<()> {
+    /// Collects outcomes until `is_done` holds, or until no command is open.
+    pub(super) async fn collect_until(&mut self, is_done: impl Fn(&Self) -> bool) -> eyre::Result<()> {
         loop {
             let head: u64 = parse_quantity(&self.owner.rpc.call("eth_blockNumber", json!([])).await?)?.to();
-            let filter = json!({ "address": self.contract, "fromBlock": U64::from(self.next_block), "toBlock": U64::from(head) });
+            let (from, to) = (U64::from(self.next_block), U64::from(head));
+            let filter = json!({ "topics": [DevicesUpdated::SIGNATURE_HASH], "fromBlock": from, "toBlock": to });
+            for log in self.owner.rpc.call("eth_getLogs", json!([filter])).await?.as_array().into_iter().flatten() {
+                let (topics, data): (Vec<B256>, Bytes) = serde_json::from_value(json!([log["topics"], log["data"]]))?;
+                let event = DevicesUpdated::decode_raw_log(topics, &data)?;
+                let Some(range) = self.open.get(&event.requestId.to::<u64>()) else { continue };
+                for update in event.updates {
+                    let Some(outcome) = (update.status as usize).checked_sub(2) else { continue };
+                    self.issued[range.start + usize::from(update.index)].end(ContractOutcome::ALL[outcome])?;
+                }
+            }
+            let filter = json!({ "address": self.contract, "fromBlock": from, "toBlock": to });
             for log in self.owner.rpc.call("eth_getLogs", json!([filter])).await?.as_array().into_iter().flatten() {
                 let (id, outcome): (U256, U256) = serde_json::from_value(json!([log["topics"][1], log["data"]]))?;
                 self.end(id, ContractOutcome::ALL[outcome.to::<usize>()]).await?;
@@ -241,10 +284,10 @@ impl CommandSite {
             self.next_block = head;
             let Some(oldest) = self.open.values().next().map(|range| self.issued[range.start]) else { return Ok(()) };
             ensure!(now_ms() / 1_000 < oldest.deadline + GRACE_SECONDS, "no outcome: {oldest:?}");
-            if self.open_commands().iter().any(|open| *open < limit) {
+            if is_done(self) {
                 return Ok(());
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
@@ -258,7 +301,7 @@ impl CommandSite {
             ensure!(is_shared || overall == ContractOutcome::Unknown, "false outcome: {overall:?} for {outcomes:?}");
         }
         for (command, outcome) in self.issued[range].iter_mut().zip(outcomes) {
-            (command.outcome, command.open_ms[1]) = (Some(outcome), now_ms());
+            command.end(outcome)?;
         }
         Ok(())
     }
@@ -294,10 +337,10 @@ impl CommandSite {
     /// # Errors
     /// Returns the first command that was out of order, repeated, late or misreported.
     pub async fn check(&mut self) -> eyre::Result<Vec<ContractOutcome>> {
-        self.drain(0).await?;
+        self.collect_until(|_| false).await?;
         for (index, actuator) in self.actuators.iter().enumerate() {
-            let issued: Vec<_> = self.issued.iter().filter(|command| command.device == index).copied().collect();
-            checker::check(&issued, &actuator.receipts()).wrap_err_with(|| format!("over {:?}", actuator.protocol))?;
+            checker::check(&self.issued_to(index), &actuator.receipts())
+                .wrap_err_with(|| format!("over {:?}", actuator.protocol))?;
         }
         Ok(self.issued.iter().filter_map(|command| command.outcome).collect())
     }

@@ -249,38 +249,36 @@ async fn run(
     gateways: u32,
     count: usize,
     faults: usize,
-    seconds: u64,
 ) -> eyre::Result<()> {
     let options = CommandOptions {
         count,
         faults,
-        gateways,
+        gateways: vec![gateways],
         protocol_version,
         devices: 2,
         protocols: protocols.to_vec(),
-        seconds,
         seed: 1,
     };
-    let counts = command_faults(tempfile::tempdir()?.path(), &options).await?;
-    println!("{counts:?}");
-    assert!(counts.contains_key(&Confirmed));
+    let report = command_faults(tempfile::tempdir()?.path(), &options).await?;
+    println!("{report}");
+    assert!(report.outcomes.contains_key(&Confirmed));
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_gateways_confirm_every_command_that_is_not_replaced_or_refused() -> eyre::Result<()> {
-    run(&[Mqtt, Http, Coap], 2, 2, 40, 0, LONG).await
+    run(&[Mqtt, Http, Coap], 2, 2, 40, 0).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guarantees_hold_under_faults_in_both_protocol_versions() -> eyre::Result<()> {
-    let on_version = |version| Box::pin(run(&[Mqtt, Http, Coap], version, 1, 60, 6, 20));
+    let on_version = |version| Box::pin(run(&[Mqtt, Http, Coap], version, 1, 60, 6));
     tokio::try_join!(on_version(1), on_version(2)).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_guarantees_hold_for_all_bindings_and_three_gateways() -> eyre::Result<()> {
-    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 2, 3, 300, 12, 90).await
+    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 2, 3, 300, 12).await
 }
 
 /// Responds like each platform's documentation. A message about something else precedes the decisive one.
@@ -412,7 +410,10 @@ async fn limits_of_the_guarantees_are_shown_for_a_fleet_and_without_a_connection
     std::fs::write(&preset, json!({ "dataTopics": ["up/<DEVICE>"], "actions": actions }).to_string())?;
     let add = "fleet add urn:x:{{NAME}} --mqtt BROKER/up/{{NAME}} --no-check";
     let added = testbed.run(&format!("{add} --commands {}", preset.display()))?;
-    assert!(["it is slow", "overtaken", "not checked", "snapshot"].iter().all(|warning| added.contains(warning)), "{added}");
+    assert!(
+        ["it is slow", "overtaken", "not checked", "snapshot"].iter().all(|warning| added.contains(warning)),
+        "{added}"
+    );
     Ok(())
 }
 
