@@ -387,3 +387,14 @@ async fn uses_configured_client_id_prefix() {
     let failure = read(&gateway(broker.port, &section(1)), &door).await.unwrap_err();
     assert_eq!(failure.code, FailureCode::RejectedByThing, "{failure}");
 }
+
+#[tokio::test]
+async fn command_that_the_broker_denies_fails() {
+    let rules = tempfile::NamedTempFile::new().unwrap();
+    fs::write(rules.path(), "topic readwrite lamp\ntopic read valve\n").unwrap();
+    let broker = Broker::new(&format!("allow_anonymous true\nacl_file {}", rules.path().display()));
+    let gateway = gateway(broker.port, "");
+    with_retries(|| async { write(&gateway, &at(broker.port, "lamp", RETAIN), "1").await }).await.unwrap();
+    let failure = write(&gateway, &at(broker.port, "valve", RETAIN), "1").await.unwrap_err();
+    assert_eq!((failure.code, failure.transient), (FailureCode::RejectedByThing, false), "{failure}");
+}

@@ -121,7 +121,13 @@ fn write_replaces_only_the_same_setting_with_no_action_in_between() {
 #[test]
 fn nothing_is_sent_from_the_cutoff_or_the_end_of_the_lease() {
     let short = command_of(&ThingRequest { deadline: U64::from(60), ..write(1, "") });
-    for (command, end) in [(short, Duration::from_secs(55)), (Command { gateways: 2, ..action(1) }, COMMAND_LEASE)] {
+    // The last second is never used, because Mosquitto takes an expiry of 0 for none.
+    let shortest = command_of(&ThingRequest { deadline: U64::from(2), ..write(1, "") });
+    for (command, end) in [
+        (short, Duration::from_secs(55)),
+        (shortest, Duration::from_secs(1)),
+        (Command { gateways: 2, ..action(1) }, COMMAND_LEASE),
+    ] {
         for time in [end - MS, end] {
             let mut fixture = Fixture::new(&[command]);
             fixture.0.claimed(FIRST, Some(fixture.1), fixture.1);
