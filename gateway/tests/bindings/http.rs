@@ -3,10 +3,7 @@ use crate::fixtures::{
     KEY, MockResolver, QUICK, SERVES, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
 };
 use pervade_gateway::{FailureCode, limits};
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::{fs, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
@@ -198,6 +195,12 @@ async fn closed_port_and_truncated_response_are_unreachable() {
 async fn stalled_server_fails_within_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = listener.local_addr().unwrap().port();
+    // Both slow servers would finish within the default timeout, so only the configured one makes the reads fail.
+    tokio::spawn(async move {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        tokio::time::sleep(limits::ATTEMPT_TIMEOUT / 2).await;
+        let _ = socket.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n1").await;
+    });
     let (endless, _requests) = server("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nshort").await;
     // This server sends its body one byte at a time, too slowly to finish.
     let dripping = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -216,10 +219,8 @@ async fn stalled_server_fails_within_timeout() {
         [(silent, FailureCode::Timeout), (slow, FailureCode::Timeout), (endless, FailureCode::Unreachable)]
     {
         let gateway = bindings(&(QUICK.to_owned() + &config(port)), MockResolver::none());
-        let started = Instant::now();
         let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
         assert_eq!(failure.code, code, "{failure}");
-        assert!(started.elapsed() < limits::ATTEMPT_TIMEOUT / 2, "{:?}", started.elapsed());
     }
 }
 

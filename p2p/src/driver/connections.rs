@@ -16,7 +16,6 @@ use crate::{
     reputation::Offense,
     request::{PEERS, STATUS},
     status::{HandshakeResult, StatusResponse},
-    topic::Topic,
 };
 use bytes::Bytes;
 use libp2p::{
@@ -194,11 +193,8 @@ impl Driver {
     }
 
     pub(super) fn expire_handshakes(&mut self, now: Instant) {
-        let slow = |peer: &ConnectedPeer| {
-            let is_done = peer.status.is_some() && !peer.is_rejected && peer.topics.len() == Topic::ALL.len();
-            !is_done && now.saturating_duration_since(peer.since) >= limits::HANDSHAKE_TIMEOUT
-        };
-        let slow: Vec<_> = self.peers.iter().filter(|(_, peer)| slow(peer)).map(|(peer, _)| *peer).collect();
+        let slow: Vec<_> =
+            self.peers.iter().filter(|(_, peer)| peer.is_handshake_overdue(now)).map(|(peer, _)| *peer).collect();
         for peer in slow {
             debug!(%peer, "handshake timed out");
             self.disconnect(peer);

@@ -78,6 +78,12 @@ impl ConnectedPeer {
         first.map_or((Direction::Inbound, Multiaddr::empty()), |first| (first.direction, first.address.clone()))
     }
 
+    /// Returns whether the peer has failed to send an acceptable status and to subscribe to all topics in time.
+    pub(super) fn is_handshake_overdue(&self, now: Instant) -> bool {
+        let is_done = self.status.is_some() && !self.is_rejected && self.topics.len() == Topic::ALL.len();
+        !is_done && now.saturating_duration_since(self.since) >= limits::HANDSHAKE_TIMEOUT
+    }
+
     pub(super) fn ip(&self) -> Option<IpAddr> {
         ip_of(&self.endpoint().1)
     }
@@ -98,6 +104,13 @@ impl ConnectedPeer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn handshake_may_take_until_its_timeout() {
+        let peer = ConnectedPeer::new(Instant::now());
+        let limit = peer.since + limits::HANDSHAKE_TIMEOUT;
+        assert!(!peer.is_handshake_overdue(limit - Duration::from_millis(1)) && peer.is_handshake_overdue(limit));
+    }
 
     #[test]
     fn limits_request_and_gossip_bursts() {

@@ -135,11 +135,11 @@ async fn rejects_peer_from_another_chain_with_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_peer_that_never_subscribes() {
     let node = TestNode::start().await;
-    let (mut idle_peer, started) = (raw_peer(), Instant::now());
+    let mut idle_peer = raw_peer();
     assert_eq!(idle_peer.dial(&node.tcp()).await, RawOutcome::Connected);
     assert!(matches!(within("a response", idle_peer.handshake(&node.id())).await, RawOutcome::Response(_)));
+    assert_eq!(node.handle.counts().await.unwrap().peers, 1, "the peer is accepted at first");
     within("the connection closes", idle_peer.closed()).await;
-    assert!(started.elapsed() >= limits::HANDSHAKE_TIMEOUT, "the peer was disconnected before the timeout");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,17 +1,13 @@
 //! Tests with well-behaved nodes on the loopback interface.
-use crate::node::{TestNode, eventually, unreachable, within};
+use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, unreachable, within};
+use crate::raw_peer::{RawPeer, status};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
     BAN_SCORE, GossipVerdict, Multiaddr, NetworkError, NetworkEvent, Offense, PeerHead, Protocol, RequestError, Topic,
     limits,
 };
-use std::{
-    collections::BTreeSet,
-    fs,
-    future::pending,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, fs, future::pending, time::Duration};
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
@@ -353,15 +349,19 @@ async fn killed_and_restarted_peer_gossips_promptly() {
 
     let directory = tempfile::tempdir().unwrap();
     fs::copy(killed.directory.path().join("nodekey"), directory.path().join("nodekey")).unwrap();
-    let mut restarted = TestNode::start_in(directory, |config| config.trusted_peers = vec![address]).await;
+    let mut restarted = TestNode::start_in(directory, |_| {}).await;
     assert_eq!(restarted.id(), killed.id());
-    let started = Instant::now();
+    // This peer never subscribes, so it is dropped before a handshake timeout could repair the later connection.
+    let mut idle_peer = RawPeer::new(status(CHAIN_ID, GENESIS.0), "/meshsub/1.2.0");
+    idle_peer.dial(&restarted.tcp()).await;
+    within("a response", idle_peer.handshake(&restarted.id())).await;
+    restarted.handle.add_peer(address).await.unwrap();
     // The first message to arrive may still be from before the restart.
     while restarted.publish_until_received(Topic::Transactions, b"a transaction", &mut node).await.data[..]
         != *b"a transaction"
     {}
     node.publish_until_received(Topic::Consensus, b"a vote", &mut restarted).await;
-    assert!(started.elapsed() < Duration::from_secs(10), "it took {:?}", started.elapsed());
+    assert_eq!(restarted.handle.counts().await.unwrap().peers, 2, "gossip waited for the handshake timeout");
     runtime.shutdown_background();
 }
 

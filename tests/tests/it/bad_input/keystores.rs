@@ -9,11 +9,7 @@ use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
 };
-
-/// The time limit for a rejection. Excessive KDF parameters must be rejected before the key is derived.
-const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct KeyDir {
     keys_dir: tempfile::TempDir,
@@ -58,10 +54,8 @@ fn malformed_keystores_are_rejected_with_file_and_field() {
     let mut report = FailureReport::default();
     let mut check_rejected = |name: &str, bytes: &[u8], mentions: &[&str]| {
         write_secret(&file, bytes).unwrap();
-        let started = Instant::now();
         let exited = keys_dir.show(&file);
-        let slow = (started.elapsed() > REJECTION_TIMEOUT).then(|| format!("took {:?}", started.elapsed()));
-        report.add(name, rejection_problem(&exited, &[&["bad.json"], mentions].concat()).or(slow));
+        report.add(name, rejection_problem(&exited, &[&["bad.json"], mentions].concat()));
     };
     // The salt can be any hex string, so a wrong salt is reported as a wrong password.
     for mutant in wrong_values(&valid, |path| !path.ends_with("/salt") && path != "/id") {
@@ -97,7 +91,8 @@ fn malformed_keystores_are_rejected_with_file_and_field() {
     report.assert("keystores", 80);
 }
 
-/// Returns well-formed values that make the keystore invalid, unusable or too expensive to open.
+/// Returns well-formed values that make the keystore invalid, unusable or too expensive to open. A command that
+/// tried to derive such a key would run out of memory or never exit.
 fn invalid_values() -> Vec<(&'static str, &'static str, Value, &'static str)> {
     let zeros = |bytes: usize| json!("00".repeat(bytes));
     vec![

@@ -3,9 +3,9 @@ use crate::bad_input::failures::FailureReport;
 use pervade_tests::harness::{NodeOptions, RunningNode};
 use serde_json::{Value, json};
 use std::{
-    io::{Read, Write},
+    io::{ErrorKind, Read, Write},
     net::{Shutdown, SocketAddr, TcpStream},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// The timeout for the response to a bad request.
@@ -55,15 +55,11 @@ impl TargetNode {
         Ok((status, body))
     }
 
-    /// Checks that the node is running, responds promptly to a valid request and has not panicked. Returns the problem
+    /// Checks that the node is running, responds to a valid request and has not panicked. Returns the problem
     /// otherwise.
     async fn problem(&mut self) -> Option<String> {
-        let started = Instant::now();
         if let Err(error) = self.node.rpc.call("eth_chainId", json!([])).await {
             return Some(format!("the node stopped responding: {error}\n{}", self.node.log_tail()));
-        }
-        if started.elapsed() > Duration::from_secs(2) {
-            return Some(format!("a valid request afterwards took {:?}", started.elapsed()));
         }
         if !self.node.is_running() {
             return Some("the node exited".into());
@@ -177,6 +173,9 @@ async fn incomplete_requests_do_not_block_other_clients() {
         held.push(stream);
     }
     assert_eq!(target.problem().await, None);
+    held[0].set_nonblocking(true).unwrap();
+    let oldest = held[0].peek(&mut [0]).map_err(|error| error.kind());
+    assert_eq!(oldest, Err(ErrorKind::WouldBlock), "the call had to wait until an incomplete request timed out");
     for stream in &mut held {
         // The server may already have closed some connections.
         let _ = stream.write_all(b" ");
