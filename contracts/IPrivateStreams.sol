@@ -57,6 +57,7 @@ interface IPrivateStreams is IPrecompile {
     /// @param batches The number of batches. They are numbered from 1.
     /// @param lastCommitTime The block time of the last batch or heartbeat, or zero.
     /// @param maxDelaySeconds The longest time from the first message of a batch to its commitment.
+    /// @param maxLeadSeconds The most by which a batch ends later than 30 seconds after its commitment.
     /// @param retentionDays Zero if readings are kept until they are erased.
     /// @param tombstones The number of completed erasures.
     /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, measurements, challenges or erasures.
@@ -69,6 +70,7 @@ interface IPrivateStreams is IPrecompile {
         uint64 batches;
         uint64 lastCommitTime;
         uint64 maxDelaySeconds;
+        uint64 maxLeadSeconds;
         uint32 retentionDays;
         uint64 tombstones;
         uint64 revision;

@@ -22,7 +22,7 @@ pub const TOMBSTONES: u64 = 4;
 /// The offset of the gateways that have committed to a stream.
 pub const GATEWAYS: u64 = 5;
 
-const COUNTERS_BITS: [usize; 8] = [40, 40, 40, 40, 24, 24, 24, 24];
+const COUNTERS_BITS: [usize; 9] = [40, 36, 36, 36, 18, 24, 24, 24, 18];
 const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
 const TOMBSTONE_BITS: [usize; 4] = [32, 32, 64, 64];
 
@@ -96,12 +96,14 @@ pub struct Counters {
     pub retained_to_day: u32,
     /// The most days by which the last day of a batch follows its first. Erasing a day can reach that far.
     pub max_span_days: u32,
+    /// The most seconds by which a batch ends later than its block time plus `observed_ahead_ms_max`, rounded up.
+    pub max_lead_seconds: u64,
 }
 
 impl Counters {
     /// Decodes the word.
     pub fn from_word(word: U256) -> Self {
-        let [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span] =
+        let [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span, max_lead_seconds] =
             unpack(COUNTERS_BITS, word);
         let [retained_from_day, retained_to_day, max_span_days] = [from, to, span].map(narrow);
         Self {
@@ -113,6 +115,7 @@ impl Counters {
             retained_from_day,
             retained_to_day,
             max_span_days,
+            max_lead_seconds,
         }
     }
 
@@ -120,7 +123,10 @@ impl Counters {
     pub fn word(self) -> U256 {
         let Self { batches, last_commit_time, max_delay_seconds, tombstones, gateways, .. } = self;
         let [from, to, span] = [self.retained_from_day, self.retained_to_day, self.max_span_days].map(u64::from);
-        pack(COUNTERS_BITS, [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span])
+        pack(
+            COUNTERS_BITS,
+            [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span, self.max_lead_seconds],
+        )
     }
 }
 

@@ -17,10 +17,11 @@ impl Period {
         self.from_ms <= batch.last_ms && batch.first_ms < self.to_ms
     }
 
-    /// Returns whether every batch with this block time or an earlier one ends before the period. The chain rejects a
-    /// batch whose messages are further ahead of its block.
-    pub const fn is_after_block(&self, block_time: u64) -> bool {
-        block_time.saturating_mul(1_000).saturating_add(Rules::LATEST.limits.observed_ahead_ms_max) < self.from_ms
+    /// Returns whether every batch with this block time or an earlier one ends before the period, given the longest
+    /// lead of any batch of the stream so far.
+    pub const fn is_after_block(&self, block_time: u64, max_lead_seconds: u64) -> bool {
+        let last_ms = block_time.saturating_add(max_lead_seconds).saturating_mul(1_000);
+        last_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max) < self.from_ms
     }
 
     /// Returns whether every batch with this block time or a later one starts after the period, given the longest delay

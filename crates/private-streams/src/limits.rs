@@ -26,8 +26,6 @@ pub const PAGE_MESSAGES_MAX: usize = 10_000;
 /// The total size in bytes of payloads and signatures at which a page of results ends.
 pub const PAGE_BYTES_MAX: usize = 8 << 20;
 
-/// The most by which a reading can be dated after the arrival of its message. The chain commits no later time.
-pub const AHEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max;
 /// The milliseconds in an hour.
 pub const HOUR_MS: u64 = private::HOUR_MS;
 /// The milliseconds in a day, the unit of erasure.

@@ -2,8 +2,8 @@
 use super::{PrivateError, Result};
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, B256, keccak256};
-use pervade_chainspec::{ChainSpec, NodeId, Rules};
-use pervade_contracts::private::{BatchHeader, PrivateStream};
+use pervade_chainspec::{ChainSpec, NodeId};
+use pervade_contracts::private::{BatchHeader, Period, PrivateStream};
 use pervade_evm_ext::{
     governance::nodes_by_member,
     private::{self, PrivateState, Reader},
@@ -11,8 +11,10 @@ use pervade_evm_ext::{
 use pervade_private_streams::{Access, Definition, Scope, Store};
 use pervade_storage::{LogFilter, StateView, Storage};
 
-/// The number of seconds by which a batch's messages can be ahead of its block, rounded up.
-pub(super) const AHEAD_SECONDS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max.div_ceil(1_000) + 1;
+/// Returns whether a batch and all earlier ones of its stream end before a time in Unix seconds.
+pub(super) const fn all_end_before(batch: &BatchHeader, max_lead_seconds: u64, time: u64) -> bool {
+    Period { from_ms: time.saturating_mul(1_000), to_ms: u64::MAX }.is_after_block(batch.blockTime, max_lead_seconds)
+}
 
 /// The state after the latest block.
 pub(super) struct Head<'a> {

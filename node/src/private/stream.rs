@@ -2,7 +2,7 @@
 use super::{
     Result,
     backlog::Backlog,
-    chain::{AHEAD_SECONDS_MAX, Head, Members, access, registered_definition, scope},
+    chain::{Head, Members, access, all_end_before, registered_definition, scope},
     fetch::{Fetched, Job, Wanted},
     ranges::Ranges,
     wire::REQUEST_BATCHES_MAX,
@@ -286,7 +286,7 @@ impl FollowedStream {
                     let batch = context.head.batch(self.id, number)?;
                     self.examine(context, member, &batch)?;
                     // Block times never decrease, so all earlier batches also end before the first grant.
-                    if batch.blockTime.saturating_add(AHEAD_SECONDS_MAX) < from_time { first } else { number }
+                    if all_end_before(&batch, self.info.maxLeadSeconds, from_time) { first } else { number }
                 }
             };
             self.unscanned.pop();

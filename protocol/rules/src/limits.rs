@@ -191,6 +191,9 @@ parameters! {
         trigger_step_gas_max: u64,
         /// An upper bound on the gas for loading a trigger, including all that is reserved for it and its owner.
         trigger_load_gas_max: u64,
+        /// The most by which a private reading can be dated after its arrival, in milliseconds. It is the ten minutes
+        /// that gateways allow a signed time, plus the largest tolerance of a mapping.
+        private_lead_ms_max: Option<u64>,
         /// The maximum number of messages in a batch of a private stream.
         private_messages_max: Option<u32>,
         /// The maximum number of different gateways that ever commit a batch to one private stream.

@@ -61,7 +61,10 @@ pub(crate) fn bundle_page(
     let (count, delay) = (record.batches, record.maxDelaySeconds);
     let first = match request.from_batch {
         Some(first) => first.to::<u64>().max(1),
-        None => view.count_early(stream, count, |header| period.is_after_block(header.blockTime))? + 1,
+        None => {
+            view.count_early(stream, count, |header| period.is_after_block(header.blockTime, record.maxLeadSeconds))?
+                + 1
+        }
     };
     if first > count + 1 {
         return Err(RpcError::argument(0, format!("fromBatch: the stream has {count} batches in block {number}")));

@@ -86,7 +86,9 @@ impl PrivateView<'_> {
         if scan.batches.is_empty() || scan.times_ms.is_empty() {
             return Ok(Vec::new());
         }
-        let newest_ms = self.header(scan.selection.stream, *scan.batches.end())?.blockTime.saturating_mul(1_000);
+        let block_time = self.header(scan.selection.stream, *scan.batches.end())?.blockTime;
+        let lead = self.stream(scan.selection.stream)?.maxLeadSeconds;
+        let newest_ms = block_time.saturating_add(lead).saturating_mul(1_000);
         let newest_ms = newest_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
         let times_ms = *scan.times_ms.start()..newest_ms.min(*scan.times_ms.end()).saturating_add(1);
         Ok(summarize(std::mem::take(&mut self.gaps), &times_ms))

@@ -9,7 +9,7 @@ use alloy_sol_types::{SolCall, SolEvent};
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IPrivateStreams,
+    IPrivateStreams, Rules,
     private::{DAY_SECONDS, day_of},
 };
 use pervade_node::NodeError;
@@ -27,7 +27,7 @@ pub struct EraseArgs {
     /// First UTC day to erase: a date, or a duration before now such as 30d [default: the stream's first day]
     #[arg(long, value_name = "DAY", value_parser = parse_day)]
     pub first_day: Option<u32>,
-    /// Last UTC day to erase, which is included [default: today]
+    /// Last UTC day to erase, which is included [default: today, or later if a reading may be dated ahead]
     #[arg(long, value_name = "DAY", value_parser = parse_day)]
     pub last_day: Option<u32>,
     /// Do not ask for confirmation
@@ -72,11 +72,13 @@ pub(super) fn describe_days(first: u32, last: u32) -> String {
 pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let stream = StreamAccess::find(&account.node, &args.stream).await?;
+    let ahead_seconds = stream.on_chain.maxLeadSeconds + Rules::LATEST.limits.observed_ahead_ms_max / 1_000;
+    let last_time = now().max(stream.on_chain.lastCommitTime) + ahead_seconds;
     let call = IPrivateStreams::eraseCall {
         stream: stream.identifier,
         device: stream.device(&account.node, args.device.as_deref()).await?,
         firstDay: args.first_day.unwrap_or(0),
-        lastDay: args.last_day.unwrap_or_else(|| day_of(now())),
+        lastDay: args.last_day.unwrap_or_else(|| day_of(last_time)),
     };
     account.view(THINGS_ADDRESS, &call).await?;
     let scope = args.device.as_deref().unwrap_or("the whole stream");

@@ -42,7 +42,7 @@ impl CountAudit {
             block: header.number,
             block_time_ms: header.timestamp.saturating_mul(1_000),
             counted_after: Some(counting.after_block),
-            starts_uncounted: counting.after_block > 0 && !period.is_after_block(counting.after_time),
+            starts_uncounted: counting.after_block > 0 && !period.is_after_block(counting.after_time, 0),
             ..Completeness::default()
         };
         let [from_time_ms, to_time_ms] =

@@ -86,7 +86,7 @@ pub(super) fn verify(
             (audit.proved.clone(), std::mem::take(&mut audit.signed))
         }
         None => {
-            let is_start = first == 1 || period.is_after_block(stored(first - 1)?.block_time);
+            let is_start = first == 1 || period.is_after_block(stored(first - 1)?.block_time, counters.max_lead_seconds);
             require(is_start, "the file starts after the first batch that can overlap the period")?;
             (Completeness { stream, device, ..Completeness::default() }, BTreeMap::new())
         }

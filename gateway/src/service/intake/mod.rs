@@ -297,7 +297,13 @@ impl Intake {
         let (payload, mapping) = self.content(message);
         let message = Message { time_ms, mapping, payload: Bytes::copy_from_slice(payload), ..Message::default() };
         let message = unwrap_envelope(message).map_err(|reason| rejected("rejected", reason))?;
+        message.claimed_id().map(|signed| self.check_signed_time(signed.time_ms, time_ms)).transpose()?;
         Ok(Some(JournaledMessage::private(feed.tenant, feed.source, device_id, message)))
+    }
+
+    fn check_signed_time(&self, signed_ms: u64, arrived_ms: u64) -> Result<(), String> {
+        let is_wrong = is_far_ahead(signed_ms, arrived_ms) && self.to.journal.is_clock_set();
+        if is_wrong { Err(rejected("rejected", FAR_AHEAD.into())) } else { Ok(()) }
     }
 
     /// Converts a message into an entry and caches it for reads.
@@ -333,10 +339,10 @@ impl Intake {
             self.to.cache.lock().put((entry.thing, feed.affordance.clone()), cached);
         }
         match envelope::read(&entry.payload, entry.thing) {
-            Ok(signed) if is_far_ahead(signed.observedAtMs, arrived_at_ms) && self.to.journal.is_clock_set() => {
-                Err(rejected("rejected", FAR_AHEAD.into()))
+            Ok(signed) => {
+                self.check_signed_time(signed.observedAtMs, arrived_at_ms)?;
+                Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry })
             }
-            Ok(_) => Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry }),
             Err(reason) if !feed.accepts_unsigned.load(Ordering::Relaxed) => {
                 let advice =
                     "the message must be signed unless the owner allows gateway attestations (setMinTrustLevel)";

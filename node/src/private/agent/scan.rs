@@ -1,7 +1,7 @@
 //! [`DeviceScan`]: reads the stored messages of some devices in a period, and tracks the batches that are missing.
 use crate::private::{
     Result,
-    chain::{AHEAD_SECONDS_MAX, Head},
+    chain::{Head, all_end_before},
     ranges::Ranges,
 };
 use alloy_primitives::B256;
@@ -42,11 +42,12 @@ impl DeviceScan {
         times: Range<u64>,
         batches: u64,
     ) -> Result<Self> {
+        let lead = head.state.stream(stream)?.map_or(0, |info| info.maxLeadSeconds);
         // Block times never decrease, so the batches that end before the start can be skipped by binary search.
         let (mut next, mut end) = (1, batches.saturating_add(1));
         while next < end {
             let middle = next.midpoint(end);
-            match head.batch(stream, middle)?.blockTime.saturating_add(AHEAD_SECONDS_MAX) < times.start {
+            match all_end_before(&head.batch(stream, middle)?, lead, times.start) {
                 true => next = middle + 1,
                 false => end = middle,
             }

@@ -106,6 +106,7 @@ pub(crate) const RULES: Rules = Rules {
         reason_bytes_max: 256,
         trigger_step_gas_max: 1_000_000,
         trigger_load_gas_max: 42_000,
+        private_lead_ms_max: None,
         private_messages_max: None,
         private_gateways_max: None,
         private_readers_max: None,

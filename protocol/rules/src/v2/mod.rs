@@ -13,6 +13,7 @@ pub(crate) const RULES: Rules = Rules {
     functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, ADDED_TO_THINGS],
     limits: Limits {
         command_devices_max: Some(1_024),
+        private_lead_ms_max: Some(87_000_000),
         private_messages_max: Some(1_048_576),
         private_gateways_max: Some(65_536),
         private_readers_max: Some(4_096),

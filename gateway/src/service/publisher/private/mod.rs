@@ -149,7 +149,7 @@ impl PrivateQueue {
                 }
                 Reply::Staged { header, block_ms } => {
                     self.block_ms = block_ms;
-                    self.on_staged(header, input.now_ms);
+                    self.on_staged(header);
                 }
                 Reply::Failed(hold) => self.fail(Some(hold), input.now_ms),
             }
@@ -247,7 +247,7 @@ impl PrivateQueue {
         self.committed.saturating_add(self.sent as u64 + 1)
     }
 
-    /// Returns whether the latest block would reject a time.
+    /// Returns whether a time of arrival is too far ahead of the latest block.
     const fn is_ahead(&self, time_ms: u64) -> bool {
         time_ms > self.block_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max)
     }
@@ -271,16 +271,11 @@ impl PrivateQueue {
         Ok(())
     }
 
-    fn on_staged(&mut self, header: PrivateBatchHeader, now_ms: u64) {
-        let has_new_block = self.doubt.take().is_some();
-        // A device whose clock is fast dates its readings up to half a minute after their arrival.
-        match self.is_ahead(header.last_ms.to()) {
-            _ if header.count == 0 => self.probe(Doubt::Empty),
-            true if has_new_block => {
-                self.fail(Some(Hold::node("a reading is dated ahead of the chain; waiting for its time")), now_ms);
-            }
-            true => self.probe(Doubt::Ahead),
-            false => self.phase = Phase::Ready(Commit { sequence: self.next_sequence(), header }),
+    fn on_staged(&mut self, header: PrivateBatchHeader) {
+        self.doubt = None;
+        match header.count {
+            0 => self.probe(Doubt::Empty),
+            _ => self.phase = Phase::Ready(Commit { sequence: self.next_sequence(), header }),
         }
     }
 

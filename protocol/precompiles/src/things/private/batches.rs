@@ -88,6 +88,8 @@ impl StreamRecord {
         let first_time = call.firstMs / 1_000;
         counters.batches = counters.batches.saturating_add(1);
         counters.max_delay_seconds = counters.max_delay_seconds.max(block_time.saturating_sub(first_time));
+        let lead_seconds = call.lastMs.saturating_sub(latest_ms(frame)).div_ceil(1_000);
+        counters.max_lead_seconds = counters.max_lead_seconds.max(lead_seconds);
         let (day, from, to) = (day_of(first_time), counters.retained_from_day, counters.retained_to_day);
         let last_day = day_of(call.lastMs / 1_000);
         counters.max_span_days = counters.max_span_days.max(last_day.saturating_sub(day));
@@ -107,8 +109,9 @@ fn check(frame: &Frame<'_>, call: &abi::commitCall) -> Result<()> {
         return invalid(CommitmentFault::InvalidSpan);
     }
     let limits = &frame.rules().limits;
-    if call.lastMs > latest_ms(frame) {
-        return Err(limit_exceeded(Limit::ClockSkewMs, limits.observed_ahead_ms_max));
+    let lead_ms = rule(limits.private_lead_ms_max)?;
+    if call.lastMs > latest_ms(frame).saturating_add(lead_ms) {
+        return Err(limit_exceeded(Limit::ClockSkewMs, limits.observed_ahead_ms_max.saturating_add(lead_ms)));
     }
     let maximum = rule(limits.private_messages_max)?;
     if call.count > maximum { Err(limit_exceeded(Limit::PrivateMessages, maximum)) } else { Ok(()) }

@@ -191,6 +191,7 @@ pub fn stream(frame: &mut Frame<'_>, name: B256) -> Result<PrivateStream> {
         batches: counters.batches,
         lastCommitTime: counters.last_commit_time,
         maxDelaySeconds: counters.max_delay_seconds,
+        maxLeadSeconds: counters.max_lead_seconds,
         retentionDays: settings.retention_days,
         tombstones: counters.tombstones,
         revision: settings.revision,

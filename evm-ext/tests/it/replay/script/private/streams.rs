@@ -73,7 +73,10 @@ fn commitments(chain: &mut Recorder) {
         chain.send(GATEWAY, call).gives(fault);
     }
     chain.limit(GATEWAY, "Limit.PrivateMessages", 1 << 20, |count| commitCall { count: count as u32, ..batch(2) });
-    chain.limit(GATEWAY, "Limit.ClockSkewMs", 30_000, |ahead| commitCall { lastMs: now_ms + ahead as u64, ..batch(3) });
+    chain.limit(GATEWAY, "Limit.ClockSkewMs", 87_030_000, |ahead| commitCall {
+        lastMs: now_ms + ahead as u64,
+        ..batch(3)
+    });
     chain.send(GATEWAY, commitCall { firstMs: now_ms - 3_600_000, ..batch(4) });
     chain.limit(OTHER, "UnknownBatch", 5, |number| batchOfCall { stream, batch: number as u64 });
     chain.send(OTHER, batchOfCall { stream, batch: 0 }).gives("UnknownBatch");

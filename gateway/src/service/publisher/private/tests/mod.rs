@@ -249,16 +249,13 @@ async fn corrects_times_only_if_a_new_block_shows_that_they_are_in_the_future() 
 }
 
 #[tokio::test]
-async fn waits_until_the_chain_accepts_the_event_times() {
+async fn reading_that_is_dated_ahead_does_not_delay_its_batch() {
     let (journal, mut world) = (Journal::in_memory(), World::new(0, 0.0));
     drain(&journal, &mut world).await;
     journal.push_private(STREAM, [message(0, 1, Vec::new())]).await;
-    world.event_ms = 1 + pervade_private_streams::AHEAD_MS_MAX;
-    for (next_block_ms, batches) in [(0, 0), (1, 1)] {
-        world.times_ms = [0, next_block_ms];
-        Gateway::new().run(&journal, &mut world).await;
-        assert_eq!(world.batches.len(), batches);
-    }
+    (world.event_ms, world.times_ms) = (HOUR_MS, [0, 0]);
+    Gateway::new().run(&journal, &mut world).await;
+    assert_eq!(world.batches.len(), 1);
 }
 
 #[tokio::test]

@@ -166,12 +166,13 @@ fn checks_the_size_and_the_times_of_a_batch() {
     ] {
         fleet.assert_reverts(RELAYER, &call, &abi::InvalidCommitment { fault });
     }
-    let (latest, most) = (START * 1_000 + 30_000, Rules::V2.limits.private_messages_max.unwrap());
-    fleet.assert_reverts(RELAYER, &spanning(hour, latest + 1), &exceeded(Limit::ClockSkewMs, 30_000));
+    let (latest, most) = (START * 1_000 + 87_030_000, Rules::V2.limits.private_messages_max.unwrap());
+    fleet.assert_reverts(RELAYER, &spanning(hour, latest + 1), &exceeded(Limit::ClockSkewMs, 87_030_000));
     let too_many = abi::commitCall { count: most + 1, ..valid };
     fleet.assert_reverts(RELAYER, &too_many, &exceeded(Limit::PrivateMessages, most as usize));
     fleet.send(RELAYER, &abi::commitCall { count: most, ..spanning(hour, latest) });
-    fleet.send(RELAYER, &abi::commitCall { sequence: 2, ..spanning(hour - 100 * private::HOUR_MS, latest) });
+    fleet.send(RELAYER, &abi::commitCall { sequence: 2, ..spanning(hour - 100 * private::HOUR_MS, hour) });
+    assert_eq!(fleet.query(queries::stream).maxLeadSeconds, 87_000);
 }
 
 #[test]
