@@ -69,8 +69,11 @@ pub struct Readings {
     pub observations: Vec<Observation>,
     /// The time of the message itself, in Unix milliseconds.
     pub time_ms: u64,
-    /// The identity of the message, if the device's signature covers the values and their times.
+    /// The identity of the message, if the device has signed it.
     pub signed: Option<SignedId>,
+    /// Whether the time of arrival has replaced a time. The owner can commit such a message again at any other time,
+    /// so a contract that requires signatures must not count it.
+    pub uses_arrival: bool,
     /// Whether the message may have been counted before.
     pub possible_duplicate: bool,
 }
@@ -120,6 +123,11 @@ pub fn event_times(
     [times().min(), times().max()].map(|time_ms| time_ms.unwrap_or(readings.time_ms))
 }
 
+/// Returns whether a message has an envelope from a device whose clock is not set. It does not check the signature.
+pub fn is_signed_without_time(message: MessageRef<'_>) -> bool {
+    time_of(message, SignedId::claimed_by(message)).source == TimeSource::Fallback
+}
+
 fn authenticate(
     message: MessageRef<'_>,
     signer: Option<Signer<'_>>,
@@ -157,5 +165,5 @@ fn dated(message: MessageRef<'_>, signed: Option<SignedId>, rules: &Rules, decod
     }
     // Only the gateway attests the time of arrival, and a replay would have another one.
     let possible_duplicate = if signed.is_some() { uses_arrival } else { message.possible_duplicate };
-    Readings { observations, time_ms, signed: signed.filter(|_| !uses_arrival), possible_duplicate }
+    Readings { observations, time_ms, signed, uses_arrival, possible_duplicate }
 }

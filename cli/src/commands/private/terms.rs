@@ -49,7 +49,7 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
         text += &format!(", for the subject {}", trigger.subject);
     }
     if trigger.minTrustLevel == TrustLevel::Device {
-        text += ", in messages that the device has signed";
+        text += ", in messages that the device has signed and dated";
     }
     printable(text.as_bytes())
 }

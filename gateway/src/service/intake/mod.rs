@@ -197,7 +197,7 @@ impl Intake {
         if let Some(latest) = latest.take_if(|_| self.feed.private.is_some()) {
             verdict = self.latest.replace(latest);
         }
-        if self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, arrived_ms) {
+        if self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, &converted) {
             verdict = DeliveryStatus::Duplicate;
         }
         if self.to.journal.is_full(self.feed.tenant) {

@@ -1,5 +1,7 @@
 //! Recognizes a measurement that a device sends several times, as radios do.
-use crate::service::subscriptions::Feed;
+use crate::{journal::JournaledMessage, service::subscriptions::Feed};
+use pervade_contracts::private::MessageRef;
+use pervade_private_streams::is_signed_without_time;
 use pervade_semantics::{EventTime, WorkCounter};
 use schnellru::{ByLength, LruMap};
 
@@ -14,11 +16,21 @@ impl Repeats {
         Self(LruMap::new(ByLength::new(REMEMBERED_MAX)))
     }
 
-    /// Returns whether a message equals a recent one, and has readings that do not depend on when it arrives.
-    pub(super) fn is_repeat(&mut self, feed: &Feed, digest: u64, payload: &[u8], arrived_ms: u64) -> bool {
+    /// Returns whether a message equals a recent one, and cannot be a new measurement with the same result.
+    pub(super) fn is_repeat(&mut self, feed: &Feed, digest: u64, payload: &[u8], entry: &JournaledMessage) -> bool {
+        let (arrived_ms, mapping, signature) = (entry.arrived_at_ms, entry.mapping, &entry.signature[..]);
+        // Readers find the original of a private replay by its time, which these messages lack.
+        if is_signed_without_time(MessageRef {
+            time_ms: arrived_ms,
+            mapping,
+            possible_duplicate: false,
+            payload,
+            signature,
+        }) {
+            return !self.insert(digest);
+        }
         let Some(mapping) = feed.decoder.get().filter(|_| feed.drops_repeats) else { return false };
-        if self.0.get(&digest).is_none() {
-            self.0.insert(digest, ());
+        if self.insert(digest) {
             return false;
         }
         let [now, later] = [arrived_ms, arrived_ms + 1_000].map(|ms| {
@@ -27,5 +39,12 @@ impl Repeats {
             decoded.map(|decoded| decoded.observations).unwrap_or_default()
         });
         !now.is_empty() && now == later
+    }
+
+    /// Remembers a message, and returns whether it is new.
+    fn insert(&mut self, digest: u64) -> bool {
+        let is_new = self.0.get(&digest).is_none();
+        self.0.insert(digest, ());
+        is_new
     }
 }

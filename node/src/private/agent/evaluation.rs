@@ -4,9 +4,16 @@ use crate::private::{PrivateError, Result, chain::Head};
 use alloy_primitives::{B256, U64, U256};
 use alloy_sol_types::SolCall;
 use pervade_client::rpc_types::{DisclosedMessage, PrivateDisclosures};
-use pervade_contracts::{IPrivateStreams::discloseCall, IThings::TriggerKind, OFFLINE_MAPPING, private::Disclosure};
+use pervade_contracts::{
+    IPrivateStreams::discloseCall,
+    IThings::{TriggerKind, TrustLevel},
+    OFFLINE_MAPPING,
+    private::Disclosure,
+};
 use pervade_evm_ext::private::{Decoder, Judge, PrivateTrigger, Source};
-use pervade_private_streams::{Presence, Readings, SignedId, Store, StoredMessage, trie_leaves};
+use pervade_private_streams::{
+    Presence, Readings, SignedId, Store, StoredMessage, is_signed_without_time, trie_leaves,
+};
 use pervade_rpc::Mappings;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +33,8 @@ pub(super) struct Evaluation {
     signed: BTreeMap<SignedId, u64>,
     /// The decoder of the trigger's mapping. A Silence trigger has none.
     decoder: Option<Decoder>,
+    /// Whether the operator has been told that the trigger ignores messages without a signed time.
+    has_warned: bool,
     pub(super) scan: DeviceScan,
 }
 
@@ -43,6 +52,7 @@ impl Evaluation {
             signed: BTreeMap::new(),
             judge: Judge::new(trigger),
             decoder,
+            has_warned: false,
             scan,
         })
     }
@@ -50,12 +60,16 @@ impl Evaluation {
     /// Adds what [`DeviceScan::advance`] visits, and returns whether there were any messages.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, batches: u64, revision: u64) -> Result<bool> {
         let (mut has_messages, mut has_counted_replay, mut mappings) = (false, false, Mappings::default());
-        let Self { judge, committed, signed, decoder, scan } = self;
+        let Self { judge, committed, signed, decoder, has_warned, scan } = self;
         scan.advance(head, store, batches, revision, &mut |head, batch, stored| {
             has_messages = true;
             committed.add_batch(batch);
             let Some(stored) = stored else { return Ok(()) };
             if let Some(decoder) = decoder.as_ref() {
+                let needs_time = judge.trigger().config.minTrustLevel == TrustLevel::Device;
+                if needs_time && is_signed_without_time(borrowed(&stored.message)) && !std::mem::replace(has_warned, true) {
+                    tracing::warn!(trigger = %judge.trigger().id, "ignoring messages without a signed time; set the device's clock");
+                }
                 if !mappings.is_misdated(&mut head.state, stored)? {
                     let (index, message) = (stored.position.index.into(), borrowed(&stored.message));
                     judge.add_message(batch, index, message, decoder, stored.key.as_ref());
@@ -63,8 +77,7 @@ impl Evaluation {
             } else if let Ok(readings) = mappings.read(&mut head.state, head.spec.signing_domain(), stored)?
                 && ends_silence(judge.trigger(), stored, &readings)
             {
-                let id = readings.signed.or_else(|| stored.message.claimed_id());
-                let first = id.map_or(batch.number, |id| *signed.entry(id).or_insert(batch.number));
+                let first = readings.signed.map_or(batch.number, |id| *signed.entry(id).or_insert(batch.number));
                 has_counted_replay |= first > batch.number;
                 if first == batch.number {
                     judge.add_batch(batch);
@@ -88,7 +101,7 @@ impl Evaluation {
 /// because the counterparty may not be able to check them.
 fn ends_silence(trigger: &PrivateTrigger, stored: &StoredMessage, readings: &Readings) -> bool {
     let [from_ms, to_ms] = [trigger.config.startTime, trigger.terms.expiry].map(|time| time.saturating_mul(1_000));
-    let is_authentic = stored.key.is_none() || readings.signed.is_some() || !stored.message.signature.is_empty();
+    let is_authentic = stored.key.is_none() || readings.signed.is_some();
     is_authentic && stored.message.mapping != OFFLINE_MAPPING && stored.span.touches(from_ms, to_ms)
 }
 

@@ -180,3 +180,19 @@ async fn the_parts_of_a_redelivered_backlog_are_journaled_once() {
         assert_eq!(private_payloads(&journal).await, format!("{0} {0}", ones(150)));
     }
 }
+
+#[tokio::test]
+async fn drops_copies_without_a_signed_time_and_rejects_a_time_that_is_far_ahead() {
+    let (journal, mut window) = (Journal::in_memory(), AckWindow::new());
+    let (mut intake, now_ms) = (fleet_intake(&journal, OWN, &[OWN]).await, journal.now_ms());
+    let sent = [("a", 1, 0), ("a", 2, 0), ("a", 1, 0), ("b", 1, 0), ("a", 3, now_ms + 300_000), ("a", 4, 2 * now_ms)];
+    for ((device, sequence, time_ms), id) in sent.into_iter().zip(1..) {
+        let payload = hex::encode_prefixed(format!("{device}{sequence}"));
+        let body =
+            serde_json::json!({"sequence": sequence, "observedAtMs": time_ms, "payload": payload, "signature": "0xab"});
+        intake.receive(from(&mut window, device, &body.to_string(), packet(1, id, false))).await;
+        assert!(window.settled().await.accepted);
+    }
+    assert_eq!(private_payloads(&journal).await, "a1 a2 b1 a3");
+    assert!(format!("{:?}", intake.to.status.get().rejections).contains("ten minutes"));
+}

@@ -158,7 +158,7 @@ impl Assessor {
         let (signer, meter) = (Signer { tag, key, domain: self.domain }, &mut Unmetered(self.rules));
         let readings =
             pervade_readings::read(message, Some(signer), self.rules, meter, |_, time_ms| decode(time_ms)).ok()?;
-        let signed = readings.signed?;
+        let signed = readings.signed.filter(|_| !readings.uses_arrival)?;
         Some((Some(signed.sequence), time(signed.time_ms), readings.observations))
     }
 }

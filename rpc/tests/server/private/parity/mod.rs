@@ -6,7 +6,7 @@ mod twins;
 
 use super::*;
 use model::{Model, Reading, Report, Signature};
-use pervade_rpc_types::{EventFilter, EventKind, TimeSource, TrustLevel};
+use pervade_rpc_types::{EventFilter, EventKind};
 use pervade_sinks::{EventId, Feed, Sink, SinkConfig, format_time};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, ops::Range};
@@ -25,7 +25,7 @@ fn random_report(random: &mut StdRng, earlier: &[Report], now_ms: u64) -> Report
     let (device, value) = (DEVICES[random.random_range(0..2)], earlier.len() as i64);
     let report = Report::valid(device, value, [random_time(random), random_time(random)]);
     let with_clock = |time_ms| Report { times_ms: [time_ms, report.times_ms[1]], signed_ms: now_ms, ..report };
-    match random.random_range(0..13) {
+    match random.random_range(0..16) {
         0 => Report { is_garbled: true, ..report },
         1 => Report { signature: Signature::Forged, ..report },
         2 => Report { signature: Signature::None, ..report },
@@ -34,6 +34,8 @@ fn random_report(random: &mut StdRng, earlier: &[Report], now_ms: u64) -> Report
         5 | 6 => earlier[random.random_range(0..earlier.len())],
         // A forgery must not use up the sequence number.
         7 => Report { signature: Signature::Valid, ..earlier[earlier.len() - 1] },
+        8 => Report { signed_ms: 5_000, ..report },
+        9 => Report { times_ms: [now_ms, now_ms + HOUR_MS + random.random_range(0..2)], signed_ms: now_ms, ..report },
         _ => report,
     }
 }
@@ -103,7 +105,8 @@ async fn run_random_history(member: u32, seed: u64) -> (Fixture, Model) {
         fixture.wait(random.random_range(1..20_000));
     }
     let [one, other] = [random_time(&mut random), random_time(&mut random)];
-    for period in [ALWAYS, one.min(other)..one.max(other), START_MS..ALWAYS.end] {
+    for period in [ALWAYS, one.min(other)..one.max(other), START_MS..ALWAYS.end, fixture.now_ms() + 60_000..ALWAYS.end]
+    {
         for device in DEVICES {
             for (source, path) in fixture.twins(device).into_iter().zip(["public", "private"]) {
                 println!("{path} device {device} in {period:?}");
@@ -203,24 +206,42 @@ async fn rejected_private_messages_are_reported() {
     );
 }
 
-/// Each case is a row of the table in `docs/concepts/private-streams.md`.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_paths_differ_as_the_book_says() {
-    let mut fixture = Fixture::with_twins(OWNER).await;
-    let now_ms = fixture.now_ms();
-    let ahead = Report::valid(1, 1, [now_ms, now_ms + 30_001]);
-    let [first, reused] = [1, 2].map(|age_ms| Report::valid(SIGNING, 1, [now_ms - age_ms; 2]));
-    fixture.deliver(&[ahead, first, reused, Report::valid(SIGNING, 2, [5_000; 2])]).await;
-    let last = async |source| fixture.readings(OBSERVATIONS, source, &ALWAYS, json!({})).await.pop().unwrap();
+async fn wrong_clocks_give_the_same_times_and_trust_levels() {
+    let (mut fixture, mut model) = (Fixture::with_twins(READER).await, Model::default());
+    read_during(&fixture, &ALWAYS).await;
+    for device in DEVICES {
+        fixture.count_readings(device).await;
+        let now_ms = fixture.now_ms();
+        let ahead = Report { signed_ms: now_ms, ..Report::valid(device, 1, [now_ms, now_ms + HOUR_MS]) };
+        let reports = [ahead, Report::valid(device, 2, [5_000; 2])];
+        for report in &reports {
+            model.add(report, now_ms);
+        }
+        fixture.deliver(&reports).await;
+        for (period, count) in [(ALWAYS, 4), (now_ms + HOUR_MS..ALWAYS.end, 1)] {
+            let expected = model.readings(device, &period);
+            assert_eq!(expected.len(), count);
+            for source in fixture.twins(device) {
+                check(&fixture, source, &period, &expected).await;
+            }
+        }
+    }
+}
 
-    let [public, private] = fixture.twins(1);
-    let times = [last(public).await, last(private).await].map(|it| (it.time_ms, it.time_source));
-    assert_eq!(times, [(now_ms + 30_001, TimeSource::Payload), (now_ms, TimeSource::Fallback)]);
+/// This is the only row about readings in the table in `docs/concepts/private-streams.md`.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_chain_rejects_a_sequence_number_that_returns_at_another_time() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    for _ in 0..2 {
+        let reports = [Report::valid(SIGNING, 1, [fixture.now_ms(); 2]), Report::valid(SIGNING, 2, [5_000; 2])];
+        fixture.deliver(&reports).await;
+        fixture.wait(1);
+    }
     let [public, private] = fixture.twins(SIGNING);
     assert_eq!(values(&fixture, public).await, [1, 101, 2, 102]);
-    assert_eq!(values(&fixture, private).await, [1, 101, 1, 101, 2, 102]);
-    assert_eq!(
-        [last(public).await.trust_level, last(private).await.trust_level],
-        [TrustLevel::Device, TrustLevel::Gateway]
-    );
+    assert_eq!(values(&fixture, private).await, [1, 101, 2, 102].repeat(2));
+    let entries = fixture.query(OBSERVATIONS, "observations", private, &ALWAYS, json!({})).await;
+    let marks = entries.iter().map(|entry| entry["possibleDuplicate"] == true);
+    assert_eq!(Vec::from_iter(marks), [false, false, true, true].repeat(2));
 }

@@ -60,6 +60,7 @@ impl Model {
             (false, Signature::None) => (arrival_ms, TrustLevel::Gateway),
             _ => return,
         };
+        let message_ms = if message_ms + 730 * DAY_MS < arrival_ms { arrival_ms } else { message_ms };
         for ((iri, more, ahead_ms), time_ms) in
             [("urn:t", 0, 30_000), ("urn:h", 100, 3_600_000)].into_iter().zip(report.times_ms)
         {

@@ -39,7 +39,7 @@ pub(super) fn invalid(fault: FactFault) -> PrecompileError {
 impl PrivateTrigger {
     /// Returns whether a valid message has the trust level that the trigger requires.
     pub(super) fn trusts(&self, message: &Readings) -> bool {
-        self.config.minTrustLevel != TrustLevel::Device || message.signed.is_some()
+        self.config.minTrustLevel != TrustLevel::Device || (message.signed.is_some() && !message.uses_arrival)
     }
 
     /// Returns the readings of a message that the trigger evaluates.
