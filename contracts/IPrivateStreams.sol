@@ -35,7 +35,7 @@ interface IPrivateStreams is IPrecompile {
 
     /// @notice The reason for InvalidFact.
     enum FactFault {
-        /// This kind of trigger does not have this kind of fact.
+        /// This kind of trigger does not have this kind of fact. No message proves a Sustained or Silence trigger, because they depend on the absence of others.
         WrongKind,
         /// The time or batch is outside the trigger's period.
         OutsidePeriod,
@@ -49,7 +49,7 @@ interface IPrivateStreams is IPrecompile {
         ClaimTooLate,
         /// The device's tag does not bind this key.
         WrongKey,
-        /// The message does not have a valid signature of the device, or does not reach the trigger's minTrustLevel.
+        /// The message does not have a valid signature of the device, or lacks the signed time that the minTrustLevel Device needs.
         NotSigned
     }
 
@@ -148,7 +148,7 @@ interface IPrivateStreams is IPrecompile {
     /// @param index The position of the tombstone among those of the stream, from 0.
     event Erased(bytes32 indexed stream, uint64 indexed erasure, uint64 index, Tombstone tombstone);
 
-    /// @notice Thing {thing} is a private stream, which does not support this operation.
+    /// @notice Thing {thing} is a private stream, whose description, keys and readings the chain cannot see. Query a reader's node, or use createPrivateTrigger, commandFleet or updateDefinition.
     error IsPrivate(bytes32 thing);
     /// @notice Thing {thing} is not a private stream.
     error NotPrivate(bytes32 thing);
@@ -156,7 +156,7 @@ interface IPrivateStreams is IPrecompile {
     error MemberRequired(address account);
     /// @notice A private stream needs at least one gateway of its own.
     error GatewayRequired();
-    /// @notice Device {device} is not valid here; use a device's tag for a fleet, and zero for a single thing.
+    /// @notice Device {device} is not valid here; use zero for a single thing, and one device's tag for a fleet, whose devices the chain cannot list.
     error InvalidDevice(bytes32 device);
     /// @notice The gateway's next batch must have sequence number {expected}.
     error WrongSequence(uint64 expected);
