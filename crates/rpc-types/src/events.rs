@@ -104,6 +104,10 @@ pub struct EventPage {
     /// The member that owns that stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for_owner: Option<u32>,
+    /// The streams of `exceptStreams` whose batches the node waits for, each with the last block that it can serve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schemars", schemars(with = "Vec<(crate::schema::Hash, crate::schema::Quantity)>"))]
+    pub stalled: Vec<(B256, U64)>,
     /// The periods of the private messages on this page that were rejected, and so have no readings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<HistoryGap>,

@@ -4,8 +4,8 @@ use alloy_primitives::B256;
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 /// The maximum number of one member's streams that wait separately. Its other streams then wait together, so that it
-/// cannot slow a sink down by withholding the batches of many streams.
-const DELAYED_STREAMS_MAX: usize = 8;
+/// cannot grow the cursor beyond the size of a request, which would stop every member's events.
+const DELAYED_STREAMS_MAX: usize = 1_024;
 
 /// Private readings that have a position of their own, because one of their batches was missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +36,14 @@ impl Cursor {
     pub(crate) fn delay(&mut self, backlog: Backlog) {
         let is_full = self.delayed.keys().filter(|known| known.owner == backlog.owner).count() >= DELAYED_STREAMS_MAX;
         self.delayed.insert(if is_full { backlog.of_owner() } else { backlog }, self.next);
+    }
+
+    /// Returns whether reading a backlog can change the cursor, given the last blocks of the streams that are stalled.
+    pub(crate) fn can_move(&self, backlog: Backlog, from: EventId, stalled: &BTreeMap<B256, u64>) -> bool {
+        backlog.stream.is_none_or(|stream| {
+            stalled.get(&stream).is_none_or(|last| from.block <= *last)
+                && (from < self.next || !self.delayed.contains_key(&backlog.of_owner()))
+        })
     }
 
     /// Moves a backlog forward, and removes it once it has caught up.

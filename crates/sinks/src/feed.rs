@@ -24,6 +24,8 @@ use std::{
 const THING_IDS_MAX: usize = 1_024;
 /// The number of things whose IDs are cached, at about 200 bytes each. A full cache is cleared.
 const SOURCES_CACHED_MAX: usize = 1 << 18;
+/// The maximum number of backlogs that are read between two pages of the other events.
+const BACKLOG_READS_MAX: usize = 8;
 
 /// A connection to a node's JSON-RPC API, over a socket or within the process.
 #[async_trait]
@@ -66,6 +68,8 @@ pub struct Batch {
     pub delayed: BTreeMap<Backlog, EventId>,
     /// The stream whose batch at `next` the node has not received yet.
     pub waiting_for: Option<Backlog>,
+    /// The delayed streams that still lack a batch, each with the last block that the node can serve.
+    pub stalled: BTreeMap<B256, u64>,
     /// The periods of the private messages that were rejected.
     pub rejected: Vec<HistoryGap>,
 }
@@ -80,6 +84,7 @@ impl Batch {
             head: next.block,
             delayed,
             waiting_for: None,
+            stalled: BTreeMap::new(),
             rejected: Vec::new(),
         }
     }
@@ -96,6 +101,8 @@ pub struct Feed {
     filter: EventFilter,
     contracts: Arc<ContractAbis>,
     sources: B256Map<Arc<Source>>,
+    /// The backlog that was read last. Backlogs take turns.
+    last_turn: Option<Backlog>,
 }
 
 impl Feed {
@@ -106,6 +113,7 @@ impl Feed {
             filter: EventFilter { from_block: None, ..filter },
             contracts: Arc::default(),
             sources: B256Map::default(),
+            last_turn: None,
         }
     }
 
@@ -145,8 +153,12 @@ impl Feed {
         let (mut end, waiting_for) = (main.end(), main.waiting_for);
         // A node that is behind may still have readings whose erasure has been delivered.
         let is_current = main.head.saturating_add(1) >= end.next.block;
+        let mut turns = Vec::from_iter(cursor.delayed.clone());
+        turns.retain(|(backlog, from)| is_current && end.can_move(*backlog, *from, &main.stalled));
+        turns.sort_by_key(|(backlog, _)| Some(*backlog) <= self.last_turn);
         let mut batches = vec![main];
-        for (&backlog, &from) in cursor.delayed.iter().filter(|_| is_current) {
+        for (backlog, from) in turns.into_iter().take(BACKLOG_READS_MAX) {
+            self.last_turn = Some(backlog);
             let filter = EventFilter {
                 kinds: vec![EventKind::Reading],
                 contract: Vec::new(),
@@ -223,6 +235,7 @@ impl Feed {
             delayed: BTreeMap::new(),
             rejected: page.rejected,
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
+            stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),
         })
     }
 

@@ -85,6 +85,10 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
         head: U64::from(head),
         ..EventPage::default()
     };
+    if let Some(view) = &view {
+        let blocks = filter.except_streams.iter().map(|stream| (*stream, U64::from(view.complete_block(*stream))));
+        page.stalled = blocks.filter(|(_, block)| *block < U64::from(examined)).collect();
+    }
     // A sink that has switched nodes can be ahead of this one.
     if first > last {
         return Ok(page);

@@ -150,7 +150,7 @@ async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn missing_stream_delays_no_other_until_nine_of_its_owner_wait() {
+async fn missing_streams_delay_no_other_within_the_quota_of_their_owner() {
     let (mut fixture, mut streams) = (Fixture::start(OWNER).await, Vec::new());
     for _ in 0..10 {
         fixture.definition.secret = keccak256(fixture.definition.secret);
@@ -174,10 +174,15 @@ async fn missing_stream_delays_no_other_until_nine_of_its_owner_wait() {
     }
     let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
     // Each step has the streams that wait, and the number of streams that have been delivered after it.
-    for steps in [[(0..8, 2), (1..8, 3), (0..0, 10)], [(0..9, 0), (8..9, 8), (0..0, 10)]] {
+    // Further streams of the owner wait throughout, so that the ninth reaches the quota or exceeds it.
+    for (further, steps) in [(1_015, [(0..9, 1), (1..9, 2), (0..0, 10)]), (1_016, [(0..9, 0), (8..9, 8), (0..0, 10)])] {
         let (mut cursor, mut ids) = (Cursor::default(), BTreeSet::new());
+        let lost = Vec::from_iter((0..further).map(|index: usize| keccak256(index.to_be_bytes())));
+        let backlogs = lost.iter().map(|stream| pervade_sinks::Backlog { owner: OWNER, stream: Some(*stream) });
+        cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
         for (waiting, delivered) in steps {
-            let waiting = streams[waiting].iter().map(|definition| (definition.stream(), 0)).collect();
+            let waiting =
+                streams[waiting].iter().map(Definition::stream).chain(lost.clone()).map(|it| (it, 0)).collect();
             fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).streams = waiting);
             loop {
                 let read = Feed::new(fixture.local(), filter.clone()).advance(&mut cursor.clone()).await.unwrap();
@@ -185,7 +190,7 @@ async fn missing_stream_delays_no_other_until_nine_of_its_owner_wait() {
                 assert!(lines(&batch.events).iter().all(|line| ids.insert(line["id"].to_string())), "a duplicate");
                 cursor = batch.end().to_string().parse().unwrap();
             }
-            assert_eq!((ids.len(), cursor.delayed.is_empty()), (4 * delivered, delivered == 10));
+            assert_eq!((ids.len(), cursor.delayed.len() == further), (4 * delivered, delivered == 10));
         }
     }
 }
