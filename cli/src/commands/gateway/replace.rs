@@ -32,7 +32,7 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
     if old == new {
         return Err(NodeError::Setting { setting: "NEW", reason: "must differ from OLD".into() });
     }
-    let (account, mut moved) = (Account::open(&args.account).await?, 0);
+    let (account, mut moves) = (Account::open(&args.account).await?, Vec::new());
     let owner = account.address();
     for thing in candidates(&account, old).await? {
         let found: Option<RegisteredThing> = account.node.call("pervade_getThing", json!([thing])).await?;
@@ -40,12 +40,18 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
         let others = found.gateways.iter().filter(|gateway| **gateway != new);
         let gateways: Vec<_> = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
         if found.private && gateways.len() < found.gateways.len() {
-            print_field("warning", &format!("devices of {thing} change gateways, which can lose messages in transit"));
+            let reason = format!(
+                "{new} already serves the private stream {thing}, and merging two gateways would lose messages in \
+                 transit; use a new account"
+            );
+            return Err(NodeError::Setting { setting: "NEW", reason });
         }
-        account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await?;
-        moved += 1;
+        moves.push(IThings::assignGatewaysCall { thing, gateways });
     }
-    print_field("moved", &format!("{moved} things and fleets of {owner}"));
+    for call in &moves {
+        account.send(THINGS_ADDRESS, call).await?;
+    }
+    print_field("moved", &format!("{} things and fleets of {owner}", moves.len()));
     let allowance = async |gateway| account.view(THINGS_ADDRESS, &IThings::allowanceOfCall { owner, gateway }).await;
     let remaining = allowance(old).await?.remaining;
     if remaining > 0 {

@@ -44,6 +44,10 @@ pub struct PrivateArgs {
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
+    /// Change the gateways of a private stream. This confirms that its devices are not sending, and that no broker or
+    /// gateway has a backlog. Let them resume once all new gateways have subscribed
+    #[arg(long, requires = "private")]
+    pub devices_paused: bool,
     /// The values of `pervade fleet add --admit` and `--admit-prefix`.
     #[arg(skip)]
     pub quota: Option<(u32, String)>,
@@ -97,6 +101,9 @@ impl Registration {
             return Err(invalid("private", reason));
         }
         let known = find(account, &args.id).await?;
+        if let Some(known) = &known {
+            check_gateways(account, args, known).await?;
+        }
         let mut rule = known.as_ref().and_then(|known| known.definition.enrollment().ok()?);
         if let Some((count, prefix)) = args.private.quota.clone() {
             let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();
@@ -178,6 +185,28 @@ impl Registration {
     }
 }
 
+/// Rejects a change of gateways while messages may be in transit. The gateways learn of it at different times, and cannot
+/// compare private messages, so each could leave a message to the other.
+async fn check_gateways(account: &Account, args: &AddArgs, known: &Known) -> Result<(), NodeError> {
+    let is_served = known.on_chain.as_ref().is_some_and(|stream| stream.lastCommitTime > 0);
+    if !is_served || args.gateways.is_empty() || args.private.devices_paused {
+        return Ok(());
+    }
+    if has_gateways(account, known.definition.stream(), &args.gateways).await? {
+        return Ok(());
+    }
+    let reason = "moving private devices to other gateways would lose their messages in transit. Pause the devices, wait \
+                  until no broker or gateway has a backlog, and pass --devices-paused. To give a gateway a new key, use \
+                  `pervade gateway replace`";
+    Err(invalid("gateway", reason))
+}
+
+/// Returns whether a stream has exactly these gateways, in any order.
+async fn has_gateways(account: &Account, stream: B256, gateways: &[Address]) -> Result<bool, NodeError> {
+    let assigned = names::get(&account.node, stream).await?.map(|thing| BTreeSet::from_iter(thing.gateways));
+    Ok(assigned == Some(gateways.iter().copied().collect()))
+}
+
 /// Returns the registered keys together with those of the arguments.
 fn device_keys(
     args: &AddArgs,
@@ -209,9 +238,7 @@ async fn update(
     if on_chain.definitionHash != hash {
         account.send(THINGS_ADDRESS, &IPrivateStreams::updateDefinitionCall { stream, definitionHash: hash }).await?;
     }
-    let assigned = names::get(&account.node, stream).await?.map(|thing| BTreeSet::from_iter(thing.gateways));
-    if assigned != Some(gateways.iter().copied().collect()) {
-        print_field("warning", "devices change gateways, which can lose or repeat the messages that are in transit");
+    if !has_gateways(account, stream, gateways).await? {
         account
             .send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: stream, gateways: gateways.to_vec() })
             .await?;

@@ -11,7 +11,7 @@ use crate::{
         subscriptions::Lookup,
     },
 };
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use pervade_contracts::IPrivateStreams;
 use pervade_private_streams::Definition;
@@ -21,6 +21,8 @@ use std::sync::Arc;
 use tokio::time::sleep;
 
 const UNREPLACED: &str = "the stream names this gateway's old key; its owner must run `pervade gateway replace`";
+const MOVED: &str =
+    "devices have changed gateways; unless they were paused, messages in transit may be lost or repeated";
 const UNASSIGNED: &str = "the stream was retired or assigned to other gateways before its messages were committed";
 
 pub(super) struct StreamTask {
@@ -86,9 +88,16 @@ impl StreamTask {
             }
             return self.discard(head_seconds).await.map(|()| None);
         };
-        {
+        let before = {
             let status = &mut self.state.lock().status;
-            (status.owner, status.gateways) = (registered.owner, registered.gateways.clone());
+            status.owner = registered.owner;
+            std::mem::replace(&mut status.gateways, registered.gateways.clone())
+        };
+        // A contract or a script can change the list without the check of `pervade fleet add`.
+        let share = |gateways: &[Address]| (gateways.len(), gateways.iter().position(|it| *it == context.own));
+        if !before.is_empty() && share(&before) != share(&registered.gateways) {
+            count_messages("loss-warning", 1);
+            context.status.reject(stream, MOVED);
         }
         let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
         let definition = self.definition().await?;

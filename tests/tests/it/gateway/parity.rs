@@ -187,7 +187,25 @@ async fn compare_backlogs(gateway_count: u32, is_signed: bool) -> eyre::Result<(
         let verdict = if is_signed && path == "public" { "\npartial " } else { "\ncomplete " };
         assert!(report.contains("6 readings, from 2.00 to 7.00") && report.contains(verdict), "{report}");
     }
+    if gateway_count > 1 && !is_signed {
+        remove_private_gateway(&testbed, &model, &gateways[0]).await?;
+    }
     Ok(())
+}
+
+/// Checks that the second gateway of the private fleet can only be removed during a pause.
+async fn remove_private_gateway(testbed: &CliTestbed, model: &str, remaining: &GatewayProcess) -> eyre::Result<()> {
+    let [one, other] = [0, 1].map(|index| gateway_key(index).address());
+    let fleet = "fleet add urn:private:{{N}} --mqtt BROKER/private/{{N}} --private --no-check";
+    let remove = format!("{fleet} {model} --gateway {one}");
+    let add = format!("{remove} --gateway {other} --gateway {}", gateway_key(2).address());
+    for command in [&remove, &add, &format!("gateway replace {other} {one}")] {
+        assert!(testbed.run(command).unwrap_err().to_string().contains("in transit"), "{command}");
+    }
+    testbed.run(&format!("{remove} --devices-paused"))?;
+    let url = format!("http://127.0.0.1:{}/metrics", remaining.metrics_port());
+    let is_reported = async || Ok(reqwest::get(&url).await?.text().await?.contains(r#"outcome="loss-warning"} 1"#));
+    wait_until("the gateway's report of the change", is_reported).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
