@@ -72,14 +72,14 @@ pub struct Readings {
     /// The identity of the message, if the device has signed it.
     pub signed: Option<SignedId>,
     /// Whether the time of arrival has replaced a time. The owner can commit such a message again at any other time,
-    /// so a contract that requires signatures must not count it.
+    /// so a contract that requires signatures must not rely on that time.
     pub uses_arrival: bool,
     /// Whether the message may have been counted before.
     pub possible_duplicate: bool,
 }
 
 /// Checks the signature of a message, and returns its readings. `decode` applies the message's mapping, given the
-/// message's time in Unix milliseconds.
+/// message's time.
 ///
 /// # Errors
 /// Returns the reason why the message yields no readings. An exhausted meter fails the signature.
@@ -88,11 +88,11 @@ pub fn read<M: Meter>(
     signer: Option<Signer<'_>>,
     rules: &Rules,
     meter: &mut M,
-    decode: impl FnOnce(&mut M, u64) -> Option<DecodedPayload>,
+    decode: impl FnOnce(&mut M, EventTime) -> Option<DecodedPayload>,
 ) -> Result<Readings, MessageFault> {
     let meter_key = signer.map(|signer| signer.key).filter(|key| key.is_meter_key());
     let signed = authenticate(message, signer.filter(|_| meter_key.is_none()), meter)?;
-    let decoded = decode(meter, time_of(message, signed).ms);
+    let decoded = decode(meter, time_of(message, signed));
     let decoded = decoded.filter(|it| !it.observations.is_empty() || it.rejected.is_empty());
     let mut decoded = decoded.ok_or(MessageFault::Payload)?;
     let sequence = match (decoded.signed.take(), meter_key) {
@@ -115,10 +115,10 @@ pub fn read<M: Meter>(
 pub fn event_times(
     message: MessageRef<'_>,
     rules: &Rules,
-    decode: impl FnOnce(u64) -> Option<DecodedPayload>,
+    decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
 ) -> [u64; 2] {
     let signed = SignedId::claimed_by(message);
-    let readings = dated(message, signed, rules, decode(time_of(message, signed).ms).unwrap_or_default());
+    let readings = dated(message, signed, rules, decode(time_of(message, signed)).unwrap_or_default());
     let times = || readings.observations.iter().map(|it| it.time_ms);
     [times().min(), times().max()].map(|time_ms| time_ms.unwrap_or(readings.time_ms))
 }
@@ -159,8 +159,6 @@ fn dated(message: MessageRef<'_>, signed: Option<SignedId>, rules: &Rules, decod
         if observation.time_ms > latest_ms {
             (observation.time_ms, observation.time_source, uses_arrival) =
                 (message.time_ms, TimeSource::Fallback, true);
-        } else if observation.time_source == TimeSource::Message {
-            observation.time_source = time.source;
         }
     }
     // Only the gateway attests the time of arrival, and a replay would have another one.

@@ -31,7 +31,7 @@ impl Mappings {
     /// Returns the event times to declare for one of these messages.
     pub fn date(&self, message: &Message) -> Span {
         let decoder = self.get(message).filter(|decoder| decoder.reads_timestamps());
-        message.date(|time_ms| decoder?.decode(B256::ZERO, time_ms, &message.payload, time_ms / 1_000).ok())
+        message.date(|time| decoder?.decode(B256::ZERO, time, &message.payload).ok())
     }
 
     /// Returns whether a message has event times outside the span that its owner has declared.
@@ -60,7 +60,7 @@ impl Mappings {
         let (message, tag) = (&stored.message, stored.position.device);
         self.load(state, message.mapping)?;
         let signer = stored.key.as_ref().map(|key| Signer { tag, key, domain });
-        let decode = |time_ms| self.get(message)?.decode(tag, time_ms, &message.payload, time_ms / 1_000).ok();
+        let decode = |time| self.get(message)?.decode(tag, time, &message.payload).ok();
         Ok(message.read(stored.span, signer, decode))
     }
 

@@ -33,7 +33,7 @@ use pervade_rpc_types::{
     BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
     TrustLevel,
 };
-use pervade_semantics::{EventTime, Format, Mapping, Property, SemanticModel, WorkCounter};
+use pervade_semantics::{Format, Mapping, Property, SemanticModel, WorkCounter};
 use std::collections::BTreeMap;
 
 /// The progress through the bundles of a file.
@@ -86,7 +86,8 @@ pub(super) fn verify(
             (audit.proved.clone(), std::mem::take(&mut audit.signed))
         }
         None => {
-            let is_start = first == 1 || period.is_after_block(stored(first - 1)?.block_time, counters.max_lead_seconds);
+            let is_start =
+                first == 1 || period.is_after_block(stored(first - 1)?.block_time, counters.max_lead_seconds);
             require(is_start, "the file starts after the first batch that can overlap the period")?;
             (Completeness { stream, device, ..Completeness::default() }, BTreeMap::new())
         }
@@ -217,9 +218,7 @@ impl MessageReader<'_> {
         }
         let (tag, mapping) = (proved.device, self.mappings.get(&id).and_then(Option::as_ref));
         let signer = proved.key.as_ref().zip(self.domain).map(|(key, domain)| Signer { tag, key, domain });
-        let decode = |time_ms| {
-            mapping?.read_message(tag, &message.payload, EventTime::message(time_ms), &mut WorkCounter::default()).ok()
-        };
+        let decode = |time| mapping?.read_message(tag, &message.payload, time, &mut WorkCounter::default()).ok();
         let Readings { mut observations, signed, possible_duplicate, .. } = match message
             .read(leaf.span, signer, decode)
         {

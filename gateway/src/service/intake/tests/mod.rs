@@ -71,8 +71,8 @@ async fn drops_a_repeated_measurement_only_if_it_has_its_own_time() {
             intake.receive(window.put(body(value).into(), None)).await;
         }
         assert_eq!(journal.all().await.len(), expected, "{drops_repeats} {format}");
-        let mut is_repeat =
-            |digest: u32| intake.repeats.is_repeat(&feed, digest.into(), body(1).as_bytes(), journal.now_ms());
+        let entry = JournaledMessage { arrived_at_ms: journal.now_ms(), ..JournaledMessage::default() };
+        let mut is_repeat = |digest: u32| intake.repeats.is_repeat(&feed, digest.into(), body(1).as_bytes(), &entry);
         assert!(!(0..=repeats::REMEMBERED_MAX).any(&mut is_repeat));
         assert_eq!([1, 0].map(is_repeat), [expected == 2, false]);
     }

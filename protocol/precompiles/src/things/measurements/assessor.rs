@@ -21,7 +21,7 @@ use pervade_contracts::{
     private::{BatchHeader, MessageRef},
 };
 use pervade_readings::{DeviceKey, SignedId, Signer};
-use pervade_semantics::{DecodedPayload, EventTime, Observation};
+use pervade_semantics::{DecodedPayload, EventTime, Observation, TimeSource};
 use std::{collections::BTreeMap, ops::Range};
 
 impl Cells for &mut BTreeMap<u64, U256> {
@@ -112,7 +112,7 @@ impl Assessor {
             return;
         }
         for source in self.sources.get(&device).into_iter().flatten() {
-            let Some((sequence, time, observations)) = self.read(device, source.key.as_ref(), batch, message) else {
+            let Some((sequence, time, observations)) = self.read(device, source.key.as_ref(), message) else {
                 continue;
             };
             let report = Report { sequence, time, mapping: message.mapping, observations: &observations };
@@ -140,25 +140,22 @@ impl Assessor {
         &self,
         tag: B256,
         key: Option<&DeviceKey>,
-        batch: &BatchHeader,
         message: MessageRef<'_>,
     ) -> Option<(Option<u64>, EventTime, Vec<Observation>)> {
         // A message with another mapping has no readings, but its number closes a gap.
-        let decode = |time_ms| match message.mapping == self.terms.mappingId {
-            true => self.decoder.decode(tag, time_ms, message.payload, batch.blockTime).ok(),
+        let decode = |time| match message.mapping == self.terms.mappingId {
+            true => self.decoder.decode(tag, time, message.payload).ok(),
             false => Some(DecodedPayload::default()),
         };
-        let time = |time_ms| EventTime::of_message(time_ms, batch.blockTime.saturating_mul(1_000));
         let Some(key) = key else {
             // The terms trust the supplier, so it does not matter whether a signature is valid.
             let claimed = SignedId::claimed_by(message).map_or(message.time_ms, |claim| claim.time_ms);
-            let time_ms = EventTime::of_message(claimed, message.time_ms).ms;
-            return Some((None, time(time_ms), decode(time_ms)?.observations));
+            let time = EventTime::of_message(claimed, message.time_ms);
+            return Some((None, time, decode(time)?.observations));
         };
         let (signer, meter) = (Signer { tag, key, domain: self.domain }, &mut Unmetered(self.rules));
-        let readings =
-            pervade_readings::read(message, Some(signer), self.rules, meter, |_, time_ms| decode(time_ms)).ok()?;
-        let signed = readings.signed.filter(|_| !readings.uses_arrival)?;
-        Some((Some(signed.sequence), time(signed.time_ms), readings.observations))
+        let readings = pervade_readings::read(message, Some(signer), self.rules, meter, |_, time| decode(time)).ok()?;
+        let source = if readings.uses_arrival { TimeSource::Fallback } else { TimeSource::Message };
+        Some((Some(readings.signed?.sequence), EventTime { ms: readings.time_ms, source }, readings.observations))
     }
 }

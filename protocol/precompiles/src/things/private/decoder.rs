@@ -61,11 +61,6 @@ impl pervade_attestation::Meter for Charged<'_, '_> {
     }
 }
 
-/// Returns the time of a private message. Its commitment takes the place of the block that publishes a public message.
-const fn event_time(time_ms: u64, block_time: u64) -> EventTime {
-    EventTime::of_message(time_ms, block_time.saturating_mul(1_000))
-}
-
 impl Decoder {
     /// Loads a mapping.
     ///
@@ -85,18 +80,12 @@ impl Decoder {
         self.mapping.compiled().reads_timestamps()
     }
 
-    /// Decodes the payload of a device's message, whose batch was committed at `block_time` in Unix seconds.
+    /// Decodes the payload of a device's message.
     ///
     /// # Errors
     /// Returns the reason if the mapping rejects the payload. It can quote the payload.
-    pub fn decode(
-        &self,
-        tag: B256,
-        time_ms: u64,
-        payload: &[u8],
-        block_time: u64,
-    ) -> std::result::Result<DecodedPayload, Error> {
-        self.mapping.compiled().read_message(tag, payload, event_time(time_ms, block_time), &mut Unmetered(self.rules))
+    pub fn decode(&self, tag: B256, time: EventTime, payload: &[u8]) -> std::result::Result<DecodedPayload, Error> {
+        self.mapping.compiled().read_message(tag, payload, time, &mut Unmetered(self.rules))
     }
 
     /// Authenticates and decodes a message that has this mapping.
@@ -110,8 +99,8 @@ impl Decoder {
         message: MessageRef<'_>,
     ) -> std::result::Result<Readings, MessageFault> {
         let signer = key.map(|key| Signer { tag, key, domain: self.domain });
-        pervade_readings::read(message, signer, self.rules, &mut Unmetered(self.rules), |_, time_ms| {
-            self.decode(tag, time_ms, message.payload, time_ms / 1_000).ok()
+        pervade_readings::read(message, signer, self.rules, &mut Unmetered(self.rules), |_, time| {
+            self.decode(tag, time, message.payload).ok()
         })
     }
 
@@ -125,8 +114,8 @@ impl Decoder {
     ) -> Result<std::result::Result<Readings, MessageFault>> {
         let signer = key.map(|key| Signer { tag, key, domain: self.domain });
         let mut meter = Charged { gas: GasMeter(frame), failure: None };
-        let readings = pervade_readings::read(message, signer, self.rules, &mut meter, |meter, time_ms| {
-            let decoded = self.mapping.read(meter.gas.0, tag, message.payload, EventTime::message(time_ms));
+        let readings = pervade_readings::read(message, signer, self.rules, &mut meter, |meter, time| {
+            let decoded = self.mapping.read(meter.gas.0, tag, message.payload, time);
             decoded.map_err(|error| meter.failure = Some(error)).ok()
         });
         meter.failure.map_or(Ok(readings), Err)
