@@ -40,6 +40,36 @@ fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
 }
 
 #[test]
+fn a_meter_that_signs_without_a_clock_is_billed_only_by_absolute_timestamps() {
+    for format in ["unix-s", "s-ago"] {
+        let [public, private] = [Public, Private].map(|visibility| {
+            let (mut community, signer) = (Community::new(visibility, 1), Device::new(1));
+            let (model, program) = (keccak256(&counter_model().abi_encode()[4..]), MAPPING.replace("unix-s", format));
+            let define = ISemantics::defineMappingCall {
+                model,
+                format: ISemantics::Format::Json,
+                program: program.into_bytes().into(),
+            };
+            community.trip.terms.mappingId = community.call(SUPPLIER, SEMANTICS_ADDRESS, &define).unwrap();
+            community.pin(0, &signer);
+            let mut community = community.funded(short_tariff(FLAT));
+            community.run_to(Stage::Grace);
+            for second in (0..=120).step_by(10) {
+                let time = if format == "s-ago" { community.trip.now() - BEGIN - second } else { BEGIN + second };
+                let sample = Sample { device: 0, time, values: [5_000 + second, 0] };
+                let message = Message { observedAtMs: 0, ..community.message(&sample) };
+                let signature =
+                    signer.sign(digest(&DeviceMessage::of(&message, 1, keccak256(&message.payload)), DOMAIN));
+                community.submit_signed(&[Message { signature, ..message }]).unwrap();
+            }
+            community.close()
+        });
+        assert_eq!(public, private, "{format}");
+        assert_eq!(private == [bill(1_200, Quality::Measured)], format == "unix-s");
+    }
+}
+
+#[test]
 fn neither_a_halt_nor_one_proposer_ends_the_time_for_corrections() {
     let delays: [fn(&mut Trip); 2] = [
         |trip| [3_600, 5, 5, 5, 5, 5, 5].into_iter().for_each(|seconds| trip.block(seconds)),

@@ -235,7 +235,9 @@ impl Community {
 
     fn commit(&mut self, messages: &[Message]) -> Result<(), Failure> {
         let (stream, sequence) = (self.trip.terms.thing, self.batches.len() as u64 + 1);
-        let times = || messages.iter().map(|message| message.observedAtMs);
+        let now_ms = self.trip.now() * 1_000;
+        let arrival = |signed_ms: u64| if signed_ms == 0 { now_ms } else { signed_ms };
+        let times = || messages.iter().flat_map(|message| [message.observedAtMs, arrival(message.observedAtMs)]);
         let (first, last) = times().min().zip(times().max()).ok_or(Failure::Halt)?;
         let commit =
             IPrivateStreams::commitCall { stream, sequence, root: stream, count: 1, firstMs: first, lastMs: last };
@@ -245,7 +247,16 @@ impl Community {
             if !signature.is_empty() {
                 signature = (thing, sequence, observedAtMs, mappingId, signature).abi_encode_packed().into();
             }
-            (thing, PrivateMessage { timeMs: observedAtMs, mappingId, possibleDuplicate: false, payload, signature })
+            (
+                thing,
+                PrivateMessage {
+                    timeMs: arrival(observedAtMs),
+                    mappingId,
+                    possibleDuplicate: false,
+                    payload,
+                    signature,
+                },
+            )
         };
         let header = self.view(THINGS_ADDRESS, &IPrivateStreams::batchOfCall { stream, batch });
         self.batches.push((header, messages.iter().map(private).collect()));
