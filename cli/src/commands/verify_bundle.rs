@@ -137,7 +137,7 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
         print_field("relying on", &assumption);
     }
     for (label, count, what) in [
-        ("no readings", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
+        ("undecoded", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
         ("rejected", proved.bad_signatures, "messages are not signed with a registered key of the device"),
         ("replays", proved.replays, "messages repeat an earlier one, and do not count"),
     ] {

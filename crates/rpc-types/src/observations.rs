@@ -121,7 +121,7 @@ impl GapReason {
             Self::NotReader => "outside the member's time as a reader",
             Self::Erased => "erased",
             Self::NotSearched => "not searched",
-            Self::Undecodable => "rejected by their mapping; try a payload with `pervade mapping check`",
+            Self::Undecodable => "rejected by their mapping; try a payload with `pervade mapping run`",
             Self::BadSignature => "rejected, because they are not signed with the key that --device-key has registered",
             Self::Misdated => "rejected, because the owner has declared other times for them",
         }

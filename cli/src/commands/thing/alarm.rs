@@ -77,7 +77,9 @@ async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<N
     let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
     let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
     if registered.private {
-        return Err(invalid("this contract watches only public things; see `pervade private --help`"));
+        return Err(invalid(
+            "this contract receives values, which a private stream hides; write one that calls createPrivateTrigger",
+        ));
     }
     let mut found = BTreeSet::new();
     for id in mappings(&registered.description) {
