@@ -125,6 +125,8 @@ interface ISemantics is IPrecompile {
     error TimeNotFound();
     /// @notice The payload's time {timeMs} is more than {toleranceSeconds} seconds before the message's time. Check the device's clock.
     error TimeTooOld(uint64 timeMs, uint64 toleranceSeconds);
+    /// @notice The fleet of {source} stores no latest values. Receive its readings with a trigger, or query them from a node.
+    error LatestNotStored(bytes32 source);
 
     /// @notice Defines a model. Defining the same model again has no effect.
     /// @return model keccak256(abi.encode(iri, properties)).
@@ -143,7 +145,7 @@ interface ISemantics is IPrecompile {
     /// @notice Decodes a payload, stores the latest values with the caller as their source, and emits Observed and
     /// ValueRejected. If a payload has several values with the same property and time, the first one becomes the latest value.
     function record(bytes32 mappingId, bytes32 subject, bytes calldata payload) external returns (uint256 observations);
-    /// @notice Returns the latest value of a property, or reverts with NoValue.
+    /// @notice Returns the latest value of a property, or reverts with NoValue or LatestNotStored.
     /// @param source A thing, or an account as bytes32(uint256(uint160(account))).
     function latest(bytes32 source, bytes32 subject, bytes32 model, bytes32 property) external view returns (Observation memory);
 

@@ -228,6 +228,7 @@ interface IThings is IPrecompile {
     /// balance is too low, `value` is less than `gas` times the base fee.
     event GatewayRefunded(address indexed owner, address indexed gateway, uint64 gas, uint256 value);
     event MinTrustLevelSet(bytes32 indexed thing, TrustLevel minimum);
+    event OptionsSet(bytes32 indexed thing, uint8 options);
     event ThingRegistered(bytes32 indexed thing, address indexed owner, string id, uint64 generation);
     /// @notice Emitted after ThingRegistered for a new instance, and on its own when the values of an instance change.
     event Enrolled(bytes32 indexed thing, bytes32 indexed fleet);
@@ -324,6 +325,8 @@ interface IThings is IPrecompile {
     error IsFleet(bytes32 thing);
     /// @notice Thing {thing} is not a fleet.
     error NotFleet(bytes32 thing);
+    /// @notice The options {options} are invalid. They add up 1 (urgent) and 2 (no latest values), and 2 cannot be taken back.
+    error InvalidOptions(uint8 options);
     /// @notice Instance {thing} inherits this setting from its fleet; change it on the fleet.
     error InheritedFromFleet(bytes32 thing);
     /// @notice Trigger {triggerId} has been deleted or has reached its last firing.
@@ -378,6 +381,10 @@ interface IThings is IPrecompile {
     /// Results below the minimum still reach the requester, but do not update the latest values or fire triggers.
     function setMinTrustLevel(bytes32 thing, TrustLevel minimum) external;
     function minTrustLevelOf(bytes32 thing) external view returns (TrustLevel minimum);
+    /// @notice Sets the options of a thing or fleet, which instances inherit. Needs protocol version 2.
+    /// @param options A bit mask. 1: messages are urgent. 2: a public fleet stores no latest values, which cannot be taken back.
+    function setOptions(bytes32 thing, uint8 options) external;
+    function optionsOf(bytes32 thing) external view returns (uint8 options);
     /// @notice Allows `consumer` to use the thing until `expiry`.
     /// @param operations A bit mask with 1 << uint8(Operation) for each operation, and 1 << 3 to watch the thing with triggers.
     function grant(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;

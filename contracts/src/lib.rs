@@ -57,6 +57,11 @@ pub use signed::{
 /// The `mappingId` of a death certificate, which is a message that marks its thing as offline.
 pub const OFFLINE_MAPPING: alloy_primitives::B256 = alloy_primitives::B256::with_last_byte(1);
 
+/// The bit of `IThings.setOptions` that asks gateways and validators not to delay a thing's messages.
+pub const OPTION_URGENT: u8 = 1;
+/// The bit of `IThings.setOptions` with which a fleet stores no latest values for contracts.
+pub const OPTION_NO_LATEST: u8 = 2;
+
 /// Returns the 32-byte on-chain identifier that a thing or fleet gets when `owner` registers it.
 ///
 /// A transfer does not change the identifier, and the instances of a fleet have [their own rule](fleet::instance_name).

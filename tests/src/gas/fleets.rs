@@ -9,7 +9,7 @@ use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IThings::{self, TrustLevel},
-    Rules,
+    OPTION_URGENT, Rules,
     fleet::instance_name,
 };
 
@@ -66,6 +66,10 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         case("things.thingOf", "instance, 16 KB of braces", StorageLoop::Load)
             .calls(16, things[..64].iter().map(describe)),
     );
+    let set_options = encoded(&IThings::setOptionsCall { thing: fleet, options: OPTION_URGENT });
+    let options_of = encoded(&IThings::optionsOfCall { thing: things[0] });
+    cases.push(case("things.setOptions", "", StorageLoop::Load).calls(16, vec![set_options; 64]));
+    cases.push(case("things.optionsOf", "instance", StorageLoop::Load).calls(16, vec![options_of; 64]));
     // A trigger that ignores a message takes a step without any storage access, which is the cheapest in gas.
     let trigger = IThings::Trigger::new(IThings::TriggerKind::Published, [1; 4], 100_000, FEE_MAX);
     let trigger = IThings::Trigger { thing: fleet, subject: fleet, ..trigger };

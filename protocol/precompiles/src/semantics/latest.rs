@@ -16,6 +16,7 @@ use crate::{
     Frame, PrecompileError,
     error::no_value,
     slots::{INLINE_BYTES_MAX, offset},
+    things::check_stores_latest,
 };
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -185,6 +186,7 @@ pub(super) fn value(
     frame: &mut Frame<'_>,
     call: ISemantics::latestCall,
 ) -> Result<ISemantics::Observation, PrecompileError> {
+    check_stores_latest(frame, call.source)?;
     let properties = properties(frame, call.model)?;
     let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
     let values = LatestValues::at(frame, key, &properties)?;
@@ -214,6 +216,7 @@ pub(super) fn trust_level(
     frame: &mut Frame<'_>,
     call: ISemantics::trustLevelOfCall,
 ) -> Result<ISemantics::TrustLevel, PrecompileError> {
+    check_stores_latest(frame, call.source)?;
     let properties = properties(frame, call.model)?;
     let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
     let values = LatestValues::at(frame, key, &properties)?;

@@ -64,7 +64,8 @@ pub(crate) fn observe(
 ) -> Result<(B256, Vec<Observation>), PrecompileError> {
     let loaded = mappings::load(frame, mapping)?;
     let decoded = metered(frame, |meter| loaded.mapping.read(subject, payload, default_time_ms, meter))?;
-    record_all(
+    store_latest(frame, source, &loaded, &decoded, TrustLevel::None)?;
+    emit_all(
         frame,
         source,
         &loaded,
@@ -74,9 +75,24 @@ pub(crate) fn observe(
     Ok((loaded.model, decoded.observations))
 }
 
-/// Stores the latest values of `source`, and emits `Observed` for each subject and time and `ValueRejected` for each
-/// rejected value.
-pub(super) fn record_all(
+/// Stores the latest values of `source`.
+pub(super) fn store_latest(
+    frame: &mut Frame<'_>,
+    source: B256,
+    loaded: &LoadedMapping,
+    decoded: &DecodedPayload,
+    trust_level: TrustLevel,
+) -> Result<(), PrecompileError> {
+    for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
+        let key = LatestKey { source, subject, model: loaded.model };
+        let values = LatestValues::at(frame, key, loaded.mapping.model().properties())?;
+        values.update(frame, &observations, trust_level as u8)?;
+    }
+    Ok(())
+}
+
+/// Emits `Observed` for each subject and time, and `ValueRejected` for each rejected value.
+pub(super) fn emit_all(
     frame: &mut Frame<'_>,
     source: B256,
     loaded: &LoadedMapping,
@@ -84,10 +100,6 @@ pub(super) fn record_all(
     provenance: Provenance,
 ) -> Result<(), PrecompileError> {
     let trust_level = provenance.trust_level as u8;
-    for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
-        let key = LatestKey { source, subject, model: loaded.model };
-        LatestValues::at(frame, key, loaded.mapping.model().properties())?.update(frame, &observations, trust_level)?;
-    }
     let log_of = |observation: &Observation| (observation.subject, observation.time_ms, observation.time_source);
     for ((subject, time_ms, time_source), observations) in group_by(&decoded.observations, log_of) {
         let mut event = ISemantics::Observed {

@@ -4,19 +4,20 @@
 //!
 //! ```text
 //! raw payload ────────────read───┐
-//!                                ├──► observations ──record──► the thing's latest values, Observed
+//!                                ├──► observations ──► the thing's latest values, Observed
 //! encoded by gateways ────decode─┘
 //! ```
 use super::{
     ISemantics, MAPPINGS,
     errors::metered,
     mappings::{self, LoadedMapping},
-    observations::{Provenance, record_all, to_abi},
+    observations::{Provenance, emit_all, store_latest, to_abi},
 };
 use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::IThings::TrustLevel;
 use pervade_semantics::{DecodedPayload, Error, EventTime, Mapping, Observation, Property, TimeSource, ValueKind};
 
 /// A compiled mapping that decodes a thing's payloads.
@@ -109,19 +110,32 @@ impl PayloadDecoder {
         Ok(Some(observations))
     }
 
-    /// Stores observations as the thing's latest values with their trust level, and emits `Observed` and
-    /// `ValueRejected`.
+    /// Stores observations as the thing's latest values with their trust level.
     ///
     /// # Errors
     /// Returns an error if the call runs out of gas.
-    pub(crate) fn record(
+    pub(crate) fn store_latest(
+        &self,
+        frame: &mut Frame<'_>,
+        thing: B256,
+        decoded: &DecodedPayload,
+        trust_level: TrustLevel,
+    ) -> Result<(), PrecompileError> {
+        store_latest(frame, thing, &self.0, decoded, trust_level)
+    }
+
+    /// Emits `Observed` and `ValueRejected`.
+    ///
+    /// # Errors
+    /// Returns an error if the call runs out of gas.
+    pub(crate) fn emit(
         &self,
         frame: &mut Frame<'_>,
         thing: B256,
         decoded: &DecodedPayload,
         provenance: Provenance,
     ) -> Result<(), PrecompileError> {
-        record_all(frame, thing, &self.0, decoded, provenance)
+        emit_all(frame, thing, &self.0, decoded, provenance)
     }
 }
 

@@ -5,7 +5,7 @@
 //! ```text
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
-//!       239 is counted, 240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
+//!       233-238 options, 239 is counted, 240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
 //!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream, 255 is measured
 //!   +1  bytes key
 //!   +2  string id
@@ -51,6 +51,7 @@ const FLEET_GENERATION: Field = Field::new(64, 64);
 const GENERATION: Field = Field::new(160, 64);
 const KEY_TYPE: Field = Field::new(224, 8);
 const REGISTERED: Field = Field::new(232, 1);
+const OPTIONS: Field = Field::new(233, 6);
 const IS_COUNTED: Field = Field::new(239, 1);
 const TRUST_LEVEL: Field = Field::new(240, 8);
 const KIND: Field = Field::new(248, 2);
@@ -428,6 +429,15 @@ impl Thing {
 
     pub(super) fn set_min_trust_level(&mut self, frame: &mut Frame<'_>, minimum: TrustLevel) -> Result<()> {
         self.set_head(frame, TRUST_LEVEL.set_u64(self.head, u64::from(minimum as u8)))
+    }
+
+    /// Returns the bit mask of `options.rs`.
+    pub(super) fn options(&self) -> u8 {
+        OPTIONS.get(self.settings().head).byte(0)
+    }
+
+    pub(super) fn set_options(&mut self, frame: &mut Frame<'_>, options: u8) -> Result<()> {
+        self.set_head(frame, OPTIONS.set_u64(self.head, options.into()))
     }
 
     pub(super) fn set_offline(&mut self, frame: &mut Frame<'_>, is_offline: bool) -> Result<()> {

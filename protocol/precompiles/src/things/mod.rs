@@ -54,6 +54,7 @@ mod messages;
 mod meter_records;
 mod names;
 mod observations;
+mod options;
 mod presence;
 mod price;
 pub mod private;
@@ -75,6 +76,7 @@ mod uptime;
 mod wheel;
 
 pub use description::check as check_description;
+pub(crate) use options::check_stores_latest;
 pub use queries::{
     RequestRecord, ThingRecord, described_at, fleet_of, is_trigger_raised, next_due_time, request, requests,
     requests_of_gateway, stream, thing, trigger, with_id,
@@ -163,6 +165,8 @@ impl Precompile for Things {
             abi::assignGatewaysCall::SELECTOR => frame.dispatch(Write, registry::assign_gateways),
             abi::setMinTrustLevelCall::SELECTOR => frame.dispatch(Write, registry::set_min_trust_level),
             abi::minTrustLevelOfCall::SELECTOR => frame.dispatch(View, registry::trust_level_of),
+            abi::setOptionsCall::SELECTOR => frame.dispatch(Write, options::set),
+            abi::optionsOfCall::SELECTOR => frame.dispatch(View, options::get),
             abi::grantCall::SELECTOR => frame.dispatch(Write, grants::grant),
             abi::grantBindingCall::SELECTOR => frame.dispatch(Write, grants::grant_binding),
             abi::releaseBindingCall::SELECTOR => frame.dispatch(Write, grants::release_binding),

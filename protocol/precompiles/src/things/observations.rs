@@ -30,7 +30,7 @@ impl ThingObservations {
         Ok(Self { decoder, payload })
     }
 
-    /// Stores the observations as the thing's latest values, emits `Observed`, and counts them.
+    /// Stores the observations as the thing's latest values if it has those, emits `Observed`, and counts them.
     pub(super) fn record(
         &self,
         frame: &mut Frame<'_>,
@@ -38,7 +38,10 @@ impl ThingObservations {
         thing: &Thing,
         provenance: Provenance,
     ) -> Result<()> {
-        self.decoder.record(frame, name, &self.payload, provenance)?;
+        if thing.stores_latest() {
+            self.decoder.store_latest(frame, name, &self.payload, provenance.trust_level)?;
+        }
+        self.decoder.emit(frame, name, &self.payload, provenance)?;
         counts::add(frame, name, thing, &self.payload.observations)
     }
 }

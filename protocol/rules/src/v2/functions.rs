@@ -1,7 +1,7 @@
 //! The functions that protocol version 2 adds.
 use crate::{Functions, v1::THINGS};
 
-/// The functions of `IPrivateStreams`, `IMeasurements` and `IFleetCommands`.
+/// The functions of `IPrivateStreams`, `IMeasurements` and `IFleetCommands`, and the options of a thing.
 pub(crate) const ADDED_TO_THINGS: Functions = Functions {
     added: &[
         (0x010e_20df, "exchangesOf(uint64)"),
@@ -52,7 +52,9 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
         ),
         (0xa717_c76e, "readerOf(bytes32,uint32,bytes32)"),
         (0xa73c_ff7b, "totalTermsOf(uint64)"),
+        (0xab34_21b7, "setOptions(bytes32,uint8)"),
         (0xab46_e588, "updateDevices(uint256,(uint16,uint8)[])"),
+        (0xae0c_9a0f, "optionsOf(bytes32)"),
         (0xb4db_3112, "tariffOf(bytes32)"),
         (0xbd76_c724, "setReader(bytes32,uint32,bytes32,uint64,uint64)"),
         (0xc5c1_9066, "progressOf(uint64)"),

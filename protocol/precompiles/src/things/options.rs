@@ -1,0 +1,57 @@
+//! The options that an owner sets for a thing or fleet. They last for one generation.
+use super::{
+    IThings, Result, custom,
+    entry::{EntryKind, Thing},
+    registry,
+    triggers::changes,
+};
+use crate::Frame;
+use alloy_primitives::B256;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion};
+
+impl Thing {
+    pub(super) fn stores_latest(&self) -> bool {
+        self.options() & OPTION_NO_LATEST == 0
+    }
+}
+
+pub(super) fn set(frame: &mut Frame<'_>, call: IThings::setOptionsCall) -> Result<IThings::setOptionsReturn> {
+    let IThings::setOptionsCall { thing: name, options } = call;
+    let mut thing = registry::owned(frame, name)?;
+    if thing.kind() == EntryKind::Instance {
+        return Err(custom(&IThings::InheritedFromFleet { thing: name }));
+    }
+    let stores_latest = options & OPTION_NO_LATEST == 0;
+    // If storing could resume, the values from before the pause would pass for the latest ones.
+    if options & !(OPTION_URGENT | OPTION_NO_LATEST) != 0 || (stores_latest && !thing.stores_latest()) {
+        return Err(custom(&IThings::InvalidOptions { options }));
+    }
+    let stops_storing = thing.stores_latest() && !stores_latest;
+    if stops_storing {
+        thing.check_public(name)?;
+        if thing.kind() != EntryKind::Fleet {
+            return Err(custom(&IThings::NotFleet { thing: name }));
+        }
+        thing.check_unlocked(frame)?;
+    }
+    thing.set_options(frame, options)?;
+    frame.emit(THINGS_ADDRESS, &IThings::OptionsSet { thing: name, options })?;
+    // Urgency does not affect execution. It is not locked, so a notice would let the owner drain a bound trigger.
+    if stops_storing {
+        changes::reconfigured(frame, name, &thing)?;
+    }
+    Ok(IThings::setOptionsReturn {})
+}
+
+pub(super) fn get(frame: &mut Frame<'_>, call: IThings::optionsOfCall) -> Result<u8> {
+    Ok(Thing::load_any(frame, call.thing)?.options())
+}
+
+/// Reverts with `LatestNotStored` if `source` belongs to a fleet that stores no latest values.
+pub(crate) fn check_stores_latest(frame: &mut Frame<'_>, source: B256) -> Result<()> {
+    if frame.rules().version >= ProtocolVersion::V2 && !Thing::at(frame, source)?.stores_latest() {
+        return Err(custom(&ISemantics::LatestNotStored { source }));
+    }
+    Ok(())
+}
