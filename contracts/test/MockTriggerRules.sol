@@ -41,6 +41,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         Latch live;
         Latch late;
         uint64 watermarkMs;
+        bool resting;                       // Whether the shared watermark applies.
         uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
         mapping(uint256 slot => bool) exposed;
@@ -59,6 +60,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         bool awaitsFirstReading;            // Silence: the first timer stands for any subject.
         Side[2] sides;
         bool together;
+        uint64 sharedWatermarkMs;           // Threshold on a fleet.
         uint64 nextTime;                    // AtTime, Every.
     }
 
@@ -160,6 +162,9 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (firing.timeMs < t.startTime * 1000 || (t.endTime != 0 && firing.timeMs >= t.endTime * 1000)) return;
 
         Track storage track = _states[record.id].tracks[message.thing][reading.subject];
+        if (t.kind == IThings.TriggerKind.Threshold && t.thing != message.thing) {
+            _shareWatermark(_states[record.id], t, track, firing, reading.timeMs == 0 && message.trustLevel != IThings.TrustLevel.Device);
+        }
         bool fires;
         if (t.kind == IThings.TriggerKind.Published) fires = true;
         else if (t.kind == IThings.TriggerKind.Exposure) fires = _exposure(t, track, firing);
@@ -169,6 +174,15 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
         else fires = _threshold(t, _latch(track, firing), firing, reading.timeMs != 0);
         if (fires) _fire(record, firing);
+    }
+
+    /// @dev Decides whether a subject of a fleet rests.
+    function _shareWatermark(State storage state, IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool datedByGateway) private {
+        (bool beyond,) = _compare(t, firing);
+        if (track.resting) track.watermarkMs = state.sharedWatermarkMs;
+        bool newest = firing.timeMs >= state.sharedWatermarkMs && (track.resting || firing.timeMs > track.watermarkMs);
+        track.resting = datedByGateway && newest && !beyond && !track.live.fired;
+        if (track.resting) state.sharedWatermarkMs = firing.timeMs;
     }
 
     /// @dev Selects the live or the late state, and sets `firing.late`.

@@ -229,8 +229,8 @@ impl<'a> Recorder<'a> {
                 measurement.add(frame, name, &thing, Report { sequence, time, mapping, observations })?;
             }
         }
-        let trust_level = provenance.trust_level;
-        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
+        let (trust_level, is_in_gateway_order) = (provenance.trust_level, sequence.is_none());
+        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms, is_in_gateway_order }, decoded);
         Ok(())
     }
 }

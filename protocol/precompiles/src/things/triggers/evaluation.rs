@@ -258,7 +258,7 @@ impl<'a> Job<'a> {
             return Ok(());
         }
         if let Some((message, [reading, rest @ ..])) = self.current {
-            step::evaluate(frame, &mut self.trigger, message.header.name, reading)?;
+            step::evaluate(frame, &mut self.trigger, &message.header, reading)?;
             return self.advance(frame, message, rest);
         }
         let Some((_, message)) = self.messages.pop_first() else { return Ok(()) };
@@ -270,7 +270,7 @@ impl<'a> Job<'a> {
         }
         let reading = message.as_reading();
         if definition::matches(&self.trigger.config, &reading) {
-            step::evaluate(frame, &mut self.trigger, message.header.name, &reading)?;
+            step::evaluate(frame, &mut self.trigger, &message.header, &reading)?;
         }
         Ok(())
     }

@@ -5,8 +5,10 @@
 //!   Threshold, Sustained, Geofence   +0 live Track, +1 late Track
 //!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
 //!   Silence                          see timers.rs
+//! State of a Threshold trigger on a fleet: the shared watermark of its resting subjects
 //! ```
 use super::{
+    inbox::AcceptedMessage,
     kinds::{Area, Bitmap, Colocation, Encounter, Monitor, Period, Reading, Side, Track},
     private,
     record::Trigger,
@@ -23,6 +25,7 @@ use crate::{
 };
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::ProtocolVersion;
 use std::ops::Range;
 
 /// Returns the firing that a reading of `thing` causes.
@@ -40,16 +43,22 @@ pub(super) fn firing_of(kind: FiringKind, thing: B256, reading: &Reading) -> Fir
     }
 }
 
-/// Evaluates a matching reading of `thing`.
-pub(super) fn evaluate(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256, reading: &Reading) -> Result<()> {
+/// Evaluates a matching reading of a message.
+pub(super) fn evaluate(
+    frame: &mut Frame<'_>,
+    trigger: &mut Trigger,
+    message: &AcceptedMessage,
+    reading: &Reading,
+) -> Result<()> {
+    let thing = message.name;
     let firing = match trigger.config.kind {
         TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
         TriggerKind::Threshold | TriggerKind::Sustained => {
             let side = side_of_value(frame, trigger, reading)?;
-            track(frame, trigger, thing, reading, side)?
+            track(frame, trigger, message, reading, side)?
         }
         TriggerKind::Geofence => match side_of_position(frame, trigger, reading)? {
-            Some(side) => track(frame, trigger, thing, reading, side)?,
+            Some(side) => track(frame, trigger, message, reading, side)?,
             None => None,
         },
         TriggerKind::Exposure => {
@@ -100,15 +109,43 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     })
 }
 
+/// Returns whether the reading may advance the watermark that a fleet's instances share, instead of its subject's own.
+///
+/// A shared watermark can make a live reading late, unless the times come from one clock. That only repeats a
+/// `Threshold` firing, but it would split a `Sustained` run or lose the exit from a `Geofence`.
+fn may_share_watermark(frame: &Frame<'_>, trigger: &Trigger, message: &AcceptedMessage, reading: &Reading) -> bool {
+    frame.rules().version >= ProtocolVersion::V2
+        && trigger.config.kind == TriggerKind::Threshold
+        && message.thing.fleet() == Some(trigger.config.thing)
+        && message.is_in_gateway_order
+        && !reading.has_own_time
+}
+
 fn track(
     frame: &mut Frame<'_>,
     trigger: &Trigger,
-    thing: B256,
+    message: &AcceptedMessage,
     reading: &Reading,
     side: Side,
 ) -> Result<Option<Firing>> {
+    let thing = message.name;
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
+    let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
+    let is_quiet = side != Side::Beyond && may_share_watermark(frame, trigger, message, reading);
+    if is_quiet || live.is_resting() {
+        let shared_ms: u64 = frame.load(THINGS_ADDRESS, trigger.shared_slot())?.saturating_to();
+        if let Some(resting) = live.rest(shared_ms, reading).filter(|_| is_quiet) {
+            if !live.is_resting() {
+                frame.store(THINGS_ADDRESS, live_slot, resting.word())?;
+            }
+            frame.store(THINGS_ADDRESS, trigger.shared_slot(), U256::from(reading.time_ms))?;
+            return Ok(None);
+        }
+        if live.is_resting() {
+            live = Track::after_rest(shared_ms);
+            frame.store(THINGS_ADDRESS, live_slot, live.word())?;
+        }
+    }
     let (slot, mut state) = match live.for_live(reading) {
         Some(state) => (live_slot, state),
         None => {

@@ -6,7 +6,7 @@ use crate::trigger_model::{
 use alloy_primitives::{B256, I256};
 use pervade_contracts::{
     ISemantics::ValueKind,
-    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status},
+    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status, TrustLevel},
 };
 use pervade_evm_ext::test_utils::START;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -46,6 +46,7 @@ struct Latch {
 struct Subject {
     latches: [Latch; 2],
     watermark: u64,
+    is_resting: bool,
     watermark_at_reset: u64,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
@@ -60,6 +61,7 @@ struct State {
     block: usize,
     subjects: BTreeMap<(B256, B256), Subject>,
     has_reading: bool,
+    shared_watermark: u64,
     /// The latest report of each of two things, and its time at the previous firing.
     latest: BTreeMap<B256, Firing>,
     used: BTreeMap<B256, u64>,
@@ -139,10 +141,30 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
+                if t.kind == Kind::Threshold && t.thing == self.ids.fleet {
+                    self.share_watermark(&reading, timestamp_ms.is_none() && message.trust != TrustLevel::Device);
+                }
                 if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
                     self.fire(firing);
                 }
             }
+        }
+    }
+
+    /// Decides whether the subject rests. The reading is then evaluated like any other.
+    fn share_watermark(&mut self, reading: &Firing, is_dated_by_gateway: bool) {
+        let subject = self.s.subjects.entry((reading.thing, reading.subject)).or_default();
+        if subject.is_resting {
+            assert!(subject.watermark <= self.s.shared_watermark, "a late reading could pass as live");
+            subject.watermark = self.s.shared_watermark;
+        }
+        subject.is_resting = is_dated_by_gateway
+            && !compare(&self.t, reading).is_beyond
+            && !subject.latches[0].has_fired
+            && reading.timeMs >= self.s.shared_watermark
+            && (subject.is_resting || reading.timeMs > subject.watermark);
+        if subject.is_resting {
+            self.s.shared_watermark = reading.timeMs;
         }
     }
 

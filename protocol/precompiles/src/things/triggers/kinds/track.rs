@@ -15,6 +15,7 @@ const FIRST_MS: Field = Field::new(50, 50);
 const PREVIOUS_MS: Field = Field::new(100, 50);
 const COUNT: Field = Field::new(150, 16);
 const HAS_FIRED: Field = Field::new(166, 1);
+const IS_RESTING: Field = Field::new(167, 1);
 
 /// The live or the late state of one subject.
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,6 +24,8 @@ pub(crate) struct Track {
     mark_ms: u64,
     has_fired: bool,
     run: Option<Run>,
+    /// Whether the subject uses the trigger's shared watermark, so that its readings need not change this state.
+    is_resting: bool,
 }
 
 /// Consecutive readings beyond the limit that have not fired a `Sustained` trigger yet.
@@ -37,7 +40,12 @@ impl Track {
     pub(crate) fn from_word(word: U256) -> Self {
         let count = COUNT.get(word).saturating_to();
         let run = Run { count, first_ms: FIRST_MS.get_u64(word), previous_ms: PREVIOUS_MS.get_u64(word) };
-        Self { mark_ms: MARK_MS.get_u64(word), has_fired: HAS_FIRED.is_set(word), run: (count > 0).then_some(run) }
+        Self {
+            mark_ms: MARK_MS.get_u64(word),
+            has_fired: HAS_FIRED.is_set(word),
+            run: (count > 0).then_some(run),
+            is_resting: IS_RESTING.is_set(word),
+        }
     }
 
     pub(crate) fn word(self) -> U256 {
@@ -48,12 +56,29 @@ impl Track {
             (PREVIOUS_MS, run.previous_ms),
             (COUNT, run.count.into()),
             (HAS_FIRED, self.has_fired.into()),
+            (IS_RESTING, self.is_resting.into()),
         ])
     }
 
     /// Returns whether the trigger has fired and is not armed again yet.
     pub(crate) fn has_fired(self) -> bool {
         self.has_fired
+    }
+
+    pub(crate) fn is_resting(self) -> bool {
+        self.is_resting
+    }
+
+    /// Returns the resting state if a reading that is not beyond the limit leaves the subject in it.
+    pub(crate) fn rest(self, shared_ms: u64, reading: &Reading) -> Option<Self> {
+        // After a reading at exactly the subject's watermark, the next late one might not start a new backlog.
+        let may_rest = !self.has_fired && reading.time_ms > self.mark_ms && reading.time_ms >= shared_ms;
+        may_rest.then_some(Self { is_resting: true, ..Self::default() })
+    }
+
+    /// Returns the state of a subject that stops resting. None of its readings is newer than the shared watermark.
+    pub(crate) fn after_rest(shared_ms: u64) -> Self {
+        Self { mark_ms: shared_ms, ..Self::default() }
     }
 
     /// Returns the live state with its watermark at the reading's time, or `None` if the reading is late.
