@@ -181,7 +181,7 @@ interface IThings is IPrecompile {
         uint32 minReadings;     // Sustained.
         uint64 duration;        // Sustained, Exposure, Silence: in seconds.
         uint64 interval;        // In seconds. Every: the period. Exposure: the length of a slot. Sustained, Colocated, Encountered:
-                                // the maximum time between two readings, or zero for no limit.
+                                // the maximum time between two readings, or zero for no limit. Silence on a fleet: the resolution.
         uint32 radiusMeters;    // Colocated, and a circular Geofence.
         int256[] area;          // Geofence: the center, or 3 to 16 vertices, packed as ISemantics positions.
         uint32 maxFirings;      // Zero means no limit.

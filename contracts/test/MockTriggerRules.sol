@@ -108,7 +108,9 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     function _restartTimers(Record storage record) internal {
         (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
         uint64 from = state.awaitsFirstReading && t.startTime > block.timestamp ? t.startTime : uint64(block.timestamp);
-        for (uint256 i = 0; i < state.timers.length; i++) state.timers[i].due = from + t.duration;
+        for (uint256 i = 0; i < state.timers.length; i++) {
+            if (state.timers[i].due < from + t.duration) state.timers[i].due = from + t.duration;
+        }
     }
 
     /// @dev Fires what has become due by the block time.
@@ -238,7 +240,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         private
         returns (bool cleared)
     {
-        Timer memory restarted = Timer(firing.thing, firing.subject, uint64(block.timestamp) + t.duration, true, false);
+        Timer memory restarted = Timer(firing.thing, firing.subject, _roundedTime(t, firing.thing) + t.duration, true, false);
         if (track.timer == 0) {
             if (!state.awaitsFirstReading) state.timers.push(restarted);
             (track.timer, state.awaitsFirstReading) = (state.timers.length, false);
@@ -246,6 +248,13 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         Timer storage timer = state.timers[track.timer - 1];
         (cleared, firing.kind, firing.subject) = (timer.silent, IThings.FiringKind.Cleared, timer.subject);
         state.timers[track.timer - 1] = restarted;
+    }
+
+    /// @dev Returns the block time, rounded up to the resolution if the Silence trigger watches a fleet.
+    function _roundedTime(IThings.Trigger storage t, bytes32 thing) private view returns (uint64 time) {
+        uint64 resolution = t.interval == 0 ? t.duration / 480 * 60 : t.interval < t.duration ? t.interval : t.duration;
+        time = uint64(block.timestamp);
+        if (thing != t.thing && resolution != 0) time += (resolution - (time + uint32(bytes4(thing))) % resolution) % resolution;
     }
 
     function _geofence(IThings.Trigger storage t, Latch storage latch, IThings.Firing memory firing) private returns (bool) {

@@ -162,7 +162,7 @@ impl Generator {
                 trigger.duration = self.pick(&[0, 1, 4, 5]);
             }
             Kind::Silence => {
-                trigger.duration = self.pick(&[1, 3, 8]);
+                (trigger.duration, trigger.interval) = self.pick(&[(1, 0), (3, 0), (8, 0), (1, 1), (3, 5), (8, 2)]);
                 // The order of subjects that fall silent together is unspecified, so a limit must not cut between them.
                 if watched == ids.fleet || (rule.is_some() && trigger.subject.is_zero()) {
                     (trigger.maxFirings, trigger.maxPending) = (0, 0);

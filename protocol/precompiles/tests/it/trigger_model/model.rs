@@ -208,7 +208,11 @@ impl Model {
             Kind::Silence => {
                 let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
                 s.has_reading = true;
-                let previous = s.subjects.insert(key, Subject { last_heard: Some(s.now), ..Subject::default() });
+                let resolution = if t.interval == 0 { t.duration / 480 * 60 } else { t.interval.min(t.duration) };
+                let resolution = if t.thing == self.ids.fleet { resolution.max(1) } else { 1 };
+                let shift = u64::from(u32::from_be_bytes(*reading.thing.first_chunk().unwrap()));
+                let last_heard = (s.now..s.now + resolution).find(|time| (time + shift).is_multiple_of(resolution));
+                let previous = s.subjects.insert(key, Subject { last_heard, ..Subject::default() });
                 let ((_, subject), previous) = placeholder.or(previous.map(|previous| (key, previous)))?;
                 return previous.is_silent.then_some(Firing { kind: FiringKind::Cleared, subject, ..reading });
             }
