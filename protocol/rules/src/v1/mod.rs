@@ -191,6 +191,7 @@ pub(crate) const RULES: Rules = Rules {
         model_word: 40,
         member_name_word: 24,
         enroll_word: 24,
+        definition_word: None,
         trie_node: None,
         measurement_timers: None,
     },

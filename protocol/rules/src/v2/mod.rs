@@ -39,6 +39,7 @@ pub(crate) const RULES: Rules = Rules {
     },
     gas: GasPrices {
         command_device: Some(60),
+        definition_word: Some(200),
         trie_node: Some(3_000),
         measurement_timers: Some(400_000),
         ..v1::RULES.gas

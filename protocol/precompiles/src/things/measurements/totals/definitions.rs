@@ -23,6 +23,11 @@ use std::collections::BTreeSet;
 /// The size of a part. Nodes exchange only blobs of a limited size.
 const PART_BYTES: usize = 24_576;
 
+/// Charges for the definition in the calldata before it is decoded, so that an invalid one pays too.
+pub(super) fn charge(frame: &mut Frame<'_>) -> Result<()> {
+    frame.charge_words(frame.call().input.len(), rule(frame.rules().gas.definition_word)?)
+}
+
 fn store(frame: &mut Frame<'_>, table: U256, encoded: &[u8]) -> Result<B256> {
     let id = frame.keccak(encoded)?;
     let slot = frame.mapping(table, id)?;

@@ -26,8 +26,14 @@ use pervade_contracts::{
 pub(in crate::things::measurements) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
     use Access::{View, Write};
     match selector {
-        abi::defineTariffCall::SELECTOR => frame.dispatch(Write, definitions::define_tariff),
-        abi::defineMetersCall::SELECTOR => frame.dispatch(Write, definitions::define_meters),
+        abi::defineTariffCall::SELECTOR => {
+            definitions::charge(frame)?;
+            frame.dispatch(Write, definitions::define_tariff)
+        }
+        abi::defineMetersCall::SELECTOR => {
+            definitions::charge(frame)?;
+            frame.dispatch(Write, definitions::define_meters)
+        }
         abi::createTotalCall::SELECTOR => frame.dispatch(Write, create),
         abi::declareExchangeCall::SELECTOR => frame.dispatch(Write, declare_exchange),
         abi::submitTotalsCall::SELECTOR => frame.dispatch(Write, submit_totals),
