@@ -32,16 +32,19 @@ impl Field {
         Self { offset, bits }
     }
 
+    #[inline]
     fn mask(self) -> U256 {
         U256::MAX.wrapping_shr(usize::from(256u16.saturating_sub(self.bits)))
     }
 
     /// Reads the field.
+    #[inline]
     pub fn get(self, word: U256) -> U256 {
         word.wrapping_shr(usize::from(self.offset)) & self.mask()
     }
 
     /// Reads a field of at most 64 bits.
+    #[inline]
     pub fn get_u64(self, word: U256) -> u64 {
         self.get(word).saturating_to()
     }
@@ -57,6 +60,7 @@ impl Field {
     }
 
     /// Returns `word` with the field set to `value`. Bits of `value` beyond the field's width are dropped.
+    #[inline]
     pub fn set(self, word: U256, value: U256) -> U256 {
         let offset = usize::from(self.offset);
         let cleared = word & !self.mask().wrapping_shl(offset);
@@ -64,6 +68,7 @@ impl Field {
     }
 
     /// Returns `word` with the field set to a `u64`.
+    #[inline]
     pub fn set_u64(self, word: U256, value: u64) -> U256 {
         self.set(word, U256::from(value))
     }

@@ -51,6 +51,7 @@ use crate::slots::Field;
 use alloy_primitives::U256;
 
 /// Builds a storage word from its fields.
+#[inline]
 fn pack<const N: usize>(fields: [(Field, u64); N]) -> U256 {
     fields.into_iter().fold(U256::ZERO, |word, (field, value)| field.set_u64(word, value))
 }
