@@ -64,6 +64,7 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "04-measurements", script: private::record_measurements },
         Segment { name: "05-fleet-commands", script: private::record_commands },
         Segment { name: "06-totals", script: private::record_totals },
+        Segment { name: "07-large-fleets", script: private::record_fleets },
     ],
 };
 

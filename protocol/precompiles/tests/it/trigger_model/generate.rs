@@ -231,6 +231,10 @@ impl Generator {
         let rule = match Rule::ALL.into_iter().find(|rule| rule.property() == trigger.property) {
             _ if self.chance(8) => self.pick(&Rule::ALL),
             _ if matches!(trigger.kind, Kind::Geofence | Kind::Colocated) => Rule::Position,
+            // Only readings without a timestamp let the instances share a watermark.
+            Some(Rule::Temperature) if trigger.kind == Kind::Threshold && watched == self.ids.fleet => {
+                self.pick(&[Rule::Temperature, Rule::PlainTemperature, Rule::PlainTemperature])
+            }
             Some(Rule::Temperature) | None => {
                 self.pick(&[Rule::Temperature, Rule::Temperature, Rule::PlainTemperature])
             }

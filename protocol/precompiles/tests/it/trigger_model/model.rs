@@ -6,7 +6,9 @@ use crate::trigger_model::{
 use alloy_primitives::{B256, I256};
 use pervade_contracts::{
     ISemantics::ValueKind,
-    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status, TrustLevel},
+    IThings::{
+        Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status, TrustLevel,
+    },
 };
 use pervade_evm_ext::test_utils::START;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -141,7 +143,7 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
-                if t.kind == Kind::Threshold && t.thing == self.ids.fleet {
+                if t.kind == Kind::Threshold && t.thing == self.ids.fleet && !self.ids.is_version_1 {
                     self.share_watermark(&reading, timestamp_ms.is_none() && message.trust != TrustLevel::Device);
                 }
                 if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
@@ -209,7 +211,8 @@ impl Model {
                 let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
                 s.has_reading = true;
                 let resolution = if t.interval == 0 { t.duration / 480 * 60 } else { t.interval.min(t.duration) };
-                let resolution = if t.thing == self.ids.fleet { resolution.max(1) } else { 1 };
+                let resolution =
+                    if t.thing == self.ids.fleet && !self.ids.is_version_1 { resolution.max(1) } else { 1 };
                 let shift = u64::from(u32::from_be_bytes(*reading.thing.first_chunk().unwrap()));
                 let last_heard = (s.now..s.now + resolution).find(|time| (time + shift).is_multiple_of(resolution));
                 let previous = s.subjects.insert(key, Subject { last_heard, ..Subject::default() });

@@ -1,12 +1,14 @@
 //! A network that activates version 2 by vote, and then uses private streams.
 mod commands;
 mod facts;
+mod fleets;
 mod measurements;
 mod streams;
 mod totals;
 
 pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
+pub(super) use fleets::record as record_fleets;
 pub(super) use measurements::record as record_measurements;
 pub(super) use streams::record as record_streams;
 pub(super) use totals::record as record_totals;

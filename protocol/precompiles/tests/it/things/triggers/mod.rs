@@ -6,6 +6,7 @@ mod counts;
 mod delivery;
 mod fleets;
 mod kinds;
+mod large_fleets;
 mod limits;
 mod private;
 mod quotas;

@@ -19,6 +19,23 @@ fn correct(community: &mut Community, party: Address, meter: u32, amount: i128) 
 }
 
 #[test]
+fn a_bill_needs_no_latest_values_and_the_supplier_cannot_stop_them_meanwhile() {
+    let stop = |community: &mut Community| {
+        let (thing, options) = (community.trip.terms.thing, pervade_contracts::OPTION_NO_LATEST);
+        community.trip.things(SUPPLIER, &IThings::setOptionsCall { thing, options }).map(drop)
+    };
+    assert!(stop(&mut with_reset(Public)).unwrap_err().is(&abi::UnderMeasurement { measurement: 1 }));
+    let mut community = Community::new(Public, 1);
+    stop(&mut community).unwrap();
+    let mut community = community.funded(short_tariff(FLAT));
+    community.run_to(Stage::Grace);
+    for second in (0..=120).step_by(10) {
+        community.submit(&[Sample { device: 0, time: BEGIN + second, values: [5_000 + second, 0] }]);
+    }
+    assert_eq!(community.close(), [bill(1_200, Quality::Measured)]);
+}
+
+#[test]
 fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
     for (visibility, seconds) in [(Public, 59), (Public, 66), (Private, 59), (Private, 66)] {
         let community = &mut with_reset(visibility);
