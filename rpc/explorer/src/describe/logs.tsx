@@ -81,6 +81,7 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   AllowanceSet: ({ owner, gateway, value }) => <><Account address={owner} /> allowed gateway <Account address={gateway} /> to charge up to {ether(value)}</>,
   GatewayRefunded: ({ owner, gateway, value }) => <><Account address={owner} /> paid gateway <Account address={gateway} /> {ether(value)} for its messages</>,
   MinTrustLevelSet: ({ thing, minimum }) => <>The minimum trust level of <Thing id={thing} /> was set to {["None", "Gateway", "Quorum", "Device"][minimum]}</>,
+  OptionsSet: ({ thing, options }) => <><Thing id={thing} /> is {options & 1 ? "urgent" : "not urgent"}{options & 2 ? " and stores no latest values for contracts" : ""}</>,
   TriggerSuspended: ({ triggerId, reason }) => <><TriggerNumber id={triggerId} /> was suspended: {suspensionReason(reason)}</>,
   TriggerResumed: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was resumed</>,
   TriggersEvaluated: ({ gas }) => <>Evaluating triggers used {count(gas)} gas, which their owners pay for</>,
