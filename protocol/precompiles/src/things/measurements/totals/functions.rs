@@ -41,9 +41,7 @@ pub(in crate::things::measurements) fn call(frame: &mut Frame<'_>, selector: [u8
         abi::tariffOfCall::SELECTOR => {
             frame.dispatch(View, |frame, call: abi::tariffOfCall| definitions::tariff(frame, call.id))
         }
-        abi::metersOfCall::SELECTOR => {
-            frame.dispatch(View, |frame, call: abi::metersOfCall| definitions::meters(frame, call.id))
-        }
+        abi::metersOfCall::SELECTOR => frame.dispatch(View, meters_of),
         abi::totalTermsOfCall::SELECTOR => frame
             .dispatch(View, |frame, call: abi::totalTermsOfCall| Ok(Metering::load(frame, call.measurement)?.terms)),
         abi::exchangesOfCall::SELECTOR => frame
@@ -53,6 +51,11 @@ pub(in crate::things::measurements) fn call(frame: &mut Frame<'_>, selector: [u8
         abi::reportTotalsCall::SELECTOR => frame.dispatch(Write, report_totals),
         _ => private::call(frame, selector),
     }
+}
+
+fn meters_of(frame: &mut Frame<'_>, call: abi::metersOfCall) -> Result<Vec<abi::Meter>> {
+    let meters = definitions::meters(frame, call.id)?;
+    frame.charge(frame.rules().gas.trigger_step.saturating_mul(meters.len() as u64)).map(|()| meters)
 }
 
 fn load(frame: &mut Frame<'_>, id: u64) -> Result<Measurement> {
