@@ -138,10 +138,7 @@ conformance-iot: build ## Run third-party test suites for IoT formats: make conf
 	$(TEST_BIN)/iot-tests $(FIXTURES)
 
 ##@ Benchmarks
-# A comma-separated list of: transfers, erc20, fresh-slots, reads, traces.
-WORKLOADS ?= transfers,erc20
-RUNS ?= 5
-BENCHES = scaling components compare cluster gateway client scheduled gas explorer fleet
+BENCHES = scaling components gateway client scheduled gas explorer fleet
 .PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
 # An older `pervade` binary to compare with, and further options of `bench speed`, `fleet` and `fleet-private`.
 BASELINE ?=
@@ -170,13 +167,6 @@ bench-components: bench-build ## Measure sender recovery, execution, state root 
 ACCOUNTS ?= 1000000
 bench-gas: bench-build ## Measure time and disk use per unit of gas for every precompile function
 	$(TARGET_DIR)/maxperf/bench gas --accounts $(ACCOUNTS) --rows $(ACCOUNTS)
-
-bench-compare: bench-build ## Compare with anvil under the same load
-	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/maxperf/bench compare \
-		--pervade $(TARGET_DIR)/maxperf/pervade --anvil "$$anvil" --workloads $(WORKLOADS) --runs $(RUNS)
-
-bench-cluster: bench-build ## Compare four validators with a single node
-	$(TARGET_DIR)/maxperf/bench cluster --workloads $(WORKLOADS)
 
 bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls waiting and 50,000 due at once
 	$(TARGET_DIR)/maxperf/bench scheduled

@@ -1,13 +1,10 @@
-//! The benchmark runner. See the `speed`, `load`, `components`, `cluster`, `gas`, `explorer` and `fleet_cost` modules of
-//! `pervade_tests`.
+//! The benchmark runner. See the `speed`, `components`, `gas`, `explorer` and `fleet_cost` modules of `pervade_tests`.
 use clap::{Parser, Subcommand};
 use pervade_tests::{
-    cluster::{ThroughputOptions, throughput},
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
     fleet_cost::{self, CapacityOptions, FleetCostOptions, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
-    load::{CompareOptions, compare},
     speed::{self, ScalingOptions, SpeedOptions},
 };
 
@@ -28,14 +25,10 @@ enum Command {
     Speed(SpeedOptions),
     /// Measure the cost and the latency of a block with many validators and with distant ones
     Scaling(ScalingOptions),
-    /// Run the same load against Pervade and anvil in turn, and print medians and ratios
-    Compare(CompareOptions),
     /// Measure sender recovery, execution, state root and commit separately
     Components(ComponentOptions),
     /// Measure blocks while many requests and triggers are pending, and when many triggers are due at once
     Scheduled(ScheduledOptions),
-    /// Compare the throughput and CPU use of local validators with a development node or an older version
-    Cluster(ThroughputOptions),
     /// Measure the time and disk space per unit of gas of each precompile function, relative to SLOAD and SSTORE loops
     Gas(GasOptions),
     /// Load a network with 100,000 things and 1,200,000 readings, then run a command against its explorer
@@ -52,14 +45,8 @@ fn main() -> eyre::Result<()> {
     match Arguments::parse().command {
         Command::Speed(options) => speed::measure(&options),
         Command::Scaling(options) => speed::scaling(&options),
-        Command::Compare(options) => Ok(compare(&options)?),
         Command::Components(options) => measure(&options),
         Command::Scheduled(options) => measure_scheduled(&options),
-        Command::Cluster(options) => {
-            let directory = tempfile::Builder::new().prefix("pervade-bench-").tempdir()?;
-            println!("{}", throughput(directory.path(), &options)?);
-            Ok(())
-        }
         Command::Gas(options) => measure_gas(&options),
         Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
         Command::Fleet(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::measure(&options)),

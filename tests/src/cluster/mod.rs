@@ -15,7 +15,6 @@
 //!   hostile     attacks by peers
 //!   abuse       attacks by RPC clients
 //!   progress    progress output of long scenarios
-//!   throughput  throughput compared with a single node
 //! ```
 mod abuse;
 mod content;
@@ -31,7 +30,6 @@ mod progress;
 mod scenario;
 mod snapshot;
 mod steps;
-mod throughput;
 mod twins;
 mod upgrade;
 
@@ -48,6 +46,5 @@ pub use partition::{LeaderReport, PartitionReport, partition};
 pub use scenario::{KillReport, PaceReport, RejoinReport, kill_under_load, latency, one_dead, recovery, rejoin};
 pub use snapshot::{CatchUpReport, NewNode, SnapshotReport, catch_up, snapshot};
 pub use steps::StepsReport;
-pub use throughput::{ThroughputOptions, ThroughputReport, throughput};
 pub use twins::{TwinsReport, twins};
 pub use upgrade::upgrade;

@@ -65,12 +65,4 @@ pub enum LoadError {
         /// A description of the failure.
         reason: String,
     },
-    /// Some runs of a comparison failed.
-    #[error("{failed} of {runs} runs failed")]
-    Runs {
-        /// The number of failed runs.
-        failed: usize,
-        /// The total number of runs.
-        runs: usize,
-    },
 }

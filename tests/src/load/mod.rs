@@ -9,7 +9,6 @@
 //! All CPU-intensive work happens before or after the measured phase. That phase uses only one blocking socket per
 //! connection, so the generator barely competes with the node on a small machine.
 mod chain;
-mod compare;
 mod error;
 mod http;
 mod latency;
@@ -23,7 +22,6 @@ mod wallet;
 mod workload;
 
 pub use chain::NodeClient;
-pub use compare::{CompareOptions, compare};
 pub use error::LoadError;
 pub use http::Connection;
 pub use latency::receipt_latency_p99;
