@@ -138,13 +138,16 @@ conformance-iot: build ## Run third-party test suites for IoT formats: make conf
 	$(TEST_BIN)/iot-tests $(FIXTURES)
 
 ##@ Benchmarks
-BENCHES = scaling components gateway client scheduled gas explorer fleet
+BENCHES = scaling components gateway client scheduled gas explorer
 .PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
-# An older `pervade` binary to compare with, and further options of `bench speed`, `fleet` and `fleet-private`.
+# An older `pervade` binary to compare with, and further options of the benchmark.
 BASELINE ?=
 BENCH_OPTIONS ?=
-bench: bench-build ## Check the speed targets against anvil and an older binary: make bench BASELINE=FILE
-	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/maxperf/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
+bench: test-deps bench-build ## Compare with an older binary, PostgreSQL and anvil: make bench BASELINE=FILE [ONLY=fleet,sums]
+	anvil="$$(tests/install-anvil.sh)"; status=0; \
+	$(TARGET_DIR)/maxperf/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS) || status=1; \
+	[ -n "$(ONLY)" ] || $(MAKE) --no-print-directory bench-site BENCH_OPTIONS=; \
+	exit $$status
 
 bench-all: bench-build ## Run all other benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
@@ -177,16 +180,13 @@ bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 bench-site: test-deps maxperf ## Measure the traffic, writes and delays of a gateway at a remote site, next to BASELINE
 	tests/site/bench.py $(BASELINE) $(TARGET_DIR)/maxperf/pervade $(BENCH_OPTIONS)
 
-# The duration of the soak test.
-MINUTES ?= 30
-bench-fleet: bench-build ## Measure the cost per message of a fleet, next to BASELINE and PostgreSQL
-	$(TARGET_DIR)/maxperf/bench fleet $(BASELINE:%=--baseline %) $(BENCH_OPTIONS)
-
 bench-sink: test-deps maxperf ## Compare the PostgreSQL sink with a script on BASELINE, a binary without sinks
 	tests/sinks/run.sh $(TARGET_DIR)/maxperf/pervade bench $(BASELINE:%=--baseline %)
 
-bench-fleet-soak: bench-build ## Run 100,000 devices for MINUTES, and check backlog, fees, memory and state growth
-	$(TARGET_DIR)/maxperf/bench fleet-soak --minutes $(MINUTES) $(BASELINE:%=--baseline %)
+# The duration of the soak test.
+MINUTES ?= 30
+bench-fleet-soak: bench-build ## Run 100,000 watched devices for MINUTES, and check backlog, fees, memory and state growth
+	$(TARGET_DIR)/maxperf/bench fleet-soak --minutes $(MINUTES) $(BENCH_OPTIONS)
 
 bench-fleet-private: bench-build ## Run 1,000,000 private devices on one gateway and one validator for ten minutes
 	$(TARGET_DIR)/maxperf/bench fleet-private $(BENCH_OPTIONS)

@@ -32,6 +32,7 @@ const outputs = {
   // `pervade thing write` and `invoke` embed this file.
   '../../contracts/examples/Commander.hex': hex(compile(library, 'examples/Commander.sol').bytecode),
   'DemandResponse.hex': hex(compile(library, 'examples/DemandResponse.sol').bytecode),
+  'Echo.hex': hex(compile(target, 'Echo.sol').bytecode),
   'Reflex.hex': hex(compile(target, 'Reflex.sol').bytecode),
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),

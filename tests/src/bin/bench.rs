@@ -3,7 +3,7 @@ use clap::{Parser, Subcommand};
 use pervade_tests::{
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
-    fleet_cost::{self, CapacityOptions, FleetCostOptions, SoakOptions},
+    fleet_cost::{self, CapacityOptions, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
     speed::{self, ScalingOptions, SpeedOptions},
 };
@@ -21,7 +21,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Measure reads, transfers, memory and latency next to anvil and an older version, and check the targets
+    /// Measure fleets, reads and transfers next to an older version, PostgreSQL and anvil, and check the thresholds
     Speed(SpeedOptions),
     /// Measure the cost and the latency of a block with many validators and with distant ones
     Scaling(ScalingOptions),
@@ -33,9 +33,7 @@ enum Command {
     Gas(GasOptions),
     /// Load a network with 100,000 things and 1,200,000 readings, then run a command against its explorer
     Explorer(ExplorerOptions),
-    /// Measure the cost of a fleet's message on four validators, next to an older version and PostgreSQL
-    Fleet(FleetCostOptions),
-    /// Run a large fleet, and check backlog, base fee, memory, state growth and the speed of aggregate queries
+    /// Run a large fleet with a threshold and a silence trigger, and check backlog, base fee, memory and state growth
     FleetSoak(SoakOptions),
     /// Check that one gateway and one validator sustain a large private fleet without losing a message
     FleetPrivate(CapacityOptions),
@@ -49,7 +47,6 @@ fn main() -> eyre::Result<()> {
         Command::Scheduled(options) => measure_scheduled(&options),
         Command::Gas(options) => measure_gas(&options),
         Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
-        Command::Fleet(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::measure(&options)),
         Command::FleetPrivate(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::capacity(&options)),
         Command::FleetSoak(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::soak(&options)),
     }

@@ -1,16 +1,28 @@
 //! Measures the cost per message of one binary under one load.
 use super::{
+    control::Echo,
     datadir::DataDirectory,
     network::{Clock, Network, Process, Release, VALIDATORS, quantity},
     readings::{Readings, publish},
 };
-use crate::load::usage_of;
+use crate::{
+    load::usage_of,
+    speed::{Figure, Target},
+};
 use eyre::{ContextCompat, ensure};
-use std::{fs, time::Duration};
-use tokio::time::{Instant, sleep_until};
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
-/// The time after its start in which a gateway without a journal searches the chain for each message.
-const CAUTIOUS_START: Duration = Duration::from_secs(60);
+/// The messages per second with which devices are enrolled.
+const WARM_UP_RATE: usize = 5_000;
+/// The time after the setup in which a network is not idle yet.
+const SETTLING: Duration = Duration::from_secs(5);
+pub(super) const MEMORY_MIB_MAX: f64 = 500.0;
+/// The number of new slots per message that counts as a growing state. Timers and requests come and go.
+pub(super) const SLOTS_MAX: f64 = 0.01;
+/// The names of the figures that PostgreSQL has too.
+pub(super) const CPU: &str = "CPU of a validator, µs";
+pub(super) const DISK: &str = "disk, still queryable, B";
+pub(super) const WRITTEN: &str = "written to disk, B";
 
 /// A steady load.
 #[derive(Clone, Copy)]
@@ -40,29 +52,47 @@ impl Load {
     }
 }
 
-/// The cost of one message. Figures that do not apply are `None`.
-#[derive(Clone, Default)]
+/// The cost of one message.
 pub(super) struct Cost {
     /// The mean CPU time of a validator, in microseconds.
-    pub(super) cpu_us: Option<f64>,
+    pub(super) cpu_us: f64,
+    /// The CPU time of the first gateway's validator, in microseconds.
+    pub(super) first_cpu_us: f64,
     /// The mean CPU time of a gateway, in microseconds.
-    pub(super) gateway_cpu_us: Option<f64>,
-    pub(super) gas: Option<f64>,
+    pub(super) gateway_cpu_us: f64,
+    pub(super) gas: f64,
     /// The growth of a validator's compacted database, with the reading still queryable.
-    pub(super) disk_bytes: Option<f64>,
+    pub(super) disk_bytes: f64,
     /// The additional space that a validator uses while the message's block is in the state history.
-    pub(super) history_bytes: Option<f64>,
+    pub(super) history_bytes: f64,
     /// The mean number of bytes that a validator writes to its disk.
-    pub(super) written_bytes: Option<f64>,
+    pub(super) written_bytes: f64,
     /// The traffic between all validators.
-    pub(super) peer_bytes: Option<f64>,
-    pub(super) slots: Option<f64>,
+    pub(super) peer_bytes: f64,
+    pub(super) slots: f64,
+}
+
+impl Cost {
+    pub(super) fn figures(&self, cpu: Target) -> Vec<Figure> {
+        vec![
+            Figure::new(CPU, self.cpu_us, cpu),
+            Figure::new("CPU of the gateway's validator, µs", self.first_cpu_us, Target::None),
+            Figure::new("CPU of a gateway, µs", self.gateway_cpu_us, Target::None),
+            Figure::new("gas", self.gas, Target::NoHigher),
+            Figure::new(DISK, self.disk_bytes, Target::NoHigher),
+            Figure::new("state history, B", self.history_bytes, Target::None),
+            Figure::new(WRITTEN, self.written_bytes, Target::NoHigher),
+            Figure::new("between all validators, B", self.peer_bytes, Target::NoHigher),
+            Figure::new("slots left behind", self.slots, Target::Below(SLOTS_MAX)),
+        ]
+    }
 }
 
 /// The running totals of a network.
 pub(super) struct Counters {
     pub(super) head: u64,
     cpu_s: f64,
+    first_cpu_s: f64,
     gateway_cpu_s: f64,
     written_bytes: f64,
     peer_bytes: f64,
@@ -78,6 +108,7 @@ impl Counters {
         Ok(Self {
             head: network.head().await?,
             cpu_s: mean(network.measured_nodes(), |pid| Ok(usage_of(pid)?.cpu_s))?,
+            first_cpu_s: usage_of(network.nodes[0].pid())?.cpu_s,
             gateway_cpu_s: mean(&network.gateways, |pid| Ok(usage_of(pid)?.cpu_s))?,
             written_bytes: mean(network.measured_nodes(), written_bytes)?,
             peer_bytes: network.peer_bytes()?,
@@ -115,46 +146,94 @@ impl Interval {
         eprintln!("  bytes per message by column: {}", listed.collect::<Vec<_>>().join(", "));
         ensure!(end.written_bytes > 0.0, "the file system counts no writes; set TMPDIR to a directory on a disk");
         Ok(Cost {
-            cpu_us: Some(each(end.cpu_s - start.cpu_s) * 1e6),
-            gateway_cpu_us: Some(each(end.gateway_cpu_s - start.gateway_cpu_s) * 1e6),
-            gas: Some(each(gas as f64)),
-            disk_bytes: Some(growth.map(|(_, bytes)| bytes).sum()),
-            history_bytes: network.release.has_journal.then(|| each(after.history_bytes - before.history_bytes)),
-            written_bytes: Some(each(end.written_bytes - start.written_bytes)),
-            peer_bytes: Some(each(end.peer_bytes - start.peer_bytes)),
-            slots: Some(each(after.new_slots(before, network).await?)),
+            cpu_us: each(end.cpu_s - start.cpu_s) * 1e6,
+            first_cpu_us: each(end.first_cpu_s - start.first_cpu_s) * 1e6,
+            gateway_cpu_us: each(end.gateway_cpu_s - start.gateway_cpu_s) * 1e6,
+            gas: each(gas as f64),
+            disk_bytes: growth.map(|(_, bytes)| bytes).sum(),
+            history_bytes: each(after.history_bytes - before.history_bytes),
+            written_bytes: each(end.written_bytes - start.written_bytes),
+            peer_bytes: each(end.peer_bytes - start.peer_bytes),
+            slots: each(after.new_slots(before, network).await?),
         })
     }
 }
 
-/// Starts a network and publishes one message per device, because a device's first message creates its slots.
-pub(super) async fn warmed_up(release: &Release, load: Load, readings: &mut Readings) -> eyre::Result<Network> {
-    let Load { gateways, devices, rate, .. } = load;
-    eprintln!("{}: {gateways} gateways, {devices} devices, {rate} messages/s", release.binary.display());
-    let mut network = Network::start(release, load, Clock::Gateway).await?;
-    let started = Instant::now();
-    publish(network.broker.port, readings.messages(), devices, rate).await?;
-    network.drain().await?;
-    if !release.has_journal {
-        sleep_until(started + CAUTIOUS_START).await;
-    }
-    Ok(network)
+/// A network whose fleet has a threshold trigger.
+pub(super) struct WatchedFleet {
+    pub(super) network: Network,
+    pub(super) echo: Echo,
+    pub(super) readings: Readings,
+    load: Load,
 }
 
-pub(super) async fn measure(release: &Release, load: Load) -> eyre::Result<Cost> {
-    let mut readings = Readings::new(load.devices);
-    let mut network = warmed_up(release, load, &mut readings).await?;
-    let before = DataDirectory::of_running(&network)?;
-    let start = Counters::read(&network).await?;
-    publish(network.broker.port, readings.messages(), load.messages(), load.rate).await?;
-    network.drain().await?;
-    let end = Counters::read(&network).await?;
-    let after = DataDirectory::of_stopped(&mut network).await?;
+impl WatchedFleet {
+    pub(super) async fn start(release: &Release, load: Load) -> eyre::Result<Self> {
+        let mut network = Network::start(release, load, Clock::Gateway).await?;
+        let echo = Echo::deploy(&network).await?;
+        echo.watch_threshold(&mut network).await?;
+        Ok(Self { network, echo, readings: Readings::new(load.devices), load })
+    }
 
-    let (mut found, sent) = (0, load.devices + load.messages());
-    network.temperatures(|_| found += 1).await?;
-    eprintln!("  {found} of {sent} readings can be queried");
-    // A gateway without a journal loses messages under overload. Its figures are still per message sent.
-    ensure!(found == sent || !release.has_journal, "{sent} readings were sent, but the chain has {found}");
-    Interval { counters: [start, end], directories: [before, after] }.cost(&network, load.messages()).await
+    /// Publishes one message per device, because a device's first message creates its slots.
+    pub(super) async fn warm_up(&mut self) -> eyre::Result<()> {
+        publish(self.network.broker.port, self.readings.messages(), self.load.devices, WARM_UP_RATE).await?;
+        self.network.drain().await
+    }
+
+    /// Measures the control loop next to the load.
+    pub(super) async fn delays(&mut self) -> eyre::Result<Vec<Figure>> {
+        let Load { rate, seconds, .. } = self.load;
+        let mut control = self.echo.connect(&mut self.network).await?;
+        let publishing = publish(self.network.broker.port, self.readings.messages(), rate * (seconds + 1), rate);
+        let ((), delays) = tokio::try_join!(publishing, control.probe(Duration::from_secs(seconds as u64)))?;
+        self.network.drain().await?;
+        let figure = |name: &str, percent: usize| {
+            Figure::new(name, delays[delays.len() * percent / 100].as_secs_f64() * 1e3, Target::AtMost(1.0 / 3.0))
+        };
+        Ok(vec![figure("reading to command, median in ms", 50), figure("reading to command, p99 in ms", 99)])
+    }
+
+    /// Measures the cost per message of the load.
+    pub(super) async fn cost(mut self, cpu: Target) -> eyre::Result<Vec<Figure>> {
+        let (sent, known) = (self.load.messages(), self.network.temperatures().await?);
+        let before = DataDirectory::of_running(&self.network)?;
+        let start = Counters::read(&self.network).await?;
+        publish(self.network.broker.port, self.readings.messages(), sent, self.load.rate).await?;
+        self.network.drain().await?;
+        let end = Counters::read(&self.network).await?;
+        let memory =
+            Figure::new("peak memory of a validator, MiB", self.network.peak_mib()?, Target::Below(MEMORY_MIB_MAX));
+        self.echo.check_quiet(&self.network).await?;
+        let after = DataDirectory::of_stopped(&mut self.network).await?;
+        let found = self.network.temperatures().await? - known;
+        ensure!(found == sent, "{sent} readings were sent, but the chain has {found}");
+        let cost = Interval { counters: [start, end], directories: [before, after] }.cost(&self.network, sent).await?;
+        Ok(cost.figures(cpu).into_iter().chain([memory]).collect())
+    }
+
+    /// Measures the validators and the gateway while the fleet and the control loop are silent.
+    pub(super) async fn idle(mut self) -> eyre::Result<Vec<Figure>> {
+        self.echo.connect(&mut self.network).await?;
+        tokio::time::sleep(SETTLING).await;
+        let (before, seconds) = (self.thread_times_ns()?, self.load.seconds as u64);
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        let after = self.thread_times_ns()?;
+        let spent_ns: f64 = after.iter().map(|(thread, ns)| ns - before.get(thread).unwrap_or(&0.0)).sum();
+        Ok(vec![Figure::new("CPU of all processes, ms per second", spent_ns / 1e6 / seconds as f64, Target::NoHigher)])
+    }
+
+    /// Returns the CPU time of each thread. The totals of processes are too coarse for an idle network.
+    fn thread_times_ns(&self) -> eyre::Result<BTreeMap<PathBuf, f64>> {
+        let mut times = BTreeMap::new();
+        for process in self.network.nodes.iter().chain(&self.network.gateways) {
+            for thread in fs::read_dir(format!("/proc/{}/task", process.pid()))? {
+                let path = thread?.path().join("schedstat");
+                let Ok(counters) = fs::read_to_string(&path) else { continue }; // The thread has just ended.
+                times.insert(path, counters.split(' ').next().unwrap_or_default().parse::<f64>()?);
+            }
+        }
+        ensure!(!times.is_empty(), "this kernel does not report the CPU time of threads");
+        Ok(times)
+    }
 }

@@ -55,7 +55,7 @@ impl DataDirectory {
             run(&["stats"]).map(|stats| columns(&stats))
         };
         let with_history = keeping(EVERYTHING)?;
-        let columns = if network.release.has_journal { keeping("1")? } else { with_history.clone() };
+        let columns = keeping("1")?;
         let history_bytes = with_history.values().sum::<f64>() - columns.values().sum::<f64>();
         let slots = number_after(&run(&["check", "--body-every", EVERYTHING])?, "slots")?;
         Ok(Self { columns, history_bytes, slots, head: number_after(&run(&["stats"])?, "head")? })

@@ -4,9 +4,10 @@
 //! readings ──► Mosquitto ──► one gateway, or a quorum of four ──► four validators
 //! ```
 //!
-//! [`measure`] prints the cost per message next to an older binary and PostgreSQL, and [`soak`] checks that a large
-//! fleet runs steadily. [`capacity()`] does so for a private fleet on one validator. All drive `pervade` processes from outside, and fail if they miss a target.
+//! Most measurements are parts of [`crate::speed`]. [`soak()`] checks that a large fleet runs steadily, and
+//! [`capacity()`] does so for a private fleet on one validator. All drive `pervade` processes from outside.
 mod capacity;
+mod control;
 mod cost;
 mod datadir;
 mod network;
@@ -14,91 +15,73 @@ mod postgres;
 mod private;
 mod readings;
 mod soak;
-mod table;
+mod sums;
 
 pub use capacity::{CapacityOptions, capacity};
+pub(crate) use network::Release;
 pub use soak::{SoakOptions, soak};
+pub(crate) use sums::{FleetHistory, HistoryOptions};
 
-use crate::harness::pervade_binary;
-use clap::Args;
-use cost::Load;
-use network::Release;
-use pervade_chainspec::params::BLOCK_PERIOD_MS_DEFAULT;
-use std::path::PathBuf;
-use table::{Comparison, Table};
+use crate::speed::{Figure, Target};
+use cost::{Load, WatchedFleet};
 
-/// The options of [`measure`].
-#[derive(Debug, Args)]
-pub struct FleetCostOptions {
-    /// Older `pervade` binary to compare with. Without it, only the absolute targets are checked
-    #[arg(long, value_name = "FILE")]
-    baseline: Option<PathBuf>,
+/// The sizes of the measured fleets. Each method measures one on a new network.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Fleets {
     /// Number of devices
     #[arg(long, default_value_t = 3_000)]
     devices: usize,
+    /// Number of devices of the large and the private fleet
+    #[arg(long, default_value_t = 100_000)]
+    large_devices: usize,
     /// Messages per second
     #[arg(long, default_value_t = 1_000)]
     rate: usize,
-    /// Messages per second for the baseline's quorum, if this machine cannot run it at the full rate [default: --rate]
-    #[arg(long)]
-    baseline_quorum_rate: Option<usize>,
-    /// Duration of each measurement, in seconds
-    #[arg(long, default_value_t = 60)]
-    seconds: usize,
-    /// Time between blocks, in milliseconds
-    #[arg(long, default_value_t = BLOCK_PERIOD_MS_DEFAULT)]
+    /// Duration of each measurement of a fleet, in seconds
+    #[arg(long, default_value_t = 20)]
+    fleet_seconds: usize,
+    /// Time between the blocks of a fleet's network, in milliseconds
+    #[arg(long, default_value_t = 200)]
     block_period_ms: u64,
-    /// Do not measure PostgreSQL
-    #[arg(long)]
-    no_postgres: bool,
-    /// Number of devices of the private stream
-    #[arg(long, default_value_t = 100_000)]
-    private_devices: usize,
-    /// Messages per second of the private stream
-    #[arg(long, default_value_t = 1_667)]
-    private_rate: usize,
-    /// Measure only the private stream, and the baseline with one gateway
-    #[arg(long)]
-    only_private: bool,
 }
 
-/// Measures and prints the cost per message.
-///
-/// # Errors
-/// Returns an error if a process fails, a message is lost or duplicated, or a target is missed.
-pub async fn measure(options: &FleetCostOptions) -> eyre::Result<()> {
-    let current = Release::of(&pervade_binary()?)?;
-    let baseline = options.baseline.as_deref().map(Release::of).transpose()?;
-    let FleetCostOptions { devices, seconds, block_period_ms, .. } = *options;
-    let load = |gateways, rate| Load::public(gateways, devices, rate, seconds, block_period_ms);
-    let private = Load { devices: options.private_devices, is_private: true, ..load(1, options.private_rate) };
-    if options.only_private {
-        let baseline = match &baseline {
-            Some(baseline) => Some(cost::measure(baseline, load(1, options.rate)).await?),
-            None => None,
-        };
-        let table = private::measure(&current, private, baseline).await?;
-        println!("{table}");
-        return fail_on(&table.missed_targets());
+impl Fleets {
+    fn load(&self, gateways: u16, devices: usize) -> Load {
+        Load::public(gateways, devices, self.rate, self.fleet_seconds, self.block_period_ms)
     }
-    let compare = async |gateways, baseline_rate| -> eyre::Result<Comparison> {
-        let current = cost::measure(&current, load(gateways, options.rate)).await?;
-        let baseline = match &baseline {
-            Some(baseline) => Some(cost::measure(baseline, load(gateways, baseline_rate)).await?),
-            None => None,
-        };
-        Ok(Comparison { current, baseline })
-    };
-    let single = load(1, options.rate);
-    let table = Table {
-        postgres: (!options.no_postgres).then(|| postgres::measure(single)).transpose()?,
-        single: compare(1, options.rate).await?,
-        quorum: compare(4, options.baseline_quorum_rate.unwrap_or(options.rate)).await?,
-    };
-    println!("{table}\n");
-    let private = private::measure(&current, private, table.single.baseline.clone()).await?;
-    println!("{private}");
-    fail_on(&[table.missed_targets(), private.missed_targets()].concat())
+
+    async fn warmed_up(&self, release: &Release, gateways: u16, devices: usize) -> eyre::Result<WatchedFleet> {
+        let mut fleet = WatchedFleet::start(release, self.load(gateways, devices)).await?;
+        fleet.warm_up().await?;
+        Ok(fleet)
+    }
+
+    pub(crate) async fn small(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
+        let mut fleet = self.warmed_up(release, 1, self.devices).await?;
+        let mut figures = fleet.delays().await?;
+        figures.extend(fleet.cost(Target::AtMost(0.5)).await?);
+        Ok(figures)
+    }
+
+    pub(crate) async fn large(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
+        self.warmed_up(release, 1, self.large_devices).await?.cost(Target::AtMost(0.4)).await
+    }
+
+    pub(crate) async fn quorum(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
+        self.warmed_up(release, 4, self.devices).await?.cost(Target::NoHigher).await
+    }
+
+    pub(crate) async fn idle(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
+        WatchedFleet::start(release, self.load(1, self.devices)).await?.idle().await
+    }
+
+    pub(crate) async fn private(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
+        private::measure(release, Load { is_private: true, ..self.load(1, self.large_devices) }).await
+    }
+
+    pub(crate) fn postgres(&self) -> eyre::Result<Vec<Figure>> {
+        postgres::measure(self.load(1, self.devices))
+    }
 }
 
 fn fail_on(missed: &[String]) -> eyre::Result<()> {

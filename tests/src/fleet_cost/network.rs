@@ -1,10 +1,11 @@
 //! Starts a broker, validators and gateways, and enrolls a fleet, using only the command line.
-use super::cost::Load;
+use super::{control::echo_address, cost::Load};
 use crate::{
-    gateway::{Mosquitto, allow, gateway_key, write_gateway},
+    gateway::{Mosquitto, allow, gateway_key, large_budget, write_gateway},
     harness::{Rpc, dev_account, free_port_range, parse_quantity},
+    load::usage_of,
 };
-use alloy_primitives::keccak256;
+use alloy_primitives::{B256, keccak256};
 use eyre::{Context, ContextCompat, bail, ensure};
 use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE};
 use serde_json::{Value, json};
@@ -21,11 +22,10 @@ pub(super) const VALIDATORS: u16 = 4;
 pub(super) const READER: u16 = 1;
 pub(super) const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
 const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
-const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
+pub(super) const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
 const FLEET: &str = "urn:example:room:{{NAME}}";
 const BROKER_HOST: &str = "broker.example";
-/// The number of devices per `pervade fleet enroll`, which keeps its command line short.
-const ENROLLED_AT_ONCE: usize = 5_000;
+pub(super) const HOUR_MS: u64 = 3_600_000;
 const POLL: Duration = Duration::from_millis(500);
 /// The maximum time to wait for a start or for a backlog.
 const WAIT_MAX: Duration = Duration::from_secs(900);
@@ -34,44 +34,32 @@ const PRIVATE_WAIT_MAX: Duration = Duration::from_secs(120);
 /// The time without a gateway transaction after which a load counts as finished.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// A `pervade` binary.
+/// A `pervade` binary and the way in which it is used.
 #[derive(Clone)]
-pub(super) struct Release {
+pub(crate) struct Release {
     pub(super) binary: PathBuf,
-    /// Whether it has the command line of commit 5ae3473.
-    is_legacy: bool,
-    /// Whether its gateway has a journal. Such a release also keeps readings when state history is pruned.
-    pub(super) has_journal: bool,
+    /// Whether the control loop is urgent, and the fleet stores no latest values.
+    pub(super) is_tuned: bool,
 }
 
 impl Release {
-    pub(super) fn of(binary: &Path) -> eyre::Result<Self> {
-        let binary = binary.canonicalize().wrap_err_with(|| binary.display().to_string())?;
-        let help = |command| output(Command::new(&binary).args([command, "--help"]));
-        let (is_legacy, has_journal) = (help("datadir").is_err(), help("gateway")?.contains("--journal-dir"));
-        Ok(Self { binary, is_legacy, has_journal })
+    pub(crate) fn of(binary: &Path) -> eyre::Result<Self> {
+        Ok(Self { binary: binary.canonicalize().wrap_err_with(|| binary.display().to_string())?, is_tuned: false })
+    }
+
+    pub(crate) fn tuned(self) -> Self {
+        Self { is_tuned: true, ..self }
     }
 
     /// Runs a subcommand of `pervade datadir`.
     pub(super) fn datadir(&self, directory: &Path, arguments: &[&str]) -> eyre::Result<String> {
-        let name = if self.is_legacy { "db" } else { "datadir" };
-        output(Command::new(&self.binary).arg(name).args(arguments).arg("--datadir").arg(directory))
+        output(Command::new(&self.binary).arg("datadir").args(arguments).arg("--datadir").arg(directory))
     }
 
-    fn command(&self, directory: &Path) -> Command {
+    pub(super) fn command(&self, directory: &Path) -> Command {
         let mut command = Command::new(&self.binary);
         command.current_dir(directory);
         command
-    }
-
-    fn gateway_config(&self, port: u16) -> String {
-        if self.is_legacy {
-            return format!(
-                "[[allow]]\nscheme = \"mqtt\"\nhost = \"{BROKER_HOST}\"\nport = {port}\npath = \"/**\"\n\
-                 [[alias]]\nhost = \"{BROKER_HOST}\"\naddress = \"127.0.0.1\"\n"
-            );
-        }
-        allow("mqtt", BROKER_HOST, "127.0.0.1", port)
     }
 }
 
@@ -130,6 +118,7 @@ impl Drop for Process {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Clock {
     Gateway,
+    /// Each message is a log of times and temperatures.
     Payload,
 }
 
@@ -141,6 +130,8 @@ pub(super) struct Network {
     pub(super) broker: Mosquitto,
     /// A client of the last validator.
     pub(super) rpc: Rpc,
+    /// The output of `pervade fleet add`.
+    pub(super) added: String,
     /// The first of the ports: one per validator for each of peers, RPC, node metrics and gateway metrics.
     port: u16,
     block_period: Duration,
@@ -158,12 +149,13 @@ impl Network {
             "testnet init --dir . --port {port} --http.port {} --block-period-ms {block_period_ms}",
             port + VALIDATORS
         );
-        if is_private {
-            init += &format!(" --validators {validators}");
-        }
+        init += &format!(" --validators {validators}");
         init.extend(load.empty_block_period_ms.map(|period| format!(" --empty-block-period-ms {period}")));
         output(release.command(directory.path()).args(init.split(' ')))?;
-        let (broker, rpc) = (Mosquitto::start(directory.path())?, Rpc::new(url(port + VALIDATORS + validators - 1)));
+        // Nagle's algorithm would add to the delays that are measured next to a public fleet.
+        let broker =
+            Mosquitto::with_settings(directory.path(), if is_private { "" } else { "set_tcp_nodelay true\n" })?;
+        let rpc = Rpc::new(url(port + VALIDATORS + validators - 1));
         let block_period = Duration::from_millis(block_period_ms);
         let mut network = Self {
             release: release.clone(),
@@ -171,6 +163,7 @@ impl Network {
             nodes: Vec::new(),
             broker,
             rpc,
+            added: String::new(),
             port,
             block_period,
             is_private,
@@ -184,7 +177,7 @@ impl Network {
             };
             network.wait("the owner's private store", is_synced).await?;
         }
-        network.enroll(gateways, devices, clock)?;
+        network.added = network.add_fleet(gateways, devices, clock)?;
         network.gateways = (0..gateways).map(|index| network.spawn_gateway(index)).collect::<Result<_, _>>()?;
         let subscribed = async |network: &Self| Ok(!network.gateway_counts("subscriptions").await?.contains(&0));
         network.wait("the subscriptions", subscribed).await?;
@@ -204,9 +197,9 @@ impl Network {
         Ok(Rpc::new(format!("{}/{key}", url(self.port + VALIDATORS + index))))
     }
 
-    /// Returns the validators whose cost counts. Those of a private stream's owner and reader do not.
+    /// Returns the validators whose cost counts. The first one serves the gateway, and the second reads a private stream.
     pub(super) fn measured_nodes(&self) -> &[Process] {
-        if self.is_private { &self.nodes[usize::from(READER) + 1..] } else { &self.nodes }
+        if self.is_private { &self.nodes[usize::from(READER) + 1..] } else { &self.nodes[1..] }
     }
 
     pub(super) fn spawn_node(&self, index: u16) -> eyre::Result<Process> {
@@ -218,23 +211,24 @@ impl Network {
     fn spawn_gateway(&self, index: u16) -> eyre::Result<Process> {
         let directory = self.directory.path().join(format!("gateway{index}"));
         let (mut config, mut rpc) =
-            (self.release.gateway_config(self.broker.port), url(self.port + VALIDATORS + index));
+            (allow("mqtt", BROKER_HOST, "127.0.0.1", self.broker.port), url(self.port + VALIDATORS + index));
         if self.is_private {
             // The owner is not a development account. Heartbeats would only disturb the network without messages.
             config =
                 config.replace(&dev_account(0).address().to_string(), "*") + "[private]\nheartbeat_seconds = 3600\n";
             rpc = self.private_rpc(0)?.url().to_owned();
+        } else {
+            config += &large_budget();
         }
         write_gateway(&directory, index.into(), &config)?;
         let arguments = format!(
-            "gateway --rpc {rpc} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password{}",
+            "gateway --rpc {rpc} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password --journal-dir journal",
             self.port + 3 * VALIDATORS + index,
-            if self.release.has_journal { " --journal-dir journal" } else { "" },
         );
         Process::spawn(self.release.command(&directory).args(arguments.split(' ')), directory.join("gateway.log"))
     }
 
-    fn enroll(&self, gateways: u16, devices: usize, clock: Clock) -> eyre::Result<()> {
+    fn add_fleet(&self, gateways: u16, devices: usize, clock: Clock) -> eyre::Result<String> {
         let directory = self.directory.path();
         let property = |iri, unit, exponent| json!({"iri": iri, "unit": unit, "exponent": exponent, "minimum": -100, "maximum": 200_000});
         let properties = [property(TEMPERATURE, "Cel", -2), property(HUMIDITY, "%", -2), property(PRESSURE, "Pa", 0)];
@@ -244,21 +238,19 @@ impl Network {
         let rules = rules.map(|(property, value)| json!({"property": property, "value": value}));
         let mut mapping = json!({"model": model, "format": "Json", "observations": rules});
         if clock == Clock::Payload {
-            mapping["time"] = json!({"path": "$.time", "format": "unix-s"});
+            let time = json!({"path": "@[0]", "format": "unix-s"});
+            mapping["observations"] =
+                json!([{"property": TEMPERATURE, "each": "$.log", "value": "@[1]", "time": time}]);
         }
         fs::write(directory.join("air.mapping.json"), mapping.to_string())?;
 
         let rpc = if self.is_private { self.private_rpc(0)?.url().to_owned() } else { self.rpc.url().to_owned() };
-        let fleet = |action| {
-            let mut command = self.release.command(directory);
-            command.args(["fleet", action, FLEET, "--rpc", &rpc]);
-            command
-        };
-        let mut add = fleet("add");
-        let topic = format!("mqtt://{BROKER_HOST}:{}/air/{{{{NAME}}}}", self.broker.port);
+        let mut add = self.release.command(directory);
+        add.args(["fleet", "add", FLEET, "--rpc", &rpc]);
+        let topic = format!("{}/air/{{{{NAME}}}}", self.broker_url());
         add.args(["--mqtt", &topic, "--mapping", "air.mapping.json"]);
         if gateways > 1 {
-            add.args(if self.release.is_legacy { ["--voucher", "gateways"] } else { ["--min-trust", "quorum"] });
+            add.args(["--min-trust", "quorum"]);
         }
         for index in 0..gateways {
             add.args(["--gateway", &gateway_key(index.into()).address().to_string()]);
@@ -272,15 +264,15 @@ impl Network {
             if self.nodes.len() > READER.into() {
                 add.args(["--reader", &format!("member{READER}")]);
             }
-            return output(add.arg("--private")).map(drop);
+            return output(add.arg("--private"));
         }
-        if self.release.has_journal {
-            // Its gateways enroll each device with its first message, which is much faster than the command.
-            return output(add.args(["--admit", &devices.to_string()])).map(drop);
-        }
-        output(&mut add)?;
-        let names: Vec<_> = (0..devices).map(|device| format!("d{device}")).collect();
-        names.chunks(ENROLLED_AT_ONCE).try_for_each(|names| output(fleet("enroll").args(names)).map(drop))
+        add.args(self.release.is_tuned.then_some("--no-latest"));
+        output(add.args(["--admit", &devices.to_string(), "--grant", &echo_address().to_string()]))
+    }
+
+    /// Returns the broker's URL in Thing Descriptions.
+    pub(super) fn broker_url(&self) -> String {
+        format!("mqtt://{BROKER_HOST}:{}", self.broker.port)
     }
 
     /// Polls until `is_done` returns true. Its errors count as false, because processes may still be starting.
@@ -346,6 +338,11 @@ impl Network {
         Ok(counts)
     }
 
+    /// Returns the largest peak memory of a validator.
+    pub(super) fn peak_mib(&self) -> eyre::Result<f64> {
+        self.nodes.iter().try_fold(0.0, |peak: f64, node| Ok(peak.max(usage_of(node.pid())?.peak_mib)))
+    }
+
     pub(super) async fn head(&self) -> eyre::Result<u64> {
         quantity(&self.rpc.call("eth_blockNumber", json!([])).await?)
     }
@@ -370,18 +367,32 @@ impl Network {
         Ok(sockets.split_whitespace().filter_map(|word| word.strip_prefix("bytes_acked:")?.parse::<f64>().ok()).sum())
     }
 
-    /// Pages through all temperature readings, and passes each entry to `each`.
-    pub(super) async fn temperatures(&self, mut each: impl FnMut(&Value)) -> eyre::Result<()> {
-        let mut filter = json!({"property": keccak256(TEMPERATURE), "fromBlock": "0x1"});
+    /// Returns the hourly aggregates of the fleet's temperatures from all pages.
+    pub(super) async fn hourly_temperatures(&self) -> eyre::Result<Vec<Value>> {
+        let (fleet, interval) = (printed_hash(&self.added, "fleet")?, format!("{HOUR_MS:#x}"));
+        let mut filter = json!({"fleet": fleet, "property": keccak256(TEMPERATURE), "intervalMs": interval});
+        let mut all = Vec::new();
         loop {
-            let page = self.rpc.call("pervade_getObservations", json!([filter])).await?;
-            page["observations"].as_array().into_iter().flatten().for_each(&mut each);
+            let mut page = self.rpc.call("pervade_getAggregates", json!([filter])).await?;
+            all.append(page["aggregates"].as_array_mut().wrap_err("no aggregates")?);
             if page["next"].is_null() {
-                return Ok(());
+                return Ok(all);
             }
-            filter["cursor"] = page["next"].clone();
+            filter["cursor"] = page["next"].take();
+            filter["toBlock"] = page["toBlock"].take();
         }
     }
+
+    /// Returns the number of the fleet's temperatures that can be queried.
+    pub(super) async fn temperatures(&self) -> eyre::Result<usize> {
+        Ok(self.hourly_temperatures().await?.iter().filter_map(|hour| hour["count"].as_u64()).sum::<u64>() as usize)
+    }
+}
+
+/// Returns the hash that a command has printed in the line that starts with `label`.
+pub(super) fn printed_hash(printed: &str, label: &str) -> eyre::Result<B256> {
+    let mut words = printed.lines().filter(|line| line.starts_with(label)).flat_map(str::split_whitespace);
+    words.find_map(|word| word.parse::<B256>().ok()).wrap_err_with(|| format!("no `{label}` in:\n{printed}"))
 }
 
 pub(super) fn quantity(value: &Value) -> eyre::Result<u64> {

@@ -1,9 +1,10 @@
 //! Measures the cost of storing each message as a row in PostgreSQL, with a primary key on device and time.
 use super::{
-    cost::{Cost, Load, written_bytes},
+    cost::{CPU, DISK, Load, WRITTEN, written_bytes},
     network::{Process, output},
     readings::Readings,
 };
+use crate::speed::{Figure, Target};
 use eyre::Context;
 use std::{
     fs,
@@ -20,9 +21,9 @@ const POLL: Duration = Duration::from_millis(200);
 const TABLE: &str = "create table readings (device integer, time timestamptz, temperature real, humidity real, \
                      pressure real, primary key (device, time))";
 
-pub(super) fn measure(load: Load) -> eyre::Result<Cost> {
+pub(super) fn measure(load: Load) -> eyre::Result<Vec<Figure>> {
     let programs = output(Command::new("pg_config").arg("--bindir"));
-    let programs = programs.wrap_err("install PostgreSQL, or pass --no-postgres")?;
+    let programs = programs.wrap_err("install PostgreSQL, or pass --skip reference")?;
     let temporary = tempfile::Builder::new().prefix("pervade-postgres-").tempdir()?;
     let (directory, is_root) = (temporary.path(), rustix::process::geteuid().is_root());
     if is_root {
@@ -56,13 +57,12 @@ pub(super) fn measure(load: Load) -> eyre::Result<Cost> {
     let after = Totals::of(server.pid())?;
     let bytes: f64 = psql(["-c", "select pg_total_relation_size('readings')"])?.trim().parse()?;
     server.stop("INT")?;
-    let each = |total: f64| Some(total / load.messages() as f64);
-    Ok(Cost {
-        cpu_us: each((after.cpu_s - before.cpu_s) * 1e6),
-        disk_bytes: each(bytes),
-        written_bytes: each(after.written_bytes - before.written_bytes),
-        ..Cost::default()
-    })
+    let each = |name: &str, total: f64| Figure::new(name, total / load.messages() as f64, Target::None);
+    Ok(vec![
+        each(CPU, (after.cpu_s - before.cpu_s) * 1e6),
+        each(DISK, bytes),
+        each(WRITTEN, after.written_bytes - before.written_bytes),
+    ])
 }
 
 /// Returns the statements that insert the readings, with one commit per block period, and then write the table to disk.

@@ -1,21 +1,22 @@
-//! Measures what a reading of a private stream costs, next to the public path of an older binary.
+//! Measures what a reading of a private stream costs.
 //!
 //! ```text
 //! Mosquitto ──► gateway ──► validator 0, the owner's ──► validator 1, a reader      validators 2 and 3 are measured
 //! ```
 use super::{
-    cost::{Cost, Counters, Interval, Load},
+    cost::{Counters, Interval, Load},
     datadir::DataDirectory,
     network::{Clock, Network, READER, Release, quantity},
     readings::{Readings, publish},
 };
+use crate::speed::{Figure, Target};
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolEvent;
 use eyre::{Context, ensure};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrivateStreams::Committed;
 use serde_json::json;
-use std::{fmt, fs, io, path::Path, time::Duration};
+use std::{fs, io, path::Path, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The factor by which the first reading of each device is published faster than the load.
@@ -75,68 +76,8 @@ impl Commitments {
     }
 }
 
-/// The cost of a private reading, and that of a public one with the baseline.
-pub(super) struct PrivateTable {
-    /// The cost with the load, and that of the same time with as many empty blocks.
-    loaded: Cost,
-    idle: Cost,
-    /// The growth of the store of a reader of the whole stream.
-    reader_bytes: f64,
-    baseline: Option<Cost>,
-}
-
-/// A figure, and the number by which the baseline's is divided to get its target.
-type Row = (&'static str, fn(&Cost) -> Option<f64>, Option<f64>);
-
-const ROWS: [Row; 5] = [
-    ("gas", |cost| cost.gas, Some(100.0)),
-    ("CPU of a non-reader, µs", |cost| cost.cpu_us, Some(50.0)),
-    ("disk of a non-reader, B", |cost| cost.disk_bytes, Some(50.0)),
-    ("written by a non-reader, B", |cost| cost.written_bytes, None),
-    ("CPU of the gateway, µs", |cost| cost.gateway_cpu_us, None),
-];
-
-impl PrivateTable {
-    /// Returns each row's name with its baseline, total, cost of empty blocks, difference and target.
-    fn rows(&self) -> Vec<(&'static str, [Option<f64>; 5])> {
-        let row = |(name, figure, divisor): Row| {
-            let (baseline, loaded, idle) =
-                (self.baseline.as_ref().and_then(figure), figure(&self.loaded), figure(&self.idle));
-            let target = baseline.zip(divisor).map(|(baseline, divisor)| baseline / divisor);
-            (name, [baseline, loaded, idle, loaded.zip(idle).map(|(loaded, idle)| loaded - idle), target])
-        };
-        let reader = [None, Some(self.reader_bytes), None, Some(self.reader_bytes), Some(READER_BYTES_MAX)];
-        ROWS.into_iter().map(row).chain([("disk of a reader, B", reader)]).collect()
-    }
-
-    pub(super) fn missed_targets(&self) -> Vec<String> {
-        let missed = |(name, [.., figure, target]): (&str, [Option<f64>; 5])| {
-            let (figure, target) = figure.zip(target).filter(|(figure, target)| figure > target)?;
-            Some(format!("private: {name}: {figure:.2} exceeds {target:.2}"))
-        };
-        self.rows().into_iter().filter_map(missed).collect()
-    }
-}
-
-impl fmt::Display for PrivateTable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:28}", "per private reading")?;
-        for title in ["public baseline", "with the load", "empty blocks", "difference", "target"] {
-            write!(f, "{title:>17}")?;
-        }
-        for (name, cells) in self.rows() {
-            write!(f, "\n{name:28}")?;
-            for cell in cells {
-                write!(f, "{:>17}", cell.map_or("-".to_owned(), |figure| format!("{figure:.2}")))?;
-            }
-        }
-        Ok(())
-    }
-}
-
 /// Measures the load, and then a second network that makes as many blocks in the same time without it.
-pub(super) async fn measure(release: &Release, load: Load, baseline: Option<Cost>) -> eyre::Result<PrivateTable> {
-    eprintln!("{}: a private stream, {} devices, {} messages/s", release.binary.display(), load.devices, load.rate);
+pub(super) async fn measure(release: &Release, load: Load) -> eyre::Result<Vec<Figure>> {
     let mut network = Network::start(release, load, Clock::Gateway).await?;
     let (mut readings, mut commitments, mut sent) = (Readings::new(load.devices), Commitments::default(), 0);
     let mut run = async |network: &mut Network, count: usize, rate: usize| {
@@ -167,7 +108,14 @@ pub(super) async fn measure(release: &Release, load: Load, baseline: Option<Cost
     let (end, after) = (Counters::read(&network).await?, DataDirectory::of_stopped(&mut network).await?);
     let idle =
         Interval { counters: [start, end], directories: [before, after] }.cost(&network, load.messages()).await?;
-    Ok(PrivateTable { loaded, idle, reader_bytes, baseline })
+    Ok(vec![
+        Figure::new("gas", loaded.gas - idle.gas, Target::None),
+        Figure::new("CPU of a non-reader, µs", loaded.cpu_us - idle.cpu_us, Target::None),
+        Figure::new("the same with the blocks, µs", loaded.cpu_us, Target::NoHigher),
+        Figure::new("disk of a non-reader, B", loaded.disk_bytes - idle.disk_bytes, Target::None),
+        Figure::new("disk of a reader, B", reader_bytes, Target::Below(READER_BYTES_MAX)),
+        Figure::new("CPU of the gateway, µs", loaded.gateway_cpu_us - idle.gateway_cpu_us, Target::NoHigher),
+    ])
 }
 
 /// Returns the total length of the files below a directory, in bytes.
@@ -177,18 +125,4 @@ pub(super) fn size_of_files(directory: &Path) -> io::Result<f64> {
         if metadata.is_dir() { size_of_files(&path) } else { Ok(metadata.len() as f64) }
     };
     fs::read_dir(directory)?.map(size).sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checks_the_cost_above_empty_blocks() {
-        let cost = |cpu_us, gas| Cost { cpu_us: Some(cpu_us), gas: Some(gas), ..Cost::default() };
-        let baseline = Some(cost(400.0, 1_000.0));
-        let table = PrivateTable { loaded: cost(10.0, 11.0), idle: cost(2.0, 0.0), reader_bytes: 61.0, baseline };
-        let missed = ["private: gas: 11.00 exceeds 10.00", "private: disk of a reader, B: 61.00 exceeds 60.00"];
-        assert_eq!(table.missed_targets(), missed);
-    }
 }

@@ -21,7 +21,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Reading {
     pub(super) device: usize,
     /// The temperature in hundredths of a degree Celsius.
-    temperature: i32,
+    pub(super) temperature: i32,
     /// The relative humidity in tenths of a percent.
     humidity: i32,
     /// The pressure in pascals.
@@ -37,19 +37,18 @@ impl Reading {
         f64::from(self.humidity) / 10.0
     }
 
-    /// Returns the message, which has about 55 bytes unless it includes a time in Unix seconds.
-    pub(super) fn message(self, time: Option<u64>) -> Message {
+    /// Returns the message, which has about 55 bytes.
+    pub(super) fn message(self) -> Message {
         let (temperature, humidity, pressure) = (self.temperature(), self.humidity(), self.pressure);
-        let time = time.map(|time| format!(r#","time":{time}"#)).unwrap_or_default();
-        let payload = format!(r#"{{"temperature":{temperature},"humidity":{humidity},"pressure":{pressure}{time}}}"#);
+        let payload = format!(r#"{{"temperature":{temperature},"humidity":{humidity},"pressure":{pressure}}}"#);
         Message { topic: format!("air/d{}", self.device), payload }
     }
 }
 
 /// An MQTT message.
 pub(super) struct Message {
-    topic: String,
-    payload: String,
+    pub(super) topic: String,
+    pub(super) payload: String,
 }
 
 /// An endless sequence of readings. The devices report in turn, and each follows its own random walk.
@@ -72,9 +71,9 @@ impl Readings {
         Self { latest: (0..devices).map(first).collect(), next: 0, random }
     }
 
-    /// Returns the remaining readings as messages without a time.
+    /// Returns the remaining readings as messages.
     pub(super) fn messages(&mut self) -> impl Iterator<Item = Message> {
-        self.map(|reading| reading.message(None))
+        self.map(Reading::message)
     }
 }
 
@@ -85,7 +84,6 @@ impl Iterator for Readings {
         let device = self.next;
         self.next = (device + 1) % self.latest.len();
         let reading = &mut self.latest[device];
-        // The temperature always changes, because older gateways mistake a repeated payload for a redelivery.
         let step = self.random.random_range(1..=12) * if self.random.random() { 1 } else { -1 };
         reading.temperature = (reading.temperature + step).clamp(-4_000, 8_000);
         reading.humidity = (reading.humidity + self.random.random_range(-4..=4)).clamp(0, 1_000);

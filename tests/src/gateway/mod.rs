@@ -108,6 +108,6 @@ pub fn allow_rule(scheme: &str, host: &str, port: u16) -> String {
 }
 
 /// Returns gateway configuration with a gas budget for the scenarios' owner that no load test reaches.
-fn large_budget() -> String {
+pub(crate) fn large_budget() -> String {
     format!("[[tenant]]\naccount = \"{}\"\ngas = 1_000_000_000_000\n", dev_account(0).address())
 }

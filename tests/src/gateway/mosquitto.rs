@@ -34,11 +34,16 @@ impl Mosquitto {
     /// # Errors
     /// Returns an error if Mosquitto is not installed or does not accept connections.
     pub fn start(dir: &Path) -> eyre::Result<Self> {
+        Self::with_settings(dir, "")
+    }
+
+    /// Like [`Self::start`], with further lines of configuration.
+    pub(crate) fn with_settings(dir: &Path, settings: &str) -> eyre::Result<Self> {
         let [port] = free_ports()?;
         // A limit of 0 means unlimited.
         let config = format!(
             "listener {port} 127.0.0.1\nallow_anonymous true\npersistence true\npersistence_location {}/\n\
-             max_queued_messages 0\nmax_inflight_messages 0\nuser root\n",
+             max_queued_messages 0\nmax_inflight_messages 0\nuser root\n{settings}",
             dir.display()
         );
         std::fs::write(dir.join("mosquitto.conf"), config)?;

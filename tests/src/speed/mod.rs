@@ -1,25 +1,27 @@
 //! The benchmarks behind the Performance page of the book.
 //!
-//! [`measure`] runs reads and transfers against the current binary, an older one and anvil in turn, and checks the
-//! targets of a release. [`scaling`] shows how the cost of a block grows with the number of validators and their
-//! distance.
+//! [`measure`] runs fleets, reads and transfers against the current binary, an older one, and PostgreSQL or anvil in
+//! turn. [`scaling`] shows how the cost of a block grows with the number of validators and their distance.
 mod delays;
 mod scaling;
 mod table;
 
 pub use scaling::{ScalingOptions, scaling};
+pub(crate) use table::{Figure, Target};
 
 use crate::{
     cluster::LocalCluster,
+    fleet_cost::{FleetHistory, Fleets, HistoryOptions, Release},
     harness::pervade_binary,
     load::{LoadOptions, Program, Read, ReadLoad, ServerOptions, ServerUnderTest, receipt_latency_p99, run, usage_of},
 };
 use eyre::{WrapErr, ensure};
 use std::{
+    collections::{BTreeMap, btree_map::Entry},
     path::{Path, PathBuf},
     time::Duration,
 };
-use table::{Figure, Results, Subject};
+use table::{Results, Subject};
 use tokio::runtime::Runtime;
 
 /// The block gas limit of a single node.
@@ -34,9 +36,9 @@ const LATENCY_TIMES: u64 = 3;
 /// The options of [`measure`].
 #[derive(Debug, clap::Args)]
 pub struct SpeedOptions {
-    /// Path of the anvil binary
+    /// Anvil binary to compare reads and transfers with
     #[arg(long, value_name = "FILE")]
-    anvil: PathBuf,
+    anvil: Option<PathBuf>,
     /// Older `pervade` binary to compare with. Without it, the targets that refer to it are not checked
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
@@ -50,92 +52,178 @@ pub struct SpeedOptions {
     #[arg(long, default_value_t = 50_000)]
     transfers: u64,
     /// Parts to run
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "reads,transfers,latency,cluster")]
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        default_value = "fleet,large,sums,idle,reads,transfers,latency,cluster"
+    )]
     only: Vec<Part>,
+    /// Columns to leave out
+    #[arg(long, value_enum, value_delimiter = ',')]
+    skip: Vec<Subject>,
+    #[command(flatten)]
+    fleets: Fleets,
+    #[command(flatten)]
+    history: HistoryOptions,
 }
 
 /// A group of figures that are measured on one freshly started node or network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
+    /// The time from a reading to a command, and the cost per message, of a fleet with a threshold trigger
+    Fleet,
+    /// The cost per message of a large fleet
+    Large,
+    /// The time for the hourly sums of a fleet's month
+    Sums,
+    /// The cost of a network without messages
+    Idle,
+    /// The cost per message with a quorum of four gateways
+    Quorum,
+    /// The cost per message of a private fleet
+    Private,
+    /// Small reads from one node
     Reads,
+    /// Transfers on one node
     Transfers,
+    /// The time from a transaction to its receipt on one node
     Latency,
+    /// Transfers and receipts on four validators
     Cluster,
 }
 
-/// Measures all programs in turn, and prints the medians, their spread and the targets.
-///
-/// # Errors
-/// Returns an error if a process fails, a result is wrong, or a target is missed.
-pub fn measure(options: &SpeedOptions) -> eyre::Result<()> {
-    let mut subjects = vec![(Subject::Current, pervade_binary()?), (Subject::Anvil, options.anvil.clone())];
-    subjects.extend(options.baseline.clone().map(|baseline| (Subject::Baseline, baseline)));
-    let mut results = Results::default();
-    for run in 1..=options.runs {
-        for part in &options.only {
-            for (subject, binary) in &subjects {
-                let figures = measure_part(*part, *subject, binary, options);
-                for (figure, value) in figures.wrap_err_with(|| format!("{part:?} of {}", binary.display()))? {
-                    results.add(figure, *subject, value);
-                }
-            }
-            eprintln!("run {run} of {}: {part:?} done", options.runs);
+impl Part {
+    const fn subjects(self) -> &'static [Subject] {
+        use Subject::{Baseline, Current, Reference, Tuned};
+        match self {
+            Self::Fleet => &[Tuned, Baseline, Current, Reference],
+            Self::Large | Self::Quorum => &[Tuned, Baseline, Current],
+            Self::Idle => &[Tuned, Baseline],
+            Self::Reads | Self::Transfers => &[Current, Baseline, Reference],
+            Self::Sums | Self::Private | Self::Latency | Self::Cluster => &[Current, Baseline],
         }
     }
-    println!("{results}");
-    let missed = results.missed_targets();
-    ensure!(missed.is_empty(), "missed targets:\n{}", missed.join("\n"));
+}
+
+/// Measures all programs in turn, and prints the medians, their spread and the targets of each part.
+///
+/// # Errors
+/// Returns an error if a process fails, a result is wrong, or a target is missed. The other parts still run.
+pub fn measure(options: &SpeedOptions) -> eyre::Result<()> {
+    let mut problems = Vec::new();
+    for &part in &options.only {
+        let mut bench = PartBench { part, options, histories: BTreeMap::new(), runtime: Runtime::new()? };
+        let mut results = Results::default();
+        for run in 1..=options.runs {
+            for &subject in part.subjects().iter().filter(|subject| !options.skip.contains(subject)) {
+                let name = format!("{part:?}, {subject:?}, run {run}");
+                eprintln!("{name}");
+                match bench.run(subject).wrap_err(name) {
+                    Ok(figures) => figures.into_iter().for_each(|figure| results.add(subject, figure)),
+                    Err(error) => {
+                        eprintln!("{error:#}");
+                        problems.push(format!("{error} failed"));
+                    }
+                }
+            }
+        }
+        let reference = match part {
+            Part::Fleet => "PostgreSQL",
+            _ => "anvil",
+        };
+        println!("{}\n", results.table(&format!("{part:?}"), reference));
+        problems.extend(results.missed_targets().iter().map(|missed| format!("{part:?}: {missed}")));
+    }
+    ensure!(problems.is_empty(), "failed runs and missed targets:\n{}", problems.join("\n"));
     Ok(())
 }
 
-fn measure_part(
+/// The runs of one part.
+struct PartBench<'a> {
     part: Part,
-    subject: Subject,
-    binary: &Path,
-    options: &SpeedOptions,
-) -> eyre::Result<Vec<(Figure, f64)>> {
-    let program = if subject == Subject::Anvil { Program::Anvil } else { Program::Pervade };
-    let start = |period| ServerUnderTest::start(program, binary, &ServerOptions { gas_limit: GAS_LIMIT, period });
-    Ok(match (part, program) {
-        (Part::Reads, _) => {
-            let server = start("250ms")?;
-            let load = ReadLoad::prepare(server.url(), server.pid())?;
-            let mut figures = Vec::new();
-            for read in [Read::Call, Read::Balance, Read::Logs, Read::Batch] {
-                let report = load.measure(read, Duration::from_secs(options.seconds))?;
-                figures.extend([(Figure::ReadRate(read), report.rate), (Figure::ReadCpu(read), report.cpu_us)]);
+    options: &'a SpeedOptions,
+    /// The networks of [`Part::Sums`], which are loaded once for all runs.
+    histories: BTreeMap<Subject, FleetHistory>,
+    runtime: Runtime,
+}
+
+impl PartBench<'_> {
+    /// Returns the figures of one run, or none if the program was not given.
+    fn run(&mut self, subject: Subject) -> eyre::Result<Vec<Figure>> {
+        let (options, runtime) = (self.options, &self.runtime);
+        let (program, binary) = match subject {
+            Subject::Reference if self.part == Part::Fleet => return options.fleets.postgres(),
+            Subject::Reference => (Program::Anvil, options.anvil.clone()),
+            Subject::Baseline => (Program::Pervade, options.baseline.clone()),
+            Subject::Current | Subject::Tuned => (Program::Pervade, Some(pervade_binary()?)),
+        };
+        let Some(binary) = binary else { return Ok(Vec::new()) };
+        let release = Release::of(&binary)?;
+        let release = if subject == Subject::Tuned { release.tuned() } else { release };
+        let start = |period| ServerUnderTest::start(program, &binary, &ServerOptions { gas_limit: GAS_LIMIT, period });
+        match self.part {
+            Part::Fleet => runtime.block_on(options.fleets.small(&release)),
+            Part::Large => runtime.block_on(options.fleets.large(&release)),
+            Part::Idle => runtime.block_on(options.fleets.idle(&release)),
+            Part::Quorum => runtime.block_on(options.fleets.quorum(&release)),
+            Part::Private => runtime.block_on(options.fleets.private(&release)),
+            Part::Sums => {
+                let history = match self.histories.entry(subject) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(runtime.block_on(FleetHistory::load(&release, &options.history))?),
+                };
+                runtime.block_on(history.query())
             }
-            figures
+            Part::Reads => reads(&start("250ms")?, options),
+            Part::Transfers => {
+                let server = start("250ms")?;
+                let report = run(&transfers(server.url(), server.pid(), options))?;
+                let cpu_us = report.cpu_s.map_or(f64::NAN, |cpu_s| cpu_s * 1e6 / report.count as f64);
+                Ok(vec![
+                    Figure::new("transfers per second", report.rate(), Target::NoLower),
+                    Figure::new("CPU, µs", cpu_us, Target::NoHigher),
+                    Figure::new("peak memory, MiB", report.peak_mib.unwrap_or(f64::NAN), Target::NoHigher),
+                ])
+            }
+            Part::Latency => Ok(vec![latency(start("0")?.url(), options)?]),
+            Part::Cluster => cluster(&binary, options),
         }
-        (Part::Transfers, _) => {
-            let server = start("250ms")?;
-            let report = run(&transfers(server.url(), server.pid(), options))?;
-            let cpu_us = report.cpu_s.map(|cpu_s| (Figure::TransferCpu, cpu_s * 1e6 / report.count as f64));
-            let memory = report.peak_mib.map(|mib| (Figure::TransferMemory, mib));
-            [Some((Figure::TransferRate, report.rate())), cpu_us, memory].into_iter().flatten().collect()
-        }
-        (Part::Latency, Program::Pervade) => vec![(Figure::Latency, latency_ms(start("0")?.url(), options)?)],
-        (Part::Cluster, Program::Pervade) => cluster(binary, options)?,
-        (Part::Latency | Part::Cluster, Program::Anvil) => Vec::new(),
-    })
+    }
+}
+
+fn reads(server: &ServerUnderTest, options: &SpeedOptions) -> eyre::Result<Vec<Figure>> {
+    let (load, mut figures) = (ReadLoad::prepare(server.url(), server.pid())?, Vec::new());
+    for (read, name) in [
+        (Read::Call, "eth_call"),
+        (Read::Balance, "eth_getBalance"),
+        (Read::Logs, "eth_getLogs"),
+        (Read::Batch, "eth_call in batches of 50"),
+    ] {
+        let report = load.measure(read, Duration::from_secs(options.seconds))?;
+        figures.push(Figure::new(&format!("{name}, µs of CPU"), report.cpu_us, Target::NoHigher));
+        figures.push(Figure::new(&format!("{name}, per second"), report.rate, Target::NoLower));
+    }
+    Ok(figures)
 }
 
 fn transfers(url: &str, pid: u32, options: &SpeedOptions) -> LoadOptions {
     LoadOptions { url: url.into(), count: options.transfers, pid: Some(pid), ..LoadOptions::default() }
 }
 
-fn latency_ms(url: &str, options: &SpeedOptions) -> eyre::Result<f64> {
-    Ok(receipt_latency_p99(url, LATENCY_TIMES * options.seconds)?.as_secs_f64() * 1e3)
+fn latency(url: &str, options: &SpeedOptions) -> eyre::Result<Figure> {
+    let p99 = receipt_latency_p99(url, LATENCY_TIMES * options.seconds)?;
+    Ok(Figure::new("receipt, p99 in ms", p99.as_secs_f64() * 1e3, Target::NoHigher))
 }
 
 /// Measures four validators, of which the first receives all requests.
-fn cluster(binary: &Path, options: &SpeedOptions) -> eyre::Result<Vec<(Figure, f64)>> {
+fn cluster(binary: &Path, options: &SpeedOptions) -> eyre::Result<Vec<Figure>> {
     let (runtime, directory) = (Runtime::new()?, tempfile::Builder::new().prefix("pervade-bench-").tempdir()?);
     let mut cluster = LocalCluster::create_by(Some(binary), directory.path(), 4, CLUSTER_PERIOD_MS)?;
     runtime.block_on(cluster.start_all())?;
     let first = cluster.node(0);
     runtime.block_on(first.wait_for_height(1, BLOCK_MAX))?;
-    let latency_ms = latency_ms(first.rpc.url(), options)?;
+    let receipt = latency(first.rpc.url(), options)?;
 
     let others_cpu_s = || (1..4).map(|index| Ok(usage_of(cluster.node(index).pid())?.cpu_s)).sum::<eyre::Result<f64>>();
     let before = others_cpu_s()?;
@@ -148,9 +236,9 @@ fn cluster(binary: &Path, options: &SpeedOptions) -> eyre::Result<Vec<(Figure, f
     runtime.block_on(cluster.assert_same_block(last))?;
     let each_us = |cpu_s: f64| cpu_s * 1e6 / report.count as f64;
     Ok(vec![
-        (Figure::ClusterRate, report.rate()),
-        (Figure::ClusterFirstCpu, report.cpu_s.map_or(f64::NAN, each_us)),
-        (Figure::ClusterOtherCpu, each_us(others_cpu_s)),
-        (Figure::ClusterLatency, latency_ms),
+        Figure::new("transfers per second", report.rate(), Target::NoLower),
+        Figure::new("CPU of the receiving node, µs", report.cpu_s.map_or(f64::NAN, each_us), Target::NoHigher),
+        Figure::new("CPU of the other nodes, µs", each_us(others_cpu_s), Target::NoHigher),
+        receipt,
     ])
 }
