@@ -68,6 +68,12 @@ pub struct RegisteredThing {
     /// Whether this is the private stream of a fleet.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub private_fleet: bool,
+    /// Whether gateways and validators handle the thing's messages and commands without waiting for others.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub urgent: bool,
+    /// Whether contracts cannot read the thing's latest values, because the chain does not store them.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub no_latest: bool,
 }
 
 /// An entry in the response of `pervade_getThings`.

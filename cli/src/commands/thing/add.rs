@@ -7,6 +7,7 @@ use super::{
     grant, merge,
     meter_keys::{self, MeterKey},
     names,
+    options::{self, OptionArgs},
     plant::{self, PlantArgs},
     print_field,
     private::{PrivateArgs, Registration},
@@ -108,6 +109,9 @@ pub struct AddArgs {
     /// replaces the gateway's allowance for all of your things [default: unchanged]
     #[arg(long, value_name = "AMOUNT", value_parser = allowance::parse)]
     pub allowance: Option<u128>,
+    /// The options that trade speed for cost.
+    #[command(flatten)]
+    pub options: OptionArgs,
     /// Whether the thing is private, and who may read it.
     #[command(flatten)]
     pub private: PrivateArgs,
@@ -282,12 +286,13 @@ async fn gateways(account: &Account, args: &AddArgs) -> Result<Vec<Address>, Nod
     }
 }
 
-/// Sets the thing's minimum trust level, gateways, allowance and grants, and waits for the embedded gateway to subscribe.
+/// Sets the thing's options, trust level, gateways, allowance and grants, and waits for the embedded gateway to subscribe.
 pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
     let gateways = gateways(account, args).await?;
     if let Some(value) = args.allowance {
         allowance::grant_each(account, &gateways, value).await?;
     }
+    options::set(account, thing, &args.options).await?;
     // A private stream is registered together with its gateways.
     if !args.private.private {
         assign_gateways(account, thing, args.min_trust, &gateways).await?;

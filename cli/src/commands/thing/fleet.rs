@@ -46,6 +46,10 @@ pub struct FleetArgs {
     /// Only enroll devices whose IDs start with this prefix
     #[arg(long, value_name = "PREFIX", requires = "admit")]
     pub admit_prefix: Option<String>,
+    /// Store no latest values for contracts, which makes messages cheaper. Triggers and queries still get every reading.
+    /// This cannot be undone
+    #[arg(long, conflicts_with = "private")]
+    pub no_latest: bool,
 }
 
 /// Arguments of `pervade fleet admit`.
@@ -92,6 +96,7 @@ pub fn run(command: FleetCommand) -> Result<(), NodeError> {
             FleetCommand::Add(mut args) => {
                 args.thing.private.quota =
                     args.admit.map(|count| (count, args.admit_prefix.clone().unwrap_or_default()));
+                args.thing.options.no_latest = args.no_latest;
                 add(&args).await
             }
             FleetCommand::Admit(args) => {

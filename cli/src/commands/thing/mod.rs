@@ -10,6 +10,7 @@ mod history;
 mod merge;
 mod meter_keys;
 mod meters;
+mod options;
 mod plant;
 mod presets;
 mod private;

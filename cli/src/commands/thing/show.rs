@@ -1,5 +1,5 @@
 //! `pervade thing list` and `pervade thing show`.
-use super::{NameArgs, Operation, definitions, names, node, print_field, watch};
+use super::{NameArgs, Operation, definitions, names, node, options, print_field, watch};
 use crate::{commands::private::node_status, remote::Remote};
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
@@ -63,6 +63,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
             "only the owner's member and the readers get its messages; see `pervade private status`",
         );
     }
+    options::print(&thing);
     if thing.offline {
         print_field("offline", "its latest values are stale");
     }

@@ -78,8 +78,8 @@ mod wheel;
 pub use description::check as check_description;
 pub(crate) use options::check_stores_latest;
 pub use queries::{
-    RequestRecord, ThingRecord, described_at, fleet_of, is_trigger_raised, next_due_time, request, requests,
-    requests_of_gateway, stream, thing, trigger, with_id,
+    RequestRecord, ThingRecord, any_urgent, described_at, fleet_of, is_trigger_raised, next_due_time, request,
+    requests, requests_of_gateway, stream, thing, trigger, with_id,
 };
 pub use queue::ScheduledCall;
 pub use requests::{ContentRange, keep_parent_hash};

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::Frame;
 use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_contracts::batch::Stream;
+use pervade_contracts::{OPTION_URGENT, batch::Stream};
 
 /// A registered thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub struct ThingRecord {
     pub is_offline: bool,
     /// Whether this is a private stream. It has no description, and is a single thing even if it stands for a fleet.
     pub is_private: bool,
+    /// The bit mask of `IThings.setOptions`.
+    pub options: u8,
 }
 
 /// A request and its current status.
@@ -114,7 +116,22 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
         is_fleet: entry.kind() == EntryKind::Fleet,
         is_offline: entry.is_offline(),
         is_private: entry.is_private(),
+        options: entry.options(),
     })
+}
+
+/// Returns whether any of these names is a registered thing, fleet or private stream that its owner has declared urgent.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn any_urgent(frame: &mut Frame<'_>, names: impl IntoIterator<Item = B256>) -> Result<bool> {
+    for name in names {
+        let entry = Thing::at(frame, name)?;
+        if entry.is_registered() && entry.options() & OPTION_URGENT != 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the stream of a thing or fleet, or `None` if it does not accept unsigned messages.
