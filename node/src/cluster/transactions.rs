@@ -1,7 +1,7 @@
 //! Gossips transactions between transaction pools.
 //!
 //! ```text
-//!   rpc ──► broadcast queue ──► batch for a few milliseconds ──► gossip
+//!   rpc ──► broadcast queue ──► batch, at most every few milliseconds ──► gossip
 //!                           └─► track until included, rebroadcast with backoff ──► gossip
 //!   gossip ──► batch ──► pool, validated like a client's transaction ──► verdict
 //! ```
@@ -23,7 +23,7 @@ use tokio::{runtime::Handle, sync::mpsc, time::interval};
 
 /// The capacity of the broadcast queue. It holds about one second of transactions at peak load.
 pub(super) const BROADCAST_QUEUE_MAX: usize = 16_384;
-/// The time for which transactions are collected into one batch.
+/// The pause after a broadcast, in which further transactions are collected into one batch.
 const BATCH_WINDOW: Duration = Duration::from_millis(5);
 /// The overhead of a message's RLP list header, in bytes.
 const LIST_BYTES: usize = 8;
@@ -92,7 +92,6 @@ pub(super) async fn broadcast(
             }
         };
         let Some(first) = first else { return };
-        tokio::time::sleep(BATCH_WINDOW).await;
         let mut waiting = vec![first];
         while waiting.len() < BROADCAST_QUEUE_MAX
             && let Ok(next) = queue.try_recv()
@@ -105,6 +104,7 @@ pub(super) async fn broadcast(
         while tracked.len() > TRACKED_MAX {
             tracked.pop_front();
         }
+        tokio::time::sleep(BATCH_WINDOW).await;
     }
 }
 
