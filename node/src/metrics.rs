@@ -80,6 +80,7 @@ fn describe() {
     describe_gauge!("pervade_upgrade_required", "Whether the node has stopped executing blocks until it is upgraded");
     describe_gauge!("pervade_base_fee_wei", "Base fee of the latest block");
     describe_counter!("pervade_blocks_total", "Blocks committed by this process");
+    describe_counter!("pervade_urgent_blocks_total", "Blocks that this validator proposed early, by member");
     describe_counter!("pervade_transactions_total", "Transactions in the committed blocks");
     describe_counter!("pervade_gas_total", "Gas used by the committed blocks");
     describe_histogram!("pervade_block_build_seconds", "Time to execute a block and compute its state root");
@@ -129,6 +130,12 @@ fn describe() {
     describe_gauge!("process_resident_memory_bytes", "Resident memory of this process");
     describe_gauge!("process_cpu_seconds_total", "User and system CPU time of this process");
     describe_gauge!("process_open_fds", "Open file descriptors of this process");
+}
+
+/// Records that this node proposes early for a member's urgent transaction.
+pub(crate) fn urgent_block(member: Option<u32>) {
+    let member = member.map_or_else(|| "none".to_owned(), |id| id.to_string());
+    counter!("pervade_urgent_blocks_total", "member" => member).increment(1);
 }
 
 /// Records a block that this node built and committed.

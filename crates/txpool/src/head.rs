@@ -3,8 +3,8 @@ use crate::{PoolConfig, PoolError, rules::NextBlockRules, sender::SenderAccount,
 use alloy_consensus::Header;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, hex};
 use pervade_chainspec::{ChainSpec, params::PERMISSIONS_ALL};
-use pervade_evm_ext::{governance, upgrades};
-use pervade_storage::{Account, StateReader, Storage};
+use pervade_evm_ext::{governance, upgrades, urgency};
+use pervade_storage::{Account, StateReader, Storage, Transaction};
 use std::{
     sync::Arc,
     time::{SystemTime, UNIX_EPOCH},
@@ -34,6 +34,9 @@ pub(crate) trait PoolChain: Send + Sync {
     fn permissions_and_member(&self, _address: &Address) -> Result<(u8, Option<u32>), PoolError> {
         Ok((PERMISSIONS_ALL, None))
     }
+
+    /// Returns whether a transaction concerns an urgent thing.
+    fn is_urgent(&self, transaction: &Transaction) -> bool;
 
     /// Returns the rules of the block after `head`.
     fn rules_after(&self, head: &Header, total_difficulty: U256) -> NextBlockRules;
@@ -77,6 +80,13 @@ impl PoolChain for StoredChain {
     fn permissions_and_member(&self, address: &Address) -> Result<(u8, Option<u32>), PoolError> {
         let view = self.storage.latest_view();
         Ok(governance::permissions_and_member(&self.spec, &view, *address, view.number().saturating_add(1))?)
+    }
+
+    fn is_urgent(&self, transaction: &Transaction) -> bool {
+        let view = self.storage.latest_view();
+        urgency::is_urgent(&self.spec, &view, view.number(), transaction)
+            .inspect_err(|error| warn!(%error, "failed to read whether a transaction is urgent"))
+            .unwrap_or_default()
     }
 
     fn rules_after(&self, head: &Header, total_difficulty: U256) -> NextBlockRules {

@@ -45,6 +45,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod waiting;
 
 pub use best::BestTransactions;
 pub use config::{BLOB_TRANSACTION_BYTES_MAX, PoolConfig, QUEUED_LIFETIME_S_MAX, TRANSACTION_BYTES_MAX};

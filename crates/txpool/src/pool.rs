@@ -32,17 +32,19 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 /// A handle to the transaction pool. Clones share the same pool, and dropping the last one joins the journal thread.
 #[derive(Clone)]
 pub struct TxPool {
-    inner: Arc<PoolInner>,
+    pub(crate) inner: Arc<PoolInner>,
 }
 
 pub(crate) struct PoolInner {
-    state: Arc<Mutex<PoolState>>,
+    pub(crate) state: Arc<Mutex<PoolState>>,
     chain: Box<dyn PoolChain>,
     senders: SenderCache,
     /// Whether the chain accepts blob transactions, which does not change between blocks.
     accepts_blobs: bool,
     events: broadcast::Sender<PooledTransaction>,
-    includable: Notify,
+    pub(crate) includable: Notify,
+    /// Like `includable`, but only if an urgent transaction may have become includable.
+    pub(crate) urgent: Notify,
     expired_at: Mutex<Instant>,
     journal: Journal,
 }
@@ -206,7 +208,16 @@ impl TxPool {
         let encoded = without_blobs.as_deref().unwrap_or(encoded);
         let transaction = PooledTransaction::new(transaction, hash, sender, encoded.len(), Instant::now());
         let transaction = if rules.free_gas { transaction.with_free_gas() } else { transaction };
-        let (promoted, ticket) = inner.insert(&PooledTransaction { member, ..transaction }, encoded, urgency)?;
+        let transaction = PooledTransaction { member, ..transaction };
+        let (promoted, ticket) = inner.insert(&transaction, encoded, urgency)?;
+        // This reads the state, so it is done only for a transaction that the pool has accepted.
+        let is_urgent = inner.chain.is_urgent(&transaction.transaction);
+        if is_urgent {
+            inner.state.lock().mark_urgent(member, hash);
+        }
+        if is_urgent || promoted.len() > 1 {
+            inner.urgent.notify_waiters();
+        }
         inner.announce(promoted);
         Ok((hash, ticket))
     }
@@ -307,19 +318,6 @@ impl TxPool {
     pub fn subscribe(&self) -> broadcast::Receiver<PooledTransaction> {
         self.inner.events.subscribe()
     }
-
-    /// Waits until there is an executable transaction that pays the next block's base fee.
-    pub async fn wait_for_pending(&self) {
-        loop {
-            let notified = self.inner.includable.notified();
-            tokio::pin!(notified);
-            notified.as_mut().enable();
-            if self.inner.state.lock().has_includable() {
-                return;
-            }
-            notified.await;
-        }
-    }
 }
 
 impl PoolInner {
@@ -332,6 +330,7 @@ impl PoolInner {
             senders: SenderCache::new(),
             events: broadcast::channel(PENDING_EVENTS_MAX).0,
             includable: Notify::new(),
+            urgent: Notify::new(),
             expired_at: Mutex::new(Instant::now()),
             journal,
         });

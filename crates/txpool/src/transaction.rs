@@ -6,6 +6,7 @@ use crate::{
 use alloy_consensus::{EthereumTxEnvelope, Signed, Transaction as _};
 use alloy_eips::eip2718::{Decodable2718, EIP4844_TX_TYPE_ID, Encodable2718};
 use alloy_primitives::{Address, B256, U256, keccak256};
+use pervade_evm_ext::urgency;
 use pervade_storage::Transaction;
 use std::{sync::Arc, time::Instant};
 
@@ -26,6 +27,8 @@ pub struct PooledTransaction {
     pub(crate) order: u64,
     /// The ID of the sender's member at the time of arrival.
     pub(crate) member: Option<u32>,
+    /// Whether it is a large batch of readings, which may wait for a larger block.
+    pub(crate) is_bulk: bool,
     pub(crate) nonce: u64,
     /// The fee cap in wei per gas, or zero if gas is free.
     pub(crate) fee_cap: u128,
@@ -47,6 +50,7 @@ impl PooledTransaction {
             arrived,
             order: 0,
             member: None,
+            is_bulk: urgency::is_bulk(&transaction),
             nonce: transaction.nonce(),
             fee_cap,
             tip_cap: transaction.max_priority_fee_per_gas().unwrap_or(fee_cap),

@@ -5,6 +5,7 @@ pub mod private;
 mod semantics;
 pub mod things;
 pub mod upgrades;
+pub mod urgency;
 
 pub use database::{database_entries, database_page};
 pub use semantics::{binding, mapping};

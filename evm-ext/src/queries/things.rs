@@ -173,7 +173,7 @@ pub fn next_due_time(
 }
 
 /// Runs a query. Returns `None` if it reverts or this is not a Pervade chain.
-fn query<T>(
+pub(super) fn query<T>(
     spec: &ChainSpec,
     state: impl StateReader,
     block: StepBlock,

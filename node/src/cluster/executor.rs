@@ -12,9 +12,10 @@ use crate::{
     signer::SignerClient,
 };
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::{ProtocolVersion, ValidatorConfig};
+use pervade_chainspec::{ProtocolVersion, ValidatorConfig, params::BASE_FEE_ELASTICITY};
 use pervade_consensus::{BlockVerdict, DecidedBlock, Event, PublicKey, Secp256k1Verifier, StartHeight};
 use pervade_evm_ext::ProposalAttributes;
+use pervade_light::ValidatorSet;
 use pervade_p2p::{NetworkHandle, PeerHead};
 use pervade_storage::ExecutedBlock;
 use pervade_txpool::TxPool;
@@ -48,6 +49,8 @@ pub(super) struct Executor {
     pub(super) account: Option<Address>,
     /// The validator set of the current height. It is empty before the first height.
     pub(super) validators: Vec<ValidatorConfig>,
+    /// The same set in the form that determines the proposers.
+    pub(super) proposers: Option<ValidatorSet>,
     pub(super) outcomes: OutcomeSender,
     pub(super) log: HeadLog,
 }
@@ -91,9 +94,15 @@ impl Executor {
                 members::log_change(height, &self.validators, &validators);
             }
             self.validators.clone_from(&validators);
+            self.proposers = ValidatorSet::new(&validators).ok();
         }
+        let proposer_share = self.proposers.as_ref().and_then(|set| {
+            let proposer = set.proposer(height, 0);
+            (Some(proposer.account) == self.account).then(|| proposer.power as f64 / set.total_power() as f64)
+        });
+        let parent_load = head.header().gas_used as f64 / (head.header().gas_limit / BASE_FEE_ELASTICITY).max(1) as f64;
         let start = StartHeight { height, parent_timestamp_s: head.header().timestamp, validators };
-        Ok(NextHeight { start, pacing, due_s, upgrade_required })
+        Ok(NextHeight { start, pacing, due_s, proposer_share, parent_load, upgrade_required })
     }
 
     /// Builds a block. Returns `None` if the round is already over, this node is not a validator, or the checkpoint

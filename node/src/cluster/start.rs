@@ -215,6 +215,7 @@ impl ConsensusLauncher {
             remote_signer: self.remote_signer,
             account: None,
             validators: Vec::new(),
+            proposers: None,
             outcomes: outcomes.clone(),
             log: HeadLog::new(),
         };

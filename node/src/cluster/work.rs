@@ -52,6 +52,10 @@ pub(super) struct NextHeight {
     pub(super) pacing: Pacing,
     /// The time at which scheduled calls require a block, in Unix seconds.
     pub(super) due_s: Option<u64>,
+    /// This node's fraction of the voting power, if it proposes in the height's first round.
+    pub(super) proposer_share: Option<f64>,
+    /// The parent's gas as a fraction of the gas target (EIP-1559).
+    pub(super) parent_load: f64,
     /// Whether the height has a protocol version that this build does not support.
     pub(super) upgrade_required: bool,
 }

@@ -9,13 +9,14 @@ use alloy_primitives::{
     map::{AddressMap, AddressSet, B256Map},
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 mod eviction;
 mod reserves;
+pub(crate) mod urgency;
 
 /// The maximum number of cached accounts of senders without pooled transactions. It exceeds what one block can hold.
 const RECENT_SENDERS_MAX: usize = 65_536;
@@ -32,6 +33,8 @@ pub(crate) struct PoolState {
     recent: AddressMap<SenderAccount>,
     eviction_order: BTreeSet<EvictionKey>,
     reserves: reserves::Reserves,
+    /// The newest urgent transactions of each member. Some may have left the pool.
+    urgent: BTreeMap<Option<u32>, VecDeque<B256>>,
     bytes: usize,
     executable: usize,
     arrivals: u64,
@@ -76,6 +79,7 @@ impl PoolState {
             recent: AddressMap::default(),
             eviction_order: BTreeSet::new(),
             reserves: reserves::Reserves::default(),
+            urgent: BTreeMap::new(),
             bytes: 0,
             executable: 0,
             arrivals: 0,

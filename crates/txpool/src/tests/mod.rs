@@ -7,6 +7,7 @@ mod pool;
 mod recovery;
 mod rules;
 mod state;
+mod urgency;
 
 use crate::{
     PoolConfig, PoolError, PooledTransaction,
@@ -180,6 +181,10 @@ impl PoolChain for Accounts {
 
     fn as_sender(&self, _address: &Address, account: Option<&Account>) -> Option<SenderAccount> {
         account.map(|account| SenderAccount { nonce: account.nonce, balance: account.balance })
+    }
+
+    fn is_urgent(&self, transaction: &Transaction) -> bool {
+        alloy_consensus::Transaction::to(transaction) == Some(urgency::URGENT)
     }
 
     fn rules_after(&self, _head: &Header, _total_difficulty: U256) -> NextBlockRules {

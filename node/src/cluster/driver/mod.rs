@@ -3,7 +3,7 @@ use super::{
     clock::Clock,
     doppelganger::DoppelgangerDetector,
     notices,
-    pace::BlockPacer,
+    pace::{BlockPacer, StartCause},
     view::LocalView,
     work::{Job, JobOutcome, JobSender, NextHeight, OutcomeSender},
 };
@@ -22,7 +22,7 @@ use pervade_p2p::{
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use tokio::{runtime::Handle, sync::mpsc, time::sleep_until};
 use tracing::{Span, info_span};
 
@@ -75,7 +75,7 @@ enum DriverWakeup {
     Network(Option<NetworkEvent>),
     Outcome(JobOutcome),
     Alarm,
-    Work,
+    Work(StartCause),
 }
 
 impl Driver {
@@ -112,7 +112,11 @@ impl Driver {
                     self.state.alarm_ms = None;
                     self.step(Event::Alarm)?;
                 }
-                DriverWakeup::Work => {
+                DriverWakeup::Work(cause) => {
+                    if let StartCause::Urgent(member) = cause {
+                        self.state.pace.on_urgent(member, Instant::now());
+                        metrics::urgent_block(member);
+                    }
                     self.state.pace.on_notified();
                     self.step(Event::WorkPending)?;
                 }
@@ -135,7 +139,7 @@ impl Driver {
             () = alarm_expired => DriverWakeup::Alarm,
             // Poll this before network events, so that a message flood cannot keep the height from starting. It fires
             // only once per height.
-            () = self.state.pace.work(self.pool.wait_for_pending()) => DriverWakeup::Work,
+            cause = self.state.pace.work(&self.pool, Instant::now) => DriverWakeup::Work(cause),
             event = self.events.recv() => DriverWakeup::Network(event),
         }
     }
@@ -164,7 +168,7 @@ impl Driver {
             // This step only publishes the machine's new status.
             return self.step(Event::Alarm);
         }
-        self.state.pace.on_height(&next, stuck);
+        self.state.pace.on_height(&next, stuck, Instant::now());
         self.step(Event::StartHeight(next.start))
     }
 
@@ -264,7 +268,7 @@ impl Driver {
         }
         let status = self.machine.status();
         if status.step != "waiting" {
-            self.state.pace.on_started(status.height);
+            self.state.pace.on_started(status.height, Instant::now());
         }
         self.view.update(|consensus| {
             (consensus.height, consensus.round, consensus.step) = (status.height, status.round, status.step);
