@@ -121,6 +121,6 @@ pub struct Grant {
 
 /// Returns a hash of the fields that determine a thing's subscriptions, for `link_changed`.
 pub fn fingerprint(thing: &RegisteredThing) -> B256 {
-    let fields = (thing.owner, thing.generation, &thing.description, &thing.gateways, thing.trust_level);
+    let fields = (thing.owner, thing.generation, &thing.description, &thing.gateways, thing.trust_level, thing.urgent);
     keccak256(serde_json::to_vec(&fields).unwrap_or_default())
 }

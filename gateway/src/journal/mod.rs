@@ -134,6 +134,8 @@ struct Shared {
     clock: Mutex<ArrivalClock>,
     /// Notifies all waiters after a commit.
     committed: Notify,
+    /// Notifies the service loop after the commit of an urgent message.
+    urgent: Notify,
     bytes_max: u64,
 }
 
@@ -188,7 +190,7 @@ impl Journal {
 
     fn start(medium: Box<dyn Medium>, bytes_max: u64, account: Address) -> Result<Self, JournalError> {
         let (progress, clock) = (Mutex::default(), Mutex::new(ArrivalClock::new()));
-        let shared = Arc::new(Shared { progress, clock, committed: Notify::new(), bytes_max });
+        let shared = Arc::new(Shared { progress, clock, committed: Notify::new(), urgent: Notify::new(), bytes_max });
         let writer = Writer::open(medium, account, shared.clone())?;
         let (commands, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("gateway-journal".into()).spawn(move || writer.run(&received))?;
@@ -278,6 +280,16 @@ impl Journal {
         }
         let queued = QueuedAppend { append, queued_at: Instant::now(), tenant, bytes, origin };
         let _ = self.writer.commands.send(Command::Append(queued));
+    }
+
+    /// Has the queued messages committed without waiting for more, because the last one is urgent.
+    pub(crate) fn hurry(&self) {
+        self.writer.interrupt(Command::Hurry);
+    }
+
+    /// Waits until the messages before a call of [`Self::hurry`] have been committed.
+    pub(crate) async fn wait_for_urgent(&self) {
+        self.shared.urgent.notified().await;
     }
 
     /// Waits until all messages that have been appended are durable.

@@ -32,6 +32,8 @@ const DEFERRED_TIME_MAX: Duration = Duration::from_secs(120);
 const GROUP_PAUSE: Duration = Duration::from_millis(3);
 /// The longest time for which a message waits for its group. Every commit writes at least one page.
 const GROUP_TIME_MAX: Duration = Duration::from_millis(50);
+/// The minimum time between two commits for urgent messages, which limits the syncs that a flood of them causes.
+const URGENT_PAUSE: Duration = Duration::from_millis(10);
 /// The maximum number of messages in one commit.
 const GROUP_MESSAGES_MAX: usize = 4_096;
 /// The delay before the database is reopened after a storage failure.
@@ -48,6 +50,8 @@ const SPANS: &[u8] = b"clock_spans";
 
 pub(super) enum Command {
     Append(QueuedAppend),
+    /// Commit the open group without waiting for more messages.
+    Hurry,
     Run(Box<dyn FnOnce(&mut Writer) + Send>),
     Stop,
 }
@@ -115,6 +119,7 @@ impl Writer {
     pub(super) fn run(mut self, commands: &Receiver<Command>) {
         // The time at which the open group must be committed, and the time at which it is if nothing else arrives.
         let (mut deadline, mut due) = (Instant::now(), Instant::now());
+        let (mut is_urgent, mut next_urgent) = (false, Instant::now());
         loop {
             let is_failing = self.shared.progress.lock().summary.failure.is_some();
             let has_work = is_failing || !self.waiting.is_empty();
@@ -133,6 +138,11 @@ impl Writer {
                     due = if is_failing { deadline } else { deadline.min(append.queued_at + GROUP_PAUSE) };
                     self.waiting.push(append);
                 }
+                Ok(Command::Hurry) if is_failing => {}
+                Ok(Command::Hurry) if !has_work => self.shared.urgent.notify_one(),
+                Ok(Command::Hurry) => {
+                    (is_urgent, deadline, due) = (true, deadline.min(next_urgent), due.min(next_urgent));
+                }
                 Ok(Command::Run(job)) => {
                     job(&mut self);
                     if self.log.bytes >= self.retry_checkpoint_at {
@@ -145,6 +155,10 @@ impl Writer {
                     deadline = if failure.is_some() { Instant::now() + RETRY_DELAY } else { now };
                     due = deadline;
                     self.shared.progress.lock().summary.failure = failure;
+                    if std::mem::take(&mut is_urgent) {
+                        next_urgent = Instant::now() + URGENT_PAUSE;
+                        self.shared.urgent.notify_one();
+                    }
                 }
                 Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => {
                     // A source without redelivery, such as a long poll, would lose these messages.

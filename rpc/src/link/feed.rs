@@ -33,6 +33,7 @@ const REQUEST_EVENTS: &[B256] = &[
 /// The events that change the thing in their first argument.
 const THING_EVENTS: &[B256] = &[
     IThings::MinTrustLevelSet::SIGNATURE_HASH,
+    IThings::OptionsSet::SIGNATURE_HASH,
     IThings::ThingRegistered::SIGNATURE_HASH,
     IThings::Enrolled::SIGNATURE_HASH,
     IThings::ThingUpdated::SIGNATURE_HASH,

@@ -37,7 +37,7 @@ const HELLO_TIME_MAX: Duration = Duration::from_secs(20);
 /// The maximum number of running calls. Further messages wait.
 const CALLS_MAX: usize = 96;
 /// The most gas of a block, and the most payers, with which the link's own task reads that block.
-const QUICK_BLOCK_GAS_MAX: u64 = 3_000_000;
+const QUICK_BLOCK_GAS_MAX: u64 = 10_000_000;
 const QUICK_PAYERS_MAX: usize = 4;
 /// The maximum number of tenants and of payers.
 const TENANTS_MAX: usize = 256;

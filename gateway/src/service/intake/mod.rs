@@ -241,6 +241,9 @@ impl Intake {
         } else {
             self.to.journal.append(tenant, append).await;
         }
+        if self.feed.is_urgent.load(Ordering::Relaxed) {
+            self.to.journal.hurry();
+        }
     }
 
     fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {

@@ -16,6 +16,8 @@ pub(crate) struct Input {
     pub(crate) now_ms: u64,
     /// The time between two batches that are not full.
     pub(crate) delay_ms: u64,
+    /// The sources whose messages do not wait for that time.
+    pub(crate) urgent: BTreeSet<B256>,
     /// The last journal entry whose device has been checked since the process started.
     pub(crate) vetted_until: u64,
     /// The devices that their messages must enroll.

@@ -19,6 +19,10 @@ pub(super) const RESEND_MS: u64 = 500;
 pub(super) const RESEND_MS_MAX: u64 = 4_000;
 /// The maximum number of batches of one stream that are proposed or submitted, but not on chain.
 pub(super) const PIPELINE_MAX: usize = 16;
+/// The number of batches in the pipeline at which even an urgent message waits for a full one.
+pub(super) const URGENT_PIPELINE_MAX: usize = PIPELINE_MAX * 3 / 4;
+/// The time after a batch at which one for an urgent message may follow.
+pub(super) const URGENT_DELAY_MS: u64 = 20;
 /// The interval at which a signer checks a proposal again while no message arrives.
 pub(super) const RECHECK_MS: u64 = 100;
 /// The time for which a signer expects a proposed message to arrive even if its source has no backlog.

@@ -1,5 +1,8 @@
 //! Decides when a batch is cut, and which sources it takes its messages from.
-use super::{Context, limits::PIPELINE_MAX};
+use super::{
+    Context,
+    limits::{PIPELINE_MAX, URGENT_DELAY_MS, URGENT_PIPELINE_MAX},
+};
 use alloy_primitives::B256;
 use std::collections::VecDeque;
 
@@ -19,6 +22,11 @@ impl Pace {
     pub(super) fn is_due(&self, cx: &mut Context<'_>, is_full: bool, in_flight: usize) -> bool {
         let delay_ms = cx.input.delay_ms;
         is_full || self.built_at_ms == 0 || (self.has_waited(cx, delay_ms) && in_flight < PIPELINE_MAX / 2)
+    }
+
+    /// Like [`Self::is_due`], if one of the messages is urgent. The others join its batch.
+    pub(super) fn is_urgent_due(&self, cx: &mut Context<'_>, in_flight: usize) -> bool {
+        in_flight < URGENT_PIPELINE_MAX && self.has_waited(cx, URGENT_DELAY_MS)
     }
 
     /// Returns whether the delay after the last batch is over, and otherwise asks for a step at that time.

@@ -208,7 +208,9 @@ impl SignedQueue {
         let mut turns = self.pace.turns(unread.map(|(id, _)| *id));
         let count: usize = sources.values().map(|source| source.count).sum();
         let is_full = count.saturating_sub(self.counted) >= self.gas.entries_max();
-        if (due.is_empty() && turns.is_empty()) || !self.pace.is_due(cx, is_full, self.sent.len()) {
+        let is_urgent =
+            turns.iter().any(|id| input.urgent.contains(id)) && self.pace.is_urgent_due(cx, self.sent.len());
+        if (due.is_empty() && turns.is_empty()) || !(is_urgent || self.pace.is_due(cx, is_full, self.sent.len())) {
             return Ok(None);
         }
         let (mut members, mut gas, mut bytes, mut has_more) = (Vec::new(), BATCH_GAS, 0, true);

@@ -211,6 +211,7 @@ impl Session {
             Some(done) = state.running.join_next() => ended.push(done),
             Some(()) = async { state.commands.as_mut()?.attempt_ended().await } => {}
             () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
+            () = state.journal.wait_for_urgent() => self.streams.has_more = true,
             Some((id, lookup)) = state.looked_up.recv() => state.on_looked_up(id, lookup),
             Some(()) = self.streams.queries.wait() => {}
         }

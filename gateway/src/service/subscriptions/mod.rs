@@ -66,6 +66,7 @@ pub(crate) struct Feed {
     pub(crate) accepts_unsigned: AtomicBool,
     /// Whether the source's trust level currently requires a quorum of gateways.
     pub(crate) needs_quorum: AtomicBool,
+    pub(crate) is_urgent: AtomicBool,
     /// Whether a message that needs a quorum is waiting for space in the journal.
     pub(crate) is_waiting: AtomicBool,
     /// The time before which every message of the source has been journaled or will never arrive, in Unix milliseconds.
@@ -194,6 +195,11 @@ impl SubscriptionManager {
         feeds.filter(|feed| feed.is_waiting.load(Ordering::Relaxed)).map(|feed| feed.source).collect()
     }
 
+    /// Returns the things, fleets and private streams that their owners have declared urgent.
+    pub(crate) fn urgent(&self) -> BTreeSet<B256> {
+        self.things.iter().filter(|(_, subscribed)| subscribed.registered.urgent).map(|(id, _)| *id).collect()
+    }
+
     /// Returns the number of active subscriptions.
     pub(crate) fn len(&self) -> usize {
         self.things.values().flat_map(|subscribed| &subscribed.tasks).filter(|task| !task.is_finished()).count()
@@ -318,7 +324,9 @@ impl SubscriptionManager {
             if let Some(subscribed) = self.things.get_mut(&id) {
                 (subscribed.registered.gateways, subscribed.registered.trust_level) =
                     (registered.gateways, registered.trust_level);
+                subscribed.registered.urgent = registered.urgent;
                 for running in &subscribed.tasks {
+                    running.feed.is_urgent.store(registered.urgent, Ordering::Relaxed);
                     running
                         .feed
                         .accepts_unsigned
@@ -404,6 +412,7 @@ impl SubscriptionManager {
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
                 needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
+                is_urgent: subscribed.registered.urgent.into(),
                 is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
                 private: private.cloned(),

@@ -179,7 +179,8 @@ impl PrivateQueue {
     }
 
     fn is_batch_due(&self, cx: &mut Context<'_>) -> bool {
-        self.source.is_some_and(|source| self.pace.has_waited(cx, source.delay_ms))
+        let is_urgent = cx.input.urgent.contains(&self.id) && self.pace.is_urgent_due(cx, self.pending);
+        self.source.is_some_and(|source| is_urgent || self.pace.has_waited(cx, source.delay_ms))
     }
 
     fn is_heartbeat_due(&self, now_ms: u64) -> bool {

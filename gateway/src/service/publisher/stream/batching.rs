@@ -61,7 +61,19 @@ impl StreamState {
         let new: u64 = states.map(|state| state.pending - state.unconfirmed).sum();
         let batched = self.pipeline.iter().filter(|outbound| !outbound.is_retry).map(|outbound| outbound.members.len());
         let waiting = new.saturating_sub(batched.sum::<usize>() as u64);
-        waiting > 0 && self.pace.is_due(cx, waiting >= self.gas.entries_max() as u64, self.pipeline.len())
+        let (is_full, in_flight) = (waiting >= self.gas.entries_max() as u64, self.pipeline.len());
+        waiting > 0
+            && (self.pace.is_due(cx, is_full, in_flight)
+                || (self.has_urgent(cx) && self.pace.is_urgent_due(cx, in_flight)))
+    }
+
+    /// Returns whether an urgent source has a new entry that is in no batch.
+    fn has_urgent(&self, cx: &Context<'_>) -> bool {
+        let is_urgent = |source: &B256| cx.input.urgent.contains(source);
+        let states = self.sources.keys().copied().filter(is_urgent).filter_map(|source| cx.ledger.source(source));
+        let new: u64 = states.map(|state| state.pending - state.unconfirmed).sum();
+        let batched = self.pipeline.iter().filter(|outbound| !outbound.is_retry).flat_map(|outbound| &outbound.members);
+        new > 0 && new > batched.filter(|member| is_urgent(&member.source)).count() as u64
     }
 
     fn new_entries(&self, cx: &Context<'_>) -> BTreeMap<B256, Span> {

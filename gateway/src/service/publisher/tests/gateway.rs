@@ -33,6 +33,7 @@ pub(super) struct Gateway {
     pub(super) absent_until_ms: u64,
     pub(super) clock_offset_ms: i64,
     pub(super) delay_ms: u64,
+    pub(super) has_urgent_source: bool,
     pub(super) queue: VecDeque<Sent>,
     /// The number of messages at the front of the queue that the broker marks as redelivered.
     pub(super) redelivered: usize,
@@ -64,6 +65,7 @@ impl Gateway {
             absent_until_ms: 0,
             clock_offset_ms: 0,
             delay_ms: crate::service::limits::BATCH_DELAY_MS,
+            has_urgent_source: false,
             queue: VecDeque::new(),
             redelivered: 0,
             journaled: VecDeque::new(),
@@ -167,6 +169,7 @@ impl Gateway {
         let mut input = Input {
             now_ms,
             delay_ms: self.delay_ms,
+            urgent: sources.first().copied().filter(|_| self.has_urgent_source).into_iter().collect(),
             progress,
             vetted_until: self.store.last_number,
             ..Input::default()

@@ -72,6 +72,18 @@ fn failover_publishes_every_message_once_and_in_order() {
 }
 
 #[test]
+fn urgent_source_keeps_every_message_once_and_in_order() {
+    for seed in seeds() {
+        let mut world = World::new(seed, 1 + (seed % 3) as u8, false);
+        for gateway in &mut world.gateways {
+            (gateway.delay_ms, gateway.has_urgent_source) = (1_000, true);
+        }
+        run_with_faults(&mut world, inject_any_fault);
+        assert_exact(&world);
+    }
+}
+
+#[test]
 fn quorum_publishes_every_message_once_and_in_order() {
     for seed in seeds() {
         let mut world = World::new(seed, 4, true);

@@ -160,6 +160,17 @@ fn batch_is_cut_at_its_limits_or_after_the_delay_and_sources_take_turns() {
 }
 
 #[test]
+fn urgent_message_ends_the_delay() {
+    let mut site = Site::with([0]);
+    (site.input.delay_ms, site.input.urgent) = (60_000, [B256::repeat_byte(1)].into());
+    assert_eq!(site.send_after(0), [0]);
+    site.put(0, 1, 0);
+    assert_eq!(site.send_after(1_000), NONE);
+    site.put(1, 2, 0);
+    assert_eq!(site.send_after(0), [1, 2]);
+}
+
+#[test]
 fn postpones_and_eventually_drops_message_rejected_by_node() {
     let (mut site, refusal) = (Site::with([1, 2]), || Some(Refusal::Unexecutable(String::new())));
     assert_eq!(site.step(refusal()), [1, 2]);

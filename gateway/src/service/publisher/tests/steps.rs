@@ -5,7 +5,7 @@ use crate::{
     journal::JournaledMessage,
     service::publisher::{
         Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start,
-        limits::{ABSENT_AFTER_MS, WAITING_MS_MAX},
+        limits::{ABSENT_AFTER_MS, URGENT_DELAY_MS, URGENT_PIPELINE_MAX, WAITING_MS_MAX},
         matching::ChainEntry,
     },
 };
@@ -72,6 +72,31 @@ fn tenants_take_turns_however_many_streams_they_have() {
         }
     }
     assert_eq!(served, [(1, 2), (2, 2), (3, 2), (4, 6)].into());
+}
+
+#[test]
+fn urgent_message_ends_the_delay_within_limits() {
+    let (mut store, mut now_ms, [bulk, urgent]) = (MemoryStore::default(), NOW_MS, [1_u8, 2]);
+    let mut publisher = open(&mut store);
+    let stream = Stream { owner: Address::ZERO, gateways: vec![OWN], is_quorum: false };
+    let route = Route { stream, tenant: Tenant::Anyone };
+    let update = |thing| RouteUpdate { source: B256::repeat_byte(thing), route: Ok(route.clone()), covers: 0 };
+    let mut routes = vec![update(bulk), update(urgent)];
+    // Returns the size of the batch that follows a new message.
+    let mut send = |after_ms: u64, thing: u8| {
+        now_ms += after_ms;
+        store.push(entry(thing, Address::ZERO, "x"));
+        let (routes, urgent) = (std::mem::take(&mut routes), [B256::repeat_byte(urgent)].into());
+        let input = Input { routes, urgent, delay_ms: 60_000, ..input(&store, &publisher, now_ms) };
+        let batch = publisher.step(&mut store, &input).unwrap().submissions.pop();
+        batch.inspect(|batch| publisher.on_sent(batch)).map_or(0, |batch| batch.entries)
+    };
+    assert_eq!([send(0, urgent), send(0, bulk)], [0, 2]);
+    assert_eq!([send(1_000, bulk), send(0, urgent)], [0, 2]);
+    for _ in 2..URGENT_PIPELINE_MAX {
+        assert_eq!([send(URGENT_DELAY_MS - 1, urgent), send(1, bulk)], [0, 2]);
+    }
+    assert_eq!(send(1_000, urgent), 0);
 }
 
 #[test]

@@ -149,7 +149,8 @@ impl Session {
         let progress = self.take_progress(state, publisher.admitted());
         let (signed, outcomes) = (state.fleets.signed.clone(), std::mem::take(&mut self.streams.outcomes));
         let private = state.private.hand_over();
-        let input = Input { progress, signed, private, outcomes, waiting: state.subscriptions.waiting(), ..input };
+        let (waiting, urgent) = (state.subscriptions.waiting(), state.subscriptions.urgent());
+        let input = Input { progress, signed, private, outcomes, waiting, urgent, ..input };
         let (mut publisher, input, output, unpublished) = state
             .journal
             .transact(move |transaction| {
