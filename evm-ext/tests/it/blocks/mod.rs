@@ -11,4 +11,5 @@ mod system;
 mod traces;
 mod triggers;
 mod upgrades;
+mod urgency;
 mod voting;

@@ -25,7 +25,7 @@ fn sign(signer: &PrivateKeySigner, digest: B256) -> Bytes {
     signer.sign_hash_sync(&digest).unwrap().as_bytes().to_vec().into()
 }
 
-fn call(signer: &PrivateKeySigner, nonce: u64, to: Address, wei: u64, call: &impl SolCall) -> Transaction {
+pub(super) fn call(signer: &PrivateKeySigner, nonce: u64, to: Address, wei: u64, call: &impl SolCall) -> Transaction {
     let input: Bytes = call.abi_encode().into();
     transaction(signer, nonce, TxKind::Call(to), U256::from(wei), 5_000_000, input)
 }
@@ -34,7 +34,7 @@ fn device() -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::repeat_byte(9)).unwrap()
 }
 
-fn register(network: &Network) -> IThings::registerCall {
+pub(super) fn register(network: &Network) -> IThings::registerCall {
     let device = device();
     let owner = alice().address();
     IThings::registerCall {
@@ -46,7 +46,7 @@ fn register(network: &Network) -> IThings::registerCall {
     }
 }
 
-fn request(deadline: u64) -> IThings::requestCall {
+pub(super) fn request(deadline: u64) -> IThings::requestCall {
     IThings::requestCall {
         request_: IThings::Request {
             thing: thing_name(alice().address(), ID),
@@ -88,7 +88,7 @@ fn report(network: &Network, request_hash: B256, result: &[u8], observed_at_ms: 
     IThings::reportCall { requestId: U256::ONE, code: 0, result: Bytes::copy_from_slice(result), proof }
 }
 
-fn produce(network: &Network, transactions: impl IntoIterator<Item = Transaction>) -> usize {
+pub(super) fn produce(network: &Network, transactions: impl IntoIterator<Item = Transaction>) -> usize {
     let (proposal, _) = network.propose_after(1, transactions);
     let executed = &proposal.executed;
     assert!(executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.rejected);

@@ -168,6 +168,9 @@ async fn matches_model_despite_crashes_and_failed_or_torn_writes() {
             sent += 1;
             model.insert(sent);
             journal.append(Tenant::Anyone, numbered(sent, &acknowledged)).await;
+            if rng.random_bool(0.05) {
+                journal.hurry();
+            }
         }
         let durable = acknowledged.load(Ordering::SeqCst);
         let removed: Vec<u64> = model.range(..=durable).copied().filter(|_| rng.random_bool(0.3)).collect();

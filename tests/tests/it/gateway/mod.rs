@@ -17,6 +17,7 @@ mod streams;
 mod tenants;
 mod time;
 mod triggers;
+mod urgency;
 mod webhooks;
 
 use pervade_tests::gateway::{
