@@ -69,6 +69,8 @@ pub const REQUESTS_IN_MAX: usize = 32;
 /// The share of [`REQUESTS_IN_MAX`] available to untrusted peers, so that peers that never read their responses cannot
 /// keep a trusted peer from syncing.
 pub const UNTRUSTED_REQUESTS_MAX: usize = REQUESTS_IN_MAX / 2;
+/// The number of requests for private data that a partner may always have in flight. A node sends no more for one owner.
+pub const PARTNER_REQUESTS_RESERVED: usize = 4;
 /// The timeout for a request and its response.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time without a ping response after which a connection is closed. Pings are sent every 3 s, and a response may

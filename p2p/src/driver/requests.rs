@@ -34,7 +34,7 @@ impl<I> Default for InFlight<I> {
 impl<I: Ord> InFlight<I> {
     /// Records a request if it is within the protocol's total, untrusted and per-peer limits.
     ///
-    /// A partner always has one slot for private data. Peers that never read their responses could otherwise keep the
+    /// A partner always has slots for private data. Peers that never read their responses could otherwise keep the
     /// evidence of an agreement from its arbiter.
     fn admit(&mut self, protocol: Protocol, id: I, peer: PeerId, is_untrusted: bool, is_partner: bool) -> bool {
         let (mut all, mut untrusted, mut own) = (0usize, 0usize, 0usize);
@@ -48,7 +48,8 @@ impl<I: Ord> InFlight<I> {
         let is_free = all < limits::REQUESTS_IN_MAX
             && own < limits::REQUESTS_PER_PEER_MAX
             && (!is_untrusted || untrusted < limits::UNTRUSTED_REQUESTS_MAX);
-        let admitted = is_free || (is_partner && protocol == Protocol::Private && own == 0);
+        let admitted =
+            is_free || (is_partner && protocol == Protocol::Private && own < limits::PARTNER_REQUESTS_RESERVED);
         if admitted {
             self.0.insert((protocol, id), (peer, is_untrusted));
         }
@@ -215,11 +216,17 @@ mod tests {
     }
 
     #[test]
-    fn a_partner_has_one_slot_for_private_data_when_all_are_taken() {
+    fn a_partner_has_slots_for_private_data_when_all_are_taken() {
         let (mut slots, partner, taken) = (InFlight::<usize>::default(), PeerId::random(), limits::REQUESTS_IN_MAX);
         assert!((0..taken).all(|id| slots.admit(Protocol::Private, id, PeerId::random(), false, false)));
         assert!(!slots.admit(Protocol::Private, taken, PeerId::random(), true, false));
-        assert!(slots.admit(Protocol::Private, taken, partner, true, true));
+        assert!((taken..taken + limits::PARTNER_REQUESTS_RESERVED).all(|id| slots.admit(
+            Protocol::Private,
+            id,
+            partner,
+            true,
+            true
+        )));
         assert!(!slots.admit(Protocol::Private, usize::MAX, partner, true, true));
     }
 }
