@@ -53,6 +53,8 @@ abstract contract Escrow {
     error WrongPhase(Phase phase);
     /// @notice The supplier must have approved measurement {measurement}, and its period must not have ended.
     error NotMeasuring(uint64 measurement);
+    /// @notice The customer must first call confirmMeasurement for measurement {measurement}; `pervade agreement fund` does that.
+    error NotConfirmed(uint64 measurement);
     /// @notice The amount must be from {least} to {most}.
     error WrongAmount(uint256 least, uint256 most);
     /// @notice Account {to} rejected the payment; withdraw to another account.
@@ -81,8 +83,10 @@ abstract contract Escrow {
     }
 
     /// @notice Lets the customer deposit the price and the arbitration fee. The supplier should not start work before that.
+    /// For a private device, the customer must have confirmed the measurement.
     function fund() external payable {
         _deposit(customer, Phase.Accepted, uint256(payment.price) + payment.arbitrationFee);
+        if (MEASUREMENTS.progressOf(measurement).needsConfirmation) revert NotConfirmed(measurement);
         emit Funded();
     }
 

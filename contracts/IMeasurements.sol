@@ -25,7 +25,7 @@ interface IMeasurements is IPrecompile {
         Ruling,
         /// The outcome is final.
         Final,
-        /// The measurement was canceled.
+        /// The measurement was canceled, or it is private and its customer did not confirm it within the period.
         Canceled
     }
 
@@ -96,6 +96,8 @@ interface IMeasurements is IPrecompile {
     /// @param deadline The earliest time at which the stage times out, or zero. A halt of the chain postpones it.
     /// @param closedAt The time at which the grace period ended, or zero.
     /// @param lastBatch The last batch of a private stream that the statements cover.
+    /// @param needsConfirmation Whether the device is private and the customer has not called confirmMeasurement.
+    /// @param rulingDeposit The wei for the arbiter's gas that confirmMeasurement takes, or zero once they are paid out.
     struct Progress {
         address creator;
         Stage stage;
@@ -105,10 +107,13 @@ interface IMeasurements is IPrecompile {
         Participant supplier;
         Participant customer;
         Participant arbiter;
+        bool needsConfirmation;
+        uint128 rulingDeposit;
     }
 
     event MeasurementCreated(uint64 indexed measurement, bytes32 indexed thing, address indexed creator);
     event MeasurementApproved(uint64 indexed measurement, uint32 indexed customerMember, uint32 indexed arbiterMember);
+    event MeasurementConfirmed(uint64 indexed measurement);
     event MeasurementCanceled(uint64 indexed measurement);
     event StatementSubmitted(uint64 indexed measurement, uint32 indexed member, Outcome statement);
 
@@ -128,10 +133,13 @@ interface IMeasurements is IPrecompile {
     /// @notice Starts a measurement of the caller's device. Until it is final or canceled, the settings of a public thing and its fleet are
     /// locked, and the readings of a private device are shared with the customer and cannot be erased. Public messages count from now on.
     function approveMeasurement(uint64 measurement) external;
+    /// @notice Lets the customer consent to an approved measurement of a private device, without which no node works on it. Send the
+    /// rulingDeposit with the call, or have it in the caller's balance. It is sent back unless the arbiter is needed.
+    function confirmMeasurement(uint64 measurement) external payable;
     /// @notice Ends a measurement that is not final. Only its creator can call this.
     function cancelMeasurement(uint64 measurement) external;
     /// @notice States the outcome for a private device, once per member. It is final if both parties state the same, or if the arbiter
-    /// states it. Nodes call this automatically.
+    /// states it. The arbiter gets the rulingDeposit, even if the parties have just ended their dispute. Nodes call this automatically.
     function submitStatement(uint64 measurement, Outcome calldata statement) external;
     /// @notice Counts the readings of the caller's public thing or fleet from the next block on, so that proof bundles can show that
     /// none is missing. Approving a measurement other than a total does the same.

@@ -122,9 +122,9 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::unproven(frame, judge, complete_before))
     }
 
-    /// Returns the approved measurements of a stream that are neither final nor canceled.
-    pub fn open_measurements(&mut self, stream: B256) -> Result<Vec<u64>, StorageError> {
-        self.read(|frame| measurements::open_measurements(frame, stream))
+    /// Returns the measurement that was confirmed after `skip` others.
+    pub fn confirmed_measurement(&mut self, skip: u64) -> Result<Option<u64>, StorageError> {
+        self.read(|frame| measurements::confirmed(frame, skip))
     }
 
     /// Returns the stage of a measurement and the statements so far.

@@ -131,7 +131,7 @@ section! {
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);
         /// Longest pause before a failed fetch or transaction is retried [default: 30s]
         retry_interval: Period ["private.retry-interval", "PERVADE_PRIVATE_RETRY_INTERVAL", "DURATION"] = Period::seconds(30);
-        /// Gas that the node may spend per hour and other member on each of statements, endorsements and the rest
+        /// Gas that the node may spend per hour and other member on endorsements, and again on other unpaid work
         /// [default: 200000000]
         gas_budget: u64 ["private.gas-budget", "PERVADE_PRIVATE_GAS_BUDGET", "GAS"] = 200_000_000;
     }

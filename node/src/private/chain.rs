@@ -1,7 +1,6 @@
 //! The view of the chain that the follower, the server and the agent work on.
 use super::{PrivateError, Result};
-use alloy_consensus::Transaction as _;
-use alloy_primitives::{Address, B256, keccak256};
+use alloy_primitives::{Address, B256};
 use pervade_chainspec::{ChainSpec, NodeId};
 use pervade_contracts::private::{BatchHeader, Period, PrivateStream};
 use pervade_evm_ext::{
@@ -9,7 +8,7 @@ use pervade_evm_ext::{
     private::{self, PrivateState, Reader},
 };
 use pervade_private_streams::{Access, Definition, Scope, Store};
-use pervade_storage::{LogFilter, StateView, Storage};
+use pervade_storage::{StateView, Storage};
 
 /// Returns whether a batch and all earlier ones of its stream end before a time in Unix seconds.
 pub(super) const fn all_end_before(batch: &BatchHeader, max_lead_seconds: u64, time: u64) -> bool {
@@ -42,21 +41,6 @@ impl<'a> Head<'a> {
 
     pub(super) fn members(&self) -> Result<Members> {
         Ok(Members(nodes_by_member(self.spec, &self.view)?))
-    }
-
-    /// Returns whether the retained blocks show that `customer` has itself called `fund` of an escrow. A measurement
-    /// needs no consent of its customer, so only this tells an agreement from one that its supplier has made up.
-    pub(super) fn has_funded(&self, customer: Address, escrow: Address) -> Result<bool> {
-        let filter = LogFilter { addresses: vec![escrow], topics: vec![vec![keccak256("Funded()")]] };
-        // The block with the escrow's only earlier log, `Accepted`, also matches if another contract emits the topic there.
-        for number in self.storage.blocks_with_logs(&filter, self.storage.first_block(), self.number, 2)? {
-            let Some(block) = self.storage.block(number)? else { continue };
-            let mut calls = block.senders.iter().zip(&block.block.body.transactions);
-            if calls.any(|(sender, call)| (*sender, call.to()) == (customer, Some(escrow))) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Returns a batch that is known to exist.

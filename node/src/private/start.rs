@@ -153,10 +153,12 @@ impl AttachedPrivate {
             threads.push(shared.spawn("private-server", move |shared| shared.serve(requests))?);
         }
         if let Some(account) = self.account {
-            // Statements have a thread and budgets of their own, so that no flood of triggers or challenges delays them.
-            let sender = Sender::new(account.clone(), calls.clone(), pool.clone(), &shared.service.settings);
+            // Statements have a thread of their own, so that no flood of triggers or challenges delays them.
+            let nonce_lock = Arc::new(tokio::sync::Mutex::new(()));
+            let sender =
+                Sender::new(account.clone(), nonce_lock.clone(), calls.clone(), pool.clone(), &shared.service.settings);
             threads.push(shared.spawn("private-state", move |shared| shared.state_outcomes(sender))?);
-            let sender = Sender::new(account, calls, pool, &shared.service.settings);
+            let sender = Sender::new(account, nonce_lock, calls, pool, &shared.service.settings);
             threads.push(shared.spawn("private-agent", move |shared| shared.act(sender))?);
         }
         Ok(RunningPrivate { threads })
@@ -245,7 +247,7 @@ struct Threads {
     runtime: Handle,
     shutdown: Shutdown,
     peers: Arc<Peers>,
-    /// The problems of the two threads that send transactions. They share an account, so they send under this lock.
+    /// The problems of the two threads that send transactions.
     sending: Arc<Mutex<SendingProblems>>,
 }
 
@@ -342,7 +344,7 @@ impl Threads {
 
     fn state_outcomes(&self, mut sender: Sender) {
         let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
-        // The queue holds at most one task for each member.
+        // The queue holds at most the tasks in flight.
         let (mut statements, (finished, receiver)) = (Statements::new(self.service.clone()), mpsc::channel());
         let finished = &finished;
         thread::scope(|scope| {
@@ -352,17 +354,21 @@ impl Threads {
                     let stepped = statements.step(Instant::now());
                     let problem = stepped.as_ref().err().filter(|error| !error.is_outdated()).map(ToString::to_string);
                     for task in stepped.unwrap_or_default() {
-                        scope.spawn(move || drop(finished.send(task.run(&self.service, fetcher, self))));
+                        scope.spawn(move || {
+                            let started = Instant::now();
+                            drop(finished.send((task.run(&self.service, fetcher, self), started.elapsed())));
+                        });
                     }
-                    let (mut sending, time) = (self.sending.lock(), self.service.storage.head().header().timestamp);
+                    let time = self.service.storage.head().header().timestamp;
                     let failure = self.wait(sender.send(statements.actions(), time)).flatten();
+                    let mut sending = self.sending.lock();
                     sending.statements = problem.or_else(|| statements.problem()).or(failure);
                     self.service.set_agent_problem(sending.first());
                 } else {
                     statements.pause();
                 }
-                for task in receiver.recv_timeout(STATEMENTS_PAUSE_MAX).into_iter().chain(receiver.try_iter()) {
-                    statements.on_finished(task, Instant::now());
+                for (task, took) in receiver.recv_timeout(STATEMENTS_PAUSE_MAX).into_iter().chain(receiver.try_iter()) {
+                    statements.on_finished(task, took, Instant::now());
                 }
             }
         });
@@ -376,11 +382,11 @@ impl Threads {
                 // This comes first, so that the state includes the transactions that have left the pool.
                 sender.forget_included();
                 let (actions, problem) = agent.decide(unix_seconds(), Instant::now());
-                let mut sending = self.sending.lock();
                 let Some(failure) = self.wait(sender.send(actions, self.service.storage.head().header().timestamp))
                 else {
                     return;
                 };
+                let mut sending = self.sending.lock();
                 sending.agent = problem.filter(|error| !error.is_outdated()).map(|error| error.to_string()).or(failure);
                 self.service.set_agent_problem(sending.first());
             }

@@ -141,6 +141,10 @@ parameters! {
         trie_node: Option<u64>,
         /// The timers and changes of stage of a measurement, which its approval pays for in advance.
         measurement_timers: Option<u64>,
+        /// The gas that the customer of a private measurement deposits for the arbiter's statement.
+        ruling: Option<u64>,
+        /// The addition to that for each meter of a total.
+        ruling_meter: Option<u64>,
     }
 }
 

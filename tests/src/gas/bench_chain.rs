@@ -17,7 +17,7 @@ use pervade_chainspec::{
     BeneficiaryRule, PrecompileActivations, ProtocolVersion, ValidatorConfig,
     params::{THINGS_ADDRESS, TRANSACTION_GAS_MAX},
 };
-use pervade_contracts::IThings;
+use pervade_contracts::{IMeasurements::confirmMeasurementCall, IThings};
 use pervade_storage::{AccountChange, AccountState, StateChanges, StateReader, StorageOptions, Transaction};
 use std::path::Path;
 
@@ -130,6 +130,7 @@ impl GasBench {
             network.beneficiary = BeneficiaryRule::Fixed { address: Address::ZERO };
             network.protocol_version = ProtocolVersion::LATEST;
             network.members = super::governance::members(caller);
+            network.members[1].admin = voter;
             network.precompiles = PrecompileActivations::all_from_genesis();
         })?;
         let codes = [hex::decode(CALLER_CODE)?, hex::decode(CALLER_CODE)?, looping_code()?];
@@ -166,7 +167,19 @@ impl GasBench {
 
     /// Funds the calling contract's balance in the Things precompile, from which the deposits of triggers are taken.
     pub(super) fn fund_caller(&mut self) -> eyre::Result<()> {
-        let input = Bytes::from(IThings::fundCall { account: self.caller }.abi_encode());
+        self.fund(self.caller)
+    }
+
+    /// Funds the voter's balance, and lets it confirm private measurements as their customer.
+    pub(super) fn confirm(&mut self, measurements: std::ops::Range<u64>) -> eyre::Result<()> {
+        self.fund(self.voter)?;
+        let calls: Vec<Bytes> =
+            measurements.map(|measurement| confirmMeasurementCall { measurement }.abi_encode().into()).collect();
+        self.call_by(self.voter, THINGS_ADDRESS, &calls, 8, Repeat::Once).map(drop)
+    }
+
+    fn fund(&mut self, account: Address) -> eyre::Result<()> {
+        let input = Bytes::from(IThings::fundCall { account }.abi_encode());
         let funding = |_| {
             let transaction = self.signer.sign(TxKind::Call(THINGS_ADDRESS), u64::MAX, 100_000, input.clone())?;
             Ok((transaction, self.signer.address))

@@ -50,10 +50,11 @@ fn next_id(bench: &GasBench) -> eyre::Result<u64> {
 fn statements(bench: &mut GasBench, private: &MeasurementTerms) -> eyre::Result<Vec<Bytes>> {
     let (first, now) = (next_id(bench)?, bench.chain.storage.head().header().timestamp);
     let terms =
-        MeasurementTerms { startTime: now, endTime: now + 2, interval: 1, responseSeconds: DAY, ..private.clone() };
+        MeasurementTerms { startTime: now, endTime: now + 4, interval: 1, responseSeconds: DAY, ..private.clone() };
     let mut setup = vec![encoded(&abi::createMeasurementCall { terms }); CALLS as usize];
     setup.extend((first..first + CALLS).map(|measurement| encoded(&abi::approveMeasurementCall { measurement })));
     bench.call(THINGS_ADDRESS, &setup, 8)?;
+    bench.confirm(first..first + CALLS)?;
     for _ in 0..GRACE_BLOCKS {
         bench.chain.storage.commit(bench.chain.propose(Vec::new())?)?;
     }
@@ -70,7 +71,7 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<V
     let start = now.max(DAY.into());
     let public = MeasurementTerms {
         supplier: bench.caller,
-        customer: members[1].admin,
+        customer: bench.voter,
         arbiter: members[2].admin,
         thing: thing_name(bench.caller, ID),
         mappingId: threshold.mappingId,
@@ -112,6 +113,9 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<V
         case("measurements.publishBatch", &format!("{count} measurements"), StorageLoop::Load).calls(1, vec![batch; 8]),
         case("measurements.createMeasurement", "", StorageLoop::Fill).calls(8, creations),
         case("measurements.approveMeasurement", "", StorageLoop::Fill).calls(8, proposed.clone().map(approve)),
+        case("measurements.confirmMeasurement", "", StorageLoop::Fill)
+            .calls(8, proposed.clone().map(|measurement| encoded(&abi::confirmMeasurementCall { measurement })))
+            .by_voter(),
         case("measurements.submitStatement", "", StorageLoop::Fill).calls(8, statements),
         case("measurements.cancelMeasurement", "", StorageLoop::Overwrite)
             .calls(8, proposed.map(|measurement| encoded(&abi::cancelMeasurementCall { measurement }))),

@@ -56,7 +56,7 @@ fn private_totals(bench: &GasBench, mapping: B256, tariff: &Tariff, meters: &[Me
     let (stream, gateways) = (private::stream_name(bench.caller, id), vec![bench.caller]);
     let terms = TotalTerms {
         supplier: bench.caller,
-        customer: members[1].admin,
+        customer: bench.voter,
         arbiter: members[2].admin,
         thing: stream,
         mappingId: mapping,
@@ -121,6 +121,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     setup.extend((measurement..stated.end).map(|measurement| encoded(&approveMeasurementCall { measurement })));
     setup.push(batch.clone());
     bench.call(THINGS_ADDRESS, &setup, 1)?;
+    bench.confirm(stated.clone())?;
     let exchanges = encoded(&abi::exchangesOfCall { measurement: measurement + 1 });
     for _ in 0..2 * WINDOWS {
         bench.call(THINGS_ADDRESS, std::slice::from_ref(&exchanges), 1)?;

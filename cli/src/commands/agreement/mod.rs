@@ -13,7 +13,7 @@ use crate::{
     account::{Account, AccountArgs},
     remote::{Remote, RemoteArgs},
 };
-use alloy_primitives::{Address, B256, Bytes, I256, U256};
+use alloy_primitives::{Address, B256, I256, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::{Args, Subcommand};
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
@@ -79,6 +79,9 @@ pub struct StepArgs {
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
+    /// Agree even if the accounts or the chain's fees give one party power over the other
+    #[arg(long)]
+    pub without_guarantee: bool,
 }
 
 /// Runs `pervade agreement`.
@@ -99,7 +102,7 @@ pub fn run(command: &AgreementCommand) -> Result<(), NodeError> {
 }
 
 /// Takes the step that follows the phase `from`.
-async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), NodeError> {
+async fn deposit(StepArgs { party, yes, without_guarantee }: &StepArgs, from: Phase) -> Result<(), NodeError> {
     let account = Account::open(&party.account).await?;
     let escrow = Escrow::read(&account.node, party.address).await?;
     escrow.print().await?;
@@ -114,6 +117,14 @@ async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), 
         let reason = format!("this step needs the phase {from:?}, and the key of {expected} as --key");
         return Err(NodeError::Call { reason });
     }
+    // A chain without a second member, such as that of a development node, has no one to distrust.
+    if !*without_guarantee
+        && account.node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberCountCall {}).await? > 1
+        && let Some(power) = escrow.powers().await?.first()
+    {
+        let reason = format!("{power}; change that, or accept the risk with --without-guarantee");
+        return Err(NodeError::Call { reason });
+    }
     if from == Phase::Offered && escrow.is_private() {
         let terms = &escrow.terms;
         let sole = Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
@@ -125,6 +136,10 @@ async fn deposit(StepArgs { party, yes }: &StepArgs, from: Phase) -> Result<(), 
         account
             .send(THINGS_ADDRESS, &IMeasurements::approveMeasurementCall { measurement: escrow.measurement })
             .await?;
+    }
+    if from == Phase::Accepted && escrow.progress.needsConfirmation {
+        let call = IMeasurements::confirmMeasurementCall { measurement: escrow.measurement };
+        account.transact(THINGS_ADDRESS, U256::from(escrow.progress.rulingDeposit), call.abi_encode().into()).await?;
     }
     let value = if escrow.payment.token.is_zero() { amount } else { U256::ZERO };
     if value != amount {
@@ -214,8 +229,9 @@ impl<'a> Escrow<'a> {
         }
         self.print_terms().await?;
         self.print_trust().await?;
-        self.print_powers().await?;
-        self.print_assumptions().await?;
+        for power in self.powers().await? {
+            print_field("warning", power);
+        }
         let call = IMeasurements::outcomeOfCall { measurement: self.measurement };
         if let Some(outcome) = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await? {
             print_field(
@@ -326,6 +342,13 @@ impl<'a> Escrow<'a> {
                     "the arbiter, if the parties' nodes do not agree within {time}; a party that is wrong pays it {fee}"
                 ),
             );
+            if self.progress.needsConfirmation {
+                let ether = decimal(I256::from_raw(U256::from(self.progress.rulingDeposit)), -18);
+                print_field(
+                    "gas",
+                    &format!("the customer deposits {ether} ether, which the arbiter gets if it is needed"),
+                );
+            }
             print_field(
                 "shares",
                 "the readings of the whole period with the customer and, in that case, the arbiter; the outcome with everyone",
@@ -336,8 +359,8 @@ impl<'a> Escrow<'a> {
         Ok(())
     }
 
-    /// Warns of the ways in which the accounts give one party power over the other.
-    async fn print_powers(&self) -> Result<(), NodeError> {
+    /// Returns the ways in which the accounts and the chain's fees give one party power over the other.
+    async fn powers(&self) -> Result<Vec<&'static str>, NodeError> {
         let call = IThings::gatewaysOfCall { thing: self.terms.thing };
         let gateways = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await?.unwrap_or_default();
         let mut members = Vec::new();
@@ -346,19 +369,9 @@ impl<'a> Escrow<'a> {
                 self.node.view_unless_reverted(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?;
             members.push(found.map_or(0, |found| found.memberId));
         }
-        if let [supplier, customer, gateways @ ..] = &members[..]
-            && let Some(warning) = power_over(*supplier, *customer, gateways)
-        {
-            print_field("warning", warning);
-        }
-        Ok(())
-    }
-
-    /// Warns if the customer's account or the chain's fees are outside the guarantee.
-    async fn print_assumptions(&self) -> Result<(), NodeError> {
-        let code: Bytes = self.node.call("eth_getCode", json!([self.terms.customer, "latest"])).await?;
-        if self.is_private() && !code.is_empty() {
-            print_field("warning", "the customer is a contract wallet, so the supplier can delay the arbiter's ruling");
+        let mut powers = Vec::new();
+        if let [supplier, customer, gateways @ ..] = &members[..] {
+            powers.extend(power_over(*supplier, *customer, gateways));
         }
         let tip: U256 = self.node.call("eth_maxPriorityFeePerGas", json!([])).await?;
         let fee: U256 = self.node.call("eth_baseFee", json!([])).await?;
@@ -366,9 +379,9 @@ impl<'a> Escrow<'a> {
         let genesis = self.node.call::<Value>("eth_getBlockByNumber", json!(["0x0", false])).await.unwrap_or_default();
         let first_fee = genesis["baseFeePerGas"].as_str().and_then(|text| text.parse::<U256>().ok());
         if is_fee_dynamic(first_fee.unwrap_or(fee), fee, tip) {
-            print_field("warning", "the base fee is dynamic, so a party can raise it beyond what the other can pay");
+            powers.push("the base fee is dynamic, so a party can raise it beyond what the other can pay");
         }
-        Ok(())
+        Ok(powers)
     }
 
     async fn describe(&self, outcome: &Outcome) -> Result<String, NodeError> {
@@ -393,7 +406,7 @@ fn power_over(supplier: u32, customer: u32, gateways: &[u32]) -> Option<&'static
         Some("a gateway of the device belongs to the customer, which can use it to cause gaps")
     } else if supplier == 0 || !gateways.contains(&supplier) {
         Some(
-            "no gateway of the device is an account of the supplier's member, so others can keep its readings out of blocks",
+            "no gateway of the device is an account of the supplier's member (see `pervade member add-account`), so others can keep its readings out of blocks",
         )
     } else {
         None

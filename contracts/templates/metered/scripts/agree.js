@@ -48,6 +48,9 @@ async function deposit(contract, { supplier, customer }, { price, arbitrationFee
     print('next', `the supplier runs \`pervade agreement accept ${contract.target}\``);
   }
   if (!supplier || !customer) return print('next', `the customer runs \`pervade agreement fund ${contract.target}\``);
+  const measurement = await contract.measurement();
+  const { needsConfirmation, rulingDeposit } = await measurements.progressOf(measurement);
+  if (needsConfirmation) await send(measurements.connect(customer).confirmMeasurement, [measurement], rulingDeposit);
   await allow(customer, contract, price + arbitrationFee);
   await send(contract.connect(customer).fund);
   print('funded', `the customer has deposited ${money(price + arbitrationFee)}`);

@@ -2,6 +2,7 @@
 //!
 //! Each round derives the due [`Action`]s from the state and the store alone. An action that is lost, reverts or is
 //! preempted by another node of the member therefore needs no special handling: the next round finds it again, or not.
+mod agenda;
 mod budget;
 mod challenges;
 mod evaluation;
@@ -10,7 +11,6 @@ mod scan;
 mod sender;
 mod statements;
 
-pub(super) use budget::Priority;
 pub(super) use evaluation::disclosures;
 pub(super) use sender::Sender;
 pub(super) use statements::Statements;
@@ -23,6 +23,7 @@ use super::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
+use budget::Priority;
 use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
 use pervade_chainspec::Rules;

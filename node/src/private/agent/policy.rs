@@ -24,6 +24,8 @@ pub(in crate::private) struct Action {
     /// The other member that the call concerns, whose share of the budget it uses.
     pub(in crate::private) party: u32,
     pub(in crate::private) priority: Priority,
+    /// The wei that the call pays to its sender. The budget does not apply if that covers its gas.
+    pub(in crate::private) refund: u128,
     pub(in crate::private) function: &'static str,
     pub(in crate::private) input: Bytes,
 }
@@ -31,7 +33,7 @@ pub(in crate::private) struct Action {
 impl Action {
     pub(super) fn new<C: SolCall>(subject: Subject, party: u32, priority: Priority, call: &C) -> Self {
         let function = C::SIGNATURE.split('(').next().unwrap_or_default();
-        Self { subject, party, priority, function, input: call.abi_encode().into() }
+        Self { subject, party, priority, refund: 0, function, input: call.abi_encode().into() }
     }
 }
 

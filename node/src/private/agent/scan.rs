@@ -55,6 +55,11 @@ impl DeviceScan {
         Ok(Self { stream, devices, times, next, gaps: Ranges::default(), revision: None })
     }
 
+    /// Returns the number of batches up to `batches` that have not been examined.
+    pub(super) const fn remaining(&self, batches: u64) -> u64 {
+        batches.saturating_add(1).saturating_sub(self.next)
+    }
+
     /// Returns whether all batches up to `batches` have been examined.
     pub(super) const fn has_examined(&self, batches: u64) -> bool {
         self.next > batches

@@ -1,6 +1,6 @@
 //! Turns the agent's actions into transactions.
 use super::{
-    budget::Budget,
+    budget::{Budget, Priority},
     policy::{Action, Subject},
 };
 use crate::{config::PrivateSettings, pacing::unix_seconds};
@@ -14,9 +14,11 @@ use pervade_rpc::LocalCalls;
 use pervade_txpool::TxPool;
 use serde_json::{Value, json};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::sync::Mutex;
 
 /// The maximum number of transactions in the pool. Others may share the account, and the pool limits each sender.
 const PENDING_MAX: usize = 16;
@@ -28,6 +30,8 @@ const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 2, gas_margi
 /// The highest tip, in wei per gas. Under a dynamic base fee, a validator can raise the suggested tip at no cost, to
 /// collect it or to put a statement above the node's fee cap.
 const TIP_MAX: u128 = 1_000_000_000;
+/// The gas for which other transactions leave funds in the account, so that they cannot prevent a statement.
+const STATEMENT_RESERVE_GAS: u64 = 50_000_000;
 /// The JSON-RPC error code of a call that reverts.
 const REVERTED: i32 = 3;
 
@@ -45,8 +49,6 @@ struct Attempts {
     input: alloy_primitives::Bytes,
     count: u32,
     next: Instant,
-    /// Whether the last attempt has found the budget used up.
-    lacks_budget: bool,
     /// The reason for the last failure, unless it was a revert.
     problem: Option<String>,
 }
@@ -54,6 +56,8 @@ struct Attempts {
 /// Signs and submits actions within a gas budget, with a growing pause for those that do not take effect.
 pub(in crate::private) struct Sender {
     account: Account<Secp256k1Key>,
+    /// The lock under which the senders that share the account take a nonce.
+    nonce_lock: Arc<Mutex<()>>,
     node: LocalNode,
     pool: TxPool,
     gas_per_hour: u64,
@@ -68,12 +72,14 @@ pub(in crate::private) struct Sender {
 impl Sender {
     pub(in crate::private) fn new(
         account: Account<Secp256k1Key>,
+        nonce_lock: Arc<Mutex<()>>,
         calls: LocalCalls,
         pool: TxPool,
         settings: &PrivateSettings,
     ) -> Self {
         Self {
             account,
+            nonce_lock,
             node: LocalNode(calls),
             pool,
             gas_per_hour: settings.gas_budget,
@@ -95,7 +101,7 @@ impl Sender {
         let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
         self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
         let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
-        for action in within_budget(actions, &self.attempts) {
+        for action in actions {
             let now = Instant::now();
             let attempts = self.attempts.get(&action.subject);
             if self.pending.len() >= PENDING_MAX {
@@ -105,12 +111,8 @@ impl Sender {
             }
             let count = attempts.map_or(0, |last| last.count);
             let result = self.submit(&action, head_time.max(unix_seconds())).await;
-            let lacks_budget = matches!(result, Ok(false));
             let problem = match result {
-                Ok(true) => None,
-                Ok(false) => {
-                    Some(format!("the gas budget for member {} is used up; raise --private.gas-budget", action.party))
-                }
+                Ok(obstacle) => obstacle,
                 // The state has changed since the decision, which is normal.
                 Err(ClientError::Rpc { code: REVERTED, message, .. }) if count == 0 => {
                     tracing::debug!(function = action.function, %message, "call for a private stream would revert");
@@ -120,15 +122,14 @@ impl Sender {
             };
             // A transaction that is included but reverts leaves its action due, so success also starts a pause.
             let next = now + FIRST_PAUSE.saturating_mul(2u32.saturating_pow(count)).min(self.pause_max);
-            let attempts =
-                Attempts { input: action.input, count: count.saturating_add(1), next, lacks_budget, problem };
+            let attempts = Attempts { input: action.input, count: count.saturating_add(1), next, problem };
             self.attempts.insert(action.subject, attempts);
         }
         self.attempts.values().find_map(|attempts| attempts.problem.clone()).or(stuck)
     }
 
-    /// Submits an action for a block at `time`, or returns `false` if the budget does not allow it.
-    async fn submit(&mut self, action: &Action, time: u64) -> Result<bool, ClientError> {
+    /// Submits an action for a block at `time`, or returns the reason why the agent cannot afford it.
+    async fn submit(&mut self, action: &Action, time: u64) -> Result<Option<String>, ClientError> {
         let (sender, from) = (TransactionSender::new(&self.node, PRICING), self.account.address());
         let mut call =
             Call { to: TxKind::Call(THINGS_ADDRESS), value: U256::ZERO, input: action.input.clone(), gas_limit: 0 };
@@ -137,21 +138,33 @@ impl Sender {
         let gas = call.gas_limit.saturating_sub(PRICING.gas_margin) / 2;
         let (key, now) = ((action.party, matches!(action.subject, Subject::Endorsement { .. })), Instant::now());
         let budget = self.budgets.entry(key).or_insert_with(|| Budget::new(self.gas_per_hour, now));
-        if !budget.allows(action.priority, gas, now) {
-            return Ok(false);
-        }
         let fees = capped(sender.suggested_fees().await?);
+        let priority = priority_at(action, gas, fees);
+        if !budget.allows(priority, gas, now) {
+            return Ok(Some(format!(
+                "the gas budget for member {} is used up; raise --private.gas-budget",
+                action.party
+            )));
+        }
+        let method = "eth_getBalance";
+        let balance = self.node.call(method, vec![json!(from), json!("latest")]).await?;
+        let balance = serde_json::from_value::<U256>(balance).map_err(|error| transport(method, &error))?;
+        let reserve = reserve_for(action.subject, fees);
+        if balance < U256::from(reserve) {
+            return Ok(Some(format!("the last {reserve} wei of {from} are reserved for statements; send it funds")));
+        }
+        let _guard = self.nonce_lock.lock().await;
         // The nonce is read each time, because the account may have other users.
         let method = "eth_getTransactionCount";
         let nonce = self.node.call(method, vec![json!(from), json!("pending")]).await?;
         let nonce = serde_json::from_value::<U64>(nonce).map_err(|error| transport(method, &error))?.to();
         let signed = self.account.sign(&call, nonce, fees)?;
         sender.submit(&signed.raw).await?;
-        budget.spend(action.priority, gas);
+        budget.spend(priority, gas);
         self.pending.insert(action.subject, Pending { hash: signed.hash, call, nonce, fees });
         counter!("pervade_private_transactions_total", "function" => action.function).increment(1);
         tracing::debug!(function = action.function, transaction = %signed.hash, "sent a transaction for a private stream");
-        Ok(true)
+        Ok(None)
     }
 
     /// Replaces the transactions that the base fee has overtaken, because they block all later ones.
@@ -179,17 +192,18 @@ fn capped(fees: Fees) -> Fees {
     }
 }
 
-/// Leaves out a party's statements that follow one which waits for the budget. They would keep taking what it refills.
-fn within_budget(mut actions: Vec<Action>, attempts: &BTreeMap<Subject, Attempts>) -> Vec<Action> {
-    let mut exhausted = BTreeSet::new();
-    actions.retain(|action| match action.subject {
-        Subject::Statement { .. } if attempts.get(&action.subject).is_some_and(|last| last.lacks_budget) => {
-            exhausted.insert(action.party)
-        }
-        Subject::Statement { .. } => !exhausted.contains(&action.party),
-        _ => true,
-    });
-    actions
+/// Returns the priority of an action. Only a dynamic base fee can make a ruling cost more than its refund.
+fn priority_at(action: &Action, gas: u64, fees: Fees) -> Priority {
+    let is_refunded = fees.max_fee_per_gas.saturating_mul(u128::from(gas)) <= action.refund;
+    if is_refunded && matches!(action.subject, Subject::Statement { .. }) { Priority::Defense } else { action.priority }
+}
+
+/// Returns the balance in wei below which a transaction is not sent.
+fn reserve_for(subject: Subject, fees: Fees) -> u128 {
+    match subject {
+        Subject::Statement { .. } => 0,
+        _ => fees.max_fee_per_gas.saturating_mul(u128::from(STATEMENT_RESERVE_GAS)),
+    }
 }
 
 /// An in-process connection to the node.
@@ -208,25 +222,22 @@ fn transport(method: &'static str, error: &serde_json::Error) -> ClientError {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::budget::Priority, *};
+    use super::*;
     use pervade_contracts::ITotals::submitTotalsCall;
 
     #[test]
-    fn newer_statements_for_a_party_wait_behind_one_that_lacks_budget() {
-        let [older, waiting, newer, of_other] = [(1, 7), (2, 7), (3, 7), (4, 8)].map(|(measurement, party)| {
-            let call = submitTotalsCall { measurement, totals: Vec::new() };
-            Action::new(Subject::Statement { measurement }, party, Priority::Outcome, &call)
-        });
-        let last = Attempts {
-            input: waiting.input.clone(),
-            count: 1,
-            next: Instant::now(),
-            lacks_budget: true,
-            problem: None,
-        };
-        let all = vec![older.clone(), waiting.clone(), newer, of_other.clone()];
-        let sent = within_budget(all, &[(waiting.subject, last)].into());
-        assert_eq!(sent, [older, waiting, of_other]);
+    fn a_ruling_needs_no_budget_while_its_refund_covers_it() {
+        let call = submitTotalsCall { measurement: 1, totals: Vec::new() };
+        let ruling =
+            Action { refund: 1_500, ..Action::new(Subject::Statement { measurement: 1 }, 7, Priority::Outcome, &call) };
+        let priorities = [100, 101].map(|gas| priority_at(&ruling, gas, PRICING.fees(7, 1)));
+        assert_eq!(priorities, [Priority::Defense, Priority::Outcome]);
+    }
+
+    #[test]
+    fn only_statements_use_the_last_funds() {
+        let subjects = [Subject::Statement { measurement: 1 }, Subject::Refutation { trigger: U256::ONE, batch: 1 }];
+        assert_eq!(subjects.map(|subject| reserve_for(subject, PRICING.fees(7, 1))), [0, 750_000_000]);
     }
 
     #[test]

@@ -3,9 +3,11 @@
 //! A party states only what follows from all batches. The arbiter does the same if it can. Otherwise it leaves out the
 //! batches that no one has delivered in time, which with a pinned key can only cost the supplier.
 //!
-//! Each supplier has one [`Task`] at a time, which reads the store and asks the supplier's nodes for the rest. It stores
-//! nothing. No quota can therefore stop a statement, and only the supplier can use up the time for its evidence.
+//! Each pair of parties has one [`Task`] at a time, which reads the store and asks the supplier's nodes for the rest. It
+//! stores nothing, so no quota can stop a statement. The time in which a duty waits for its turn does not count, so only
+//! the supplier can use up the time for its evidence.
 use super::{
+    agenda::{Agenda, Pair, is_open, is_over},
     budget::Priority,
     policy::{Action, Subject},
     scan::DeviceScan,
@@ -15,12 +17,14 @@ use crate::private::{
     backlog::Backlog,
     chain::{Head, tag},
     fetch::{Fetcher, Job, Transport, Wanted},
+    follower::JOBS_PER_OWNER_MAX,
     service::PrivateService,
     wire::REQUEST_BATCHES_MAX,
 };
 use alloy_primitives::B256;
+use alloy_sol_types::SolCall;
 use pervade_contracts::{
-    IMeasurements::{Progress, Stage, submitStatementCall},
+    IMeasurements::{Outcome, Progress, Stage, submitStatementCall},
     ITotals::submitTotalsCall,
 };
 use pervade_evm_ext::private::Assessor;
@@ -34,36 +38,50 @@ use std::{
 /// The number of response times after which the arbiter rules even if it has not yet examined every batch. A supplier
 /// could otherwise delay the ruling at will, with many commitments or slow responses.
 const RESPONSE_TIMES_MAX: u32 = 10;
+/// The further time for each batch, up to the length of the period, so that much evidence does not cost its supplier.
+const BATCH_TIME: Duration = Duration::from_millis(250);
+/// The maximum number of tasks in flight, in total and for one supplier. They stay within the network's request slots.
+const TASKS_MAX: usize = 16;
+const TASKS_PER_SUPPLIER_MAX: usize = 2;
+/// The maximum number of duties of one pair. Further ones stay on the agenda.
+const DUTIES_PER_PAIR_MAX: usize = 1_024;
 /// The most that the time between two steps counts. More than that is an outage of this node.
 const STEP_TIME_MAX: Duration = Duration::from_secs(10);
+/// The same for a task, whose requests time out earlier.
+const TASK_TIME_MAX: Duration = Duration::from_secs(30);
+
+const _: () = assert!(TASKS_PER_SUPPLIER_MAX + JOBS_PER_OWNER_MAX <= pervade_p2p::limits::PARTNER_REQUESTS_RESERVED);
 
 /// The measurements that await the member's statement. The caller runs the tasks that [`Self::step`] returns.
 pub(in crate::private) struct Statements {
     service: Arc<PrivateService>,
     member: Option<u32>,
-    /// The block at which the duties were listed, and the revision that each stream had.
+    /// The block at which the duties were last updated.
     block: Option<u64>,
-    revisions: BTreeMap<B256, u64>,
+    agenda: Agenda,
     duties: BTreeMap<u64, Duty>,
-    /// The suppliers that have a task in flight.
-    busy: BTreeSet<u32>,
+    /// The pairs that have a task in flight, and the time at which each pair's last task has finished.
+    busy: BTreeSet<Pair>,
+    served: BTreeMap<Pair, Instant>,
     last_step: Option<Instant>,
 }
 
 struct Duty {
     stream: B256,
     progress: Progress,
-    /// A supplier can make up any number of measurements, which must not use up the gas for those with funds at stake.
-    priority: Priority,
     /// The number of the stream's tombstones when the duty arose. Later ones cannot cover the evidence.
     tombstones: u64,
     /// The evidence so far, unless a task has it or the statement is made.
     evidence: Option<Box<Evidence>>,
     statement: Option<Action>,
-    /// The time for which this node has been able to work on it, and the part of that without a new batch.
+    /// The time that this node has spent on it or has waited for the supplier, and the part of that without a new batch.
     tried: Duration,
     fruitless: Duration,
-    /// The earliest time of the next task. The duty that has waited longest goes first.
+    /// The value of `tried` at which the arbiter rules with what it has.
+    tried_max: Duration,
+    /// Whether the last step has found nothing to do but to wait for a retry.
+    awaits_supplier: bool,
+    /// The earliest time of the next task. Within a pair, the duty that has waited longest goes first.
     due: Instant,
     problem: Option<String>,
 }
@@ -80,36 +98,31 @@ struct Evidence {
 /// A bounded part of the work on one statement.
 pub(in crate::private) struct Task {
     measurement: u64,
-    supplier: u32,
+    pair: Pair,
     last_batch: u64,
     evidence: Box<Evidence>,
     requested: Vec<u64>,
     error: Option<PrivateError>,
 }
 
-/// Returns whether a member can state the outcome now.
-fn is_due(progress: &Progress, member: Option<u32>) -> bool {
-    let count = match progress.stage {
-        Stage::Stating => 2,
-        Stage::Collecting | Stage::Ruling => 3,
-        _ => 0,
-    };
-    let parts = [&progress.supplier, &progress.customer, &progress.arbiter];
-    parts.into_iter().take(count).any(|part| Some(part.member) == member && !part.hasStated)
-}
-
 impl Statements {
     pub(in crate::private) fn new(service: Arc<PrivateService>) -> Self {
-        let (revisions, duties, busy) = Default::default();
-        Self { service, member: None, block: None, revisions, duties, busy, last_step: None }
+        let (agenda, duties, busy, served) = Default::default();
+        Self { service, member: None, block: None, agenda, duties, busy, served, last_step: None }
     }
 
-    /// Returns the statements to send. Within a priority, older ones come first, so that new ones cannot keep using up
-    /// the gas budget.
+    /// Returns the statements to send. The pairs take turns.
     pub(in crate::private) fn actions(&self) -> Vec<Action> {
-        let mut actions: Vec<_> = self.duties.values().filter_map(|duty| duty.statement.clone()).collect();
-        actions.sort_by_key(|action| action.priority);
-        actions
+        let mut ready: Vec<&Duty> = self.duties.values().filter(|duty| duty.statement.is_some()).collect();
+        ready.sort_by_key(|duty| duty.due);
+        let (mut turns, mut actions) = (BTreeMap::<Pair, usize>::new(), Vec::new());
+        for duty in ready {
+            let turn = turns.entry(Pair::of(&duty.progress)).or_default();
+            *turn += 1;
+            actions.extend(duty.statement.clone().map(|action| (*turn, action)));
+        }
+        actions.sort_by_key(|(turn, _)| *turn);
+        actions.into_iter().map(|(_, action)| action).collect()
     }
 
     /// Returns the reason why a statement cannot be computed.
@@ -125,31 +138,44 @@ impl Statements {
     /// Makes the statements that are ready, and returns the tasks to start.
     pub(in crate::private) fn step(&mut self, now: Instant) -> Result<Vec<Task>> {
         let elapsed = self.last_step.replace(now).map(|last| now.saturating_duration_since(last).min(STEP_TIME_MAX));
-        for duty in self.duties.values_mut().filter(|duty| duty.problem.is_none() && duty.is_erased(&self.service)) {
+        for duty in self.duties.values_mut().filter(|duty| duty.awaits_supplier && duty.problem.is_none()) {
             duty.tried += elapsed.unwrap_or_default();
             duty.fruitless += elapsed.unwrap_or_default();
         }
         self.refresh(now)?;
         let mut duties: Vec<_> = self.duties.iter_mut().filter(|(_, duty)| duty.is_erased(&self.service)).collect();
-        duties.sort_by_key(|(_, duty)| duty.due);
+        duties.sort_by_key(|(_, duty)| (self.served.get(&Pair::of(&duty.progress)).copied(), duty.due));
         let mut tasks = Vec::new();
         for (&measurement, duty) in duties {
+            if is_over(&duty.progress) {
+                let call = submitStatementCall { measurement, statement: Outcome::default() };
+                duty.state(self.member, measurement, &call);
+                continue;
+            }
             let Some(mut evidence) = duty.evidence.take_if(|_| duty.due <= now) else { continue };
-            let (supplier, last_batch) = (duty.progress.supplier.member, duty.progress.lastBatch);
+            let (pair, last_batch) = (Pair::of(&duty.progress), duty.progress.lastBatch);
             let is_examined = evidence.scan.has_examined(last_batch);
             let is_scanned = is_examined && evidence.stored_bytes == self.service.store.statistics(duty.stream).bytes;
             let response = Duration::from_secs(evidence.assessor.terms().responseSeconds.into());
             let has_tried_all = is_scanned && evidence.backlog.failed().len() == evidence.scan.gaps.len();
             let gives_up = (duty.progress.stage, Some(duty.progress.arbiter.member)) == (Stage::Ruling, self.member)
                 && duty.problem.is_none()
-                && ((has_tried_all && duty.fruitless >= response) || duty.tried >= response * RESPONSE_TIMES_MAX);
+                && ((has_tried_all && duty.fruitless >= response) || duty.tried >= duty.tried_max);
             evidence.backlog.queue_due(now);
+            duty.awaits_supplier = is_scanned && evidence.backlog.queue().is_empty();
+            let of_supplier = self.busy.iter().filter(|busy| busy.supplier == pair.supplier).count();
+            let has_capacity = self.busy.len() < TASKS_MAX && of_supplier < TASKS_PER_SUPPLIER_MAX;
             if gives_up || (is_examined && evidence.scan.gaps.is_empty()) {
-                duty.statement = Some(evidence.statement(measurement, supplier, duty.priority));
-            } else if !(is_scanned && evidence.backlog.queue().is_empty()) && self.busy.insert(supplier) {
+                if let Some(totals) = evidence.assessor.totals() {
+                    duty.state(self.member, measurement, &submitTotalsCall { measurement, totals });
+                } else {
+                    let statement = evidence.assessor.statement();
+                    duty.state(self.member, measurement, &submitStatementCall { measurement, statement });
+                }
+            } else if !duty.awaits_supplier && has_capacity && self.busy.insert(pair) {
                 let requested: Vec<_> = evidence.backlog.queue().iter().take(REQUEST_BATCHES_MAX).collect();
                 requested.iter().for_each(|batch| evidence.backlog.on_requested(*batch));
-                tasks.push(Task { measurement, supplier, last_batch, evidence, requested, error: None });
+                tasks.push(Task { measurement, pair, last_batch, evidence, requested, error: None });
             } else {
                 duty.evidence = Some(evidence);
             }
@@ -157,10 +183,15 @@ impl Statements {
         Ok(tasks)
     }
 
-    /// Records a task that has run.
-    pub(in crate::private) fn on_finished(&mut self, mut task: Task, now: Instant) {
-        self.busy.remove(&task.supplier);
+    /// Records a task that has run for the time `took`.
+    pub(in crate::private) fn on_finished(&mut self, mut task: Task, took: Duration, now: Instant) {
+        self.busy.remove(&task.pair);
+        self.served.insert(task.pair, now);
         let Some(duty) = self.duties.get_mut(&task.measurement) else { return };
+        if task.error.is_none() {
+            duty.tried += took.min(TASK_TIME_MAX);
+            duty.fruitless += took.min(TASK_TIME_MAX);
+        }
         let Evidence { scan, backlog, .. } = &mut *task.evidence;
         for batch in backlog.missing().clone().iter().filter(|batch| !scan.gaps.contains(*batch)) {
             backlog.remove(batch);
@@ -173,88 +204,79 @@ impl Statements {
         duty.evidence = Some(task.evidence);
     }
 
-    /// Lists the duties again after a new block.
+    /// Updates the duties, and adds those that have become due.
     fn refresh(&mut self, now: Instant) -> Result<()> {
         let service = self.service.clone();
-        let (member, report) = (service.progress.borrow().member, service.report());
+        let member = service.progress.borrow().member;
         if member != self.member {
-            (self.member, self.revisions, self.duties) = (member, BTreeMap::new(), BTreeMap::new());
+            (self.member, self.agenda, self.duties) = (member, Agenda::default(), BTreeMap::new());
         }
-        let is_listed = self.block == Some(service.storage.head().number());
-        if !service.settings.endorse || (is_listed && self.revisions.len() == report.streams.len()) {
-            return Ok(());
-        }
+        let Some(member) = member.filter(|_| service.settings.endorse) else { return Ok(()) };
         let mut head = service.head()?;
-        for (id, duty) in &mut self.duties {
-            if let Some(progress) = head.state.progress(*id)? {
-                duty.progress = progress;
+        if self.block != Some(head.number) {
+            for (id, duty) in &mut self.duties {
+                if let Some(progress) = head.state.progress(*id)? {
+                    duty.progress = progress;
+                }
             }
+            self.duties.retain(|_, duty| is_open(&duty.progress, member));
+            self.block = Some(head.number);
         }
-        self.duties.retain(|_, duty| is_due(&duty.progress, member));
-        for id in report.streams.keys() {
-            let Some(stream) = head.state.stream(*id)? else { continue };
-            let is_accepted = Some(stream.member) == member || service.settings.accepts_owner(stream.member);
-            // Each change of a stage changes the revision.
-            if is_accepted && self.revisions.get(id) != Some(&stream.revision) {
-                self.add_duties(&mut head, *id, stream.tombstones, now)?;
+        let mut counts = BTreeMap::<Pair, usize>::new();
+        for duty in self.duties.values() {
+            *counts.entry(Pair::of(&duty.progress)).or_default() += 1;
+        }
+        self.agenda.extend(&mut head, member, &service.settings)?;
+        self.agenda.offer(&mut head, member, &mut |head, id, progress| {
+            let count = counts.entry(Pair::of(&progress)).or_default();
+            if *count >= DUTIES_PER_PAIR_MAX {
+                return Ok(false);
             }
-            self.revisions.insert(*id, stream.revision);
-        }
-        self.block = Some(head.number);
-        Ok(())
-    }
-
-    fn add_duties(&mut self, head: &mut Head<'_>, stream: B256, tombstones: u64, now: Instant) -> Result<()> {
-        let mut open = head.state.open_measurements(stream)?;
-        open.retain(|id| !self.duties.contains_key(id));
-        for id in open {
-            if let Some(progress) = head.state.progress(id)?.filter(|progress| is_due(progress, self.member))
-                && let Some(assessor) = head.state.assessor(id)?
-            {
-                let priority = match Some(progress.supplier.member) == self.member {
-                    true => Priority::Defense,
-                    false if head.has_funded(assessor.terms().customer, progress.creator)? => Priority::Outcome,
-                    false => Priority::Routine,
-                };
-                let (devices, times) = (assessor.devices().collect(), assessor.times());
-                let scan = DeviceScan::new(head, stream, devices, times, progress.lastBatch)?;
-                let backlog = Backlog::new(self.service.settings.retry_interval.0, now);
-                let evidence = Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0 }));
-                let (statement, tried, fruitless, problem) = Default::default();
-                let duty = Duty {
-                    stream,
-                    progress,
-                    priority,
-                    tombstones,
-                    evidence,
-                    statement,
-                    tried,
-                    fruitless,
-                    due: now,
-                    problem,
-                };
-                self.duties.insert(id, duty);
-            }
-        }
-        Ok(())
+            let backlog = Backlog::new(service.settings.retry_interval.0, now);
+            self.duties.extend(Duty::new(head, id, progress, backlog, now)?.map(|duty| (id, duty)));
+            *count += 1;
+            Ok(true)
+        })
     }
 }
 
 impl Duty {
+    fn new(head: &mut Head<'_>, id: u64, progress: Progress, backlog: Backlog, now: Instant) -> Result<Option<Self>> {
+        let Some(assessor) = head.state.assessor(id)? else { return Ok(None) };
+        let (stream, times) = (assessor.terms().thing, assessor.times());
+        let Some(info) = head.state.stream(stream)? else { return Ok(None) };
+        let period = Duration::from_secs(times.end.saturating_sub(times.start));
+        let response = Duration::from_secs(assessor.terms().responseSeconds.into());
+        let scan = DeviceScan::new(head, stream, assessor.devices().collect(), times, progress.lastBatch)?;
+        let batches = u32::try_from(scan.remaining(progress.lastBatch)).unwrap_or(u32::MAX);
+        Ok(Some(Self {
+            stream,
+            progress,
+            tombstones: info.tombstones,
+            evidence: Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0 })),
+            statement: None,
+            tried: Duration::ZERO,
+            fruitless: Duration::ZERO,
+            tried_max: response * RESPONSE_TIMES_MAX + period.min(BATCH_TIME * batches),
+            awaits_supplier: false,
+            due: now,
+            problem: None,
+        }))
+    }
+
+    /// Makes the statement. A party has agreed to bear its gas, and the deposit covers the arbiter's.
+    fn state(&mut self, member: Option<u32>, measurement: u64, call: &impl SolCall) {
+        let (priority, refund) = match member == Some(self.progress.arbiter.member) {
+            true => (Priority::Outcome, self.progress.rulingDeposit),
+            false => (Priority::Defense, 0),
+        };
+        let action = Action::new(Subject::Statement { measurement }, self.progress.customer.member, priority, call);
+        self.statement = Some(Action { refund, ..action });
+    }
+
     /// A node that has yet to apply an erasure would count readings that the others no longer have.
     fn is_erased(&self, service: &PrivateService) -> bool {
         service.store.tombstone_count(self.stream) >= self.tombstones
-    }
-}
-
-impl Evidence {
-    fn statement(&mut self, measurement: u64, party: u32, priority: Priority) -> Action {
-        let subject = Subject::Statement { measurement };
-        if let Some(totals) = self.assessor.totals() {
-            return Action::new(subject, party, priority, &submitTotalsCall { measurement, totals });
-        }
-        let statement = self.assessor.statement();
-        Action::new(subject, party, priority, &submitStatementCall { measurement, statement })
     }
 }
 
@@ -293,10 +315,13 @@ impl Task {
         let members = head.members()?;
         let job = Job {
             stream,
-            owner: self.supplier,
+            owner: self.pair.supplier,
             wanted: Wanted::Batches { scope: scope.clone(), commitments: commitments.clone() },
             access: Access::during(times.start, times.end),
-            owner_nodes: members.nodes_of(self.supplier).filter(|node| Some(*node) != service.identity.node).collect(),
+            owner_nodes: members
+                .nodes_of(self.pair.supplier)
+                .filter(|node| Some(*node) != service.identity.node)
+                .collect(),
             // The customer's nodes could stall until the supplier's time is up.
             reader_nodes: Vec::new(),
         };

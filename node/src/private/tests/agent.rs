@@ -49,8 +49,11 @@ impl Party {
         let respond = |peer: pervade_chainspec::NodeId, request: &Request| {
             online.iter().find(|online| online.id == peer).map(|peer| peer.respond(id, request))
         };
-        while let Some(task) = statements.step(network.instant()).unwrap().pop() {
-            statements.on_finished(task.run(&node.service, &node.fetcher, &Calls(&respond)), network.instant());
+        let mut tasks = statements.step(network.instant()).unwrap();
+        while let Some(task) = tasks.pop() {
+            let task = task.run(&node.service, &node.fetcher, &Calls(&respond));
+            statements.on_finished(task, std::time::Duration::ZERO, network.instant());
+            tasks.extend(statements.step(network.instant()).unwrap());
         }
         assert_eq!(statements.problem(), None);
         statements.actions().len()

@@ -1,17 +1,18 @@
 //! Tests the statements of the parties' and the arbiter's nodes. The trip has three slots, of which the second is warm.
 use super::{
     agent::Party,
-    network::{AUDITOR, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
+    network::{AUDITOR, Calls, Network, OUTSIDER, OWNER, PROPERTY, READER, START, key, settings},
 };
-use crate::{config::PrivateSettings, private::agent::Priority};
-use alloy_primitives::{Address, I256, TxKind, U256, hex, keccak256};
-use alloy_sol_types::{SolCall, SolEvent, SolValue};
+use crate::{config::PrivateSettings, private::wire::Request};
+use alloy_primitives::{I256, U256, keccak256};
+use alloy_sol_types::{SolCall, SolValue};
+use pervade_chainspec::{NodeId, params::THINGS_ADDRESS};
 use pervade_contracts::{
-    Agreement,
     IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
     IPrivateStreams, ITotals,
 };
 use pervade_evm_ext::private::Risk;
+use std::time::Duration;
 
 const SLOT: u64 = 60;
 const RESPONSE: u64 = 40;
@@ -44,7 +45,7 @@ fn trip_with(network: &Network, count: u64, agree: impl FnOnce(MeasurementTerms)
     };
     for measurement in 1..=count {
         network.send(READER, &abi::createMeasurementCall { terms: terms.clone() });
-        network.send(OWNER, &abi::approveMeasurementCall { measurement });
+        start(network, READER, measurement);
     }
     agree(terms);
     for value in [4, 12, 5] {
@@ -54,6 +55,19 @@ fn trip_with(network: &Network, count: u64, agree: impl FnOnce(MeasurementTerms)
     network.wait(5);
     assert_eq!(progress(&parties[0], 1).stage, Stage::Stating);
     parties
+}
+
+/// Approves and confirms a measurement.
+fn start(network: &Network, customer: u32, measurement: u64) {
+    network.send(OWNER, &abi::approveMeasurementCall { measurement });
+    let confirm = abi::confirmMeasurementCall { measurement };
+    network.transact(customer, THINGS_ADDRESS, U256::from(u64::MAX), confirm.abi_encode());
+}
+
+/// Returns the measurements of the statements that are ready, in the order in which they are sent.
+fn planned(party: &Party) -> Vec<u64> {
+    let actions = party.statements.actions();
+    actions.iter().map(|action| abi::submitStatementCall::abi_decode(&action.input).unwrap().measurement).collect()
 }
 
 /// Lets time pass without a halt.
@@ -191,20 +205,40 @@ fn a_node_reports_the_risks_that_last() {
 }
 
 #[test]
-fn a_supplier_that_keeps_the_arbiter_busy_delays_the_ruling_by_at_most_ten_response_times() {
+fn a_supplier_that_keeps_the_arbiter_busy_delays_the_ruling_by_ten_response_times_and_the_time_for_its_batches() {
     let network = Network::new();
-    let [_, _, mut arbiter] = trip(&network, 2);
+    let [_, _, mut arbiter] = trip_with(&network, 0, |terms| {
+        network.send(READER, &abi::createMeasurementCall { terms: MeasurementTerms { responseSeconds: 3, ..terms } });
+        start(&network, READER, 1);
+    });
     run(&network, 2 * RESPONSE);
-    arbiter.node.follower.lock().step(true, network.instant());
-    let never_finished = arbiter.statements.step(network.instant()).unwrap();
-    assert_eq!(never_finished.len(), 1);
-    // The day for which the arbiter's own node hangs counts as ten seconds.
-    for seconds in [86_400, 9].into_iter().chain([10; RESPONSE as usize - 2]) {
-        network.wait(seconds);
-        assert_eq!(arbiter.assess(&network, &[]), 0);
+    let Party { node, statements, .. } = &mut arbiter;
+    // The day for which the arbiter's own node hangs counts as 30 seconds.
+    for took_ms in [86_400_000, 749, 1] {
+        statements.pause();
+        network.wait(1);
+        let task = statements.step(network.instant()).unwrap().pop().unwrap();
+        let task = task.run(&node.service, &node.fetcher, &Calls(&|_: NodeId, _: &Request| None));
+        statements.on_finished(task, Duration::from_millis(took_ms), network.instant());
     }
-    network.wait(1);
-    assert_eq!(arbiter.assess(&network, &[]), 1);
+    assert!(statements.step(network.instant()).unwrap().is_empty());
+    assert_eq!(planned(&arbiter), [1]);
+}
+
+#[test]
+fn a_customer_gains_nothing_by_making_the_arbiter_queue_many_disputes() {
+    let network = Network::new();
+    let [supplier, _, mut arbiter] = trip(&network, 2);
+    run(&network, 2 * RESPONSE);
+    let mut slow = arbiter.statements.step(network.instant()).unwrap();
+    assert_eq!(slow.len(), 1);
+    for _ in 0..2 * RESPONSE {
+        network.wait(10);
+        assert_eq!(arbiter.assess(&network, &[&supplier.node]), 0);
+    }
+    arbiter.statements.on_finished(slow.remove(0), Duration::ZERO, network.instant());
+    assert_eq!(arbiter.act(&network, &[&supplier.node]).len(), 2);
+    assert_eq!([1, 2].map(|id| ruling(&arbiter, id)), [Some(TRUTH), Some(TRUTH)]);
 }
 
 /// The games of the precompiles' tests model the nodes. These run the real ones, for each way to lie and to withhold.
@@ -267,7 +301,7 @@ fn nodes_state_the_totals_of_a_fleet_and_the_arbiter_corrects_a_false_one() {
     network.send(READER, &ITotals::defineMetersCall { meters });
     for measurement in [1, 2] {
         network.send(READER, &ITotals::createTotalCall { terms: terms.clone() });
-        network.send(OWNER, &abi::approveMeasurementCall { measurement });
+        start(&network, READER, measurement);
     }
     let [supplier, customer, arbiter] = &mut parties;
     for [a, b] in [[10, 500], [30, 501], [35, 540]] {
@@ -288,29 +322,30 @@ fn nodes_state_the_totals_of_a_fleet_and_the_arbiter_corrects_a_false_one() {
 }
 
 #[test]
-fn measurements_without_funds_do_not_compete_with_a_funded_one_for_gas() {
+fn decoys_cause_no_work_unless_a_customer_confirms_them_and_then_take_turns() {
     let network = Network::new();
-    let [mut supplier, mut customer, _] = trip_with(&network, 1, |terms| {
-        let code = hex::decode(include_str!("../../../../tests/contracts/ColdChain.hex").trim()).unwrap();
-        let payment = Agreement::Payment { token: Address::ZERO, price: 1, arbitrationFee: 0 };
-        let input = [code, (terms, payment, 0u32, 0u64).abi_encode_params()].concat();
-        let logs = network.transact(OWNER, TxKind::Create, U256::ZERO, input);
-        let escrow = abi::MeasurementCreated::decode_log_data(&logs[0].data).unwrap().creator;
-        network.send(OWNER, &abi::approveMeasurementCall { measurement: 2 });
-        network.transact(OWNER, escrow, U256::ZERO, Agreement::acceptCall {}.abi_encode());
-        network.transact(READER, escrow, U256::ONE, Agreement::fundCall {}.abi_encode());
-        let node = network.node(AUDITOR, 1);
-        assert!(!node.service.head().unwrap().has_funded(key(AUDITOR).address(), escrow).unwrap());
+    let [supplier, mut customer, mut arbiter] = trip_with(&network, 0, |terms| {
+        for (measurement, member) in (1..).zip([OUTSIDER, OUTSIDER, OUTSIDER, READER]) {
+            let terms = MeasurementTerms { customer: key(member).address(), ..terms.clone() };
+            network.send(OWNER, &abi::createMeasurementCall { terms });
+            start(&network, member, measurement);
+        }
+        network.send(OWNER, &abi::createMeasurementCall { terms });
+        network.send(OWNER, &abi::approveMeasurementCall { measurement: 5 });
     });
-    let planned =
-        |party: &mut Party, online: &[&TestNode]| {
-            network.sync(&party.node, online);
-            party.assess(&network, online);
-            let actions = party.statements.actions().into_iter();
-            Vec::from_iter(actions.map(|action| {
-                (abi::submitStatementCall::abi_decode(&action.input).unwrap().measurement, action.priority)
-            }))
-        };
-    assert_eq!(planned(&mut supplier, &[]), [(1, Priority::Defense), (2, Priority::Defense)]);
-    assert_eq!(planned(&mut customer, &[&supplier.node]), [(2, Priority::Outcome), (1, Priority::Routine)]);
+    run(&network, RESPONSE);
+    let tasks = arbiter.statements.step(network.instant()).unwrap();
+    assert_eq!(tasks.len(), 2, "a stalled decoy must not block the other customer");
+    for task in tasks {
+        arbiter.statements.on_finished(task, Duration::ZERO, network.instant());
+    }
+    for party in [&mut customer, &mut arbiter] {
+        party.assess(&network, &[&supplier.node]);
+    }
+    assert_eq!((planned(&customer), planned(&arbiter)), (vec![4], vec![1, 4, 2, 3]));
+    assert!(arbiter.statements.actions().iter().all(|action| action.refund > 0));
+
+    network.send(OWNER, &abi::cancelMeasurementCall { measurement: 1 });
+    assert_eq!([(); 2].map(|()| arbiter.act(&network, &[]).len()), [4, 0]);
+    assert_eq!([1, 4].map(|id| progress(&arbiter, id).rulingDeposit), [0; 2]);
 }

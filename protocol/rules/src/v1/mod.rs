@@ -194,6 +194,8 @@ pub(crate) const RULES: Rules = Rules {
         definition_word: None,
         trie_node: None,
         measurement_timers: None,
+        ruling: None,
+        ruling_meter: None,
     },
     work: WorkPrices {
         parse_byte: 12,

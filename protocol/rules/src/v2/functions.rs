@@ -42,6 +42,7 @@ pub(crate) const ADDED_TO_THINGS: Functions = Functions {
             "createMeasurement((address,address,address,bytes32,bytes32,uint8,bytes,bytes32,bytes32,byt\
             es32,uint8,int256,int8,int256[],uint32,uint64,uint64,uint32,uint32,uint32))",
         ),
+        (0x9ee4_7b07, "confirmMeasurement(uint64)"),
         (0xa06c_5cca, "summaryOf(uint256)"),
         (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
         (

@@ -42,6 +42,8 @@ pub(crate) const RULES: Rules = Rules {
         definition_word: Some(200),
         trie_node: Some(3_000),
         measurement_timers: Some(400_000),
+        ruling: Some(1_000_000),
+        ruling_meter: Some(20_000),
         ..v1::RULES.gas
     },
     ..v1::RULES

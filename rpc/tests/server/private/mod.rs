@@ -266,11 +266,11 @@ impl Fixture {
     }
 
     async fn send_as(&self, key: &PrivateKeySigner, to: Address, call: &impl SolCall) {
-        self.transact(key, TxKind::Call(to), call.abi_encode()).await;
+        self.transact(key, TxKind::Call(to), U256::ZERO, call.abi_encode()).await;
     }
 
     /// Mines a transaction that must succeed, and returns its receipt.
-    async fn transact(&self, key: &PrivateKeySigner, to: TxKind, input: Vec<u8>) -> Value {
+    async fn transact(&self, key: &PrivateKeySigner, to: TxKind, value: U256, input: Vec<u8>) -> Value {
         let account = self.node.storage.latest_view().account(&key.address()).unwrap();
         let transaction = TxEip1559 {
             chain_id: CHAIN_ID,
@@ -278,6 +278,7 @@ impl Fixture {
             max_fee_per_gas: GAS_PRICE,
             gas_limit: 10_000_000,
             to,
+            value,
             input: input.into(),
             ..Default::default()
         };

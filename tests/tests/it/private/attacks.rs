@@ -16,11 +16,11 @@ use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     Agreement, DeviceMessage, IGovernance,
     IMeasurements::{self as abi, MeasurementTerms, Outcome, Progress, Stage},
-    IPrivateStreams, IThings, JoinMember, digest,
+    IPrivateStreams, IThings, digest,
 };
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{AccountClient, Mosquitto, gateway_key, wait_until},
+    gateway::{AccountClient, Mosquitto, wait_until},
     harness::{DEV_CHAIN_ID, Fees, dev_account, parse_quantity, sign},
 };
 use rustix::process::{Pid, Signal, kill_process};
@@ -123,6 +123,13 @@ impl Trip<'_> {
     async fn agree(&self) -> eyre::Result<Address> {
         let escrow = self.offer(self.terms.clone()).await?;
         self.supplier.run(&format!("agreement accept {escrow} --yes")).await?;
+        self.customer.catch_up_with(self.supplier).await?;
+        let measurement = self.customer.view(escrow, &Agreement::measurementCall {}).await?;
+        let progress = self.customer.view(THINGS_ADDRESS, &abi::progressOfCall { measurement }).await?;
+        if progress.needsConfirmation {
+            let confirm = abi::confirmMeasurementCall { measurement };
+            self.customer.send(THINGS_ADDRESS, &confirm, U256::from(progress.rulingDeposit)).await?;
+        }
         self.customer.send(escrow, &Agreement::fundCall {}, U256::from(PRICE + FEE)).await.map(|_| escrow)
     }
 
@@ -215,15 +222,7 @@ async fn run_flood(root: &Path, _: &Steps) -> eyre::Result<()> {
     const PER_BLOCK: u64 = 20;
     let sources = ["tracker"; 2].map(Source::thing);
     let (cluster, market) = start(root, &sources).await?;
-    let (Market { north, south, .. }, gateway) = (&market, gateway_key(0));
-    let consent = digest(&JoinMember { member: north.name.into() }, north.rpc.signing_domain().await?);
-    let add = IGovernance::addAccountCall {
-        account: gateway.address(),
-        consent: gateway.sign_hash_sync(&consent)?.as_bytes().into(),
-    };
-    let mut admin = AccountClient::new(north.rpc.url(), cluster.signer(north.index)?).await?;
-    admin.call(GOVERNANCE_ADDRESS, &add, U256::ZERO).await?;
-
+    let Market { north, south, .. } = &market;
     let key = cluster.signer(south.index)?;
     let first: u64 =
         parse_quantity(&south.rpc.call("eth_getTransactionCount", json!([key.address(), "latest"])).await?)?.to();
@@ -368,10 +367,14 @@ async fn mislead(market: &Market, source: &Source) -> eyre::Result<()> {
         let error = north.rejection(&abi::createMeasurementCall { terms }).await.unwrap_or_default();
         ensure!(error.contains("three different members"), "{error}");
     }
+    let gateways = vec![north.address(), market.south.address()];
+    things(north, &IThings::assignGatewaysCall { thing: valid.terms.thing, gateways }).await?;
+    let escrow = valid.offer(terms()).await?;
+    north.fails(&format!("agreement accept {escrow} --yes"), "--without-guarantee").await?;
     let mut other = public_key().to_vec();
     other[0] ^= 1;
     let escrow = valid.offer(MeasurementTerms { key: other.into(), ..terms() }).await?;
-    north.fails(&format!("agreement accept {escrow} --yes"), "--device-key").await.map(drop)
+    north.fails(&format!("agreement accept {escrow} --yes --without-guarantee"), "--device-key").await.map(drop)
 }
 
 /// The whole backlog arrives several blocks after a halt that is much longer than the grace period.

@@ -22,7 +22,7 @@ use network::{Member, now};
 use parking_lot::Mutex;
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{GatewayProcess, Mosquitto, gateway_key},
+    gateway::{GatewayProcess, Mosquitto, gateway_key, write_gateway},
 };
 use spy::Spy;
 use std::{
@@ -265,12 +265,17 @@ async fn add_again(scene: &Scene) -> eyre::Result<()> {
     let Scene { north, north_source: fleet, broker, .. } = scene;
     let again = fleet.register(north, broker, "--private --reader retailer --property readings").await?;
     ensure!(again.stream == scene.north_fleet.stream, "the command has registered a second stream");
+    // The first four gateways belong to the carriers.
+    write_gateway(&scene.root.join("outsider"), 4, "")?;
     let mistakes = [
         (String::new(), "this ID belongs to a private stream"),
         (format!("--private --rpc {}", scene.south.rpc.url()), "this node belongs to south"),
         (format!("--private --rpc {}", north.anonymous.url()), "--rpc.keys"),
         (format!("--private --rpc {}", north.rpc.url().replace("127.0.0.1", "0.0.0.0")), "plain HTTP"),
-        ("--private --key node0/gateway.json --password node0/gateway.password".to_owned(), "must act for a member"),
+        (
+            "--private --key outsider/gateway.json --password outsider/gateway.password".to_owned(),
+            "must act for a member",
+        ),
         ("--private --reader east".to_owned(), "expected one of north, south"),
     ];
     for (flags, error) in mistakes {

@@ -1,13 +1,18 @@
 //! Four members with one validator each, a broker, and the commands with which the members operate them.
 use alloy_primitives::{Address, U256};
+use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{ContextCompat, ensure};
-use pervade_chainspec::{ProtocolVersion, params::THINGS_ADDRESS};
+use pervade_chainspec::{
+    ProtocolVersion,
+    params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS},
+};
 use pervade_cli::testnet::{API_KEYS_FILE, GENESIS_FILE, member_keystore};
+use pervade_contracts::{IGovernance, JoinMember, digest};
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{AccountClient, GATEWAY_ARGUMENTS, wait_until, write_gateway},
+    gateway::{AccountClient, GATEWAY_ARGUMENTS, gateway_key, wait_until, write_gateway},
     harness::{Rpc, dev_account, pervade_binary},
 };
 use serde_json::{Value, json};
@@ -199,6 +204,17 @@ pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalClust
     cluster.node(0).wait_for_height(2, COMMAND_MAX).await?;
     let member = |index| Member::new(root, &cluster, index);
     let members = [member(0)?, member(1)?, member(2)?, member(3)?];
+    // Each carrier owns the gateway in its node, and a separate one.
+    for (number, index) in (0..).zip([0, 1, 0, 1]) {
+        let (gateway, member): (_, &Member) = (gateway_key(number), &members[index]);
+        let consent = digest(&JoinMember { member: member.name.into() }, member.rpc.signing_domain().await?);
+        let consent = gateway.sign_hash_sync(&consent)?.as_bytes().into();
+        let add = IGovernance::addAccountCall { account: gateway.address(), consent };
+        AccountClient::new(member.rpc.url(), cluster.signer(index)?)
+            .await?
+            .call(GOVERNANCE_ADDRESS, &add, U256::ZERO)
+            .await?;
+    }
     Ok((cluster, members))
 }
 

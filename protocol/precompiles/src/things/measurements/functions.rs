@@ -1,5 +1,6 @@
 //! The functions of `IMeasurements`.
 use super::{
+    confirmation,
     record::{Measurement, Role},
     terms,
     totals::{self, Metering},
@@ -7,13 +8,9 @@ use super::{
 use crate::{
     Access, Frame,
     error::{no_value, not_authorized},
-    things::{
-        Result, counts,
-        entry::Thing,
-        private::{Holder, StreamRecord, rule},
-    },
+    things::{Result, counts, entry::Thing, private::rule},
 };
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::Bytes;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
@@ -23,10 +20,11 @@ use pervade_contracts::{
 
 /// Executes a function of `IMeasurements`, or else of `ITotals`.
 pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
-    use Access::{View, Write};
+    use Access::{Payable, View, Write};
     match selector {
         abi::createMeasurementCall::SELECTOR => frame.dispatch(Write, create),
         abi::approveMeasurementCall::SELECTOR => frame.dispatch(Write, approve),
+        abi::confirmMeasurementCall::SELECTOR => frame.dispatch(Payable, confirmation::confirm),
         abi::cancelMeasurementCall::SELECTOR => frame.dispatch(Write, cancel),
         abi::submitStatementCall::SELECTOR => frame.dispatch(Write, submit_statement),
         abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
@@ -43,7 +41,7 @@ pub(in crate::things) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Resul
 
 fn create(frame: &mut Frame<'_>, call: abi::createMeasurementCall) -> Result<u64> {
     let members = terms::check(frame, &call.terms)?;
-    Measurement::create(frame, call.terms, members)
+    Measurement::create(frame, call.terms, members, 0)
 }
 
 fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<abi::approveMeasurementReturn> {
@@ -86,6 +84,9 @@ fn cancel(frame: &mut Frame<'_>, call: abi::cancelMeasurementCall) -> Result<abi
 
 fn submit_statement(frame: &mut Frame<'_>, call: abi::submitStatementCall) -> Result<abi::submitStatementReturn> {
     let mut measurement = Measurement::load(frame, call.measurement)?;
+    if measurement.pay_late_arbiter(frame)? {
+        return Ok(abi::submitStatementReturn {});
+    }
     totals::require(!measurement.terms.is_total(), TotalFault::Kind)?;
     let role = measurement.stating_role(frame)?;
     // A contract computes with both parties' statements, so an absurd one must not be able to make it revert.
@@ -132,18 +133,7 @@ pub fn progress(frame: &mut Frame<'_>, id: u64) -> Result<Progress> {
         supplier: participant(Role::Supplier)?,
         customer: participant(Role::Customer)?,
         arbiter: participant(Role::Arbiter)?,
+        needsConfirmation: measurement.needs_confirmation,
+        rulingDeposit: measurement.deposit,
     })
-}
-
-/// Returns the approved measurements of a private stream that are neither final nor canceled.
-///
-/// # Errors
-/// Returns an error if the stream does not exist or the state cannot be read.
-pub fn open_measurements(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<u64>> {
-    let holds = StreamRecord::load(frame, stream)?.holds(frame)?;
-    let ids = holds.into_iter().filter_map(|hold| match hold.holder {
-        Holder::Measurement { id, .. } => Some(id),
-        Holder::Trigger(_) => None,
-    });
-    Ok(ids.collect())
 }

@@ -6,9 +6,10 @@
 //! private batch ───► tally on each node (Assessor) ──► statements, or arbiter ───┴──► outcome
 //! ```
 //!
-//! Nothing here reads a balance, quota, permission or grant, and nothing calls a contract. A public message is accepted
-//! only together with its effect on the tally, at its sender's expense.
+//! A running measurement reads no balance, quota, permission or grant, and calls no contract. A public message is
+//! accepted only together with its effect on the tally, at its sender's expense.
 mod assessor;
+mod confirmation;
 mod functions;
 mod record;
 mod risk;
@@ -17,8 +18,9 @@ mod terms;
 mod totals;
 
 pub use assessor::Assessor;
+pub use confirmation::confirmed;
 pub(super) use functions::call;
-pub use functions::{open_measurements, progress};
+pub use functions::progress;
 pub(super) use record::{Measurement, check_deadline};
 pub use risk::{Risk, count, risk};
 pub(super) use tally::Report;

@@ -2,17 +2,18 @@
 //!
 //! ```text
 //! Measurement at keccak256(id . 39):
-//!   +0 hash of the blob with the creator and the terms, +1 stage and times, +2 members
+//!   +0 hash of the blob with the creator and the terms, +1 stage and times, +2 members and deposit
 //!   +3 to +5 the statements of the supplier, the customer and the arbiter, +6 onward the tally of a public device
 //! ```
 use super::{
+    confirmation,
     tally::{Cells, Report, Tally},
     totals::Metering,
 };
 use crate::{
     Frame, PrecompileError,
     error::{check_limit, not_authorized},
-    slots::{offset, word},
+    slots::{Field, offset, word},
     things::{
         MEASUREMENT_COUNT, MEASUREMENTS, Result, custom,
         entry::{EntryKind, MEASURED_BY, Thing},
@@ -42,6 +43,8 @@ const STATEMENTS: u64 = 3;
 const TALLY: u64 = 6;
 const HEAD_BITS: [usize; 5] = [8, 40, 40, 40, 64];
 const MEMBER_BITS: [usize; 3] = [32; 3];
+const NEEDS_CONFIRMATION: Field = Field::new(96, 1);
+const DEPOSIT: Field = Field::new(128, 128);
 const STATEMENT_BITS: [usize; 4] = [1, 64, 64, 64];
 
 /// The part that a member has in a measurement.
@@ -52,7 +55,7 @@ pub(super) enum Role {
     Arbiter,
 }
 
-/// A measurement. Only [`Self::enter`] and its timer change it.
+/// A measurement. Only [`Self::enter`] changes its stage.
 pub(in crate::things) struct Measurement {
     pub(super) id: u64,
     pub(super) creator: Address,
@@ -62,6 +65,9 @@ pub(in crate::things) struct Measurement {
     pub(super) timer: u64,
     pub(super) closed_at: u64,
     pub(super) last_batch: u64,
+    pub(super) needs_confirmation: bool,
+    /// The wei for the arbiter's gas, until they are paid out.
+    pub(super) deposit: u128,
     /// The uptime at which the stage times out.
     deadline: u64,
     members: [u32; 3],
@@ -85,6 +91,11 @@ impl Row for Listed {
     fn from_words([id, _]: [U256; 2]) -> Self {
         Self(id.saturating_to())
     }
+}
+
+fn members_word(members: [u32; 3], needs_confirmation: bool, deposit: u128) -> U256 {
+    let word = NEEDS_CONFIRMATION.set_u64(pack(MEMBER_BITS, members.map(u64::from)), u64::from(needs_confirmation));
+    DEPOSIT.set(word, U256::from(deposit))
 }
 
 fn table_of(thing: &Thing) -> Table<Listed> {
@@ -131,7 +142,12 @@ impl Cells for StoredCells<'_, '_> {
 
 impl Measurement {
     /// Stores a proposed measurement of the caller, and returns its ID.
-    pub(super) fn create(frame: &mut Frame<'_>, terms: MeasurementTerms, members: [u32; 3]) -> Result<u64> {
+    pub(super) fn create(
+        frame: &mut Frame<'_>,
+        terms: MeasurementTerms,
+        members: [u32; 3],
+        meters: usize,
+    ) -> Result<u64> {
         let id = frame.load(THINGS_ADDRESS, MEASUREMENT_COUNT)?.saturating_add(U256::ONE);
         frame.store(THINGS_ADDRESS, MEASUREMENT_COUNT, id)?;
         let slot = frame.mapping_of(MEASUREMENTS, id)?;
@@ -139,7 +155,10 @@ impl Measurement {
             MeasurementCreated { measurement: id.saturating_to(), thing: terms.thing, creator: frame.call().caller };
         let hash = frame.keep_content((event.creator, terms).abi_encode_params())?;
         frame.store(THINGS_ADDRESS, slot, word(hash))?;
-        frame.store(THINGS_ADDRESS, offset(slot, MEMBERS), pack(MEMBER_BITS, members.map(u64::from)))?;
+        if members != [0; 3] {
+            let deposit = confirmation::deposit(frame, meters)?;
+            frame.store(THINGS_ADDRESS, offset(slot, MEMBERS), members_word(members, true, deposit))?;
+        }
         frame.emit(THINGS_ADDRESS, &event).map(|()| event.measurement)
     }
 
@@ -157,8 +176,29 @@ impl Measurement {
         let head = frame.load(THINGS_ADDRESS, offset(slot, HEAD))?;
         let [_, timer, deadline, closed_at, last_batch] = unpack(HEAD_BITS, head);
         let stage = Stage::try_from(head.byte(0)).map_err(PrecompileError::internal)?;
-        let members = unpack(MEMBER_BITS, frame.load(THINGS_ADDRESS, offset(slot, MEMBERS))?).map(narrow);
-        Ok(Self { id, creator, terms, stage, timer, closed_at, last_batch, deadline, members, slot, metering: None })
+        let packed = frame.load(THINGS_ADDRESS, offset(slot, MEMBERS))?;
+        let members = unpack(MEMBER_BITS, packed).map(narrow);
+        let (needs_confirmation, deposit) = (NEEDS_CONFIRMATION.is_set(packed), DEPOSIT.get(packed).saturating_to());
+        Ok(Self {
+            id,
+            creator,
+            terms,
+            stage,
+            timer,
+            closed_at,
+            last_batch,
+            needs_confirmation,
+            deposit,
+            deadline,
+            members,
+            slot,
+            metering: None,
+        })
+    }
+
+    pub(super) fn save_members(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let packed = members_word(self.members, self.needs_confirmation, self.deposit);
+        frame.store(THINGS_ADDRESS, offset(self.slot, MEMBERS), packed)
     }
 
     /// Loads the measurements that count the messages of a public thing.
@@ -253,6 +293,10 @@ impl Measurement {
     /// Stores a statement, which is a word other than zero, and moves on if it decides the outcome or is contested.
     pub(super) fn state(&mut self, frame: &mut Frame<'_>, role: Role, statement: U256) -> Result<()> {
         frame.store(THINGS_ADDRESS, self.statement_slot(role), statement)?;
+        if role == Role::Arbiter {
+            let caller = frame.call().caller;
+            self.pay_deposit(frame, caller)?;
+        }
         let other = if role == Role::Supplier { Role::Customer } else { Role::Supplier };
         let other = frame.load(THINGS_ADDRESS, self.statement_slot(other))?;
         if role == Role::Arbiter || other == statement {
@@ -266,7 +310,11 @@ impl Measurement {
 
     /// Moves to a later stage. This also runs while a block is planned, so it emits no logs.
     pub(super) fn enter(&mut self, frame: &mut Frame<'_>, stage: Stage) -> Result<()> {
+        let was_in_arbitration = self.is_in_arbitration();
         let before = std::mem::replace(&mut self.stage, stage);
+        if self.is_over() && !was_in_arbitration {
+            self.pay_deposit(frame, self.terms.customer)?;
+        }
         if before == Stage::Grace {
             self.closed_at = frame.call().block_timestamp;
         }
@@ -350,6 +398,7 @@ pub(in crate::things) fn check_deadline(frame: &mut Frame<'_>, id: u64) -> Resul
         return Ok(());
     }
     let next = match measurement.stage {
+        Stage::Measuring if measurement.needs_confirmation => Stage::Canceled,
         Stage::Measuring => Stage::Grace,
         _ if !clock.has_passed(measurement.deadline) => {
             return measurement.save(frame, clock.earliest_time(measurement.deadline));

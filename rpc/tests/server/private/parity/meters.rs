@@ -131,10 +131,14 @@ impl Community {
             Metered::Billing { billingUnit: U96::from(10u64.pow(16)), divisor: U96::from(100), ..Default::default() };
         let code = hex::decode(code.trim()).unwrap();
         let code = [code, (terms, Agreement::Payment::default(), billing).abi_encode_params()].concat();
-        let receipt = fixture.transact(&reader_key(), TxKind::Create, code).await;
+        let receipt = fixture.transact(&reader_key(), TxKind::Create, U256::ZERO, code).await;
         let contract = receipt["contractAddress"].as_str().unwrap().parse().unwrap();
         fixture.send(&IMeasurements::approveMeasurementCall { measurement: path as u64 + 1 }).await;
         fixture.send_as(&signer(), contract, &Agreement::acceptCall {}).await;
+        if path == 1 {
+            let confirm = IMeasurements::confirmMeasurementCall { measurement: 2 }.abi_encode();
+            fixture.transact(&reader_key(), TxKind::Call(THINGS_ADDRESS), U256::from(u64::MAX), confirm).await;
+        }
         fixture.send_as(&reader_key(), contract, &Agreement::fundCall {}).await;
         contract
     }

@@ -34,6 +34,10 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     let private = MeasurementTerms { thing: stream, device: word(1), ..public.clone() };
     invalid_terms(chain, &private);
     let stated = [(); 3].map(|()| start(chain, &private));
+    chain.send(OWNER, confirmMeasurementCall { measurement: stated[0] }).gives("NotAuthorized");
+    for measurement in stated {
+        chain.send(OTHER, confirmMeasurementCall { measurement }).value(ETHER);
+    }
     chain.send(OWNER, IThings::retireCall { thing: stream }).gives("UnderMeasurement");
     trip(chain, &public);
     statements(chain, stated);

@@ -1,7 +1,7 @@
 //! Totals of a public and a private meter, with each invalid term and each limit.
 use super::*;
 use pervade_contracts::{
-    IMeasurements::{approveMeasurementCall, outcomeOfCall},
+    IMeasurements::{approveMeasurementCall, confirmMeasurementCall, outcomeOfCall},
     ISemantics::{Format, ValueKind, defineModelCall},
     ITotals::{self as totals, Exchange, Meter, Quality, Register, Tariff, Total, TotalTerms},
 };
@@ -50,6 +50,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
         chain.send(OWNER, approveMeasurementCall { measurement });
         measurement
     });
+    chain.send(OTHER, confirmMeasurementCall { measurement: stated }).value(ETHER);
     // These have a rollover, a spike, a gap across a boundary, an exchange, and nothing at the end.
     for (second, value) in [(80, 20), (0, 980), (20, 990), (40, 999), (60, 10), (70, 700), (250, 15), (120, 50)] {
         let payload = format!(r#"{{"ts":{},"n":{value}}}"#, start + second);

@@ -72,7 +72,7 @@ fn load_own(frame: &mut Frame<'_>, id: u64) -> Result<Measurement> {
 fn create(frame: &mut Frame<'_>, call: abi::createTotalCall) -> Result<u64> {
     let metering = Metering::new(frame, call.terms.clone(), Vec::new())?;
     let members = metering.check(frame)?;
-    let measurement = Measurement::create(frame, metering.common_terms(), members)?;
+    let measurement = Measurement::create(frame, metering.common_terms(), members, metering.meters.len())?;
     metering.save(frame, measurement)?;
     frame.emit(THINGS_ADDRESS, &abi::TotalCreated { measurement, terms: call.terms })?;
     Ok(measurement)
@@ -90,6 +90,9 @@ fn declare_exchange(frame: &mut Frame<'_>, call: abi::declareExchangeCall) -> Re
 
 fn submit_totals(frame: &mut Frame<'_>, call: abi::submitTotalsCall) -> Result<abi::submitTotalsReturn> {
     let mut measurement = load(frame, call.measurement)?;
+    if measurement.pay_late_arbiter(frame)? {
+        return Ok(abi::submitTotalsReturn {});
+    }
     let role = measurement.stating_role(frame)?;
     let meters = Metering::load(frame, measurement.id)?.meters.len();
     terms::require(call.totals.len() == meters, MeasurementFault::Statement)?;

@@ -26,6 +26,10 @@ enum Safeguard {
     Sequences,
     /// Without it, the thing lists no measurement while its key is being replaced.
     Lock,
+    /// Without it, a measurement runs although its customer has not confirmed it.
+    Confirmation,
+    /// Without it, a measurement has no deposit for the arbiter's gas.
+    Deposit,
 }
 
 /// A funded trip that each game starts from, with everything that the tracker can sign on it.
@@ -90,6 +94,8 @@ struct Game<'a> {
     submitted: Option<usize>,
     /// The batches that a hostile supplier keeps from the customer, and those that it also keeps from the arbiter.
     withheld: [BTreeSet<u64>; 2],
+    /// The further measurements that a hostile supplier has started.
+    decoys: Vec<u64>,
 }
 
 impl Game<'_> {
@@ -128,8 +134,47 @@ impl Game<'_> {
                 }
                 Ok(())
             }
+            4 if hostile == SUPPLIER && trip.visibility == Private && self.decoys.len() < 2 => self.add_decoy(),
             _ => moves::call_any(trip, random, hostile),
         };
+    }
+
+    /// Starts a measurement that names the honest customer or an accomplice.
+    fn add_decoy(&mut self) -> Result<(), Failure> {
+        let (trip, customer) = (&mut self.world.trip, if self.random.random() { CUSTOMER } else { ACCOMPLICE });
+        let terms = MeasurementTerms { customer, ..trip.terms.clone() };
+        let measurement = send(&mut trip.harness, SUPPLIER, &abi::createMeasurementCall { terms })?;
+        trip.things(SUPPLIER, &abi::approveMeasurementCall { measurement })?;
+        self.decoys.push(measurement);
+        let removed: U256 = match self.without {
+            Some(Safeguard::Confirmation) => U256::ONE << 96,
+            Some(Safeguard::Deposit) => U256::MAX << 128,
+            _ => U256::ZERO,
+        };
+        let entry = (B256::from(U256::from(measurement)), 39);
+        let members = overwrite(trip, entry, 2, U256::ZERO);
+        overwrite(trip, entry, 2, members & !removed);
+        trip.confirm(SUPPLIER, measurement).or_else(|_| trip.confirm(ACCOMPLICE, measurement))
+    }
+
+    /// Returns the account whose node has to work on a decoy without consent or pay. Enough of them would exhaust it.
+    fn victim_of_decoys(&mut self) -> Option<Address> {
+        let trip = &mut self.world.trip;
+        for &measurement in &self.decoys {
+            let state = |exposed| abi::submitStatementCall { measurement, ..statement(exposed) };
+            if trip.things(CUSTOMER, &state(0)).is_ok() {
+                return Some(CUSTOMER);
+            }
+            let _ = (trip.things(SUPPLIER, &state(0)), trip.things(ACCOMPLICE, &state(SLOT)));
+            let is_due = matches!(trip.progress_of(measurement).stage, Stage::Collecting | Stage::Ruling);
+            if self.random.random() {
+                let _ = trip.things(SUPPLIER, &abi::cancelMeasurementCall { measurement });
+            }
+            if is_due && !trip.is_ruling_paid(&state(0)) {
+                return Some(ARBITER);
+            }
+        }
+        None
     }
 
     /// Returns the number of readings that the tracker has taken.
@@ -217,7 +262,7 @@ fn owed(warm: &[u64], arrival: Option<u64>) -> u64 {
 /// The worlds by whether they are public, whether they have a destination, and their hostile party.
 type Worlds = BTreeMap<(bool, bool, Address), World>;
 
-/// Plays a game, and returns the honest party if it has received less than it is owed, including its deposit.
+/// Plays a game, and returns the honest party if it has received less than it is owed, or the victim of a decoy.
 fn play(worlds: &mut Worlds, without: Option<Safeguard>, seed: u64) -> Option<Address> {
     let mut random = StdRng::seed_from_u64(seed);
     let (hostile, honest) = if random.random() { (SUPPLIER, CUSTOMER) } else { (CUSTOMER, SUPPLIER) };
@@ -240,16 +285,19 @@ fn play(worlds: &mut Worlds, without: Option<Safeguard>, seed: u64) -> Option<Ad
     };
     let messages = (0..READINGS).map(reading).collect();
     let submitted = (hostile == CUSTOMER || random.random()).then_some(0);
-    let mut game = Game { world, without, random, hostile, messages, submitted, withheld: Default::default() };
+    let mut game =
+        Game { world, without, random, hostile, messages, submitted, withheld: Default::default(), decoys: Vec::new() };
     game.run();
     (0..4).for_each(|_| game.attack());
     let (trip, owed) = (&mut game.world.trip, owed(&warm, arrival));
     let [_, received, _] = [hostile, honest, ARBITER].map(|account| trip.withdraw(account));
     assert_eq!(trip.harness.balance(trip.escrow), U256::ZERO, "funds stay locked");
-    (received < FEE + if honest == SUPPLIER { owed } else { PRICE - owed }).then_some(honest)
+    (received < FEE + if honest == SUPPLIER { owed } else { PRICE - owed })
+        .then_some(honest)
+        .or_else(|| game.victim_of_decoys())
 }
 
-fn seeds() -> Range<u64> {
+pub(super) fn seeds() -> Range<u64> {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     number("SEED", 0)..number("SEED", 0) + number("GAMES", 1_000)
 }
@@ -271,8 +319,8 @@ fn the_honest_party_never_gets_less_than_it_is_owed() {
 fn the_adversary_wins_without_any_one_safeguard() {
     use Safeguard::*;
     let of_supplier = [Uptime, HonestProposer, Arbiter].map(|safeguard| (safeguard, SUPPLIER));
-    let of_customer = [Arbiter, PinnedKey, Sequences, Lock].map(|safeguard| (safeguard, CUSTOMER));
-    for (safeguard, victim) in of_supplier.into_iter().chain(of_customer) {
+    let of_customer = [Arbiter, PinnedKey, Sequences, Lock, Confirmation].map(|safeguard| (safeguard, CUSTOMER));
+    for (safeguard, victim) in of_supplier.into_iter().chain(of_customer).chain([(Deposit, ARBITER)]) {
         let mut worlds = Worlds::new();
         let seed = (0..1_000).find(|seed| play(&mut worlds, Some(safeguard), *seed) == Some(victim));
         println!(

@@ -1,6 +1,7 @@
 //! Tests of `ColdChain.sol` on the real precompiles, with four validators and a tracker whose key is pinned.
 mod adversary;
 mod attacks;
+mod deposit;
 mod escrow;
 mod limits;
 pub(crate) mod metering;
@@ -11,7 +12,7 @@ use alloy_primitives::{Address, B256, I256, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
     MemberConfig, PervadeConfig, ValidatorConfig,
-    params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
+    params::{GOVERNANCE_ADDRESS, INITIAL_BASE_FEE, SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::{
     Agreement::{self, Payment},
@@ -27,6 +28,8 @@ use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, START, forwarder};
 use pervade_precompiles::things::{self, measurements::Assessor};
 
 const ARBITER: Address = Address::repeat_byte(0xa4);
+/// The admin of a fourth member, which does what a hostile supplier wants.
+const ACCOMPLICE: Address = Address::repeat_byte(0xa5);
 const SLOTS: u64 = 6;
 const SLOT: u64 = 20;
 const BEGIN: u64 = START + SLOT;
@@ -78,12 +81,13 @@ impl Trip {
         let validators =
             (0..4).map(|index| ValidatorConfig { account: validator(index), public_key: tracker.key(), power: 1 });
         let mut chain = PervadeConfig::new(validators.collect(), 200_000_000);
-        let members = [("carrier", SUPPLIER), ("retailer", CUSTOMER), ("auditor", ARBITER)];
+        let members = [("carrier", SUPPLIER), ("retailer", CUSTOMER), ("auditor", ARBITER), ("accomplice", ACCOMPLICE)];
         chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
         chain.protocol_version = ProtocolVersion::V2;
         configure(&mut chain);
         let code = forwarder(THINGS_ADDRESS, 0xf1);
-        let mut harness = Harness::with_code(chain, &[SUPPLIER, CUSTOMER, ARBITER, RELAYER], &[(CONTRACT, &code)]);
+        let mut harness =
+            Harness::with_code(chain, &[SUPPLIER, CUSTOMER, ARBITER, ACCOMPLICE, RELAYER], &[(CONTRACT, &code)]);
         let property = |iri: &str, kind, exponent| ISemantics::Property {
             property: keccak256(iri),
             iri: iri.into(),
@@ -137,6 +141,20 @@ impl Trip {
     fn accept(&mut self) {
         self.things(SUPPLIER, &abi::approveMeasurementCall { measurement: 1 }).unwrap();
         self.pay(SUPPLIER, FEE, &Agreement::acceptCall {}).unwrap();
+        if self.visibility == Private {
+            self.confirm(CUSTOMER, 1).unwrap();
+        }
+    }
+
+    fn confirm(&mut self, from: Address, measurement: u64) -> Result<(), Failure> {
+        let wei = U256::from(self.progress_of(measurement).rulingDeposit);
+        self.harness.send(from, THINGS_ADDRESS, wei, &abi::confirmMeasurementCall { measurement }).map(drop)
+    }
+
+    /// Sends a statement of the arbiter, and returns whether it is paid for the gas at twice the first base fee.
+    fn is_ruling_paid(&mut self, call: &impl SolCall) -> bool {
+        let (before, _) = (self.harness.balance(ARBITER), self.things(ARBITER, call));
+        self.harness.balance(ARBITER) >= before + U256::from(2 * INITIAL_BASE_FEE * self.harness.gas_used)
     }
 
     /// Returns the trip once the customer has deployed and funded its agreement.
@@ -160,7 +178,11 @@ impl Trip {
     }
 
     fn progress(&mut self) -> Progress {
-        self.harness.as_protocol(THINGS_ADDRESS, |frame| things::measurements::progress(frame, 1)).unwrap()
+        self.progress_of(1)
+    }
+
+    fn progress_of(&mut self, measurement: u64) -> Progress {
+        self.harness.as_protocol(THINGS_ADDRESS, |frame| things::measurements::progress(frame, measurement)).unwrap()
     }
 
     /// Ends the current block, and starts one of `proposer` after some seconds.

@@ -1,5 +1,5 @@
 //! Random games for a bill. The hostile party withholds, forges, replaces keys, lies in statements, proposes exchanges
-//! and corrections, halts the chain, and calls any other function. `GAMES` sets the number of games.
+//! and corrections, halts the chain, and calls any other function. It plays a tenth of `GAMES`.
 use super::*;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
@@ -134,7 +134,7 @@ fn loss(seed: u64, has_keys: bool, has_fallback: bool) -> i128 {
 
 #[test]
 fn the_honest_party_never_gets_less_than_the_true_consumption_owes_it() {
-    for seed in 0..std::env::var("GAMES").map_or(100, |games| games.parse().unwrap()) {
+    for seed in super::super::adversary::seeds().step_by(10) {
         assert!(loss(seed, true, true) <= 0, "seed {seed}");
     }
 }

@@ -240,3 +240,11 @@ fn version_1_rejects_a_counter_like_any_unknown_kind() {
         .map(|call| (harness.send(SUPPLIER, SEMANTICS_ADDRESS, U256::ZERO, &call).unwrap_err(), harness.gas_used));
     assert_eq!(counter, unknown);
 }
+
+#[test]
+fn the_deposit_pays_for_the_largest_ruling() {
+    let mut community = Community::new(Private, 250).funded(short_tariff(Default::default()));
+    community.run_to(Stage::Ruling);
+    let totals = vec![Total { amount: -1, quality: Quality::Doubtful }; 250];
+    assert!(community.trip.is_ruling_paid(&ITotals::submitTotalsCall { measurement: 1, totals }));
+}

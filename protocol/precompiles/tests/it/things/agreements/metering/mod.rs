@@ -173,6 +173,10 @@ impl Community {
 
     fn fund(&mut self) {
         self.accept();
+        if self.trip.visibility == Private {
+            self.trip.confirm(CUSTOMER, self.measurement).unwrap();
+            self.gas += self.trip.harness.gas_used;
+        }
         self.trip.pay(CUSTOMER, DEPOSIT + FEE, &Agreement::fundCall {}).unwrap();
         self.gas += self.trip.harness.gas_used;
     }
