@@ -55,6 +55,25 @@ impl Tables {
         }
     }
 
+    /// Inserts or deletes the index rows of an entry. They follow from the entry, so the log omits them.
+    pub(super) fn index(&mut self, entry: &JournaledMessage, exists: bool) -> Result<(), JournalError> {
+        let value = exists.then_some([].as_slice());
+        index_rows(entry).try_for_each(|(Table(table), key)| self.apply(Change { table, key: &key, value }).map(drop))
+    }
+
+    /// Applies a change from the log, together with the index rows that it implies.
+    pub(super) fn replay(&mut self, change: Change<'_>) -> Result<(), JournalError> {
+        if change.table == Table::MESSAGES.0 {
+            let number = change.key.try_into().map(u64::from_be_bytes).map_err(|_| JournalError::Corrupt("log"))?;
+            let stored = self.by_name.get(change.table).map_or(Ok(None), |table| table.get(change.key))?;
+            if let Some(encoded) = change.value.or(stored.as_deref()) {
+                let entry = JournaledMessage::decode(number, encoded)?;
+                self.index(&entry, change.value.is_some())?;
+            }
+        }
+        self.apply(change).map(drop)
+    }
+
     /// Returns the memory of the changes since the checkpoint.
     pub(super) fn changed_bytes(&self) -> usize {
         self.by_name.values().map(|table| table.bytes).sum()
@@ -64,8 +83,10 @@ impl Tables {
     pub(super) fn checkpoint(self) -> Result<Database, JournalError> {
         let Self { by_name, database } = self;
         // This ends the snapshot, which would keep freed pages from being reused.
-        let differences: Vec<(String, Difference)> =
+        let mut differences: Vec<(String, Difference)> =
             by_name.into_iter().map(|(name, table)| (name, table.difference)).collect();
+        // A replay needs an entry to find its index rows, so those are deleted before it.
+        differences.sort_by_key(|(name, _)| name == Table::MESSAGES.0);
         // Deletions come first, because they make room on a full disk.
         let deletions = differences.iter().flat_map(|(name, one)| {
             one.hidden.iter().map(move |(start, end)| (name, start.as_slice(), Edit::DeleteUntil(end.as_deref())))

@@ -159,7 +159,7 @@ impl<'a> Transaction<'a> {
         let Some(encoded) = self.get(Table::MESSAGES, &number.to_be_bytes())? else { return Ok(None) };
         let (entry, bytes) = (self.decode(number, &encoded)?, charged_bytes(&encoded));
         self.delete(Table::MESSAGES, &number.to_be_bytes())?;
-        index_rows(&entry).try_for_each(|(table, key)| self.delete(table, &key))?;
+        self.tables.index(&entry, false)?;
         self.count_entry(entry.origin(), -1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         *backlog = Backlog { entries: backlog.entries.saturating_sub(1), bytes: backlog.bytes.saturating_sub(bytes) };
@@ -183,7 +183,7 @@ impl<'a> Transaction<'a> {
     pub(super) fn insert(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
         let encoded = entry.encode();
         self.put(Table::MESSAGES, &entry.number.to_be_bytes(), &encoded)?;
-        index_rows(entry).try_for_each(|(table, key)| self.put(table, &key, &[]))?;
+        self.tables.index(entry, true)?;
         self.count_entry(entry.origin(), 1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         backlog.entries = backlog.entries.saturating_add(1);

@@ -257,7 +257,7 @@ impl Writer {
         let (mut tables, salt) = Tables::open(self.medium.open()?)?;
         self.log.replay(&self.medium.read_log()?, salt, |mut changes| {
             while !changes.is_empty() {
-                tables.apply(Change::decode(&mut changes)?)?;
+                tables.replay(Change::decode(&mut changes)?)?;
             }
             Ok(())
         })?;

@@ -131,3 +131,29 @@ async fn converts_version_1_wherever_that_is_interrupted() {
         }
     }
 }
+
+#[tokio::test]
+async fn indexes_follow_their_entries_wherever_a_checkpoint_is_interrupted() {
+    for operations in (0..).step_by(5) {
+        let (disk, acknowledged) = (CrashingDisk::new(operations.into()), Arc::<AtomicU64>::default());
+        let journal = disk.restart(None);
+        journal.commit((1..=100).map(|index| numbered(index, &acknowledged)).collect()).await;
+        journal.checkpoint().await;
+        journal.commit((101..=140).map(|index| numbered(index, &acknowledged)).collect()).await;
+        journal.remove((1..=140).step_by(2).collect()).await.unwrap();
+        journal.commit(vec![numbered(141, &acknowledged)]).await;
+        let entries = journal.all().await;
+        disk.fail_in(Some(operations));
+        journal.checkpoint().await;
+        let is_undisturbed = disk.0.0.lock().fails_in.is_some();
+        let read = |transaction: &mut Transaction<'_>| {
+            Ok((transaction.of_source(EntryKind::Unsigned, B256::ZERO, ALL)?, transaction.of_thing(B256::ZERO, ALL)?))
+        };
+        let (of_source, of_thing) = disk.restart(Some(journal)).transact(read).await.unwrap();
+        assert!(entries.len() == 71 && of_source == entries);
+        assert!(of_thing.iter().eq(entries.iter().filter(|entry| entry.thing.is_zero())));
+        if is_undisturbed {
+            break;
+        }
+    }
+}
