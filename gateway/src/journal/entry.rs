@@ -75,26 +75,26 @@ struct EntryRecord {
     #[prost(bool, tag = "1")]
     is_signed: bool,
     /// Empty for [`Tenant::Anyone`].
-    #[prost(bytes = "vec", tag = "2")]
-    tenant: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "2")]
+    tenant: bytes::Bytes,
     /// Empty if the owner is the tenant.
-    #[prost(bytes = "vec", tag = "3")]
-    owner: Vec<u8>,
-    #[prost(bytes = "vec", tag = "4")]
-    source: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "3")]
+    owner: bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "4")]
+    source: bytes::Bytes,
     /// Empty if the thing is the source.
-    #[prost(bytes = "vec", tag = "5")]
-    thing: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "5")]
+    thing: bytes::Bytes,
     #[prost(string, optional, tag = "6")]
     device_id: Option<String>,
     /// Names and values in turn.
     #[prost(string, repeated, tag = "7")]
     variables: Vec<String>,
     /// Empty for zero.
-    #[prost(bytes = "vec", tag = "8")]
-    mapping: Vec<u8>,
-    #[prost(bytes = "vec", tag = "9")]
-    payload: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "8")]
+    mapping: bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "9")]
+    payload: bytes::Bytes,
     #[prost(fixed64, tag = "10")]
     arrived_at_ms: u64,
     #[prost(fixed64, tag = "11")]
@@ -133,19 +133,19 @@ impl JournaledMessage {
 
     /// Encodes everything except the number, which is the entry's key.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let unless = |is_usual: bool, bytes: &[u8]| if is_usual { Vec::new() } else { bytes.to_vec() };
+        let unless = |is_usual: bool, bytes: &[u8]| bytes::Bytes::copy_from_slice(if is_usual { &[] } else { bytes });
         let variables = self.device.iter().flat_map(|device| &device.variables);
         EntryRecord {
             is_signed: self.kind == EntryKind::Signed,
-            tenant: encode_tenant(self.tenant),
+            tenant: encode_tenant(self.tenant).into(),
             owner: unless(self.tenant == Tenant::Account(self.owner), self.owner.as_slice()),
-            source: self.source.to_vec(),
+            source: self.source.to_vec().into(),
             thing: unless(self.thing == self.source, self.thing.as_slice()),
             device_id: self.device.as_ref().map(|device| device.id.clone()),
             variables: variables.flat_map(|(name, value)| [name.clone(), value.clone()]).collect(),
             feed: self.feed,
             mapping: unless(self.mapping.is_zero(), self.mapping.as_slice()),
-            payload: self.payload.to_vec(),
+            payload: self.payload.0.clone(),
             arrived_at_ms: self.arrived_at_ms,
             earliest_ms: self.earliest_ms,
             is_retained: self.is_retained,
@@ -156,17 +156,18 @@ impl JournaledMessage {
 
     pub(super) fn decode(number: u64, bytes: &[u8]) -> Result<Self, JournalError> {
         let decode = || {
-            let record = EntryRecord::decode(bytes).ok()?;
+            // The fields share this one copy.
+            let record = EntryRecord::decode(bytes::Bytes::copy_from_slice(bytes)).ok()?;
             let hash_or = |bytes: &[u8], usual| if bytes.is_empty() { Some(usual) } else { B256::try_from(bytes).ok() };
-            let source = B256::try_from(record.source.as_slice()).ok()?;
+            let source = B256::try_from(&record.source[..]).ok()?;
             let owner = if record.owner.is_empty() { &record.tenant } else { &record.owner };
-            let (pairs, _) = record.variables.as_chunks();
-            let variables = pairs.iter().map(|[name, value]| (name.clone(), value.clone())).collect();
+            let mut strings = record.variables.into_iter();
+            let variables = std::iter::from_fn(|| strings.next().zip(strings.next())).collect();
             Some(Self {
                 number,
                 kind: if record.is_signed { EntryKind::Signed } else { EntryKind::Unsigned },
                 tenant: decode_tenant(&record.tenant)?,
-                owner: Address::try_from(owner.as_slice()).ok()?,
+                owner: Address::try_from(&owner[..]).ok()?,
                 source,
                 feed: record.feed,
                 thing: hash_or(&record.thing, source)?,

@@ -1,7 +1,7 @@
 //! A table as of the last commit: the rows of the checkpoint, and in memory the changes since then.
 use super::JournalError;
 use redb::{ReadOnlyTable, ReadableTable, ReadableTableMetadata};
-use std::{collections::BTreeMap, ops::Bound};
+use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
 
 /// The memory that a changed row takes in addition to its bytes.
 const ROW_BYTES: usize = 96;
@@ -46,12 +46,12 @@ impl LayeredTable {
         end.as_deref().is_none_or(|end| key < end).then_some(end)
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, JournalError> {
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, JournalError> {
         match (self.difference.added.get(key), self.stored()) {
             (None, Some(stored)) if self.run_around(key).is_none() => {
-                Ok(stored.get(key)?.map(|value| value.value().to_vec()))
+                Ok(stored.get(key)?.map(|value| value.value().to_vec().into()))
             }
-            (added, _) => Ok(added.cloned()),
+            (added, _) => Ok(added.map(Cow::from)),
         }
     }
 

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::Tenant;
 use alloy_primitives::B256;
-use std::{collections::BTreeMap, ops::Bound};
+use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
 
 /// A table with keys and values that its user encodes. Keys are ordered bytewise. The user also limits its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +109,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns an entry, unless it has been removed.
     pub(crate) fn entry(&self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        self.get(Table::MESSAGES, &number.to_be_bytes())?.map(|bytes| self.decode(number, &bytes)).transpose()
+        self.value(Table::MESSAGES, &number.to_be_bytes())?.map(|bytes| self.decode(number, &bytes)).transpose()
     }
 
     fn decode(&self, number: u64, bytes: &[u8]) -> Result<JournaledMessage, JournalError> {
@@ -140,7 +140,8 @@ impl<'a> Transaction<'a> {
 
     /// Returns the entries whose numbers follow `prefix` in the keys of a table.
     fn load(&self, table: Table, prefix: &[u8], page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        let (mut entries, mut bytes, after) = (Vec::new(), 0, [prefix, &page.after.to_be_bytes()].concat());
+        let (mut entries, mut bytes) = (Vec::with_capacity(1), 0);
+        let after = [prefix, &page.after.to_be_bytes()].concat();
         self.scan(table, prefix, Some(&after), page.limit, |key, value| {
             let number = u64::from_be_bytes(*key.last_chunk().ok_or(JournalError::Corrupt("index"))?);
             let entry = match table == Table::MESSAGES {
@@ -156,7 +157,7 @@ impl<'a> Transaction<'a> {
 
     /// Removes an entry that is on chain or permanently rejected. Returns it, unless it was removed before.
     pub(crate) fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        let Some(encoded) = self.get(Table::MESSAGES, &number.to_be_bytes())? else { return Ok(None) };
+        let Some(encoded) = self.value(Table::MESSAGES, &number.to_be_bytes())? else { return Ok(None) };
         let (entry, bytes) = (self.decode(number, &encoded)?, charged_bytes(&encoded));
         self.delete(Table::MESSAGES, &number.to_be_bytes())?;
         self.tables.index(&entry, false)?;
@@ -193,6 +194,10 @@ impl<'a> Transaction<'a> {
 
     /// Returns the value of a row.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, JournalError> {
+        Ok(self.value(table, key)?.map(Cow::into_owned))
+    }
+
+    fn value(&self, table: Table, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, JournalError> {
         self.tables.by_name.get(table.0).map_or(Ok(None), |table| table.get(key))
     }
 
