@@ -138,7 +138,13 @@ impl Outbound {
     }
 
     /// Returns whether to send the proposal now. The interval grows with the age of the batch.
-    pub(super) fn take_proposal(&mut self, now_ms: u64) -> bool {
+    ///
+    /// It is not repeated behind an unconfirmed batch, where it may only be queued. Copies of a whole pipeline would
+    /// congest a slow link until no proposal arrives in time.
+    pub(super) fn take_proposal(&mut self, now_ms: u64, is_behind: bool) -> bool {
+        if is_behind && self.propose_at_ms != 0 {
+            self.propose_at_ms = now_ms + RESEND_MS;
+        }
         let is_due = now_ms >= self.propose_at_ms && !self.is_confirmed();
         if is_due {
             self.propose_at_ms =

@@ -104,11 +104,12 @@ impl StreamState {
 
     /// Sends the proposals that are new or have not been answered.
     pub(super) fn propose(&mut self, cx: &mut Context<'_>) {
-        let (now_ms, mut proposals) = (cx.input.now_ms, Vec::new());
+        let (now_ms, mut proposals, mut is_behind) = (cx.input.now_ms, Vec::new(), false);
         for outbound in &mut self.pipeline {
-            if outbound.take_proposal(now_ms) {
+            if outbound.take_proposal(now_ms, is_behind) {
                 proposals.push(PeerMessage::Proposal(outbound.encoded.clone()));
             }
+            is_behind |= !outbound.is_confirmed();
         }
         proposals.into_iter().for_each(|proposal| self.send(cx, proposal));
     }

@@ -355,3 +355,12 @@ fn message_of_a_reassigned_thing_is_kept_for_a_week_and_flagged_if_the_thing_ret
         assert_eq!((flagged(&world), world.gateways[0].dropped.len()), expected);
     }
 }
+
+#[test]
+fn quorum_drains_a_backlog_over_slow_links() {
+    let mut world = World::new(0, 4, true);
+    (world.proposal_ms, world.gas_max) = (400, TRANSACTION_GAS_MAX / 16);
+    (0..1_000).for_each(|index| world.send_next(index % DEVICES, |_| true));
+    world.drain(180_000);
+    assert_exact(&world);
+}

@@ -10,7 +10,7 @@ use pervade_contracts::{
     limits::TRANSACTION_GAS_MAX,
 };
 use rand::{prelude::*, rngs::StdRng};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const DEVICES: usize = 4;
 const FLEET: B256 = B256::repeat_byte(0xf0);
@@ -53,6 +53,10 @@ pub(super) struct World {
     pub(super) gas_max: u64,
     /// The probability that the relay loses a message for a recipient.
     pub(super) relay_loss: f64,
+    /// The time for which a proposal occupies the link of each recipient.
+    pub(super) proposal_ms: u64,
+    /// The time until which each link is occupied.
+    busy_until_ms: BTreeMap<Address, u64>,
     sources: BTreeSet<B256>,
 }
 
@@ -79,6 +83,8 @@ impl World {
             halted_until_ms: 0,
             gas_max: TRANSACTION_GAS_MAX,
             relay_loss: 0.0,
+            proposal_ms: 0,
+            busy_until_ms: BTreeMap::new(),
             sources: [device(0).thing(), device(1).thing(), FLEET].into(),
         };
         world.run(1_000);
@@ -131,8 +137,11 @@ impl World {
     fn broadcast(&mut self, sender: Address, stream: B256, message: &PeerMessage) {
         let message = Incoming { stream, sender, message: PeerMessage::decode(&message.encode()).unwrap() };
         for gateway in self.gateways.iter_mut().filter(|gateway| gateway.address != sender) {
-            if !self.random.random_bool(self.relay_loss) && gateway.absent_until_ms < self.now_ms + 10_000 {
-                gateway.inbox.push((self.now_ms + self.random.random_range(0..50), message.clone()));
+            let busy_ms = if matches!(message.message, PeerMessage::Proposal(_)) { self.proposal_ms } else { 0 };
+            let at_ms = self.busy_until_ms.entry(gateway.address).or_default();
+            *at_ms = self.now_ms.max(*at_ms) + busy_ms;
+            if !self.random.random_bool(self.relay_loss) && gateway.absent_until_ms.max(*at_ms) < self.now_ms + 10_000 {
+                gateway.inbox.push((*at_ms + self.random.random_range(0..50), message.clone()));
             }
         }
         if let Some(hostile) = self.hostile.as_mut().filter(|hostile| hostile.address != sender) {
