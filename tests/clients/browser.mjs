@@ -76,6 +76,16 @@ await step('verifies every step of an asset history in the browser', async () =>
   await done(page);
 });
 
+await step('verifies from a checkpoint only if it matches the chain', async () => {
+  const block = await call('eth_getBlockByNumber', '0x1', false);
+  const page = await open('about:blank');
+  for (const [hash, text] of [[block.hash, 'of 4 validators'], [block.parentHash, 'the checkpoint belongs to a different chain']]) {
+    await page.goto(`${url}/?checkpoint=1:${hash}#/history/${container}`);
+    await page.locator('.timeline').getByText(text).first().waitFor();
+  }
+  await page.context().close();
+});
+
 // Opens a page whose responses from the node are modified by `change`.
 async function openForged(change) {
   const page = await open('about:blank');

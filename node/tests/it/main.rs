@@ -4,6 +4,7 @@
 mod checkpoint;
 mod cluster_ledger;
 mod network;
+mod recovery;
 mod signer;
 mod snapshot;
 mod snapshot_peers;

@@ -1,11 +1,11 @@
 /**
  * Verifies the node's responses in the browser, as a light client does.
  *
- *   genesis hash ─► first validator set ─► certificates members the blocks where the set changes ─► set members a height
+ *   genesis hash ─► first validator set ─► certificates of the blocks where the set changes ─► set of a height
  *                                                                                                │
- *   log ◄─ receipt ◄─ trie nodes ◄─ receipts root ◄─ header ◄─ hash ◄─ signatures members more than two thirds members it
+ *   log ◄─ receipt ◄─ trie nodes ◄─ receipts root ◄─ header ◄─ hash ◄─ signatures of more than two thirds of it
  *
- * Verification trusts the genesis hash and assumes that less than one third of the voting power of each validator set
+ * Verification trusts the genesis hash or a checkpoint, and assumes that less than one third of the voting power of each validator set
  * is faulty.
  */
 import { createMPT, verifyMPTWithMerkleProof } from "@ethereumjs/mpt";
@@ -57,6 +57,7 @@ async function verifyCertificate({ header, certificate }: CertifiedHeader, valid
   if (!certificate) fail("the node has no commit certificate for the block");
   const { height, round, blockHash, signatures } = readCertificate(certificate);
   if (blockHash !== keccak256(header) || height !== BigInt(readHeader(header).number)) fail("the certificate belongs to a different block");
+  if (signatures.length === 0) fail(`block ${height} has no signatures; after a recovery from a lost quorum, add ?checkpoint=NUMBER:HASH to the address`);
   const tag = stringToHex("pervade:vote:v1", { size: 16 });
   const context = [numberToHex(chainId, { size: 8 }), genesisHash, numberToHex(height, { size: 8 }), numberToHex(round, { size: 4 })];
   const hash = keccak256(concatHex([tag, ...context, "0x02", blockHash]));
@@ -70,16 +71,24 @@ async function verifyCertificate({ header, certificate }: CertifiedHeader, valid
 /** The maximum number of validator set changes that the node returns per call. */
 const CHANGES_MAX = 256;
 
-/** Returns the validator set of a height by verifying every set change since genesis. */
+/** Returns the block from which a height is verified: `?checkpoint=NUMBER:HASH` unless that is too late, or else genesis. */
+function anchorOf(height: number, chain: Chain): { number: number; hash: string; name: string } {
+  const [number, hash] = new URLSearchParams(location.search).get("checkpoint")?.split(":") ?? [];
+  return hash && Number(number) < height ? { number: Number(number), hash, name: "the checkpoint" } : { number: 0, hash: chain.genesisHash, name: "the genesis block" };
+}
+
+/** Returns the validator set of a height by verifying every set change since the trusted block. */
 async function validatorSetAt(height: number, chain: Chain): Promise<Validator[]> {
-  const [genesis, first] = await Promise.all([
-    call<CertifiedHeader>("pervade_getCommitCertificate", ["0x0"]),
-    call<{ validators: Validator[] }>("pervade_getValidators", ["0x1"]).catch(() => call<{ validators: Validator[] }>("pervade_getValidators", ["0x0"])),
+  const anchor = anchorOf(height, chain);
+  const setOf = (number: number) => call<{ validators: Validator[] }>("pervade_getValidators", [numberToHex(number)]);
+  const [trusted, first] = await Promise.all([
+    call<CertifiedHeader>("pervade_getCommitCertificate", [numberToHex(anchor.number)]),
+    setOf(anchor.number + 1).catch(() => setOf(anchor.number)),
   ]);
-  if (keccak256(genesis.header) !== chain.genesisHash) fail("the genesis block belongs to a different chain");
+  if (keccak256(trusted.header) !== anchor.hash) fail(`${anchor.name} belongs to a different chain`);
   let validators = first.validators;
-  if (validatorSetHash(validators) !== readHeader(genesis.header).extraData) fail("the initial validator set does not match the genesis block");
-  for (let from = 1; from < height; ) {
+  if (validatorSetHash(validators) !== readHeader(trusted.header).extraData) fail(`the initial validator set does not match ${anchor.name}`);
+  for (let from = anchor.number + 1; from < height; ) {
     const changes = await call<ValidatorChange[]>("pervade_getValidatorChanges", [numberToHex(from), numberToHex(height - 1)]);
     for (const change of changes) {
       await verifyCertificate(change, validators, chain);

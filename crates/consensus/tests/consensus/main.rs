@@ -7,6 +7,7 @@ mod cluster;
 mod deciding;
 mod execution_time;
 mod faults;
+mod lost_quorum;
 mod node;
 mod pacing;
 mod recording;

@@ -6,6 +6,7 @@ mod agreements;
 mod attacks;
 mod devices;
 mod leaks;
+mod lost_quorum;
 mod network;
 mod readers;
 mod restore;

@@ -20,7 +20,7 @@ use std::{
 /// The time between two messages of a device that provides load.
 const LOAD_PERIOD: Duration = Duration::from_millis(500);
 /// The unit of the agreement's deadline in seconds, which leaves time for the whole outage.
-const UNIT: u64 = 50;
+pub const UNIT: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_member_that_loses_its_machine_keeps_its_readings_and_its_payment() -> eyre::Result<()> {
@@ -76,7 +76,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
 }
 
 /// Runs a step while another device of north's fleet keeps sending.
-async fn under_load(scene: &Scene, step: impl Future<Output = eyre::Result<()>>) -> eyre::Result<()> {
+pub async fn under_load(scene: &Scene, step: impl Future<Output = eyre::Result<()>>) -> eyre::Result<()> {
     let is_done = AtomicBool::new(false);
     let load = async {
         while !is_done.load(Ordering::Relaxed) {
@@ -88,7 +88,7 @@ async fn under_load(scene: &Scene, step: impl Future<Output = eyre::Result<()>>)
     tokio::try_join!(load, async { step.await.map(|()| is_done.store(true, Ordering::Relaxed)) }).map(drop)
 }
 
-async fn wait_for_all(scene: &Scene, devices: [&Device; 2]) -> eyre::Result<()> {
+pub async fn wait_for_all(scene: &Scene, devices: [&Device; 2]) -> eyre::Result<()> {
     for member in [&scene.north, &scene.retailer] {
         for device in devices {
             let export = format!("readings export - --thing {}", device.id);
