@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Runs the tutorial docs/tutorials/deploy-a-consortium.md on Debian hosts in namespaces. Requires root.
 #
-#     run.sh PERVADE [OLD]     Start the hosts with the binary OLD (default: PERVADE) and upgrade them to PERVADE.
-#     run.sh --prepare         Only download the hosts' operating system.
+#     run.sh PERVADE                Start the hosts with the binary PERVADE, and upgrade them to a second package of it.
+#     run.sh PERVADE OLD REVISION   Start with the binary OLD, and with the package and tutorial of its Git revision.
+#     run.sh --prepare              Only download the hosts' operating system.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 if ! unshare --mount --pid --net --cgroup --fork sh -ec \
@@ -18,13 +19,21 @@ export PACKAGES=systemd,openssh-server,iproute2,ca-certificates,jq
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-package() { # BINARY VERSION
+first=$root
+if [ $# -gt 1 ]; then
+  : "${3:?the Git revision of OLD}"
+  first=$work/old
+  mkdir "$first"
+  git -C "$root" archive "$3" CHANGELOG.md deploy docs scripts tests/fresh tests/operators | tar x -C "$first"
+  cp "$root/rust-toolchain.toml" "$first"
+fi
+package() { # BINARY VERSION SOURCES
   strip -o "$work/pervade" "$1"
-  "$root/scripts/deb.sh" "$work/pervade" "$2" "$work" none
+  "$3/scripts/deb.sh" "$work/pervade" "$2" "$work" none
 }
-package "${2:-$1}" 1
-package "$1" 2
+package "${2:-$1}" 1 "$first"
+package "$1" 2 "$root"
 # Keep the hosts' disks in memory, because deleting six systems from a real disk can take longer than the test.
 mkdir "$work/disks"
 MOUNTS=$work:/packages TMPDIR=$work/disks unshare --mount sh -ec 'mount -t tmpfs tmpfs "$TMPDIR"; exec "$@"' sh \
-  "$root/scripts/in-debian.sh" "$release" timeout 15m unshare --net /src/tests/operators/walk-through.sh
+  "$first/scripts/in-debian.sh" "$release" timeout 15m unshare --net /src/tests/operators/walk-through.sh

@@ -1,6 +1,6 @@
 //! Runs `pervade gateway` as a child process.
-use super::{CONFIG_FILE, KEY_FILE, PASSWORD_FILE, write_gateway};
-use crate::harness::{free_ports, pervade_binary};
+use super::{CONFIG_FILE, KEY_FILE, PASSWORD_FILE, wait_until, write_gateway};
+use crate::harness::{free_ports, pervade_binary, terminate};
 use eyre::bail;
 use serde_json::Value;
 use std::{
@@ -16,6 +16,7 @@ const POLL: Duration = Duration::from_millis(10);
 /// A standalone gateway. It is killed when dropped.
 #[derive(Debug)]
 pub struct GatewayProcess {
+    binary: PathBuf,
     dir: PathBuf,
     rpc: String,
     metrics: u16,
@@ -28,10 +29,18 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
     pub async fn start(dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
+        Self::start_by(&pervade_binary()?, dir, index, rpc, config).await
+    }
+
+    /// Like [`Self::start`], but runs another `pervade` binary.
+    ///
+    /// # Errors
+    /// See [`Self::start`].
+    pub async fn start_by(binary: &Path, dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
         write_gateway(dir, index, config)?;
         let [metrics] = free_ports()?;
-        let child = run(dir, rpc, metrics)?;
-        let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
+        let child = run(binary, dir, rpc, metrics)?;
+        let mut gateway = Self { binary: binary.to_owned(), dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
         gateway.wait().await?;
         Ok(gateway)
     }
@@ -87,8 +96,19 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
     pub async fn restart(&mut self) -> eyre::Result<()> {
-        self.child = run(&self.dir, &self.rpc, self.metrics)?;
+        self.child = run(&self.binary, &self.dir, &self.rpc, self.metrics)?;
         self.wait().await
+    }
+
+    /// Stops the gateway with SIGTERM, and starts another binary on its files.
+    ///
+    /// # Errors
+    /// Returns an error if the gateway does not stop, or the new one does not respond.
+    pub async fn upgrade(&mut self, binary: &Path) -> eyre::Result<()> {
+        terminate(self.pid())?;
+        wait_until("the gateway to stop", async || Ok(self.child.try_wait()?.is_some())).await?;
+        binary.clone_into(&mut self.binary);
+        self.restart().await
     }
 
     /// Returns the gateway's log output.
@@ -97,9 +117,9 @@ impl GatewayProcess {
     }
 }
 
-fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
+fn run(binary: &Path, dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
     let log = File::options().create(true).append(true).open(dir.join("gateway.log"))?;
-    let mut command = Command::new(pervade_binary()?);
+    let mut command = Command::new(binary);
     command.current_dir(dir).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
     command.args(["--journal-dir", "journal"]);
     command.args(["--password", PASSWORD_FILE, "--metrics", &format!("127.0.0.1:{metrics}")]);

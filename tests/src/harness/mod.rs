@@ -15,6 +15,7 @@ pub use accounts::{DEV_CHAIN_ID, Fees, dev_account, dev_accounts, sign, sign_cal
 pub use binary::pervade_binary;
 pub use external::run_at;
 pub use governance::{Change, GOVERNANCE, enacted};
+pub(crate) use node::terminate;
 pub use node::{ExitedCommand, NodeOptions, RunningNode, ValidatorKey, run_command};
 pub use ports::{free_port_range, free_ports};
 pub use proof::{Proof, SlotProof};

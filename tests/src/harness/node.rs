@@ -262,7 +262,7 @@ impl Drop for RunningNode {
 }
 
 /// Sends SIGTERM with the `kill` command, because the standard library can only send SIGKILL.
-fn terminate(pid: u32) -> eyre::Result<()> {
+pub(crate) fn terminate(pid: u32) -> eyre::Result<()> {
     let status = Command::new("kill").args(["-TERM", &pid.to_string()]).status()?;
     status.success().then_some(()).ok_or_else(|| eyre!("kill -TERM {pid}: {status}"))
 }

@@ -3,11 +3,12 @@ use alloy_primitives::{Address, B256, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_tests::{
     gateway::{Broker, BrokerProtocol, GatewayProcess, allow, gateway_key, printed_id, wait_until},
-    harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, run_command, sign_transfer},
+    harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, sign_transfer},
 };
 use serde_json::{Value, json};
 use std::{
-    path::Path,
+    path::{Path, PathBuf},
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -24,16 +25,38 @@ const BURST_PERIOD: Duration = Duration::from_millis(200);
 /// The number of readings that a device publishes at once.
 const BURST: u64 = 5;
 
-/// A device that counts from 1, with its own gateway.
-pub struct Device {
-    pub gateway: GatewayProcess,
+/// A broker, and the binary that runs its gateways and registers its devices.
+pub struct Site {
+    dir: PathBuf,
+    binary: PathBuf,
+    broker: Arc<Broker>,
+}
+
+impl Site {
+    pub async fn new(dir: &Path, binary: &Path) -> eyre::Result<Self> {
+        let broker = Arc::new(Broker::start(BrokerProtocol::Mqtt, &dir.join("broker")).await?);
+        Ok(Self { dir: dir.to_owned(), binary: binary.to_owned(), broker })
+    }
+
+    pub fn gateway_config(&self) -> String {
+        allow("mqtt", "127.0.0.1", "127.0.0.1", self.broker.port())
+    }
+
+    pub async fn gateway(&self, index: u32, node: &Rpc) -> eyre::Result<GatewayProcess> {
+        let dir = self.dir.join(format!("gateway{index}"));
+        GatewayProcess::start_by(&self.binary, &dir, index, node.url(), &self.gateway_config()).await
+    }
+}
+
+/// A device that counts from 1.
+struct Device {
     thing: B256,
     topic: String,
 }
 
 /// The running load. Each task returns how many transfers or readings per device were acknowledged.
 pub struct Load {
-    pub devices: Vec<Device>,
+    devices: Vec<Device>,
     is_stopped: Arc<AtomicBool>,
     transfers: JoinHandle<u64>,
     readings: JoinHandle<eyre::Result<u64>>,
@@ -42,18 +65,27 @@ pub struct Load {
 }
 
 impl Load {
-    /// Sends transfers to the `validators` in turn, and readings through one gateway for each of `gateway_nodes`.
-    pub async fn start(dir: &Path, validators: Vec<Rpc>, gateway_nodes: &[&Rpc]) -> eyre::Result<Self> {
-        let broker = Arc::new(Broker::start(BrokerProtocol::Mqtt, &dir.join("broker")).await?);
+    /// Sends transfers to the `validators` in turn, and the readings of one device through each quorum of gateways.
+    pub async fn start(site: Site, validators: Vec<Rpc>, quorums: &[&[u32]]) -> eyre::Result<Self> {
         let mut devices = Vec::new();
-        for (index, node) in (0..).zip(gateway_nodes) {
-            devices.push(Device::start(dir, index, node, &broker).await?);
+        for gateways in quorums {
+            devices.push(Device::start(&site, format!("counter{}", devices.len()), &validators[0], gateways).await?);
         }
+        let broker = site.broker;
         let is_stopped = Arc::new(AtomicBool::new(false));
         let topics = devices.iter().map(|device| device.topic.clone()).collect();
         let readings = tokio::spawn(publish(broker.clone(), topics, is_stopped.clone()));
         let transfers = tokio::spawn(transfer(validators, is_stopped.clone()));
         Ok(Self { devices, is_stopped, transfers, readings, _broker: broker })
+    }
+
+    /// Waits until a node has new readings of every device.
+    pub async fn wait_for_readings(&self, node: &Rpc) -> eyre::Result<()> {
+        for device in &self.devices {
+            let known = device.newest(node).await?;
+            wait_until(&device.topic, async || Ok(device.newest(node).await? > known)).await?;
+        }
+        Ok(())
     }
 
     /// Stops the load, and checks that the chain has every transfer, and every reading once and in order. Returns the
@@ -64,7 +96,7 @@ impl Load {
         let balance = async || parse_quantity(&node.call("eth_getBalance", json!([RECEIVER, "latest"])).await?);
         wait_until("the transfers", async || Ok(balance().await? >= U256::from(transfers))).await?;
         for device in &self.devices {
-            wait_until("the last reading", async || Ok(device.values(node).await?.last() == Some(&readings))).await?;
+            wait_until("the last reading", async || Ok(device.newest(node).await? == Some(readings))).await?;
             let values: Vec<_> = device.values(node).await?.into_iter().filter(|value| *value > 0).collect();
             ensure!(values.iter().copied().eq(1..=readings), "{} has the readings {values:?}", device.topic);
         }
@@ -73,20 +105,19 @@ impl Load {
 }
 
 impl Device {
-    async fn start(dir: &Path, index: u32, node: &Rpc, broker: &Broker) -> eyre::Result<Self> {
-        let (topic, port, mapping) = (format!("counter{index}"), broker.port(), dir.join("mapping.json"));
+    async fn start(site: &Site, topic: String, node: &Rpc, gateways: &[u32]) -> eyre::Result<Self> {
+        let Site { dir, binary, broker } = site;
         std::fs::write(dir.join("model.json"), MODEL)?;
-        std::fs::write(&mapping, MAPPING)?;
-        let config = allow("mqtt", "127.0.0.1", "127.0.0.1", port);
-        let gateway = GatewayProcess::start(&dir.join(&topic), index, node.url(), &config).await?;
+        std::fs::write(dir.join("mapping.json"), MAPPING)?;
+        let (port, trust) = (broker.port(), if gateways.len() > 1 { "quorum" } else { "gateway" });
         let line = format!(
-            "thing add urn:example:{topic} --mqtt mqtt://127.0.0.1:{port}/{topic} --rpc {} --min-trust gateway --gateway {} --mapping",
-            node.url(),
-            gateway_key(index).address()
+            "thing add urn:example:{topic} --mqtt mqtt://127.0.0.1:{port}/{topic} --rpc {} --min-trust {trust} --mapping",
+            node.url()
         );
-        let added = run_command(line.split(' ').chain(mapping.to_str()))?;
-        ensure!(added.status.success(), "pervade {line}: {}", added.stderr);
-        let device = Self { gateway, thing: printed_id(&added.stdout, "thing")?, topic };
+        let gateways = gateways.iter().map(|index| format!("--gateway={}", gateway_key(*index).address()));
+        let added = Command::new(binary).args(line.split(' ')).arg(dir.join("mapping.json")).args(gateways).output()?;
+        ensure!(added.status.success(), "pervade {line}: {}", String::from_utf8_lossy(&added.stderr));
+        let device = Self { thing: printed_id(&String::from_utf8(added.stdout)?, "thing")?, topic };
         // The broker drops messages until the gateway has subscribed. The value 0 does not count as a reading.
         wait_until("the gateway's subscription", async || {
             broker.publish(&device.topic, vec![payload(0)]).await?;
@@ -94,6 +125,13 @@ impl Device {
         })
         .await?;
         Ok(device)
+    }
+
+    /// Returns the device's last value on chain.
+    async fn newest(&self, node: &Rpc) -> eyre::Result<Option<u64>> {
+        let filter = json!({ "source": self.thing, "fromBlock": "0x0", "order": "newestFirst", "limit": "0x1" });
+        let page = node.call("pervade_getObservations", json!([filter])).await?;
+        Ok(page["observations"][0]["observation"]["value"].as_f64().map(|value| value as u64))
     }
 
     /// Returns the device's values on chain, oldest first.

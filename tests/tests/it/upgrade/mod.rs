@@ -2,17 +2,18 @@
 //!
 //! One binary plays both builds. The genesis file enables the test version, and [`OLD`] hides it from a process.
 mod load;
+mod release;
 
 use alloy_primitives::Bytes;
 use eyre::{ContextCompat, ensure};
-use load::Load;
+use load::{Load, Site};
 use pervade_light::CommitCertificate;
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::wait_until,
+    gateway::{GatewayProcess, wait_until},
     harness::{
         NodeOptions, Rpc, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer, parse_quantity,
-        run_command, take_key,
+        pervade_binary, run_command, take_key,
     },
 };
 use serde_json::{Value, json};
@@ -35,7 +36,9 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
     let fifth_options = cluster.follower_options("fifth").arg("--metrics").arg("127.0.0.1:0");
     let fifth = RunningNode::start(&as_old(&fifth_options)).await?;
     let validators = (0..4).map(|index| Rpc::new(cluster.node(index).rpc.url())).collect();
-    let load = Load::start(dir.path(), validators, &[&cluster.node(0).rpc, &fifth.rpc]).await?;
+    let site = Site::new(dir.path(), &pervade_binary()?).await?;
+    let gateways = [site.gateway(0, &cluster.node(0).rpc).await?, site.gateway(1, &fifth.rpc).await?];
+    let load = Load::start(site, validators, &[&[0], &[1]]).await?;
     // The peers create a snapshot for this node, and keep offering it after the upgrade.
     let early = synced(&cluster, &cluster.follower_options("early").arg("--syncmode").arg("snap")).await?;
     drop(early);
@@ -47,7 +50,7 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
         cluster.restart_in_place(index).await?;
         wait_for_proposal(&cluster, index).await?;
     }
-    vote(&cluster)?;
+    vote(&cluster, 3)?;
     // The time has come, but the signer of one validator is still old.
     wait_for_proposal(&cluster, WITH_SIGNER).await?;
     let text = pervade(&["status", "--rpc", cluster.node(0).rpc.url()])?;
@@ -64,14 +67,14 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
         .await?;
     let last_old = height(&fifth).await?;
     cluster.node(0).wait_for_height(last_old + 10, WAIT).await?;
-    check_outdated(&fifth, last_old, &load).await?;
+    check_outdated(&fifth, last_old, &gateways[1]).await?;
     check_rules_changed(cluster.node(0), last_old).await?;
 
     // The old build also starts in this state, and the new one continues from it.
     let ports = fifth.ports;
     ensure!(fifth.stop().await?.success());
     let fifth = RunningNode::start_at(&as_old(&fifth_options), ports).await?;
-    check_outdated(&fifth, last_old, &load).await?;
+    check_outdated(&fifth, last_old, &gateways[1]).await?;
     ensure!(fifth.stop().await?.success());
     let fifth = RunningNode::start_at(&fifth_options, ports).await?;
     fifth.wait_for_height(height(cluster.node(0)).await?, WAIT).await?;
@@ -95,14 +98,20 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
 /// Creates a network that has the test version and starts without Osaka, which that version activates.
 fn create(dir: &Path) -> eyre::Result<LocalCluster> {
     let cluster = LocalCluster::create(dir, 4, 200)?;
+    edit_genesis(&cluster, |config| config.as_object_mut()?.remove("osakaTime"))?;
+    take_key(&cluster.node_dir(WITH_SIGNER), &format!("signer = {SIGNER_SOCKET:?}"))?;
+    Ok(cluster)
+}
+
+/// Allows upgrades without notice, and removes a field from the `config` of all genesis files.
+fn edit_genesis(cluster: &LocalCluster, remove: impl FnOnce(&mut Value) -> Option<Value>) -> eyre::Result<()> {
     let mut genesis: Value = serde_json::from_slice(&fs::read(cluster.genesis())?)?;
     genesis["config"]["pervade"]["testVersion"] = true.into();
-    genesis["config"].as_object_mut().wrap_err("no config")?.remove("osakaTime");
+    remove(&mut genesis["config"]);
     for file in (0..4).map(|index| cluster.node_dir(index).join("genesis.json")).chain([cluster.genesis().to_owned()]) {
         fs::write(file, genesis.to_string())?;
     }
-    take_key(&cluster.node_dir(WITH_SIGNER), &format!("signer = {SIGNER_SOCKET:?}"))?;
-    Ok(cluster)
+    Ok(())
 }
 
 fn as_old(options: &NodeOptions) -> NodeOptions {
@@ -110,11 +119,12 @@ fn as_old(options: &NodeOptions) -> NodeOptions {
 }
 
 /// Proposes the upgrade and votes for it, as the operators do.
-fn vote(cluster: &LocalCluster) -> eyre::Result<()> {
-    for (index, command) in ["propose upgrade 3 --in 1s", "vote 1", "vote 1"].into_iter().enumerate() {
+fn vote(cluster: &LocalCluster, version: u16) -> eyre::Result<()> {
+    let proposal = format!("propose upgrade {version} --in 1s");
+    for (index, command) in [proposal.as_str(), "vote 1", "vote 1"].into_iter().enumerate() {
         let file = |name| cluster.node_dir(index).join(name).display().to_string();
         let (key, password) = (file("validator.json"), file("password.txt"));
-        let account = ["--rpc", cluster.node(index).rpc.url(), "--key", &key, "--password", &password];
+        let account = ["--rpc", cluster.node(0).rpc.url(), "--key", &key, "--password", &password];
         pervade(&["governance"].into_iter().chain(command.split(' ')).chain(account).collect::<Vec<_>>())?;
     }
     Ok(())
@@ -135,7 +145,7 @@ async fn wait_for_proposal(cluster: &LocalCluster, index: usize) -> eyre::Result
 }
 
 /// Checks that a node has stopped after block `last`, serves reads, and says why everywhere.
-async fn check_outdated(node: &RunningNode, last: u64, load: &Load) -> eyre::Result<()> {
+async fn check_outdated(node: &RunningNode, last: u64, gateway: &GatewayProcess) -> eyre::Result<()> {
     ensure!(height(node).await? == last);
     node.rpc.call("eth_call", json!([{ "data": "0x5f" }, "latest"])).await?;
     wait_until("the error in the log", async || Ok(node.log().contains("upgrade required: the chain has activated")))
@@ -146,7 +156,6 @@ async fn check_outdated(node: &RunningNode, last: u64, load: &Load) -> eyre::Res
     ensure!(ready.status() == 503 && ready.text().await?.contains("upgrade required"));
     ensure!(reqwest::get(format!("{}/health", node.rpc.url())).await?.status() == 200);
     ensure!(metrics(node).await?.contains("pervade_upgrade_required 1\n"));
-    let gateway = &load.devices[1].gateway;
     wait_until("the gateway's problem", async || {
         Ok(gateway.status().await?["problem"].to_string().contains("upgrade required"))
     })
