@@ -13,11 +13,15 @@
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
 //! DIR/peers          the address book of known peers
 //! ```
-use crate::{NodeError, recovery};
+use crate::{NodeError, recovery, sinks};
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
-use pervade_consensus::sign_state::{SIGN_STATE_FILE, SignStateFile};
-use pervade_gateway::{Journal, JournalError};
+use pervade_consensus::{
+    DirectoryStore,
+    sign_state::{SIGN_STATE_FILE, SignStateFile},
+    wal::{WAL_FILE, WalFile},
+};
+use pervade_gateway::{Journal, JournalError, service::damaged_dead_letters};
 use pervade_private_streams::Store;
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
@@ -189,9 +193,10 @@ impl DataDir {
             problems.extend(found.iter().map(ToString::to_string));
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
-        let sign_state = self.consensus().join(SIGN_STATE_FILE);
-        if sign_state.exists() && !fs::read(&sign_state).is_ok_and(|bytes| SignStateFile::is_readable(&bytes)) {
-            problems.push(format!("{} has no readable copy of the sign state", sign_state.display()));
+        problems.extend(self.check_consensus()?);
+        if self.sinks().exists() {
+            let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
+            problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
         }
         if self.gateway().exists() {
             let scratch = tempfile::NamedTempFile::new().map_err(NodeError::file("write", std::env::temp_dir()))?;
@@ -200,8 +205,28 @@ impl DataDir {
                 return Err(StorageError::DataDirectoryInUse { path: self.root.clone() }.into());
             }
             problems.extend(checked.err().map(|error| format!("{}: {error}", self.gateway().display())));
+            let damaged = damaged_dead_letters(&self.gateway()).map_err(NodeError::file("read", self.gateway()))?;
+            problems.extend(damaged.iter().map(|file| format!("{} has an unreadable dead letter", file.display())));
         }
         Ok(problems)
+    }
+
+    /// Reads the sign state, and the records of the write-ahead log on which its last signature depends.
+    fn check_consensus(&self) -> Result<Option<String>, NodeError> {
+        let (directory, file) = (self.consensus(), self.consensus().join(SIGN_STATE_FILE));
+        if !file.exists() {
+            return Ok(None);
+        }
+        let Some(state) = fs::read(&file).ok().and_then(|bytes| SignStateFile::newest_state(&bytes)) else {
+            return Ok(Some(format!("{} has no readable copy of the sign state", file.display())));
+        };
+        let mut store = DirectoryStore::open(&directory).map_err(NodeError::file("open", &directory))?;
+        let (_, wal) = WalFile::open(&mut store)?;
+        // The log starts again at each height, so it may have later records or none.
+        let is_damaged =
+            wal.torn_bytes > 0 && wal.height <= state.height && wal.records.len() < state.wal_records as usize;
+        Ok(is_damaged
+            .then(|| format!("{} is damaged; the validator may skip one height", directory.join(WAL_FILE).display())))
     }
 
     /// Calls [`Self::read_chain`] and then [`Self::open`].

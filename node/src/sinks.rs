@@ -3,7 +3,7 @@
 //! A sink reports its position. The node derives the lag from it, so that it also shows for a sink that has died, and
 //! delays pruning there. Positions are stored, because the node can restart while a sink is down.
 use crate::{NodeError, datadir::write_atomically, shutdown::Shutdown};
-use alloy_primitives::U64;
+use alloy_primitives::{B256, U64};
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
 use pervade_client::{
@@ -62,15 +62,7 @@ impl SinkPositions {
     /// # Errors
     /// Returns an error if the file exists but cannot be read.
     pub fn open(directory: PathBuf, storage: Storage, held_blocks_max: u64) -> Result<Self, NodeError> {
-        let path = directory.join("positions.json");
-        let stored = match fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
-            read => read.and_then(|bytes| match serde_json::from_slice(&bytes)? {
-                PositionsFile { version: FILE_VERSION, sinks } => Ok(sinks),
-                PositionsFile { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),
-            }),
-        };
-        let stored = stored.map_err(NodeError::file("read", path))?;
+        let stored = read_positions(&directory)?;
         let position = |(name, next_block)| (name, Position { next_block, problem: None, reported: Instant::now() });
         let sinks = Mutex::new(stored.clone().into_iter().map(position).collect());
         let positions = Self { storage, directory, held_blocks_max, sinks, stored: Mutex::new(stored) };
@@ -168,6 +160,30 @@ fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<Sin
     gauge!("pervade_sink_lag_seconds", &labels).set(lag_seconds as f64);
     gauge!("pervade_sink_failing", &labels).set(u8::from(problem.is_some()));
     gauge!("pervade_sink_pruned", &labels).set(u8::from(problem == Some(SinkProblem::Pruned)));
+}
+
+fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, NodeError> {
+    let path = directory.join("positions.json");
+    let stored = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        read => read.and_then(|bytes| match serde_json::from_slice(&bytes)? {
+            PositionsFile { version: FILE_VERSION, sinks } => Ok(sinks),
+            PositionsFile { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),
+        }),
+    };
+    stored.map_err(NodeError::file("read", path))
+}
+
+/// Reads the positions and cursors in `directory`, and describes each problem.
+pub(crate) fn check_files(directory: &Path, genesis_hash: B256) -> io::Result<Vec<String>> {
+    let mut problems = Vec::from_iter(read_positions(directory).err().map(|error| error.to_string()));
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "cursor") {
+            problems.extend(pervade_sinks::read_cursor(&path, genesis_hash).err().map(|error| error.detail));
+        }
+    }
+    Ok(problems)
 }
 
 /// Reads the sinks that run inside the node. Those that need a cursor file keep it in `directory`.

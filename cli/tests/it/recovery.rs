@@ -111,6 +111,19 @@ fn corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
         while_damaged(&data.join(file), offset, || fail(dir, CHECK, reason));
     }
 
+    for (file, reason) in [
+        ("consensus/log", "log is damaged"),
+        ("sinks/positions.json", "positions.json"),
+        ("sinks/erp.cursor", "erp.cursor"),
+        ("gateway/dead-letters/1.jsonl", "unreadable dead letter"),
+    ] {
+        let file = data.join(file);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(&file, "{\n{").unwrap();
+        fail(dir, CHECK, reason);
+        fs::remove_file(file).unwrap();
+    }
+
     // The properties of a file name its column.
     for path in fs::read_dir(data.join("db/db")).unwrap().map(|entry| entry.unwrap().path()) {
         let mut bytes = fs::read(&path).unwrap();

@@ -34,6 +34,7 @@ mod sink;
 pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedBill, ProvedReading};
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
 pub use cursor::{Backlog, Cursor};
+pub use destination::read_cursor;
 pub use error::SinkError;
 pub use event::{Event, format_time};
 pub use export::{ExportFormat, ReadingWriter};

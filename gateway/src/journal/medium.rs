@@ -1,7 +1,9 @@
 //! The files of a journal.
 use super::{
     JournalError,
+    checkpoint::Tables,
     keyring::{KEY_BYTES, KeyBytes},
+    log::Log,
     spans::Boot,
 };
 use redb::Database;
@@ -92,7 +94,7 @@ impl Directory {
 }
 
 impl super::Journal {
-    /// Verifies the checksums of the database in `directory`, if there is one. The check writes, so it works on a copy in
+    /// Verifies the checksums of the database and the log in `directory`. The check writes, so it works on a copy in
     /// the file `scratch`.
     ///
     /// # Errors
@@ -105,10 +107,15 @@ impl super::Journal {
         let _lock = Directory::lock(directory)?;
         io::copy(&mut File::open(path)?, &mut File::create(scratch)?)?;
         // The database trusts the pages that it reads while it opens, and can panic on a corrupt one.
-        let checked = std::panic::catch_unwind(|| -> Result<bool, JournalError> {
-            Ok(Database::builder().set_cache_size(CACHE_BYTES).open(scratch)?.check_integrity()?)
+        let checked = std::panic::catch_unwind(|| -> Result<Option<u64>, JournalError> {
+            let mut database = Database::builder().set_cache_size(CACHE_BYTES).open(scratch)?;
+            Ok(if database.check_integrity()? { Some(Tables::open(database)?.1) } else { None })
         });
-        if checked.unwrap_or(Ok(false))? { Ok(()) } else { Err(JournalError::Corrupt("database")) }
+        let salt = checked.unwrap_or(Ok(None))?.ok_or(JournalError::Corrupt("database"))?;
+        match fs::read(directory.join(LOG_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            log => Log::default().replay(&log?, salt, |_| Ok(())),
+        }
     }
 }
 

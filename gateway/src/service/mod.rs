@@ -55,6 +55,7 @@ mod subscriptions;
 mod transactions;
 mod usage;
 
+pub use dead_letters::damaged_dead_letters;
 pub use diagnosis::{compile_mapping, with_advice};
 pub use intake::ReplayOrder;
 pub use link::{Link, NodeDialer};

@@ -99,7 +99,7 @@ pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
     problems.iter().for_each(|problem| print_field("problem", problem));
     match problems.is_empty() {
         true => Ok(()),
-        false => Err(invalid("was written, but the node's private store is corrupt; keep your older backups".into())),
+        false => Err(invalid("was written, but the node has corrupt files; keep your older backups".into())),
     }
 }
 

@@ -106,9 +106,10 @@ impl SignStateFile {
         Ok(Some((Self { owner: expected, generation }, state)))
     }
 
-    /// Returns whether the contents of a file have an intact slot, for any key.
-    pub fn is_readable(bytes: &[u8]) -> bool {
-        bytes.chunks(SLOT_SPACING as usize).any(|slot| decode_slot(slot).is_some())
+    /// Returns the newest intact state in the contents of a file, for any key.
+    pub fn newest_state(bytes: &[u8]) -> Option<SignState> {
+        let slots = bytes.chunks(SLOT_SPACING as usize).filter_map(decode_slot);
+        slots.max_by_key(|(generation, ..)| *generation).map(|(.., state)| state)
     }
 
     /// Opens the file, or creates it if `missing` permits.

@@ -37,20 +37,7 @@ impl CursorFile {
         let lock_path = path.with_added_extension("lock");
         let lock = File::create(&lock_path).map_err(SinkError::file(&lock_path))?;
         lock.try_lock().map_err(|_| SinkError::file(path)("another sink is using this cursor"))?;
-        let next = match fs::read(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            bytes => {
-                let bytes = bytes.map_err(SinkError::file(path))?;
-                let contents: Contents = serde_json::from_slice(&bytes).map_err(SinkError::file(path))?;
-                if contents.version != VERSION {
-                    return Err(SinkError::file(path)(format!("version {} needs a newer release", contents.version)));
-                }
-                if contents.genesis_hash != genesis_hash {
-                    return Err(other_chain(&contents.genesis_hash.to_string(), genesis_hash));
-                }
-                Some(contents.next.parse::<Cursor>().map_err(SinkError::file(path))?)
-            }
-        };
+        let next = read_cursor(path, genesis_hash)?;
         Ok(Self { path: path.to_owned(), genesis_hash, next, _lock: lock })
     }
 
@@ -78,6 +65,27 @@ impl CursorFile {
         self.next = Some(next);
         Ok(())
     }
+}
+
+/// Reads a cursor file, if it exists.
+///
+/// # Errors
+/// Returns an error if the file is unreadable or belongs to another chain.
+pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, SinkError> {
+    Ok(match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        bytes => {
+            let bytes = bytes.map_err(SinkError::file(path))?;
+            let contents: Contents = serde_json::from_slice(&bytes).map_err(SinkError::file(path))?;
+            if contents.version != VERSION {
+                return Err(SinkError::file(path)(format!("version {} needs a newer release", contents.version)));
+            }
+            if contents.genesis_hash != genesis_hash {
+                return Err(other_chain(&contents.genesis_hash.to_string(), genesis_hash));
+            }
+            Some(contents.next.parse::<Cursor>().map_err(SinkError::file(path))?)
+        }
+    })
 }
 
 fn write(path: &Path, contents: &Contents) -> io::Result<()> {

@@ -9,6 +9,7 @@ use crate::{Batch, Cursor, SinkConfig, SinkError};
 use alloy_primitives::{B256, hex, keccak256};
 use async_trait::async_trait;
 use cursor_file::CursorFile;
+pub use cursor_file::read_cursor;
 use login::Login;
 use pervade_rpc_types::SinkProblem;
 use std::{path::Path, time::Duration};

@@ -90,6 +90,20 @@ async fn damage_before_the_last_chunk_is_reported() {
     assert_eq!(Journal::start(Box::new(disk), 1, ACCOUNT).err(), Some(JournalError::Corrupt("log")));
 }
 
+#[tokio::test]
+async fn check_reads_the_log_of_a_killed_gateway() {
+    let [running, killed] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let journal = Journal::open(running.path(), 1, ACCOUNT).unwrap();
+    journal.push(JournaledMessage::default()).await;
+    std::fs::copy(running.path().join("journal.redb"), killed.path().join("journal.redb")).unwrap();
+    let mut log = std::fs::read(running.path().join("journal.log")).unwrap();
+    for expected in [None, Some(JournalError::Corrupt("log"))] {
+        std::fs::write(killed.path().join("journal.log"), &log).unwrap();
+        assert_eq!(Journal::check(killed.path(), &killed.path().join("scratch")).err(), expected);
+        log[20] ^= 1;
+    }
+}
+
 #[test]
 fn chunk_matches_golden_bytes() {
     let (mut disk, mut log) = (Disk::new(0), Log { salt: 7, ..Log::default() });

@@ -23,6 +23,7 @@ use std::{
     sync::Arc,
 };
 pub(crate) use store::FileId;
+pub use store::damaged_dead_letters;
 use store::{Content, OwnedSource, Record, Store};
 use tokio::sync::mpsc;
 
@@ -105,7 +106,7 @@ impl DeadLetters {
     pub(crate) fn start(journal: Option<&Path>, status: StatusBoard) -> Self {
         let temporary = journal.is_none().then(tempfile::tempdir).and_then(Result::ok);
         let journal = journal.or(temporary.as_ref().map(tempfile::TempDir::path)).unwrap_or(Path::new(""));
-        let (directory, (store, private_streams)) = (journal.join("dead-letters"), Default::default());
+        let (directory, (store, private_streams)) = (journal.join(store::DIRECTORY), Default::default());
         let shared = Arc::new(Shared { directory, status, store, private_streams });
         let (queue, mut queued) = mpsc::unbounded_channel();
         let letters = Self { shared: shared.clone(), queue };

@@ -14,6 +14,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The name of the directory within that of the journal.
+pub(super) const DIRECTORY: &str = "dead-letters";
 /// The size at which a file gets no more lines. It is the unit of eviction and of a replay.
 pub(super) const FILE_BYTES: u64 = 256 << 10;
 /// The unit in which files are charged, which also bounds their number.
@@ -158,15 +160,7 @@ impl Store {
     /// Returns the lines that are not blank, with their records unless they are corrupt. An evicted file has none.
     pub(super) fn read(&self, file: FileId) -> io::Result<Vec<(Range<u64>, Option<Record>)>> {
         let text = if self.files.contains_key(&file) { fs::read(self.path(file))? } else { Vec::new() };
-        let (mut lines, mut start) = (Vec::new(), 0);
-        for line in text.split(|byte| *byte == b'\n') {
-            let end = start + line.len() as u64;
-            if !line.trim_ascii().is_empty() {
-                lines.push((start..end, serde_json::from_slice(line).ok()));
-            }
-            start = end + 1;
-        }
-        Ok(lines)
+        Ok(parse_lines(&text))
     }
 
     /// Durably marks the lines at some offsets as possible duplicates. Returns `false` if any of them is gone.
@@ -215,6 +209,36 @@ impl Store {
         let letters = self.of(of).map(|(_, summary)| summary.letters).sum();
         self.status.count(of.source, |counts| counts.dead_letters = letters);
     }
+}
+
+fn parse_lines(text: &[u8]) -> Vec<(Range<u64>, Option<Record>)> {
+    let (mut lines, mut start) = (Vec::new(), 0);
+    for line in text.split(|byte| *byte == b'\n') {
+        let end = start + line.len() as u64;
+        if !line.trim_ascii().is_empty() {
+            lines.push((start..end, serde_json::from_slice(line).ok()));
+        }
+        start = end + 1;
+    }
+    lines
+}
+
+/// Returns the files of a journal's dead letters that have an unreadable line, which the next start would drop.
+///
+/// # Errors
+/// Returns an error if a file cannot be read.
+pub fn damaged_dead_letters(journal: &Path) -> io::Result<Vec<PathBuf>> {
+    let (directory, mut damaged) = (journal.join(DIRECTORY), Vec::new());
+    if directory.try_exists()? {
+        for entry in fs::read_dir(directory)? {
+            let path = entry?.path();
+            // A crash can cut the last line short.
+            if parse_lines(&fs::read(&path)?).iter().rev().skip(1).any(|(_, record)| record.is_none()) {
+                damaged.push(path);
+            }
+        }
+    }
+    Ok(damaged)
 }
 
 /// Returns the key with the largest sum.
