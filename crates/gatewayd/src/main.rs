@@ -9,6 +9,9 @@ use std::{
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
+/// The size of alloy's cache of hashes, at 128 bytes each. Its default takes 16 MiB, which only pays off in a node.
+const KECCAK_CACHE_ENTRIES: usize = 1_024;
+
 #[derive(Parser)]
 #[command(name = "pervade-gateway", version, about = "Connect the devices of a site to the nodes of a Pervade chain")]
 struct Cli {
@@ -20,6 +23,7 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
+    let _ = alloy_primitives::utils::init_keccak_cache(KECCAK_CACHE_ENTRIES);
     let Err(error) = run(&Cli::parse()) else { return ExitCode::SUCCESS };
     eprintln!("pervade-gateway: {error}");
     ExitCode::FAILURE
