@@ -76,7 +76,11 @@ impl Generator {
     pub fn history(&mut self) -> Setup {
         // The triggers share their things, so that each of them sees most of the readings.
         let watched = self.pick(&[self.ids.things[0], self.ids.things[0], self.ids.fleet, self.ids.instances[0]]);
-        let triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
+        let mut triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
+        // The shared watermark only matters after a rare sequence of readings.
+        while watched == self.ids.fleet && triggers[0].kind != Kind::Threshold {
+            triggers[0] = self.trigger(watched);
+        }
         let (is_eventful, mut is_drained) = (self.chance(50), [false; TRIGGERS]);
         for _ in 0..self.rng.random_range(10..=26) {
             let index = self.rng.random_range(0..TRIGGERS);
@@ -257,7 +261,10 @@ impl Generator {
         let timestamp_ms = (rule != Rule::PlainTemperature).then_some(timestamp_ms);
         let mapping = self.ids.mappings[usize::from(self.chance(15))];
         let signs = thing == self.ids.things[0] && self.chance(if trigger.minTrustLevel as u8 > 1 { 75 } else { 3 });
+        let may_lag = watched == self.ids.fleet && rule == Rule::PlainTemperature;
+        let lag_ms = if may_lag { self.pick(&[0, 0, 1_000, 3_000]) } else { 0 };
         Message {
+            time_ms: self.clock_ms - lag_ms,
             trust: if signs { TrustLevel::Device } else { TrustLevel::Gateway },
             readings: vec![Reading { rule, subject, value, timestamp_ms }],
             ..self.empty_message(thing, Content::Mapped(mapping))
