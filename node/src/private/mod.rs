@@ -26,6 +26,7 @@ mod ranges;
 mod risks;
 mod server;
 mod service;
+mod settle;
 mod start;
 mod stream;
 #[cfg(test)]

@@ -2,6 +2,8 @@
 use super::{
     Result,
     chain::{Head, access, registered_definition, scope},
+    service::PrivateService,
+    settle::{Eraser, settle_staged},
     wire::{LENGTH_BYTES, Request, append_item},
 };
 use alloy_primitives::B256;
@@ -17,11 +19,18 @@ pub(super) const RESPONSE_MESSAGES_TARGET: u64 = BATCH_MESSAGES_MAX as u64;
 
 /// Returns the response to a request of the node with the authenticated key `peer`. The caller must have caught up
 /// with the chain.
-pub(super) fn respond(head: &mut Head<'_>, store: &Store, peer: NodeId, request: &Request) -> Result<Vec<u8>> {
+pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request) -> Result<Vec<u8>> {
     let (Request::Definition { stream: id } | Request::Batches { stream: id, .. }) = *request;
-    let members = head.members()?.listing(peer);
-    // The follower may not have reached this block yet.
-    let stream = head.state.stream(id)?.filter(|stream| store.tombstone_count(id) >= stream.tombstones);
+    let mut head = service.head()?;
+    let (head, store, member) = (&mut head, &service.store, service.progress.borrow().member);
+    let (members, stream) = (head.members()?.listing(peer), head.state.stream(id)?);
+    // The follower may not have reached this block yet. Only the owner is obliged to deliver.
+    if let Some(own) = stream.as_ref().filter(|stream| Some(stream.member) == member) {
+        // The follower reports a failure, and the stored batches are served despite it.
+        let _ = settle_staged(head, store, id, own);
+        Eraser::default().advance(head, store, id)?;
+    }
+    let stream = stream.filter(|stream| store.tombstone_count(id) >= stream.tombstones);
     match (request, stream) {
         (Request::Definition { .. }, Some(stream)) if members.contains(&stream.member) => {
             let definition = registered_definition(store, id, &stream)?;

@@ -4,6 +4,7 @@ use super::{
     admission::{Admission, admitted},
     agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
+    settle::settle_staged,
     stream::StreamReport,
 };
 use crate::config::PrivateSettings;
@@ -16,7 +17,7 @@ use pervade_client::rpc_types::{
     PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
-use pervade_private_streams::{Definition, Error, Store, decode_messages};
+use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
 use pervade_rpc::{Mappings, PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
 use std::{collections::BTreeMap, sync::Arc};
@@ -269,6 +270,9 @@ impl PrivateStreams for PrivateService {
                 // A node that is behind does not know all enrolled devices, and their messages must not be dropped.
                 self.require_synced(id)?;
                 return Ok(PrivateStaging { not_enrolled, ..PrivateStaging::default() });
+            }
+            if self.store.staged(id).len() >= STAGED_BATCHES_MAX {
+                settle_staged(&mut head, &self.store, id, &stream)?;
             }
             let mappings = Mappings::of(&mut head.state, &messages)?;
             let header =

@@ -325,10 +325,7 @@ impl Threads {
         {
             let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { continue };
             let response = match self.service.report().has_caught_up && !self.sync.is_behind() {
-                true => self
-                    .service
-                    .head()
-                    .and_then(|mut head| server::respond(&mut head, &self.service.store, node, &request)),
+                true => server::respond(&self.service, node, &request),
                 false => Ok(server::unavailable()),
             };
             match response {

@@ -5,17 +5,16 @@ use super::{
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
     fetch::{Fetched, Job, Wanted},
     ranges::Ranges,
+    settle::{Eraser, settle_staged},
     wire::REQUEST_BATCHES_MAX,
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::private::Reader;
-use pervade_private_streams::{
-    Access, BATCH_MESSAGES_MAX, Commitment, Header, SCOPE_DEVICES_MAX, Scope, Store, Tombstone,
-};
+use pervade_private_streams::{Access, BATCH_MESSAGES_MAX, Commitment, SCOPE_DEVICES_MAX, Scope, Store};
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::BTreeSet,
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
@@ -23,8 +22,6 @@ use std::{
 /// The maximum number of batches of one stream that are examined in one step, so that a long history delays no other
 /// work.
 const SCAN_BATCHES_MAX: usize = 1_024;
-/// The time after which the remaining tombstones of a stream wait for the next step.
-const ERASURE_TIME_TARGET: Duration = Duration::from_secs(1);
 /// The number of missing batches that are checked for a dispute at once.
 const DISPUTE_CHECKS: usize = 64;
 /// The longest pause between two attempts to fetch a definition. A gateway cannot start without it.
@@ -67,8 +64,7 @@ pub(super) struct FollowedStream {
     readers: Vec<Reader>,
     /// The batches that have not been examined yet. The last range is examined first, from its end.
     unscanned: Vec<RangeInclusive<u64>>,
-    /// The tombstones that the last step has left for the next one.
-    tombstones: VecDeque<Tombstone>,
+    eraser: Eraser,
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
@@ -96,7 +92,7 @@ impl FollowedStream {
             unscanned: vec![1..=info.batches],
             info,
             readers,
-            tombstones: VecDeque::new(),
+            eraser: Eraser::default(),
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             since: now,
@@ -134,7 +130,7 @@ impl FollowedStream {
 
     /// Returns whether the last step has left batches to examine or tombstones to apply.
     pub(super) fn has_work_left(&self) -> bool {
-        !self.unscanned.is_empty() || !self.tombstones.is_empty()
+        !self.unscanned.is_empty() || self.eraser.has_work_left()
     }
 
     /// Returns whether the node lacks anything.
@@ -159,14 +155,15 @@ impl FollowedStream {
         }
     }
 
-    /// Reads the changes on chain, settles the staged batches and applies the tombstones. Returns whether the store has
-    /// changed.
+    /// Reads the changes on chain, settles the staged batches and applies the tombstones. Returns whether the store may
+    /// have changed.
     pub(super) fn update(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
         let Some(info) = context.head.state.stream(self.id)? else { return Ok(false) };
         if info.revision != self.info.revision {
             self.on_revision(context, info.batches)?;
         }
-        if info.batches > self.info.batches {
+        let has_grown = info.batches > self.info.batches;
+        if has_grown {
             self.unscanned.push(self.info.batches + 1..=info.batches);
         }
         self.info = info;
@@ -174,9 +171,12 @@ impl FollowedStream {
             self.definition = Some(self.info.definitionHash);
         }
         // Promoting can fail for lack of space, which erasing frees.
-        let settled = self.settle_staged(context);
+        let promoted = settle_staged(context.head, context.store, self.id, &self.info);
         let erased = self.apply_tombstones(context)?;
-        Ok(settled? || erased)
+        let promoted = promoted?;
+        promoted.iter().for_each(|batch| self.forget(*batch));
+        // Another thread may have promoted the new batches.
+        Ok(erased || !promoted.is_empty() || (has_grown && self.is_owner()))
     }
 
     fn on_revision(&mut self, context: &mut Context<'_, '_>, batches: u64) -> Result<()> {
@@ -202,60 +202,13 @@ impl FollowedStream {
         }
     }
 
-    /// Promotes the staged batches that have been committed, and discards those that never can be.
-    fn settle_staged(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
-        let (staged, store) = (context.store.staged(self.id), context.store);
-        let mut decided = BTreeMap::<_, Vec<_>>::new();
-        for header in staged {
-            if header.sequence <= context.head.state.sequence(self.id, header.gateway)? {
-                decided.entry((header.gateway, header.sequence)).or_default().push(header);
-            } else if self.info.isRetired || (!self.is_erased(store) && self.is_orphaned(context.head, &header)?) {
-                // A removed gateway may return, so its batches stay until an erasure might concern them.
-                store.discard(self.id, &header)?;
-            }
-        }
-        let is_changed = !decided.is_empty();
-        for number in (1..=self.info.batches).rev() {
-            if decided.is_empty() {
-                break;
-            }
-            let batch = context.head.batch(self.id, number)?;
-            if decided.remove(&(batch.gateway, batch.sequence)).is_some()
-                && store.promote(self.id, &Commitment::from(&batch))?
-            {
-                self.forget(number);
-            }
-        }
-        decided.values().flatten().try_for_each(|header| store.discard(self.id, header))?;
-        Ok(is_changed)
-    }
-
-    /// Returns whether the gateway of a staged batch has been removed without committing it. The batch can be newer than
-    /// `head`, so this reads the latest state.
-    fn is_orphaned(&self, head: &Head<'_>, header: &Header) -> Result<bool> {
-        let mut state = head.refreshed()?.state;
-        Ok(!state.gateways(self.id)?.contains(&header.gateway)
-            && state.sequence(self.id, header.gateway)? < header.sequence)
-    }
-
     fn apply_tombstones(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
-        if self.is_erased(context.store) {
+        if self.eraser.applied >= self.info.tombstones {
             return Ok(false);
         }
-        let (started, mut index) = (Instant::now(), context.store.tombstone_count(self.id));
-        if self.tombstones.is_empty() {
-            self.tombstones = context.head.state.tombstones(self.id, index)?.iter().map(Tombstone::from).collect();
-        }
-        // After an error, the list is read again.
-        let mut tombstones = std::mem::take(&mut self.tombstones);
-        while let Some(tombstone) = tombstones.pop_front() {
-            context.store.apply_tombstone(self.id, index, &tombstone)?;
-            tracing::info!(stream = %self.id, index, "applied a tombstone to the private store");
-            index += 1;
-            if started.elapsed() >= ERASURE_TIME_TARGET && !tombstones.is_empty() {
-                self.tombstones = tombstones;
-                return Ok(true);
-            }
+        self.eraser.advance(context.head, context.store, self.id)?;
+        if self.eraser.has_work_left() {
+            return Ok(true);
         }
         // Batches that are erased completely are no longer missing.
         let missing = self.backlog.missing();

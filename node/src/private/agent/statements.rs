@@ -19,6 +19,7 @@ use crate::private::{
     fetch::{Fetcher, Job, Transport, Wanted},
     follower::JOBS_PER_OWNER_MAX,
     service::PrivateService,
+    settle::{Eraser, settle_staged},
     wire::REQUEST_BATCHES_MAX,
 };
 use alloy_primitives::B256;
@@ -69,8 +70,6 @@ pub(in crate::private) struct Statements {
 struct Duty {
     stream: B256,
     progress: Progress,
-    /// The number of the stream's tombstones when the duty arose. Later ones cannot cover the evidence.
-    tombstones: u64,
     /// The evidence so far, unless a task has it or the statement is made.
     evidence: Option<Box<Evidence>>,
     statement: Option<Action>,
@@ -93,6 +92,9 @@ struct Evidence {
     backlog: Backlog,
     /// The size of the stream in the store at the last scan. The follower also fetches from other readers.
     stored_bytes: u64,
+    /// The number of the stream's tombstones when the duty arose. Later ones cannot cover the evidence.
+    tombstones: u64,
+    eraser: Eraser,
 }
 
 /// A bounded part of the work on one statement.
@@ -143,7 +145,7 @@ impl Statements {
             duty.fruitless += elapsed.unwrap_or_default();
         }
         self.refresh(now)?;
-        let mut duties: Vec<_> = self.duties.iter_mut().filter(|(_, duty)| duty.is_erased(&self.service)).collect();
+        let mut duties: Vec<_> = self.duties.iter_mut().collect();
         duties.sort_by_key(|(_, duty)| (self.served.get(&Pair::of(&duty.progress)).copied(), duty.due));
         let mut tasks = Vec::new();
         for (&measurement, duty) in duties {
@@ -249,11 +251,11 @@ impl Duty {
         let response = Duration::from_secs(assessor.terms().responseSeconds.into());
         let scan = DeviceScan::new(head, stream, assessor.devices().collect(), times, progress.lastBatch)?;
         let batches = u32::try_from(scan.remaining(progress.lastBatch)).unwrap_or(u32::MAX);
+        let (tombstones, eraser) = (info.tombstones, Eraser::default());
         Ok(Some(Self {
             stream,
             progress,
-            tombstones: info.tombstones,
-            evidence: Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0 })),
+            evidence: Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0, tombstones, eraser })),
             statement: None,
             tried: Duration::ZERO,
             fruitless: Duration::ZERO,
@@ -273,11 +275,6 @@ impl Duty {
         let action = Action::new(Subject::Statement { measurement }, self.progress.customer.member, priority, call);
         self.statement = Some(Action { refund, ..action });
     }
-
-    /// A node that has yet to apply an erasure would count readings that the others no longer have.
-    fn is_erased(&self, service: &PrivateService) -> bool {
-        service.store.tombstone_count(self.stream) >= self.tombstones
-    }
 }
 
 impl Task {
@@ -293,8 +290,17 @@ impl Task {
     }
 
     fn collect(&mut self, service: &PrivateService, fetcher: &Fetcher, peers: &impl Transport) -> Result<()> {
-        let Evidence { assessor, scan, stored_bytes, .. } = &mut *self.evidence;
+        let Evidence { assessor, scan, stored_bytes, tombstones, eraser, .. } = &mut *self.evidence;
         let (store, stream, times) = (&service.store, assessor.terms().thing, assessor.times());
+        let mut head = service.head()?;
+        if let Some(info) = head.state.stream(stream)? {
+            // The follower reports a failure, and the batch then counts as missing.
+            let _ = settle_staged(&mut head, store, stream, &info);
+        }
+        // A node that has yet to apply an erasure would count readings that the others no longer have.
+        if store.tombstone_count(stream) < *tombstones {
+            return eraser.advance(&mut head, store, stream);
+        }
         let bytes = store.statistics(stream).bytes;
         scan.advance_within_period(
             &mut service.head()?,

@@ -342,7 +342,7 @@ pub(super) struct TestNode {
 
 impl TestNode {
     pub(super) fn respond(&self, peer: NodeId, request: &Request) -> Vec<u8> {
-        server::respond(&mut self.service.head().unwrap(), &self.service.store, peer, request).unwrap()
+        server::respond(&self.service, peer, request).unwrap()
     }
 
     pub(super) fn status(&self) -> PrivateStreamStatus {

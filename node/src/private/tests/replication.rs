@@ -234,6 +234,17 @@ fn node_that_was_offline_through_an_erasure_serves_and_keeps_nothing_of_it() {
 }
 
 #[test]
+fn committed_batches_do_not_block_a_gateway_while_the_follower_is_busy() {
+    let network = Network::new();
+    let owner = network.owner();
+    network.commit_unseen(&owner, &[("a", 0)]);
+    let submit = |value: usize| owner.service.submit(&network.submission(&owner, &[("a", value.try_into().unwrap())]));
+    assert!((0..pervade_private_streams::STAGED_BATCHES_MAX).all(|value| submit(value).is_ok()));
+    assert!(submit(1_000).is_err_and(|error| error.contains("uncommitted batches")));
+    assert_eq!(owner.values(network.tag("a")), [0]);
+}
+
+#[test]
 fn erasing_a_missing_batch_completes_the_stream() {
     let network = Network::new();
     let (owner, reader) = (network.owner(), network.node(READER, 0));

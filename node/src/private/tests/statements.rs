@@ -160,6 +160,28 @@ fn a_customer_that_stalls_the_followers_fetches_does_not_affect_the_ruling() {
 }
 
 #[test]
+fn a_statement_and_a_ruling_need_no_step_of_a_follower() {
+    for is_ruling in [false, true] {
+        let network = Network::new();
+        let [mut supplier, _, mut arbiter] = trip_with(&network, 1, |terms| {
+            network.send(READER, &abi::createMeasurementCall { terms: MeasurementTerms { graceSeconds: 20, ..terms } });
+            start(&network, READER, 2);
+        });
+        network.send(READER, &abi::cancelMeasurementCall { measurement: 1 });
+        // From here on, another member keeps the followers busy. A stored reading makes the last slot warm too.
+        network.ages.set(vec![SLOT / 2]);
+        network.commit_unseen(&supplier.node, &[("a", 12)]);
+        let (stream, device) = (network.stream, network.tag("b"));
+        network.send(OWNER, &IPrivateStreams::eraseCall { stream, device, firstDay: 1, lastDay: 1 });
+        run(&network, 2 * RESPONSE);
+        let (party, online) = if is_ruling { (&mut arbiter, vec![&supplier.node]) } else { (&mut supplier, vec![]) };
+        assert_eq!(party.assess(&network, &online), 1);
+        let call = abi::submitStatementCall::abi_decode(&party.statements.actions()[0].input).unwrap();
+        assert_eq!(call.statement, Outcome { exposedSeconds: 2 * SLOT, ..TRUTH });
+    }
+}
+
+#[test]
 fn new_erasures_and_outages_of_the_arbiter_do_not_restart_its_time() {
     let network = Network::new();
     let [_, _, mut arbiter] = trip(&network, 1);

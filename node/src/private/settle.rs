@@ -1,0 +1,84 @@
+//! Applies the chain's commitments and tombstones to the store.
+//!
+//! The follower does this for all streams in turn, so another member can delay it with streams of its own. Whatever a
+//! payment depends on therefore settles its stream itself. Several threads can do so at once.
+use super::{Result, chain::Head};
+use alloy_primitives::B256;
+use pervade_contracts::private::PrivateStream;
+use pervade_private_streams::{Commitment, Header, Store, Tombstone};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::{Duration, Instant},
+};
+
+/// The time after which the remaining tombstones of a stream wait for the next call.
+const ERASURE_TIME_TARGET: Duration = Duration::from_secs(1);
+
+/// Promotes the staged batches that have been committed and returns their numbers. It discards those that never can be.
+/// `info` must come from `head`.
+pub(super) fn settle_staged(head: &mut Head<'_>, store: &Store, id: B256, info: &PrivateStream) -> Result<Vec<u64>> {
+    let is_erasing = store.tombstone_count(id) < info.tombstones;
+    let (mut decided, mut promoted) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+    for header in store.staged(id) {
+        if header.sequence <= head.state.sequence(id, header.gateway)? {
+            decided.entry((header.gateway, header.sequence)).or_default().push(header);
+        } else if info.isRetired || (is_erasing && is_orphaned(head, id, &header)?) {
+            // A removed gateway may return, so its batches stay until an erasure might concern them.
+            store.discard(id, &header)?;
+        }
+    }
+    for number in (1..=info.batches).rev() {
+        if decided.is_empty() {
+            break;
+        }
+        let batch = head.batch(id, number)?;
+        if decided.remove(&(batch.gateway, batch.sequence)).is_some() && store.promote(id, &Commitment::from(&batch))? {
+            promoted.push(number);
+        }
+    }
+    decided.values().flatten().try_for_each(|header| store.discard(id, header))?;
+    Ok(promoted)
+}
+
+/// Returns whether the gateway of a staged batch has been removed without committing it. The batch can be newer than
+/// `head`, so this reads the latest state.
+fn is_orphaned(head: &Head<'_>, id: B256, header: &Header) -> Result<bool> {
+    let mut state = head.refreshed()?.state;
+    Ok(!state.gateways(id)?.contains(&header.gateway) && state.sequence(id, header.gateway)? < header.sequence)
+}
+
+/// One thread's progress through the tombstones of a stream.
+#[derive(Default)]
+pub(super) struct Eraser {
+    /// The number of tombstones that are known to be applied.
+    pub(super) applied: u64,
+    /// The following ones, if the last call has left any.
+    rest: VecDeque<Tombstone>,
+}
+
+impl Eraser {
+    pub(super) fn has_work_left(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    /// Applies tombstones for a limited time.
+    pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
+        // After an error, the list is read again.
+        let mut rest = std::mem::take(&mut self.rest);
+        if rest.is_empty() {
+            self.applied = store.tombstone_count(id);
+            rest = head.state.tombstones(id, self.applied)?.iter().map(Tombstone::from).collect();
+        }
+        let started = Instant::now();
+        while let Some(tombstone) = rest.pop_front() {
+            store.apply_tombstone(id, self.applied, &tombstone)?;
+            tracing::info!(stream = %id, index = self.applied, "applied a tombstone to the private store");
+            self.applied += 1;
+            if started.elapsed() >= ERASURE_TIME_TARGET {
+                break;
+            }
+        }
+        self.rest = rest;
+        Ok(())
+    }
+}
