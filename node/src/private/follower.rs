@@ -2,6 +2,7 @@
 use super::{
     PrivateError, Result,
     chain::{Head, Members},
+    erasures::Erasures,
     fetch::{Fetched, Job},
     risks::Risks,
     service::{PrivateService, Report},
@@ -47,6 +48,7 @@ pub(super) struct Follower {
     full: BTreeSet<u32>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
+    erasures: Erasures,
     /// The stream of the last job. Streams take turns.
     last_turn: B256,
     has_caught_up: bool,
@@ -71,6 +73,7 @@ impl Follower {
             declined: BTreeSet::new(),
             full: BTreeSet::new(),
             jobs: Vec::new(),
+            erasures: Erasures::default(),
             last_turn: B256::ZERO,
             has_caught_up: false,
             is_current: false,
@@ -120,7 +123,7 @@ impl Follower {
         let mut context = Context { head, store: &service.store, members: &members, node: service.identity.node, now };
         let mut problem = None;
         for stream in self.streams.values_mut() {
-            match stream.update(&mut context) {
+            match stream.update(&mut context, &mut self.erasures) {
                 Ok(is_changed) => self.revision += u64::from(is_changed),
                 Err(error @ PrivateError::State(_)) => return Err(error),
                 Err(error) => problem = Some(error),
@@ -296,13 +299,17 @@ impl Follower {
         nodes.filter(|node| Some(*node) != self.service.identity.node).collect()
     }
 
+    pub(super) fn is_erasing(&self) -> bool {
+        self.streams.values().any(FollowedStream::is_erasing)
+    }
+
     /// Returns the time until the next step, unless a block or a finished job comes first.
     pub(super) fn pause(&self) -> Duration {
         if self.problem.is_some() {
             self.service.settings.retry_interval.0.min(PAUSE_IDLE)
         } else if self.streams.values().any(FollowedStream::has_work_left) {
             Duration::ZERO
-        } else if !self.is_current || self.streams.values().any(FollowedStream::is_waiting) {
+        } else if !self.is_current || self.is_erasing() || self.streams.values().any(FollowedStream::is_waiting) {
             PAUSE_WAITING
         } else {
             PAUSE_IDLE

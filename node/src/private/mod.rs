@@ -20,6 +20,7 @@ mod admission;
 mod agent;
 mod backlog;
 mod chain;
+mod erasures;
 mod fetch;
 mod follower;
 mod ranges;

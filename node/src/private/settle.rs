@@ -63,12 +63,23 @@ impl Eraser {
 
     /// Applies tombstones for a limited time.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
+        self.load(head, store, id)?;
+        self.apply(store, id)
+    }
+
+    /// Reads the tombstones that the store lacks, unless some are left.
+    pub(super) fn load(&mut self, head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
+        if self.rest.is_empty() {
+            self.applied = store.tombstone_count(id);
+            self.rest = head.state.tombstones(id, self.applied)?.iter().map(Tombstone::from).collect();
+        }
+        Ok(())
+    }
+
+    /// Applies the loaded tombstones for a limited time. A single one can take minutes.
+    pub(super) fn apply(&mut self, store: &Store, id: B256) -> Result<()> {
         // After an error, the list is read again.
         let mut rest = std::mem::take(&mut self.rest);
-        if rest.is_empty() {
-            self.applied = store.tombstone_count(id);
-            rest = head.state.tombstones(id, self.applied)?.iter().map(Tombstone::from).collect();
-        }
         let started = Instant::now();
         while let Some(tombstone) = rest.pop_front() {
             store.apply_tombstone(id, self.applied, &tombstone)?;

@@ -3,6 +3,7 @@ use super::{
     Result,
     backlog::Backlog,
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
+    erasures::{Erasure, Erasures},
     fetch::{Fetched, Job, Wanted},
     ranges::Ranges,
     settle::{Eraser, settle_staged},
@@ -65,6 +66,8 @@ pub(super) struct FollowedStream {
     /// The batches that have not been examined yet. The last range is examined first, from its end.
     unscanned: Vec<RangeInclusive<u64>>,
     eraser: Eraser,
+    /// The thread that has the eraser. It holds the stream's locks, so nothing else is written meanwhile.
+    erasure: Option<Erasure>,
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
@@ -93,6 +96,7 @@ impl FollowedStream {
             info,
             readers,
             eraser: Eraser::default(),
+            erasure: None,
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             since: now,
@@ -128,9 +132,14 @@ impl FollowedStream {
         self.is_owner() || self.grants().next().is_some()
     }
 
-    /// Returns whether the last step has left batches to examine or tombstones to apply.
+    /// Returns whether the last step has left batches to examine.
     pub(super) fn has_work_left(&self) -> bool {
-        !self.unscanned.is_empty() || self.eraser.has_work_left()
+        !self.unscanned.is_empty() && self.erasure.is_none()
+    }
+
+    /// Returns whether an erasure is running or waits for its turn.
+    pub(super) fn is_erasing(&self) -> bool {
+        self.erasure.is_some() || self.eraser.has_work_left()
     }
 
     /// Returns whether the node lacks anything.
@@ -157,7 +166,7 @@ impl FollowedStream {
 
     /// Reads the changes on chain, settles the staged batches and applies the tombstones. Returns whether the store may
     /// have changed.
-    pub(super) fn update(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+    pub(super) fn update(&mut self, context: &mut Context<'_, '_>, erasures: &mut Erasures) -> Result<bool> {
         let Some(info) = context.head.state.stream(self.id)? else { return Ok(false) };
         if info.revision != self.info.revision {
             self.on_revision(context, info.batches)?;
@@ -170,9 +179,12 @@ impl FollowedStream {
         if self.lacks_definition() && registered_definition(context.store, self.id, &self.info)?.is_some() {
             self.definition = Some(self.info.definitionHash);
         }
+        if self.erasure.as_ref().is_some_and(|erasure| !erasure.has_ended()) {
+            return Ok(false);
+        }
         // Promoting can fail for lack of space, which erasing frees.
         let promoted = settle_staged(context.head, context.store, self.id, &self.info);
-        let erased = self.apply_tombstones(context)?;
+        let erased = self.apply_tombstones(context, erasures)?;
         let promoted = promoted?;
         promoted.iter().for_each(|batch| self.forget(*batch));
         // Another thread may have promoted the new batches.
@@ -202,12 +214,20 @@ impl FollowedStream {
         }
     }
 
-    fn apply_tombstones(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+    fn apply_tombstones(&mut self, context: &mut Context<'_, '_>, erasures: &mut Erasures) -> Result<bool> {
         if self.eraser.applied >= self.info.tombstones {
             return Ok(false);
         }
-        self.eraser.advance(context.head, context.store, self.id)?;
-        if self.eraser.has_work_left() {
+        if self.erasure.is_none() {
+            self.eraser.load(context.head, context.store, self.id)?;
+            if self.eraser.has_work_left() {
+                self.erasure = erasures.start(context.store, self.id, self.info.member, &mut self.eraser)?;
+            }
+        }
+        if let Some(erasure) = self.erasure.take_if(|erasure| erasure.has_ended()) {
+            self.eraser = erasure.finish()?;
+        }
+        if self.is_erasing() {
             return Ok(true);
         }
         // Batches that are erased completely are no longer missing.
@@ -222,7 +242,7 @@ impl FollowedStream {
             self.unscanned.clear();
             return Ok(());
         };
-        if self.unscanned.is_empty() {
+        if !self.has_work_left() {
             return Ok(());
         }
         let from_time = self.grants().map(|grant| grant.from_time).min().filter(|_| !self.is_owner()).unwrap_or(0);

@@ -312,7 +312,7 @@ impl Network {
         loop {
             let jobs = follower.step(true, self.instant());
             assert_eq!(node.service.report().problem, None);
-            if jobs.is_empty() && !follower.pause().is_zero() {
+            if jobs.is_empty() && !follower.pause().is_zero() && !follower.is_erasing() {
                 return;
             }
             for job in jobs {

@@ -245,6 +245,40 @@ fn committed_batches_do_not_block_a_gateway_while_the_follower_is_busy() {
 }
 
 #[test]
+fn stuck_erasures_delay_only_their_streams() {
+    use crate::private::erasures::ERASURES_PER_OWNER_MAX;
+    let (network, day) = (Network::new(), day_of(START));
+    let owner = network.owner();
+    let erase =
+        |stream| drop(network.send(OWNER, &abi::eraseCall { stream, device: B256::ZERO, firstDay: day, lastDay: day }));
+    let mut streams = Vec::from_iter((1..).take(ERASURES_PER_OWNER_MAX + 1).map(|index: u8| {
+        let (id, gateways) = (B256::repeat_byte(index), vec![Address::repeat_byte(1)]);
+        let register = abi::registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways };
+        network.send(OWNER, &register).last().unwrap().topics()[1]
+    }));
+    streams.sort_unstable();
+    streams.iter().copied().for_each(erase);
+    network.sync(&owner, &[]);
+    // A backup holds these locks. The last stream has none, but waits for a thread.
+    let locks = Vec::from_iter(streams[..ERASURES_PER_OWNER_MAX].iter().map(|stream| {
+        let lock = std::fs::File::open(owner.directory.join(format!("streams/{stream:x}"))).unwrap();
+        lock.lock_shared().unwrap();
+        lock
+    }));
+    streams.iter().copied().for_each(erase);
+    let have_applied = |count| streams.iter().all(|stream| owner.service.store.tombstone_count(*stream) == count);
+    for value in 1..=2 {
+        network.commit_unseen(&owner, &[("a", value)]);
+        owner.follower.lock().step(true, network.instant());
+        assert_eq!(owner.service.progress().borrow().streams[&network.stream], network.head());
+    }
+    assert_eq!((owner.values(network.tag("a")), have_applied(1)), (vec![1, 2], true));
+    drop(locks);
+    network.sync(&owner, &[]);
+    assert!(have_applied(2));
+}
+
+#[test]
 fn erasing_a_missing_batch_completes_the_stream() {
     let network = Network::new();
     let (owner, reader) = (network.owner(), network.node(READER, 0));
