@@ -215,10 +215,10 @@ async fn wrong_clocks_give_the_same_times_and_trust_levels() {
         let now_ms = fixture.now_ms();
         let ahead = Report { signed_ms: now_ms, ..Report::valid(device, 1, [now_ms, now_ms + HOUR_MS]) };
         let reports = [ahead, Report::valid(device, 2, [5_000; 2])];
+        let block_ms = fixture.deliver(&reports).await;
         for report in &reports {
-            model.add(report, now_ms);
+            model.add(report, if device == SIGNING { block_ms } else { now_ms });
         }
-        fixture.deliver(&reports).await;
         for (period, count) in [(ALWAYS, 4), (now_ms + HOUR_MS..ALWAYS.end, 1)] {
             let expected = model.readings(device, &period);
             assert_eq!(expected.len(), count);
@@ -229,7 +229,7 @@ async fn wrong_clocks_give_the_same_times_and_trust_levels() {
     }
 }
 
-/// This is the only row about readings in the table in `docs/concepts/private-streams.md`.
+/// This is the row about replays in the table in `docs/concepts/private-streams.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_chain_rejects_a_sequence_number_that_returns_at_another_time() {
     let mut fixture = Fixture::with_twins(OWNER).await;

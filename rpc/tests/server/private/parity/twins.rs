@@ -92,12 +92,18 @@ impl Fixture {
         DeviceMessage { device_id: device_id(report.device), message }
     }
 
-    /// Delivers messages that arrive now on both paths.
-    pub(super) async fn deliver(&mut self, reports: &[Report]) {
+    /// Delivers messages that arrive now on both paths. Returns the time of the block with the public ones, at which
+    /// the private ones from an unset clock arrive.
+    pub(super) async fn deliver(&mut self, reports: &[Report]) -> u64 {
         let messages = reports.iter().map(|it| self.envelope(it, self.twins(it.device)[0])).collect();
-        let private = reports.iter().map(|it| self.private_message(it)).collect();
+        let mut private: Vec<_> = reports.iter().map(|it| self.private_message(it)).collect();
         self.send(&IThings::publishBatchCall { messages }).await;
+        let block_ms = self.now_ms();
+        for next in private.iter_mut().filter(|it| it.message.claimed_id().is_some_and(|id| id.time_ms < DAY_MS)) {
+            next.message.time_ms = block_ms;
+        }
         self.commit_messages(private, Mappings::date).await;
+        block_ms
     }
 
     /// Returns the items of one member of all pages of a query, whose filter has the members of `more` too.
