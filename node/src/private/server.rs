@@ -9,13 +9,37 @@ use super::{
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::PrivateStream;
-use pervade_p2p::limits::PRIVATE_RESPONSE_BYTES_MAX;
+use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
 use pervade_private_streams::{BATCH_MESSAGES_MAX, Scope, Store};
+use std::{
+    collections::BTreeMap,
+    sync::mpsc::{self, TrySendError},
+    thread,
+};
 
 /// The size at which a response gets no further batches. Larger ones would delay votes on the same connection.
 pub(super) const RESPONSE_BYTES_TARGET: usize = 1 << 20;
 /// The number of committed messages at which a response gets no further batches. It bounds the work per request.
 pub(super) const RESPONSE_MESSAGES_TARGET: u64 = BATCH_MESSAGES_MAX as u64;
+
+/// Handles requests with a thread and a queue for each set of members that list a requesting node, so that a customer
+/// cannot keep the evidence from an arbiter with expensive requests. A request that finds its queue full is dropped.
+pub(super) fn dispatch<R: Send>(requests: impl Iterator<Item = (Vec<u32>, R)>, handle: &(dyn Fn(R) + Sync)) {
+    thread::scope(|scope| {
+        let mut queues = BTreeMap::new();
+        for (members, request) in requests {
+            let queue = queues.entry(members).or_insert_with(|| {
+                let (queue, waiting) = mpsc::sync_channel::<R>(REQUESTS_IN_MAX);
+                scope.spawn(move || waiting.into_iter().for_each(handle));
+                queue
+            });
+            // The end of the scope passes on the thread's panic.
+            if matches!(queue.try_send(request), Err(TrySendError::Disconnected(_))) {
+                break;
+            }
+        }
+    });
+}
 
 /// Returns the response to a request of the node with the authenticated key `peer`. The caller must have caught up
 /// with the chain.
@@ -90,5 +114,34 @@ fn covers(allowed: &Scope, requested: &Scope) -> bool {
         (Scope::Whole, _) => true,
         (Scope::Devices(allowed), Scope::Devices(requested)) => requested.is_subset(allowed),
         (Scope::Devices(_), Scope::Whole) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{REQUESTS_IN_MAX, dispatch};
+    use parking_lot::Mutex;
+    use std::sync::Barrier;
+
+    #[test]
+    fn a_member_that_fills_its_queue_does_not_delay_another() {
+        let (started, released, handled) = (Barrier::new(2), Barrier::new(2), Mutex::new(Vec::new()));
+        let (dropped, honest) = (REQUESTS_IN_MAX + 1, REQUESTS_IN_MAX + 2);
+        let requests = (0..=honest).map(|number| {
+            if number == 1 {
+                started.wait();
+            }
+            (if number == honest { vec![2, 3] } else { vec![2] }, number)
+        });
+        dispatch(requests, &|number: usize| {
+            handled.lock().push(number);
+            if number == 0 {
+                started.wait();
+            }
+            if number == 0 || number == honest {
+                released.wait();
+            }
+        });
+        assert_eq!(handled.into_inner(), [0, honest].into_iter().chain(1..dropped).collect::<Vec<_>>());
     }
 }

@@ -319,23 +319,30 @@ impl Threads {
         });
     }
 
-    fn serve(&self, mut requests: EventQueue) {
-        while let Some(Some(NetworkEvent::Request(InboundRequest { peer, data, responder, .. }))) =
-            self.wait(requests.recv())
-        {
-            let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { continue };
-            let response = match self.service.report().has_caught_up && !self.sync.is_behind() {
-                true => server::respond(&self.service, node, &request),
-                false => Ok(server::unavailable()),
-            };
-            match response {
-                Ok(response) => {
-                    counter!("pervade_private_served_bytes_total").increment(response.len() as u64);
-                    // The peer sees a failure, and retries.
-                    let _ = responder.respond(response.into());
-                }
-                Err(error) => tracing::warn!(%peer, %error, "failed to serve private data"),
+    fn serve(&self, mut queue: EventQueue) {
+        let requests = std::iter::from_fn(|| match self.wait(queue.recv())?? {
+            NetworkEvent::Request(request) => Some(request),
+            _ => None,
+        });
+        // A member can list another's node, but cannot make the other list its own.
+        let listed = requests.filter_map(|request| {
+            let members = self.service.head().and_then(|head| head.members()).unwrap_or_default();
+            Some((members.listing(node_id(request.peer)?), request))
+        });
+        server::dispatch(listed, &|request| self.respond(request));
+    }
+
+    fn respond(&self, InboundRequest { peer, data, responder, .. }: InboundRequest) {
+        let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { return };
+        let is_able = self.service.report().has_caught_up && !self.sync.is_behind() && !self.shutdown.is_triggered();
+        let response = if is_able { server::respond(&self.service, node, &request) } else { Ok(server::unavailable()) };
+        match response {
+            Ok(response) => {
+                counter!("pervade_private_served_bytes_total").increment(response.len() as u64);
+                // The peer sees a failure, and retries.
+                let _ = responder.respond(response.into());
             }
+            Err(error) => tracing::warn!(%peer, %error, "failed to serve private data"),
         }
     }
 
