@@ -17,7 +17,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IMeasurements::Stage,
     ISemantics::Property,
-    ITotals::{self, Meter, Tariff},
+    ITotals::{self, Meter, Register, Tariff},
     Metered,
 };
 use pervade_node::NodeError;
@@ -85,6 +85,9 @@ impl Escrow<'_> {
         if meters.iter().any(|meter| meter.key.is_empty()) {
             print_field("warning", "the supplier and its gateways can invent the readings of a meter without a key");
         }
+        if tariff.registers.iter().any(rewards_withholding) {
+            print_field("warning", "the supplier can withhold the readings whenever the fallback pays it more");
+        }
         if self.terms.graceSeconds < tariff.maxGapSeconds {
             print_field("warning", "the grace period may end before a meter's first reading after the period");
         }
@@ -143,4 +146,32 @@ impl Escrow<'_> {
 
 fn describe(Meter { device, keyType: key_type, key }: &Meter) -> String {
     if key.is_empty() { format!("{device}, no key") } else { format!("{device}, {key_type:?} key {key}") }
+}
+
+/// Returns whether unknown time can pay the supplier more than the true increase would.
+fn rewards_withholding(register: &Register) -> bool {
+    let (is_raised, is_lowered) = (register.fallbackMin > 0, register.fallbackMax < register.maxPerHour);
+    register.weights.iter().any(|weight| (*weight > 0 && is_raised) || (*weight < 0 && is_lowered))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Register, rewards_withholding};
+    use alloy_primitives::B256;
+
+    #[test]
+    fn only_the_worst_fallback_for_the_supplier_never_rewards_withholding() {
+        let check = |least, most, weight| {
+            rewards_withholding(&Register {
+                property: B256::ZERO,
+                maxPerHour: 9,
+                resolution: 1,
+                modulus: 0,
+                fallbackMin: least,
+                fallbackMax: most,
+                weights: vec![0, weight],
+            })
+        };
+        assert_eq!([check(0, 8, 1), check(1, 9, -1), check(1, 9, 1), check(0, 8, -1)], [false, false, true, true]);
+    }
 }
