@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
+use tokio::time::Instant;
 
 /// The point that an attempt has reached.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,12 +42,13 @@ pub(crate) trait Gate: Send + Sync {
 #[derive(Clone, Default)]
 pub(crate) struct Handover {
     stage: Arc<Mutex<Stage>>,
+    sent_at: Arc<Mutex<Option<Instant>>>,
     gate: Option<Arc<dyn Gate>>,
 }
 
 impl Handover {
     pub(crate) fn through(gate: impl Gate + 'static) -> Self {
-        Self { stage: Arc::default(), gate: Some(Arc::new(gate)) }
+        Self { gate: Some(Arc::new(gate)), ..Self::default() }
     }
 
     pub(crate) fn has_gate(&self) -> bool {
@@ -62,11 +64,20 @@ impl Handover {
     /// Passes the gate, and returns the time until the deadline.
     pub(crate) async fn begin(&self, is_repeatable: bool) -> Result<Duration, Failure> {
         let lifetime = match &self.gate {
-            Some(gate) => gate.open(is_repeatable).await?,
+            Some(gate) => {
+                let lifetime = gate.open(is_repeatable).await?;
+                *self.sent_at.lock() = Some(Instant::now());
+                lifetime
+            }
             None => TRIAL_COMMAND_LIFETIME,
         };
         self.reach(Stage::Sent);
         Ok(lifetime)
+    }
+
+    /// Returns the time at which the command has passed a gate.
+    pub(crate) fn sent_at(&self) -> Option<Instant> {
+        *self.sent_at.lock()
     }
 
     pub(crate) fn reach(&self, stage: Stage) {
