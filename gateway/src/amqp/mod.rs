@@ -65,7 +65,9 @@ async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
         _ => Requester::open(call, &destination).await?,
     };
     let response = request(call, &destination, &mut requester).await;
-    if response.is_ok() || call.exchange.handover.stage() == Stage::Refused {
+    let handover = &call.exchange.handover;
+    // One of several gateways connects before its claim, and sends the command in its next attempt.
+    if response.is_ok() || handover.has_gate() && matches!(handover.stage(), Stage::Unsent | Stage::Refused) {
         call.keep_idle(resource, requester);
     }
     response

@@ -243,6 +243,19 @@ async fn slow_only_the_heat_pumps_that_obey_are_confirmed_even_if_they_wake_late
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_amqp_connection_stays_open_while_a_command_is_claimed() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut site = CommandSite::start(dir.path(), &[Amqp], 2, 2).await?;
+    site.actuators[0].wake().await?;
+    site.issue(&[(0, "dispense"); 20], LONG).await?;
+    site.check().await?;
+    let logs = Command::new("sh").args(["-c", "cat log/*.log"]).current_dir(dir.path()).output()?.stdout;
+    let connections = String::from_utf8_lossy(&logs).matches("accepting AMQP").count();
+    assert!((2..10).contains(&connections), "20 commands used {connections} connections");
+    Ok(())
+}
+
 async fn run(
     protocols: &[ActuatorProtocol],
     protocol_version: u16,
