@@ -114,7 +114,7 @@ abstract contract TriggerClient {
     }
 
     /// @dev Fires when the thing has sent no message for `duration` seconds, and with Cleared when it reports again.
-    /// On a fleet, it may wait up to an eighth longer, unless you set `interval` to 1.
+    /// On a fleet, an `interval` lets it wait up to that much longer, and write less state.
     function _silenceTrigger(bytes32 thing, uint64 duration) internal view returns (IThings.Trigger memory trigger) {
         trigger = _defaults(IThings.TriggerKind.Silence, thing);
         trigger.duration = duration;

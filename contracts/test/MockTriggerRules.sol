@@ -252,7 +252,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
 
     /// @dev Returns the block time, rounded up to the resolution if the Silence trigger watches a fleet.
     function _roundedTime(IThings.Trigger storage t, bytes32 thing) private view returns (uint64 time) {
-        uint64 resolution = t.interval == 0 ? t.duration / 480 * 60 : t.interval < t.duration ? t.interval : t.duration;
+        uint64 resolution = t.interval < t.duration ? t.interval : t.duration;
         time = uint64(block.timestamp);
         if (thing != t.thing && resolution != 0) time += (resolution - (time + uint32(bytes4(thing))) % resolution) % resolution;
     }

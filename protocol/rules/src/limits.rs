@@ -234,8 +234,6 @@ parameters! {
         halt_seconds_min: Option<u64>,
         /// The maximum time for which deadlines stay paused after a halt, in seconds.
         recovery_seconds_max: Option<u64>,
-        /// The duration of a fleet's `Silence` trigger divided by its default resolution, before rounding.
-        silence_steps: Option<u64>,
         /// The number of recoveries in one minute of uptime after which a halt must be twice as long to get one.
         recoveries_per_minute_max: Option<u64>,
     }

@@ -126,7 +126,6 @@ pub(crate) const RULES: Rules = Rules {
         heartbeat_seconds: None,
         halt_seconds_min: None,
         recovery_seconds_max: None,
-        silence_steps: None,
         recoveries_per_minute_max: None,
     },
     gas: GasPrices {

@@ -33,7 +33,6 @@ pub(crate) const RULES: Rules = Rules {
         heartbeat_seconds: Some(5),
         halt_seconds_min: Some(10),
         recovery_seconds_max: Some(600),
-        silence_steps: Some(8),
         recoveries_per_minute_max: Some(8),
         ..v1::RULES.limits
     },

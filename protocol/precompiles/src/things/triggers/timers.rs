@@ -29,6 +29,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::ProtocolVersion;
 
 const TRIGGER_ID: Field = Field::new(0, 64);
 const KEY: Field = Field::new(64, 184);
@@ -48,7 +49,7 @@ pub(super) fn start(frame: &mut Frame<'_>, trigger: &mut Trigger, is_on_fleet: b
             restart(frame, trigger, trigger.config.thing, first_subject(trigger), from).map(drop)
         }
         TriggerKind::Silence => {
-            trigger.has_resolution = frame.rules().limits.silence_steps.is_some();
+            trigger.has_resolution = frame.rules().version >= ProtocolVersion::V2;
             Ok(())
         }
         _ => Ok(()),
@@ -92,8 +93,7 @@ fn restart(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256,
     let key = Trigger::subject_key(frame, thing, subject)?;
     let (slot, mut monitor) = load_monitor(frame, trigger, key)?;
     let was_silent = monitor.is_silent();
-    let steps = frame.rules().limits.silence_steps.filter(|_| trigger.has_resolution);
-    if let Some(deadline) = monitor.report(&trigger.config, steps, thing, time) {
+    if let Some(deadline) = monitor.report(&trigger.config, trigger.has_resolution, thing, time) {
         frame.store(THINGS_ADDRESS, offset(slot, 1), word(thing ^ trigger.config.thing))?;
         frame.store(THINGS_ADDRESS, offset(slot, 2), word(subject ^ thing))?;
         wheel::put(frame, deadline, trigger.owner, timer(trigger, key))?;

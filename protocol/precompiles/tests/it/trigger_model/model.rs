@@ -210,7 +210,7 @@ impl Model {
             Kind::Silence => {
                 let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
                 s.has_reading = true;
-                let resolution = if t.interval == 0 { t.duration / 480 * 60 } else { t.interval.min(t.duration) };
+                let resolution = t.interval.min(t.duration);
                 let resolution =
                     if t.thing == self.ids.fleet && !self.ids.is_version_1 { resolution.max(1) } else { 1 };
                 let shift = u64::from(u32::from_be_bytes(*reading.thing.first_chunk().unwrap()));

@@ -15,7 +15,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
         triggers::create(
             chain,
             consumer(0),
-            IThings::Trigger { thing, model, property, comparison, duration: 480, ..base },
+            IThings::Trigger { thing, model, property, comparison, duration: 480, interval: 60, ..base },
         );
     }
     for (room, age_ms, value) in [(0, 9, 0), (0, 7, 0), (1, 5, 0), (0, 6, 1), (0, 4, 1), (1, 3, 1)] {

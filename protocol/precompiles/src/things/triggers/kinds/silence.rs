@@ -1,7 +1,7 @@
 //! The state of `Silence` triggers.
 //!
 //! A reading only records the block time. The subject's timer is left where it is, and when it expires, it either fires
-//! or moves to the new deadline. On a fleet, the time is rounded up, so that most readings change nothing.
+//! or moves to the new deadline. On a fleet, the time can be rounded up, so that most readings change nothing.
 use crate::{
     slots::Field,
     things::{IThings::Trigger, triggers::pack},
@@ -63,12 +63,10 @@ impl Monitor {
     }
 
     /// Records a reading. Returns the time to set a timer for, unless the subject has one.
-    ///
-    /// `steps` is the limit `silence_steps` if the trigger has a resolution.
-    pub(crate) fn report(&mut self, config: &Trigger, steps: Option<u64>, thing: B256, now: u64) -> Option<u64> {
+    pub(crate) fn report(&mut self, config: &Trigger, has_resolution: bool, thing: B256, now: u64) -> Option<u64> {
         let has_timer = matches!(self.phase, Phase::Watching | Phase::Canceled);
         (self.phase, self.last_time) =
-            (Phase::Watching, steps.and_then(|steps| rounded(config, steps, thing, now)).unwrap_or(now));
+            (Phase::Watching, rounded(config, thing, now).filter(|_| has_resolution).unwrap_or(now));
         // The first timer is not rounded, so that the subjects of one batch share a bucket of the wheel.
         (!has_timer).then_some(now.saturating_add(config.duration))
     }
@@ -99,11 +97,8 @@ impl Monitor {
 /// Rounds the time of an instance's reading up to the resolution of a fleet's trigger. Returns `None` if it has none.
 ///
 /// The instance's name shifts the steps, which spreads the writes and timers of a fleet evenly over time.
-fn rounded(config: &Trigger, steps: u64, thing: B256, time: u64) -> Option<u64> {
-    let resolution = match config.interval {
-        0 => (config.duration.checked_div(steps)? / 60).saturating_mul(60),
-        interval => interval.min(config.duration),
-    };
+fn rounded(config: &Trigger, thing: B256, time: u64) -> Option<u64> {
+    let resolution = config.interval.min(config.duration);
     let shift = u64::from(u32::from_be_bytes(*thing.first_chunk()?));
     time.checked_add(shift)?.checked_next_multiple_of(resolution)?.checked_sub(shift)
 }

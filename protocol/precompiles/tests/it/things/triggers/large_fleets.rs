@@ -85,7 +85,7 @@ fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
     let mut site = Site::new(ProtocolVersion::V2, 50);
     site.world.send(OWNER, &site.options(OPTION_NO_LATEST));
     site.watch(TriggerKind::Threshold, 0, 0);
-    site.watch(TriggerKind::Silence, 3_600, 0);
+    site.watch(TriggerKind::Silence, 3_600, 420);
     let writes = site.writes(7);
     assert_eq!(writes.iter().sum::<usize>(), 50 + 7 * BATCH_SLOTS);
     assert!(writes.iter().all(|slots| *slots < 20), "{writes:?}");
@@ -93,7 +93,8 @@ fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
 
 #[test]
 fn silence_is_never_early_and_late_by_less_than_its_resolution() {
-    for (duration, interval, resolution) in [(479, 0, 1), (480, 0, 60), (3_600, 0, 420), (3_600, 1, 1), (9, 99, 9)] {
+    for (duration, interval, resolution) in [(3_600, 0, 1), (480, 60, 60), (3_600, 420, 420), (3_600, 1, 1), (9, 99, 9)]
+    {
         let mut site = Site::new(ProtocolVersion::V2, 12);
         site.watch(TriggerKind::Silence, duration, interval);
         site.writes(0);
@@ -107,7 +108,7 @@ fn silence_is_never_early_and_late_by_less_than_its_resolution() {
 #[test]
 fn silence_from_before_the_upgrade_stays_exact() {
     let mut site = Site::new(ProtocolVersion::V1, 12);
-    site.watch(TriggerKind::Silence, 3_600, 0);
+    site.watch(TriggerKind::Silence, 3_600, 420);
     let old = std::mem::replace(&mut site.world.harness, harness_of(ProtocolVersion::V2));
     site.world.harness.evm.ctx.journaled_state = old.evm.ctx.journaled_state;
     site.world.send(OWNER, &site.options(OPTION_URGENT));
