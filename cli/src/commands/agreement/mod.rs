@@ -79,7 +79,7 @@ pub struct StepArgs {
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
-    /// Agree even if the accounts or the chain's fees give one party power over the other
+    /// Agree even if the accounts, the terms or the chain's fees give one party power over the other
     #[arg(long)]
     pub without_guarantee: bool,
 }
@@ -359,7 +359,7 @@ impl<'a> Escrow<'a> {
         Ok(())
     }
 
-    /// Returns the ways in which the accounts and the chain's fees give one party power over the other.
+    /// Returns the ways in which the accounts, the terms and the chain's fees give one party power over the other.
     async fn powers(&self) -> Result<Vec<&'static str>, NodeError> {
         let call = IThings::gatewaysOfCall { thing: self.terms.thing };
         let gateways = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await?.unwrap_or_default();
@@ -372,6 +372,9 @@ impl<'a> Escrow<'a> {
         let mut powers = Vec::new();
         if let [supplier, customer, gateways @ ..] = &members[..] {
             powers.extend(power_over(*supplier, *customer, gateways));
+        }
+        if self.terms.is_total() {
+            powers.extend(self.metering().await?.powers());
         }
         let tip: U256 = self.node.call("eth_maxPriorityFeePerGas", json!([])).await?;
         let fee: U256 = self.node.call("eth_baseFee", json!([])).await?;
