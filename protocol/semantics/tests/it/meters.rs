@@ -123,6 +123,21 @@ fn rules_see_only_the_signed_bytes_of_one_record() {
 }
 
 #[test]
+fn junk_in_the_envelope_cannot_hide_that_a_reading_was_dropped() {
+    let record = json!({"format": "Json", "signature": {"signed": {"to": "|"}}, "sequence": "$.n",
+        "time": {"path": "@.t", "format": "unix-s", "fallback": false},
+        "observations": [{"property": IMPORT, "each": "$.r", "value": "@.v"}]});
+    let content = json!({"each": "$", "value": "@", "mapping": record});
+    let mapping = compile(&json!({"format": "Json", "content": content})).unwrap();
+    for junk in [0, mapping.limits().observations_max] {
+        let mut items = vec!["x"; junk];
+        items.push(r#"{"n":1,"r":[{"t":1800000000,"v":1},{"t":1800000031,"v":2}]}|fffe"#);
+        let outcome = read(&mapping, json!(items).to_string().as_bytes());
+        assert!(matches!(outcome, Err(Error::TimeAhead { .. })), "{junk}: {outcome:?}");
+    }
+}
+
+#[test]
 fn nothing_unsigned_may_shape_a_signed_reading() {
     let marked = |bytes| json!({"signed": {"to": "x".repeat(bytes)}});
     let with = |mut document: Value, name: &str, value| {

@@ -16,12 +16,15 @@ pub(super) struct SignedRecord {
 }
 
 impl SignedRecord {
+    /// Returns whether the rejection of a value rejects the whole record. The sender chooses the message's time, and
+    /// could use it to drop some readings of a record for good.
+    pub(super) fn is_spoiled_by(&self, reason: &Error) -> bool {
+        self.parts.is_some() && matches!(reason, Error::TimeAhead { .. } | Error::TimeTooOld { .. })
+    }
+
     pub(super) fn finish(self, decoded: &DecodedPayload) -> Result<SignedPart, Error> {
-        // The sender chooses the message's time, and could use it to drop some readings of a record for good.
         let mut reasons = decoded.rejected.iter().map(|rejected| &rejected.reason);
-        if let Some(reason) =
-            reasons.find(|reason| matches!(reason, Error::TimeAhead { .. } | Error::TimeTooOld { .. }))
-        {
+        if let Some(reason) = reasons.find(|reason| self.is_spoiled_by(reason)) {
             return Err(reason.clone());
         }
         let (bytes, signature) = self.parts.ok_or(Error::payload(0, "the message has no signed record"))?;
