@@ -6,7 +6,7 @@
 //!                 ├─ requests ──────── inbound requests, each with its responder
 //!                 ├─ private ───────── inbound requests for private data
 //!                 ├─ gateway
-//!                 └─ transactions ──── can fill up without affecting the other queues
+//!                 └─ transactions ──── can fill up without affecting the other queues: at most a quarter per peer
 //! ```
 //!
 //! A full queue never blocks the swarm. Events that do not fit are dropped and counted, and dropped gossip messages get
@@ -242,7 +242,8 @@ pub(crate) fn queues() -> (EventSink, NetworkEvents) {
     let (gateway, gateway_out) = queue_for("gateway", limits::GATEWAY_QUEUE_MAX);
     let fair = Backlog::fair(limits::STREAM_QUEUE_PER_PEER_MAX);
     let (streams, streams_out) = EventQueueSink::new("streams", limits::STREAM_QUEUE_MAX, fair);
-    let (transactions, transactions_out) = queue_for("transactions", limits::TRANSACTION_QUEUE_MAX);
+    let fair = Backlog::fair(limits::TRANSACTION_QUEUE_PER_PEER_MAX);
+    let (transactions, transactions_out) = EventQueueSink::new("transactions", limits::TRANSACTION_QUEUE_MAX, fair);
     (
         EventSink {
             peers,

@@ -130,7 +130,9 @@ pub const CONSENSUS_QUEUE_PER_PEER_MAX: usize = CONSENSUS_QUEUE_MAX / 4;
 pub const REQUEST_QUEUE_MAX: usize = 256;
 /// The capacity of the queue for transaction batches. Dropped transactions arrive again from other peers or in a
 /// rebroadcast.
-pub const TRANSACTION_QUEUE_MAX: usize = 256;
+pub const TRANSACTION_QUEUE_MAX: usize = 1_024;
+/// The number of entries of that queue that one peer may occupy.
+pub const TRANSACTION_QUEUE_PER_PEER_MAX: usize = TRANSACTION_QUEUE_MAX / 4;
 /// The capacity of the queue for gateway messages.
 pub const GATEWAY_QUEUE_MAX: usize = 512;
 /// The capacity of the queue for messages between the gateways of streams.

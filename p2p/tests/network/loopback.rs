@@ -151,7 +151,7 @@ async fn votes_do_not_wait_behind_transactions() {
     a.connect(&mut b).await;
     a.publish_until_received(Topic::Consensus, b"ready", &mut b).await;
     // Node `b` does not consume events, so its transaction queue overflows.
-    for index in 0..limits::TRANSACTION_QUEUE_MAX as u64 + 200 {
+    for index in 0..limits::TRANSACTION_QUEUE_PER_PEER_MAX as u64 + 200 {
         a.publish(Topic::Transactions, index.to_be_bytes().to_vec()).await;
     }
     // Non-urgent commands are handled in order, so all transactions have been published once this call returns.
@@ -164,7 +164,7 @@ async fn votes_do_not_wait_behind_transactions() {
         assert!(matches!(event, NetworkEvent::Message(_)));
         transactions += 1;
     }
-    assert!((1..=limits::TRANSACTION_QUEUE_MAX).contains(&transactions), "{transactions}");
+    assert!((1..=limits::TRANSACTION_QUEUE_PER_PEER_MAX).contains(&transactions), "{transactions}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
