@@ -6,7 +6,7 @@
 //! ```
 //!
 //! This crate only finds the parts. The caller has the key, verifies the signature and detects replays.
-use super::{Mapping, document::Members, subject::Subject, time::Time};
+use super::{Format, Mapping, document::Members, subject::Subject, time::Time};
 use crate::{
     base64,
     error::Error,
@@ -154,6 +154,8 @@ pub(super) fn check(outermost: &Mapping) -> Result<(), Error> {
         } else if has_signature {
             let reason = "is not allowed in the envelope of a signed record, because the meter does not sign it";
             require(mapping.rules.is_empty(), "observations", reason)?;
+            // An event names the subjects of everything in it.
+            require(mapping.format != Format::Epcis, "format", reason)?;
             require(
                 content.is_none_or(|setting| matches!(*setting.subject, Subject::Default | Subject::Given)),
                 "subject",

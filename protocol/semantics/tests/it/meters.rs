@@ -152,6 +152,7 @@ fn nothing_unsigned_may_shape_a_signed_reading() {
         (binary(), "time", json!({"path": "t", "format": "unix-s"})),
         (binary(), "time", json!({"path": "t", "format": "s-ago", "fallback": false})),
         (envelope(), "subject", json!("$.id")),
+        (envelope(), "format", json!("Epcis")),
         (envelope(), "sequence", json!("$.n")),
         (envelope(), "observations", json!([{"property": IMPORT, "value": "$.v"}])),
     ] {
