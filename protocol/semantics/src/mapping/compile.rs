@@ -123,6 +123,7 @@ pub(super) fn document(
         inline: Vec::new(),
         lines,
         in_each: false,
+        now_at: None,
         shared: SettingsCache::default(),
     };
     let (signature_rule, inheritance) = (SignatureRule::compile(members)?, Inheritance::compile(members, &context)?);
@@ -141,13 +142,14 @@ pub(super) fn document(
         rules.push(Rule::compile(value, &format!("{at}/observations/{position}"), members, model, &mut context)?);
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
-    let CompileContext { inline, lines, .. } = context;
+    let CompileContext { inline, lines, now_at, .. } = context;
     Ok(Mapping {
         limits,
         guesses,
         checksum,
         signature_rule,
         sequence,
+        now_at,
         inheritance,
         format,
         model: model.clone(),

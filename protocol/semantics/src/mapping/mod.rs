@@ -173,6 +173,8 @@ pub struct Mapping {
     signature_rule: Option<SignatureRule>,
     /// The number that identifies a signed record.
     sequence: Option<Operand>,
+    /// The JSON pointer of the first expression that reads `now`, apart from those of nested mappings.
+    now_at: Option<String>,
     inheritance: Option<Inheritance>,
     format: Format,
     model: SemanticModel,

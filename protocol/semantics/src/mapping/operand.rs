@@ -171,6 +171,7 @@ impl Operand {
     /// Compiles an implicit variable of an expression. Its name is used as a selector, except for `now`.
     pub(crate) fn variable(name: &str, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if name == "now" && context.fields.iter().all(|field| field != name) {
+            context.now_at.get_or_insert_with(|| at.to_owned());
             return Ok(Self::untransformed(OperandSource::Now));
         }
         context.named(name, at).map(Self::plain)

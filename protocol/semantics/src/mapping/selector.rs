@@ -94,6 +94,8 @@ pub(crate) struct CompileContext<'a> {
     pub(crate) lines: LinePatterns,
     /// Whether the current rule has `each`, which allows selectors to start with `@`.
     pub(crate) in_each: bool,
+    /// The JSON pointer of the first expression that reads `now`.
+    pub(crate) now_at: Option<String>,
     /// The document-level settings that have been compiled so far.
     pub(crate) shared: SettingsCache,
 }

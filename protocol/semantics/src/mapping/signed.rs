@@ -150,6 +150,12 @@ pub(super) fn check(outermost: &Mapping) -> Result<(), Error> {
             let is_absolute = |time: Option<&Time>| time.map_or(is_dated, Time::is_absolute);
             let reason = "must be a timestamp in the signed part with \"fallback\": false, in UTC or at a fixed offset";
             require(mapping.rules.iter().all(|rule| is_absolute(rule.setting.time.as_deref())), "time", reason)?;
+            if let Some(at) = &mapping.now_at {
+                return Err(Error::mapping(
+                    at.clone(),
+                    "cannot use now in a signed record, because the sender chooses it",
+                ));
+            }
             is_dated = content.is_some_and(|setting| is_absolute(setting.time.as_deref()));
         } else if has_signature {
             let reason = "is not allowed in the envelope of a signed record, because the meter does not sign it";

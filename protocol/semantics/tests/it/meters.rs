@@ -164,6 +164,26 @@ fn nothing_unsigned_may_shape_a_signed_reading() {
 }
 
 #[test]
+fn no_expression_in_a_signed_record_may_read_the_time_of_the_message() {
+    for (expression, is_signed) in [("v + t", true), ("v + now", false)] {
+        for (name, value) in [
+            ("observations", json!([{"property": IMPORT, "compute": expression}])),
+            ("when", json!(format!("{expression} > 0"))),
+            ("sequence", json!({"compute": expression})),
+        ] {
+            let (mut record, mut wrapped) = (binary(), envelope());
+            record[name] = value;
+            wrapped["content"]["mapping"] = record.clone();
+            for document in [record, wrapped] {
+                let error = compile(&document).err().map(|error| error.to_string());
+                assert_eq!(error.is_none(), is_signed, "{document}: {error:?}");
+                assert!(error.is_none_or(|error| error.contains("the sender chooses it")), "{document}");
+            }
+        }
+    }
+}
+
+#[test]
 fn inheritance_is_bounded_and_stops_at_a_flaw() {
     let rule = json!({"property": IMPORT, "each": "$", "value": "@.v", "unit": {"path": "@.u"}});
     let mapping = compile(&json!({"format": "Json", "inherit": "$", "observations": [rule]})).unwrap();
