@@ -16,7 +16,7 @@ use pervade_precompiles::{
 use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries take and return.
-pub use pervade_precompiles::things::measurements::{Assessor, Risk};
+pub use pervade_precompiles::things::measurements::{Assessor, Risk, Roster};
 pub use pervade_precompiles::things::private::{
     Challenge, Claim, Decoder, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source, Unproven, scope,
 };
@@ -122,9 +122,9 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::unproven(frame, judge, complete_before))
     }
 
-    /// Returns the measurement that was confirmed after `skip` others.
-    pub fn confirmed_measurement(&mut self, skip: u64) -> Result<Option<u64>, StorageError> {
-        self.read(|frame| measurements::confirmed(frame, skip))
+    /// Returns the measurement that was listed after `skip` others.
+    pub fn listed_measurement(&mut self, roster: Roster, skip: u64) -> Result<Option<u64>, StorageError> {
+        self.read(|frame| roster.get(frame, skip))
     }
 
     /// Returns the stage of a measurement and the statements so far.
@@ -135,11 +135,6 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns a new assessor for a measurement whose grace period has ended.
     pub fn assessor(&mut self, measurement: u64) -> Result<Option<Assessor>, StorageError> {
         self.find(|frame| Assessor::load(frame, measurement))
-    }
-
-    /// Returns the number of measurements, whether of public or of private devices.
-    pub fn measurement_count(&mut self) -> Result<u64, StorageError> {
-        self.read(measurements::count)
     }
 
     /// Returns what a member risks in a measurement.

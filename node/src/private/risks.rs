@@ -1,10 +1,12 @@
 //! Alerts the operator when the member can lose money in an agreement. It needs neither an agent nor the readings.
 use super::{Result, chain::Head};
 use metrics::gauge;
-use pervade_evm_ext::private::Risk;
+use pervade_evm_ext::private::{Risk, Roster};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The maximum number of new measurements, and of known ones, that one step examines.
+/// The maximum number of new measurements that one step reads from each roster.
+const STEP_NEW_MAX: usize = 4_096;
+/// The maximum number of known measurements that one step examines.
 const STEP_MEASUREMENTS_MAX: usize = 256;
 /// The time between two checks of a measurement, in seconds of chain time.
 const CHECK_SECONDS: u64 = 10;
@@ -19,8 +21,8 @@ const REASONS: [(Risk, &str, &str); 3] = [
 #[derive(Default)]
 pub(super) struct Risks {
     member: u32,
-    /// The number of measurements that have been examined at least once.
-    seen: u64,
+    /// The number of measurements of each roster that have been examined at least once.
+    seen: [u64; 2],
     queue: VecDeque<Watched>,
     /// The risks that two checks in a row have found. Most others pass within seconds.
     pub(super) lasting: BTreeMap<u64, Risk>,
@@ -39,9 +41,12 @@ impl Risks {
         if member != self.member {
             *self = Self { member, ..Self::default() };
         }
-        for id in (self.seen + 1..=head.state.measurement_count()?).take(STEP_MEASUREMENTS_MAX) {
-            self.check(head, id, Risk::Calm)?;
-            self.seen = id;
+        for (index, roster) in [Roster::Private, Roster::Public].into_iter().enumerate() {
+            for _ in 0..STEP_NEW_MAX {
+                let Some(id) = head.state.listed_measurement(roster, self.seen[index])? else { break };
+                self.check(head, id, Risk::Calm)?;
+                self.seen[index] += 1;
+            }
         }
         for _ in 0..STEP_MEASUREMENTS_MAX {
             let Some(&due) = self.queue.front().filter(|next| next.checked_at + CHECK_SECONDS <= head.time) else {

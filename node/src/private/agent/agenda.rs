@@ -7,6 +7,7 @@ use crate::{
     private::{Result, chain::Head},
 };
 use pervade_contracts::IMeasurements::{Progress, Stage};
+use pervade_evm_ext::private::Roster;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of newly confirmed measurements that one step reads.
@@ -61,7 +62,7 @@ impl Agenda {
     /// Adds the member's newly confirmed measurements.
     pub(super) fn extend(&mut self, head: &mut Head<'_>, member: u32, settings: &PrivateSettings) -> Result<()> {
         for _ in 0..STEP_NEW_MAX {
-            let Some(measurement) = head.state.confirmed_measurement(self.seen)? else { break };
+            let Some(measurement) = head.state.listed_measurement(Roster::Private, self.seen)? else { break };
             if let Some(progress) = head.state.progress(measurement)?
                 && is_open(&progress, member)
                 && (progress.supplier.member == member || settings.accepts_owner(progress.supplier.member))

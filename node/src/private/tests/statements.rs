@@ -3,7 +3,10 @@ use super::{
     agent::Party,
     network::{AUDITOR, Calls, Network, OUTSIDER, OWNER, PROPERTY, READER, START, key, settings},
 };
-use crate::{config::PrivateSettings, private::wire::Request};
+use crate::{
+    config::PrivateSettings,
+    private::{risks::Risks, wire::Request},
+};
 use alloy_primitives::{I256, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{NodeId, params::THINGS_ADDRESS};
@@ -224,6 +227,27 @@ fn a_node_reports_the_risks_that_last() {
     run(&network, 10);
     assert_eq!(arbiter.act(&network, &[&supplier.node]), STATES);
     assert_eq!(risks_after(&parties, 10), [None; 3]);
+}
+
+#[test]
+fn proposals_do_not_delay_an_alert() {
+    // As many proposals precede it as one step can check.
+    const LAST: u64 = 258;
+    let network = Network::new();
+    let [supplier, ..] = trip_with(&network, 1, |terms| {
+        let junk = MeasurementTerms { endTime: START + 100 * SLOT, ..terms.clone() };
+        for _ in 2..LAST {
+            network.send(READER, &abi::createMeasurementCall { terms: junk.clone() });
+        }
+        network.send(READER, &abi::createMeasurementCall { terms });
+        start(&network, READER, LAST);
+    });
+    let mut risks = Risks::default();
+    for _ in 0..2 {
+        risks.step(&mut supplier.node.service.head().unwrap(), OWNER).unwrap();
+        network.wait(10);
+    }
+    assert_eq!(risks.lasting.get(&LAST), Some(&Risk::Statement));
 }
 
 #[test]

@@ -1,15 +1,15 @@
 //! The customer's consent to a private measurement, and its deposit for the arbiter's gas.
 //!
 //! Without them, a supplier could make other members' nodes work on, and pay for, any number of measurements.
-//!
-//! `keccak256(38)` holds the number of confirmed measurements, and the following slots their IDs.
-use super::record::{Measurement, Role};
+use super::{
+    Roster,
+    record::{Measurement, Role},
+};
 use crate::{
     Frame,
     error::not_authorized,
     governance,
-    slots::offset,
-    things::{IThings, MEASUREMENT_COUNT, Result, balances, custom, private::rule},
+    things::{IThings, Result, balances, custom, private::rule},
 };
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -38,22 +38,9 @@ pub(super) fn confirm(
     }
     measurement.needs_confirmation = false;
     measurement.save_members(frame)?;
-    let list = frame.elements(MEASUREMENT_COUNT)?;
-    let count = frame.load(THINGS_ADDRESS, list)?.saturating_add(U256::ONE);
-    frame.store(THINGS_ADDRESS, list, count)?;
-    frame.store(THINGS_ADDRESS, offset(list, count.saturating_to()), U256::from(measurement.id))?;
+    Roster::Private.push(frame, measurement.id)?;
     frame.emit(THINGS_ADDRESS, &abi::MeasurementConfirmed { measurement: measurement.id })?;
     Ok(abi::confirmMeasurementReturn {})
-}
-
-/// Returns the measurement that was confirmed after `skip` others.
-///
-/// # Errors
-/// Returns an error if the state cannot be read.
-pub fn confirmed(frame: &mut Frame<'_>, skip: u64) -> Result<Option<u64>> {
-    let list = frame.elements(MEASUREMENT_COUNT)?;
-    let id = frame.load(THINGS_ADDRESS, offset(list, skip.saturating_add(1)))?;
-    Ok((!id.is_zero()).then(|| id.saturating_to()))
 }
 
 impl Measurement {

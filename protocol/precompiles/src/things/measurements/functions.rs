@@ -1,6 +1,6 @@
 //! The functions of `IMeasurements`.
 use super::{
-    confirmation,
+    Roster, confirmation,
     record::{Measurement, Role},
     terms,
     totals::{self, Metering},
@@ -58,6 +58,9 @@ fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<a
     };
     frame.charge(rule(frame.rules().gas.measurement_timers)?)?;
     measurement.enter(frame, Stage::Measuring)?;
+    if !thing.is_private() {
+        Roster::Public.push(frame, measurement.id)?;
+    }
     // A total uses few of its readings, and counting them all would add about a quarter to the gas of each message.
     if !thing.is_private() && !measurement.terms.is_total() {
         counts::start(frame, measurement.terms.thing)?;

@@ -13,14 +13,15 @@ mod confirmation;
 mod functions;
 mod record;
 mod risk;
+mod roster;
 mod tally;
 mod terms;
 mod totals;
 
 pub use assessor::Assessor;
-pub use confirmation::confirmed;
 pub(super) use functions::call;
 pub use functions::progress;
 pub(super) use record::{Measurement, check_deadline};
-pub use risk::{Risk, count, risk};
+pub use risk::{Risk, risk};
+pub use roster::Roster;
 pub(super) use tally::Report;

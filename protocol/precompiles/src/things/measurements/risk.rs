@@ -5,9 +5,8 @@ use super::{
 };
 use crate::{
     Frame, governance,
-    things::{MEASUREMENT_COUNT, Result, private},
+    things::{Result, private},
 };
-use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IMeasurements::Stage;
 
 /// The state of a measurement from the point of view of one member.
@@ -25,20 +24,12 @@ pub enum Risk {
     Arbiter,
 }
 
-/// Returns the number of measurements that have been created. Their IDs start at 1.
-///
-/// # Errors
-/// Returns an error if the state cannot be read.
-pub fn count(frame: &mut Frame<'_>) -> Result<u64> {
-    Ok(frame.load(THINGS_ADDRESS, MEASUREMENT_COUNT)?.saturating_to())
-}
-
 /// Returns what a member risks in a measurement.
 ///
 /// # Errors
 /// Returns an error if it does not exist or the state cannot be read.
 pub fn risk(frame: &mut Frame<'_>, id: u64, member: u32) -> Result<Risk> {
-    let (measurement, now) = (Measurement::load(frame, id)?, frame.call().block_timestamp);
+    let measurement = Measurement::load(frame, id)?;
     let role = if measurement.is_private() {
         [Role::Supplier, Role::Customer, Role::Arbiter].into_iter().find(|role| measurement.member(*role) == member)
     } else {
@@ -48,7 +39,6 @@ pub fn risk(frame: &mut Frame<'_>, id: u64, member: u32) -> Result<Risk> {
     let Some(role) = role.filter(|_| !measurement.is_over()) else { return Ok(Risk::Unconcerned) };
     let has_stated = measurement.statement(frame, role)?.is_some();
     Ok(match measurement.stage {
-        Stage::Proposed if now >= measurement.terms.endTime => Risk::Unconcerned,
         Stage::Measuring | Stage::Grace if role == Role::Supplier && lacks_readings(frame, &measurement)? => {
             Risk::Readings
         }

@@ -22,6 +22,23 @@ fn funding_needs_the_customers_own_confirmation_with_the_whole_deposit() {
 }
 
 #[test]
+fn a_measurement_is_listed_only_once_it_can_be_funded() {
+    use things::measurements::Roster;
+    let listed = |trip: &mut Trip| {
+        [Roster::Private, Roster::Public]
+            .map(|roster| trip.harness.as_protocol(THINGS_ADDRESS, |frame| roster.get(frame, 0)).unwrap())
+    };
+    assert_eq!(listed(&mut approved()), [None; 2]);
+    for (visibility, expected) in [(Private, [Some(1), None]), (Public, [None, Some(1)])] {
+        let mut trip = Trip::new(visibility);
+        trip.offer(CUSTOMER).unwrap();
+        assert_eq!(listed(&mut trip), [None; 2]);
+        trip.accept();
+        assert_eq!(listed(&mut trip), expected);
+    }
+}
+
+#[test]
 fn an_unconfirmed_measurement_ends_with_its_period_and_pays_no_one() {
     let mut trip = approved();
     trip.harness.send(RELAYER, THINGS_ADDRESS, U256::ONE << 55, &IThings::fundCall { account: RELAYER }).unwrap();
