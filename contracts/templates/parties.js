@@ -1,4 +1,5 @@
 // The node, the terms and the accounts that the scripts of an agreement share.
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { Contract, JsonRpcProvider, Wallet } from 'ethers';
 import { compile } from '../solidity.js';
@@ -34,6 +35,16 @@ export async function send(method, args = [], value = 0n) {
 }
 
 export const print = (label, text) => console.log(`${label.padEnd(11)}${text}`);
+
+/// Fails if `pervade agreement` would refuse the next step. It only warns a user who also has the other party's keystore.
+export function checkGuarantee(contract, otherParty) {
+  const { error, status, stderr } = spawnSync(process.env.PERVADE_BIN ?? 'pervade', ['agreement', 'check', contract.target], { encoding: 'utf8' });
+  if (error) throw new Error(`cannot run pervade (${error.code}); add it to the PATH, or set PERVADE_BIN`);
+  if (status === 0) return;
+  const reason = stderr.trim().replace(/^error: /, '');
+  if (terms[otherParty].startsWith('0x')) throw new Error(reason);
+  print('warning', `separate parties would be refused: ${reason}`);
+}
 
 /// Runs a script, and reports a failure in one line.
 export async function main(script) {

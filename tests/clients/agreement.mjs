@@ -1,4 +1,5 @@
 // Tests the explorer's view of an agreement, on the network of operations.mjs.
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { AbiCoder, ZeroAddress, ZeroHash, concat, id, parseEther } from 'ethers';
 import { TEMPERATURE } from './carriers.mjs';
@@ -11,12 +12,13 @@ export async function testAgreement(net) {
   const start = Math.floor(Date.now() / 1000) - 31 * 60;
   const parties = [net.nordfrost.address, net.freshmart.address, ZeroAddress];
   const terms = [...parties, net.room, ZeroHash, 3, '0x', net.mappingId, ZeroHash, id(TEMPERATURE), 5, 8, 0, [], 0, start, start + 3600, 600, 60, 0];
-  const values = AbiCoder.defaultAbiCoder().encode([TERMS, '(address,uint128,uint128)', 'uint32', 'uint128'], [terms, [ZeroAddress, parseEther('10'), 0], 0, parseEther('0.0025')]);
-  const deploy = async (code) => (await (await net.freshmart.sendTransaction({ data: concat([code, values]) })).wait()).contractAddress;
+  const values = () => AbiCoder.defaultAbiCoder().encode([TERMS, '(address,uint128,uint128)', 'uint32', 'uint128'], [terms, [ZeroAddress, parseEther('10'), 0], 0, parseEther('0.0025')]);
+  const deploy = async (code) => (await (await net.freshmart.sendTransaction({ data: concat([code, values()]) })).wait()).contractAddress;
   const escrow = await deploy(CODE);
   const page = await open(`${net.url}/#/account/${escrow}`, SIZES.phone);
   for (const words of ['The supplier accepts', 'is above 8 °C', '0.15 ether per minute', "This release's cold-chain template", 'No key is pinned']) await shows(page, words);
 
+  assert.equal(await page.evaluate(() => document.body.textContent.includes('No guarantee')), false);
   net.command(0, 'agreement', 'accept', escrow, '--yes');
   await shows(page, 'Do not start work yet');
   net.command(1, 'agreement', 'fund', escrow, '--yes');
@@ -28,5 +30,10 @@ export async function testAgreement(net) {
   // Another constructor, which starts its memory one word later, deploys the same runtime code.
   await page.goto(`${net.url}/#/account/${await deploy(CODE.replace(/^0x6080/, '0x60a0'))}`);
   await shows(page, 'not a known deployment');
+
+  // With the parties swapped, the room's gateway is the customer's.
+  terms.splice(0, 2, net.freshmart.address, net.nordfrost.address);
+  await page.goto(`${net.url}/#/account/${await deploy(CODE)}`);
+  await shows(page, 'A gateway of the device belongs to the customer');
   await done(page);
 }

@@ -3,7 +3,7 @@ import type { Abi } from "viem";
 import { decodeFunctionResult, encodeFunctionData, keccak256, parseAbi, toHex } from "viem/utils";
 import coldChain from "../../../tests/contracts/ColdChain.hex";
 import metered from "../../../tests/contracts/Metered.hex";
-import { THINGS, readPrecompile, topic } from "./chain";
+import { GOVERNANCE, THINGS, readPrecompile, topic } from "./chain";
 import { modelOfMapping, properties } from "./components/properties";
 import { unlessReverted } from "./directory";
 import { cached } from "./live";
@@ -26,12 +26,14 @@ const abi: Abi = parseAbi([
 
 /** The creation code of this release's templates. */
 const TEMPLATES = { "cold-chain": coldChain, metered };
+const METER_KEY_BYTES = 97;
 const PHASES = ["Offered", "Accepted", "Funded", "Settled"] as const;
 const STAGES = ["Proposed", "Measuring", "Grace", "Stating", "Collecting", "Ruling", "Final", "Canceled"] as const;
 const ROLES = ["supplier", "customer", "arbiter"] as const;
 type Role = (typeof ROLES)[number];
 
 type Outcome = Record<"exposedSeconds" | "gapSeconds" | "arrivalTime", bigint>;
+type Register = Record<"maxPerHour" | "fallbackMin" | "fallbackMax", bigint> & { weights: readonly bigint[] };
 type Progress = { creator: Hex; stage: number; deadline: bigint } & Record<Role, { member: number; hasStated: boolean; statement: Outcome }>;
 type Terms = Record<Role | "thing" | "device" | "key" | "mappingId" | "subject" | "property", Hex> &
   Record<"comparison" | "exponent" | "radiusMeters" | "interval" | "graceSeconds" | "responseSeconds", number> &
@@ -52,6 +54,35 @@ async function templateOf(address: Hex, measurement: bigint): Promise<string | u
   if (contractAddress?.toLowerCase() !== address.toLowerCase()) return undefined;
   const { input } = await call<{ input: Hex }>("eth_getTransactionByHash", [log.transactionHash]);
   return Object.entries(TEMPLATES).find(([, { length, hash }]) => keccak256(input.slice(0, length) as Hex) === hash)?.[0];
+}
+
+/** Infers the rule of the base fee. A fixed one is that of the genesis, with a suggested tip of 1 wei, or zero if gas is free. */
+async function isFeeDynamic(): Promise<boolean> {
+  const [fee, tip, genesis] = await Promise.all([
+    call<Hex>("eth_baseFee", []),
+    call<Hex>("eth_maxPriorityFeePerGas", []),
+    // A pruned node may lack this block.
+    call<{ baseFeePerGas?: Hex } | null>("eth_getBlockByNumber", ["0x0", false]).catch(() => null),
+  ]);
+  return BigInt(genesis?.baseFeePerGas ?? fee) !== BigInt(fee) || BigInt(tip) !== (BigInt(fee) === 0n ? 0n : 1n);
+}
+
+/** Returns the ways in which one party has power over the other, which `pervade agreement check` refuses. */
+async function powersOf(terms: Terms, meters: readonly { key: Hex }[], registers: readonly Register[]): Promise<string[]> {
+  const memberOf = async (account: Hex) => (await unlessReverted(readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [account])))?.[0] ?? 0;
+  const accounts = (await unlessReverted(readPrecompile<Hex[]>(THINGS, "gatewaysOf", [terms.thing]))) ?? [];
+  const [supplier = 0, customer = 0, ...gateways] = await Promise.all([terms.supplier, terms.customer, ...accounts].map(memberOf));
+  const keys = meters.map(({ key }) => key).filter((key) => key.length === 2 + 2 * METER_KEY_BYTES);
+  const isNarrow = (it: Register) => it.weights.some((weight) => (weight > 0n && it.fallbackMin > 0n) || (weight < 0n && it.fallbackMax < it.maxPerHour));
+  const powers: [boolean, string][] = [
+    [customer !== 0 && supplier === customer, "Both parties belong to one member, whose admin can revoke their accounts."],
+    [customer !== 0 && gateways.includes(customer), "A gateway of the device belongs to the customer, which can use it to cause gaps."],
+    [supplier === 0 || !gateways.includes(supplier), "No gateway of the device is an account of the supplier's member, so others can keep its readings out of blocks."],
+    [registers.some(isNarrow), "The tariff has narrow fallback rates, so withholding readings can pay."],
+    [new Set(keys).size < keys.length, "Two meters have the same meter key, so the supplier can bill its records twice."],
+    [await isFeeDynamic(), "The base fee is dynamic, so a party can raise it beyond what the other can pay."],
+  ];
+  return powers.filter(([holds]) => holds).map(([, text]) => text);
 }
 
 /** Returns the agreement at an address, or `null` unless the contract has created the measurement that it names. */
@@ -83,12 +114,14 @@ export async function readAgreement(address: Hex) {
   });
   const parties = await Promise.all(ROLES.slice(0, isPrivate ? 3 : 2).map(party));
   const penalty = template === "cold-chain" ? { free: await view<number>("allowedSeconds"), perSecond: await view<bigint>("penaltyPerSecond") } : undefined;
-  const total = await unlessReverted(read<{ meters: Hex }>("totalTermsOf"));
+  const total = await unlessReverted(read<{ meters: Hex; tariff: Hex }>("totalTermsOf"));
   const metering = total && {
     meters: await cached(`meters ${total.meters}`, () => readPrecompile<readonly { key: Hex }[]>(THINGS, "metersOf", [total.meters])),
     collateral: await view<bigint>("collateral"),
     correctionDeadline: template === "metered" ? await view<bigint>("correctionDeadline") : 0n,
   };
   const decimals = BigInt(token) === 0n ? undefined : await viewAt<number>(token, "decimals").catch(() => undefined);
-  return { metering, decimals, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
+  const tariff = total && (await cached(`registers ${total.tariff}`, () => readPrecompile<{ registers: readonly Register[] }>(THINGS, "tariffOf", [total.tariff])));
+  const powers = await powersOf(terms, metering?.meters ?? [], tariff?.registers ?? []);
+  return { powers, metering, decimals, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
 }

@@ -40,6 +40,8 @@ alloy_sol_types::sol! {
 pub enum AgreementCommand {
     /// Show the parties, the terms, whom each side must trust, the amount so far and the next deadline
     Show(ShowArgs),
+    /// Fail if one party has power over the other, as accept and fund do. Check a private offer on the supplier's node
+    Check(ShowArgs),
     /// As the supplier, review the agreement, start its measurement and deposit any collateral and the arbitration fee
     Accept(StepArgs),
     /// As the customer, review the agreement and deposit the price and the arbitration fee
@@ -48,7 +50,7 @@ pub enum AgreementCommand {
     Withdraw(PartyArgs),
 }
 
-/// Arguments of `pervade agreement show`.
+/// Arguments of `pervade agreement show` and `check`.
 #[derive(Debug, Args)]
 pub struct ShowArgs {
     /// Address of the contract
@@ -94,11 +96,21 @@ pub fn run(command: &AgreementCommand) -> Result<(), NodeError> {
             AgreementCommand::Show(args) => {
                 Escrow::read(&Remote::new(&args.remote.rpc), args.address).await?.print().await
             }
+            AgreementCommand::Check(args) => check(args).await,
             AgreementCommand::Accept(args) => deposit(args, Phase::Offered).await,
             AgreementCommand::Fund(args) => deposit(args, Phase::Accepted).await,
             AgreementCommand::Withdraw(args) => withdraw(args).await,
         }
     }))?
+}
+
+async fn check(args: &ShowArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.remote.rpc);
+    let escrow = Escrow::read(&node, args.address).await?;
+    escrow.check_powers().await?;
+    escrow.check_keys().await?;
+    print_field("checked", "review the terms and any warnings with `pervade agreement show`");
+    Ok(())
 }
 
 /// Takes the step that follows the phase `from`.
@@ -117,20 +129,10 @@ async fn deposit(StepArgs { party, yes, without_guarantee }: &StepArgs, from: Ph
         let reason = format!("this step needs the phase {from:?}, and the key of {expected} as --key");
         return Err(NodeError::Call { reason });
     }
-    // A chain without a second member, such as that of a development node, has no one to distrust.
-    if !*without_guarantee
-        && account.node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberCountCall {}).await? > 1
-        && let Some(power) = escrow.powers().await?.first()
-    {
-        let reason = format!("{power}; change that, or accept the risk with --without-guarantee");
-        return Err(NodeError::Call { reason });
+    if !*without_guarantee {
+        escrow.check_powers().await?;
     }
-    if from == Phase::Offered && escrow.is_private() {
-        let terms = &escrow.terms;
-        let sole = Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
-        let devices = if terms.is_total() { escrow.metering().await?.meters } else { vec![sole] };
-        check_pinned_keys(&account.node, terms.thing, &devices).await?;
-    }
+    escrow.check_keys().await?;
     confirm(&format!("Agree, and deposit {}?", escrow.amount(amount)), *yes)?;
     if escrow.progress.stage == Stage::Proposed {
         account
@@ -357,6 +359,30 @@ impl<'a> Escrow<'a> {
             print_field("warning", "readings that are already on chain do not count, and may leave gaps");
         }
         Ok(())
+    }
+
+    /// Fails if one party has power over the other.
+    async fn check_powers(&self) -> Result<(), NodeError> {
+        // A chain without a second member, such as that of a development node, has no one to distrust.
+        if self.node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberCountCall {}).await? > 1
+            && let Some(power) = self.powers().await?.first()
+        {
+            let step = if self.phase == Phase::Offered { "accept" } else { "fund" };
+            let command = format!("pervade agreement {step} {} --without-guarantee", self.address);
+            return Err(NodeError::Call { reason: format!("{power}; change that, or take the risk with `{command}`") });
+        }
+        Ok(())
+    }
+
+    /// Fails if an offer pins a key with which its private device is not registered.
+    async fn check_keys(&self) -> Result<(), NodeError> {
+        if self.phase != Phase::Offered || !self.is_private() {
+            return Ok(());
+        }
+        let terms = &self.terms;
+        let sole = Meter { device: terms.source(), keyType: terms.keyType, key: terms.key.clone() };
+        let devices = if terms.is_total() { self.metering().await?.meters } else { vec![sole] };
+        check_pinned_keys(self.node, terms.thing, &devices).await
     }
 
     /// Returns the ways in which the accounts, the terms and the chain's fees give one party power over the other.

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { Contract, Interface, ZeroAddress, ZeroHash, id, parseEther, parseUnits, toUtf8String } from 'ethers';
 import { compile, deploy } from '../solidity.js';
-import { SHIPMENT_FILE, accountOf, addressOf, main, measurements, print, provider, send, shipment, terms, things } from './shipment.js';
+import { SHIPMENT_FILE, accountOf, addressOf, checkGuarantee, main, measurements, print, provider, send, shipment, terms, things } from './shipment.js';
 
 const TEMPERATURE = id('http://qudt.org/vocab/quantitykind/Temperature');
 /// Members of the enums in IThings.sol.
@@ -112,13 +112,16 @@ const steps = {
 
   async accept() {
     const [contract, carrier] = [await verifiedEscrow(), await signer('carrier')];
+    checkGuarantee(contract, 'shipper');
     await send(measurements.connect(carrier).approveMeasurement, [await contract.measurement()]);
     await send(contract.connect(carrier).accept);
     print('accepted', 'the carrier has accepted the terms, and can no longer change the truck\'s settings');
   },
 
   async fund() {
-    await send((await verifiedEscrow()).connect(await signer('shipper')).fund, [], wei('priceEther'));
+    const contract = await verifiedEscrow();
+    checkGuarantee(contract, 'carrier');
+    await send(contract.connect(await signer('shipper')).fund, [], wei('priceEther'));
     print('funded', `the shipper has paid ${terms.priceEther} ether into the escrow`);
   },
 };

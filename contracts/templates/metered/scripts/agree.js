@@ -3,7 +3,7 @@ import { ZeroAddress } from 'ethers';
 import { compile, deploy } from '../solidity.js';
 import { OFFERED, SETTLED, agreements, allow, describe, money, now, ownParties, save, state, token, units } from './billing.js';
 import { findCounters, findMeter, findThing } from './devices.js';
-import { addressOf, main, precompile, print, send, terms } from './parties.js';
+import { addressOf, checkGuarantee, main, precompile, print, send, terms } from './parties.js';
 import { compileTariff, groupMeters, nextPeriod, scaled } from './tariff.js';
 
 const SOURCE = 'src/Metered.sol';
@@ -40,6 +40,7 @@ async function defineGroups(account, lists) {
 
 async function deposit(contract, { supplier, customer }, { price, arbitrationFee }, collateral) {
   if (supplier) {
+    checkGuarantee(contract, 'customer');
     await send(measurements.connect(supplier).approveMeasurement, [await contract.measurement()]);
     await allow(supplier, contract, collateral + arbitrationFee);
     await send(contract.connect(supplier).accept);

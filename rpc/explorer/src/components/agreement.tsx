@@ -89,6 +89,7 @@ function trust(agreement: Agreement): Item[] {
   return [
     ["Code", template ? `This release's ${template} template` : warning("This is not a known deployment of a template, and may pay anything. Review its source and constructor.")],
     ["Readings", keyless > 0 ? unsigned : metering ? "Both parties trust that only the meters can use their pinned keys." : <>Both parties trust that only the device can use the key <span class="code">{terms.key}</span></>],
+    ["No guarantee", agreement.powers.length > 0 && warning(agreement.powers.join(" "))],
     ["Token", BigInt(agreement.token) !== 0n && "Both parties trust whoever controls the token."],
     ["Disputes", isPrivate && <>Both parties trust the arbiter, which sees the readings and decides if their nodes do not agree within {span(terms.responseSeconds)}. A party that is wrong pays it {amount(agreement, agreement.fee)}.</>],
   ];

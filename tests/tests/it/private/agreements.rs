@@ -82,6 +82,7 @@ impl<'a> Shipment<'a> {
         let payment = Agreement::Payment { token: Address::ZERO, price: PRICE.into(), arbitrationFee: FEE.into() };
         let arguments = (terms, payment, 0u32, PENALTY_PER_SECOND).abi_encode_params();
         let contract = carrier.deploy(include_str!("../../../contracts/ColdChain.hex"), arguments).await?;
+        carrier.read(&format!("agreement check {contract}")).await?;
         let shown = carrier.run(&format!("agreement accept {contract} --yes")).await?;
         let words = ["Temperature is above 8 Cel", "of auditor", "cold-chain template", "no key is pinned"];
         ensure!(words.iter().all(|words| shown.contains(words)), "{shown}");

@@ -371,6 +371,7 @@ async fn mislead(market: &Market, source: &Source) -> eyre::Result<()> {
     things(north, &IThings::assignGatewaysCall { thing: valid.terms.thing, gateways }).await?;
     let escrow = valid.offer(terms()).await?;
     north.fails(&format!("agreement accept {escrow} --yes"), "--without-guarantee").await?;
+    north.fails(&format!("agreement check {escrow}"), "belongs to the customer").await?;
     let mut other = public_key().to_vec();
     other[0] ^= 1;
     let escrow = valid.offer(MeasurementTerms { key: other.into(), ..terms() }).await?;
