@@ -297,22 +297,27 @@ fn play(worlds: &mut Worlds, without: Option<Safeguard>, seed: u64) -> Option<Ad
         .or_else(|| game.victim_of_decoys())
 }
 
-pub(super) fn seeds() -> Range<u64> {
+fn seeds() -> Range<u64> {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     number("SEED", 0)..number("SEED", 0) + number("GAMES", 1_000)
 }
 
-#[test]
-fn the_honest_party_never_gets_less_than_it_is_owed() {
+/// Plays every `step`th seed, on all cores. Each thread has a state of its own, and `is_fair` plays one game.
+pub(super) fn play_all<S: Default>(step: usize, is_fair: fn(&mut S, u64) -> bool) {
     let threads = std::thread::available_parallelism().unwrap().get();
     let share = |first| {
-        let mut worlds = Worlds::new();
-        for seed in seeds().skip(first).step_by(threads) {
-            let loser = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| play(&mut worlds, None, seed)));
-            assert_eq!(loser.ok(), Some(None), "SEED={seed}");
+        let mut state = S::default();
+        for seed in seeds().step_by(step).skip(first).step_by(threads) {
+            let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| is_fair(&mut state, seed)));
+            assert_eq!(outcome.ok(), Some(true), "SEED={seed}");
         }
     };
     std::thread::scope(|scope| (0..threads).for_each(|first| drop(scope.spawn(move || share(first)))));
+}
+
+#[test]
+fn the_honest_party_never_gets_less_than_it_is_owed() {
+    play_all::<Worlds>(1, |worlds, seed| play(worlds, None, seed).is_none());
 }
 
 #[test]

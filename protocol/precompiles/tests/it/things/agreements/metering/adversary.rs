@@ -134,9 +134,7 @@ fn loss(seed: u64, has_keys: bool, has_fallback: bool) -> i128 {
 
 #[test]
 fn the_honest_party_never_gets_less_than_the_true_consumption_owes_it() {
-    for seed in super::super::adversary::seeds().step_by(10) {
-        assert!(loss(seed, true, true) <= 0, "seed {seed}");
-    }
+    super::super::adversary::play_all::<()>(10, |(), seed| loss(seed, true, true) <= 0);
 }
 
 #[test]
