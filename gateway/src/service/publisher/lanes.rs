@@ -4,7 +4,7 @@
 //! its own times. A message must therefore not be dated before its predecessor on chain. If another gateway missed it
 //! and has published its successor, it must be dated before that one, so that it counts as a late reading.
 use super::{
-    limits::{ABSENT_AFTER_MS, TOLERANCE_MS},
+    limits::{ABSENT_AFTER_MS, RECENT_MARKS_MAX, TOLERANCE_MS},
     matching::Pending,
     store::{Result, Store, next_of_thing, read, write},
 };
@@ -50,18 +50,25 @@ impl Mark {
     }
 }
 
+/// A mark that is kept in memory.
+#[derive(Debug)]
+struct RecentMark {
+    mark: Mark,
+    source: B256,
+}
+
 /// The marks of all lanes.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
-    /// The marks that can affect messages that have not arrived yet. Saving them would cost a write per message.
-    recent: BTreeMap<Lane, Mark>,
+    /// The marks that can affect messages that are not in the journal yet. Saving them would cost a write per message.
+    recent: BTreeMap<Lane, RecentMark>,
 }
 
 impl Lanes {
     /// Returns a lane's mark, which is zero if it no longer affects any message.
     pub(super) fn mark(&self, store: &dyn Store, lane: Lane) -> Result<Mark> {
         match self.recent.get(&lane) {
-            Some(mark) => Ok(*mark),
+            Some(recent) => Ok(recent.mark),
             None => Ok(read(store, MARKS, &lane.key())?.unwrap_or_default()),
         }
     }
@@ -77,18 +84,12 @@ impl Lanes {
     /// Saves the mark of a new entry's lane if it affects the entry.
     pub(super) fn admit(&self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
         let lane = Lane::of(entry);
-        let mark = self.recent.get(&lane).filter(|mark| mark.affects(entry));
+        let mark = self.recent.get(&lane).map(|recent| &recent.mark).filter(|mark| mark.affects(entry));
         mark.map_or(Ok(()), |mark| write(store, MARKS, &lane.key(), mark))
     }
 
     /// Records that `entry`, which has left the journal, is on chain with the time `time_ms`.
-    pub(super) fn advance(
-        &mut self,
-        store: &mut dyn Store,
-        entry: &JournaledMessage,
-        time_ms: u64,
-        now_ms: u64,
-    ) -> Result<()> {
+    pub(super) fn advance(&mut self, store: &mut dyn Store, entry: &JournaledMessage, time_ms: u64) -> Result<()> {
         let lane = Lane::of(entry);
         let before = self.mark(store, lane)?;
         let mut mark = before;
@@ -112,19 +113,40 @@ impl Lanes {
             true => write(store, MARKS, &lane.key(), &mark)?,
             false => store.delete(MARKS, &lane.key())?,
         }
-        match is_recent(&mark, now_ms) {
-            true => self.recent.insert(lane, mark),
-            false => self.recent.remove(&lane),
-        };
+        self.recent.insert(lane, RecentMark { mark, source: entry.source });
         Ok(())
     }
 
-    /// Forgets the marks that cannot affect new messages.
-    pub(super) fn clean_up(&mut self, now_ms: u64) {
-        self.recent.retain(|_, mark| is_recent(mark, now_ms));
+    /// Forgets the marks that cannot affect new entries. `complete_until_ms` returns the time before which all messages
+    /// of a subscribed source have been admitted.
+    ///
+    /// The age of a mark does not suffice, because a message keeps its arrival time while it waits for the journal.
+    pub(super) fn clean_up(&mut self, now_ms: u64, complete_until_ms: impl Fn(B256) -> Option<u64>) {
+        let has_capacity = self.recent.len() <= RECENT_MARKS_MAX;
+        self.recent.retain(|_, recent| {
+            let until_ms = complete_until_ms(recent.source).filter(|_| has_capacity).unwrap_or(now_ms).min(now_ms);
+            until_ms.saturating_sub(recent.mark.time_ms) < ABSENT_AFTER_MS
+        });
     }
 }
 
-fn is_recent(mark: &Mark, now_ms: u64) -> bool {
-    now_ms.saturating_sub(mark.time_ms) < ABSENT_AFTER_MS
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_a_limited_number_of_old_marks_until_their_source_has_caught_up() {
+        for (count, complete_until_ms, kept) in [
+            (1, None, 0),
+            (1, Some(ABSENT_AFTER_MS), 0),
+            (RECENT_MARKS_MAX, Some(ABSENT_AFTER_MS - 1), RECENT_MARKS_MAX),
+            (RECENT_MARKS_MAX + 1, Some(0), 0),
+        ] {
+            let row =
+                |feed| (Lane { thing: B256::ZERO, feed }, RecentMark { mark: Mark::default(), source: B256::ZERO });
+            let mut lanes = Lanes { recent: (0_u32..).take(count).map(row).collect() };
+            lanes.clean_up(10 * ABSENT_AFTER_MS, |_| complete_until_ms);
+            assert_eq!(lanes.recent.len(), kept);
+        }
+    }
 }

@@ -408,7 +408,7 @@ impl Ledger {
         let Some(entry) = self.remove(store, number)? else { return Ok(false) };
         self.settled += 1;
         if let Some(time_ms) = time_ms {
-            self.lanes.advance(store, &entry, time_ms, self.now_ms)?;
+            self.lanes.advance(store, &entry, time_ms)?;
         }
         Ok(true)
     }
@@ -447,7 +447,7 @@ impl Ledger {
 
     /// Deletes some of the remembered chain entries that can no longer arrive. Returns whether there were many.
     pub(super) fn clean_up(&mut self, store: &mut dyn Store) -> Result<bool> {
-        self.lanes.clean_up(self.now_ms);
+        self.lanes.clean_up(self.now_ms, |source| self.reception.get(&source).map(|known| known.complete_until_ms));
         let rows = store.rows(REMEMBERED, &[], self.expired_until.as_deref(), PAGE_ROWS)?;
         self.expired_until = rows.get(PAGE_ROWS - 1).map(|row| row.key.clone());
         // A subscription may still be starting, or be restored by its owner.

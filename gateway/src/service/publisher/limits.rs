@@ -65,6 +65,8 @@ pub(super) const CANDIDATES_MAX: usize = 256;
 pub(super) const REMEMBERED_PAUSE: u64 = 1 << 19;
 /// The maximum number of remembered chain entries, at about 100 bytes of disk each.
 pub(super) const REMEMBERED_MAX: u64 = 1 << 21;
+/// The maximum number of lanes whose marks are kept for sources that are behind, at about 150 bytes of memory each.
+pub(super) const RECENT_MARKS_MAX: usize = 1 << 18;
 /// The maximum number of sources that are tracked only because chain entries of theirs were forgotten.
 pub(super) const SOURCES_MAX: usize = 16_384;
 /// The maximum number of submitted batches of one stream whose message numbers are kept.

@@ -35,6 +35,10 @@ pub(super) struct Gateway {
     pub(super) delay_ms: u64,
     pub(super) has_urgent_source: bool,
     pub(super) queue: VecDeque<Sent>,
+    /// The number of further messages that the journal accepts.
+    pub(super) space: usize,
+    /// The arrival times of the messages at the front of the queue that are waiting for the journal.
+    arrivals_ms: VecDeque<u64>,
     /// The number of messages at the front of the queue that the broker marks as redelivered.
     pub(super) redelivered: usize,
     /// The last messages that were journaled.
@@ -67,6 +71,8 @@ impl Gateway {
             delay_ms: crate::service::limits::BATCH_DELAY_MS,
             has_urgent_source: false,
             queue: VecDeque::new(),
+            space: usize::MAX,
+            arrivals_ms: VecDeque::new(),
             redelivered: 0,
             journaled: VecDeque::new(),
             drained_at_ms: now_ms,
@@ -82,7 +88,8 @@ impl Gateway {
     }
 
     fn receive(&mut self, owner: Address, now_ms: u64) {
-        for sent in self.queue.drain(..self.queue.len().min(RATE)) {
+        for sent in self.queue.drain(..self.queue.len().min(RATE).min(self.space)) {
+            self.space -= 1;
             let (source, device) = match device(sent.device) {
                 Device::Thing(thing) => (thing, None),
                 Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() })),
@@ -93,13 +100,16 @@ impl Gateway {
                 thing: sent.thing(),
                 device,
                 payload: sent.payload.clone(),
-                arrived_at_ms: now_ms,
+                arrived_at_ms: self.arrivals_ms.pop_front().unwrap_or(now_ms),
                 earliest_ms: self.drained_at_ms.saturating_sub(1_000),
                 is_possible_duplicate: self.redelivered > 0,
                 ..JournaledMessage::default()
             });
             self.redelivered = self.redelivered.saturating_sub(1);
             self.journaled.push_back(sent);
+        }
+        if self.space == 0 {
+            self.arrivals_ms.resize(self.queue.len(), now_ms);
         }
         self.journaled.drain(..self.journaled.len().saturating_sub(8));
         if self.queue.is_empty() {

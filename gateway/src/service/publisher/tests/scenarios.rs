@@ -364,3 +364,33 @@ fn quorum_drains_a_backlog_over_slow_links() {
     world.drain(180_000);
     assert_exact(&world);
 }
+
+/// Returns a quorum whose last gateway has received two messages 3 s before the others. These have confirmed the first
+/// one with their own time and without the last gateway. The second one still waits for each journal.
+fn overloaded_quorum(halt_ms: u64) -> World {
+    let mut world = World::new(0, 4, true);
+    world.gateways.iter_mut().for_each(|gateway| (gateway.clock_offset_ms, gateway.space) = (0, 1));
+    world.run(1_000);
+    (0..3).for_each(|gateway| world.pause(gateway, 3_000));
+    world.halted_until_ms = world.now_ms + halt_ms;
+    world.send(1, "open");
+    world.send(1, "closed");
+    world.run(4_000);
+    // From now on, the quorum needs the last gateway.
+    world.crash(2, DAY_MS);
+    world
+}
+
+#[test]
+fn quorum_agrees_on_the_time_of_a_message_that_waited_for_the_journal() {
+    let mut world = overloaded_quorum(0);
+    assert_eq!(payloads(&world, 1), ["open"]);
+    // Only one gateway journals the second message while the first one is recent.
+    world.run(ABSENT_AFTER_MS - 2_000);
+    world.gateways[1].space = 1;
+    world.run(2_500);
+    world.gateways.iter_mut().for_each(|gateway| gateway.space = 1);
+    world.run(60_000);
+    assert_exact(&world);
+    assert_eq!(world.transactions(), [2, 0, 0, 0]);
+}
