@@ -51,6 +51,8 @@ struct Proposal {
     batch: Batch,
     hash: B256,
     bytes: usize,
+    /// The matched entries with their proposed times, even if this gateway has asked for others. A descendant can only
+    /// reach the chain after a quorum has confirmed these times.
     consumed: Vec<Consumed>,
     received_at_ms: u64,
     is_answered: bool,
@@ -109,17 +111,16 @@ impl Proposals {
         let end = chain.iter().rposition(|parent| self.0.get(parent).is_some_and(is_due)).map_or(0, |last| last + 1);
         for parent in chain.iter().take(end.min(PIPELINE_MAX)) {
             let Some(proposal) = self.0.get_mut(parent) else { break };
-            if proposal.is_answered {
-                proposal.consumed.iter().for_each(|consumed| predecessors.add(*consumed));
-                continue;
+            if !proposal.is_answered {
+                // A descendant cannot be judged while its ancestor may still claim messages.
+                let Some(answer) = proposal.judge(cx, &mut predecessors)? else {
+                    self.0.values_mut().for_each(|proposal| proposal.checked = Some(state));
+                    break;
+                };
+                proposal.is_answered = true;
+                answers.push(answer);
             }
-            // A descendant cannot be judged while its ancestor may still claim messages.
-            let Some(answer) = proposal.judge(cx, &mut predecessors)? else {
-                self.0.values_mut().for_each(|proposal| proposal.checked = Some(state));
-                break;
-            };
-            proposal.is_answered = true;
-            answers.push(answer);
+            proposal.consumed.iter().for_each(|consumed| predecessors.add(*consumed));
         }
         Ok(answers)
     }
@@ -136,7 +137,7 @@ impl Proposal {
                 Check::Acceptable(consumed) => {
                     *time_ms = consumed.time_ms;
                     predecessors.add(consumed);
-                    self.consumed.push(consumed);
+                    self.consumed.push(Consumed { time_ms: entry.time_ms, ..consumed });
                 }
                 Check::Missing if cx.ledger.is_awaited(&proposed) => return Ok(None),
                 Check::Missing | Check::Unacceptable => {}

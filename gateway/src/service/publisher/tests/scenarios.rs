@@ -394,3 +394,14 @@ fn quorum_agrees_on_the_time_of_a_message_that_waited_for_the_journal() {
     assert_exact(&world);
     assert_eq!(world.transactions(), [2, 0, 0, 0]);
 }
+
+#[test]
+fn outvoted_signer_continues_from_the_times_of_the_pipeline() {
+    let mut world = overloaded_quorum(5_500);
+    assert_eq!(world.chain.pool.len(), 1);
+    world.gateways.iter_mut().for_each(|gateway| gateway.space = 1);
+    world.run(1_000);
+    assert_eq!(world.chain.pool.len(), 2);
+    world.run(2_000);
+    assert_exact(&world);
+}
