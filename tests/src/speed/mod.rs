@@ -120,7 +120,12 @@ pub fn measure(options: &SpeedOptions) -> eyre::Result<()> {
                 let name = format!("{part:?}, {subject:?}, run {run}");
                 eprintln!("{name}");
                 match bench.run(subject).wrap_err(name) {
-                    Ok(figures) => figures.into_iter().for_each(|figure| results.add(subject, figure)),
+                    Ok(figures) => {
+                        for figure in figures {
+                            eprintln!("  {}: {:.3}", figure.name, figure.value);
+                            results.add(subject, figure);
+                        }
+                    }
                     Err(error) => {
                         eprintln!("{error:#}");
                         problems.push(format!("{error} failed"));
