@@ -23,7 +23,9 @@ contract Echo is ThingClient, TriggerClient {
     }
 
     function watchSilence(bytes32 fleet) external payable {
-        _createTrigger(_silenceTrigger(fleet, 10 minutes), msg.value);
+        IThings.Trigger memory trigger = _silenceTrigger(fleet, 10 minutes);
+        trigger.interval = 5 minutes; // The resolution.
+        _createTrigger(trigger, msg.value);
     }
 
     function _onFiring(uint256 id, IThings.Firing calldata firing) internal override {
