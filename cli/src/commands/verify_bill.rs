@@ -76,7 +76,7 @@ fn print_registers(verifier: &BundleVerifier, bill: &ProvedBill) {
         else {
             continue;
         };
-        let (curve, mut by_weight) = (register.counter.curve(series), BTreeMap::<i64, u128>::new());
+        let (curve, mut by_weight) = (bill.tariff.curve(register, series, &[]), BTreeMap::<i64, u128>::new());
         for (window, weight) in bill.tariff.boundaries.windows(2).zip(&register.weights) {
             *by_weight.entry(*weight).or_default() +=
                 curve.consumption(window[0]..window[1], bill.tariff.max_gap).quantity;

@@ -4,7 +4,7 @@ use crate::{RpcError, api::Api, browse::events, events::missing_block};
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::ITotals::{self, Meter, MeterExchanged, TotalApproved};
-use pervade_semantics::counter::{Counter, Curve, Exchange, Reading, Series, Tariff};
+use pervade_semantics::counter::{Counter, Curve, Exchange, Reading, Register, Series, Tariff};
 use std::{collections::BTreeSet, ops::Range};
 
 /// A reading with what decides whether a total counts it.
@@ -56,8 +56,15 @@ impl BilledView {
             added.retain(|(source, _)| !total.meters.contains(source));
         }
         let (boundaries, max_gap) = (total.tariff.boundaries.clone(), total.tariff.maxGapSeconds.into());
+        let registers = total.tariff.registers.iter().map(|it| Register {
+            counter: counter(it),
+            fallback_min: it.fallbackMin,
+            fallback_max: it.fallbackMax,
+            weights: it.weights.clone(),
+        });
+        let windows = Tariff { boundaries, max_gap, registers: registers.collect() };
         let start = if is_public { approved } else { 0 };
-        Ok(Self { total, windows: Tariff { boundaries, max_gap, registers: Vec::new() }, blocks: start..end, added })
+        Ok(Self { total, windows, blocks: start..end, added })
     }
 
     /// Returns the times whose readings decide about those in `times`: their windows, and one more on each side.
@@ -77,8 +84,9 @@ impl BilledView {
             last: it.last[register],
             first: it.first[register],
         });
+        let is_pinned = !self.total.sources().find(|(served, _)| *served == meter)?.1.key.is_empty();
         let (mut kept, mut all, mut from) =
-            (Series { readings: Vec::new(), exchanges: exchanges.collect() }, Vec::new(), 0);
+            (Series { readings: Vec::new(), exchanges: exchanges.collect(), is_pinned }, Vec::new(), 0);
         for (index, (_, source)) in self.total.sources().filter(|(served, _)| *served == meter).enumerate() {
             let service = from..kept.exchanges.get(index).map_or(u64::MAX, |exchange| exchange.time);
             let added = self.added.iter().filter(|(added, _)| added == source).map(|(_, block)| *block).min();
@@ -87,16 +95,14 @@ impl BilledView {
                     && (it.is_signed || source.key.is_empty())
                     && (added.unwrap_or(self.blocks.start)..self.blocks.end).contains(&it.block)
             };
-            let own = Series {
-                readings: samples.iter().filter(counts).map(|it| it.reading).collect(),
-                exchanges: Vec::new(),
-            };
+            let own =
+                Series { readings: samples.iter().filter(counts).map(|it| it.reading).collect(), ..Series::default() };
             let is_in_service = |reading: &Reading| service.contains(&reading.time);
             kept.readings.extend(self.windows.summarize(&own).readings.into_iter().filter(is_in_service));
             all.extend(own.readings.into_iter().filter(is_in_service));
             from = service.end;
         }
-        let curve = self.windows.curve(&counter(&self.total.tariff.registers[register]), &kept, &all);
+        let curve = self.windows.curve(&self.windows.registers[register], &kept, &all);
         let accepted = all.into_iter().filter(|reading| curve.rejected().binary_search(reading).is_err()).collect();
         Some((curve, accepted))
     }

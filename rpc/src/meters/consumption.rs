@@ -302,7 +302,7 @@ impl Run<'_> {
     fn consumption(&self, device: B256, property: B256, register: &Register) -> (Vec<PeriodConsumption>, u64) {
         let Installation { counter, max_gap, service, exchanges } = self.installation(device, property);
         let own = register.samples.iter().filter(|it| it.device == device && service.contains(&it.reading.time));
-        let series = Series { readings: own.map(|it| it.reading).collect(), exchanges };
+        let series = Series { readings: own.map(|it| it.reading).collect(), exchanges, is_pinned: false };
         let ((unbilled, outliers), shown) = (validate(&counter, &series), overlap(&service, &self.times));
         let billed = self.billing(device).filter_map(|view| {
             view.curve(device, property, &register.samples)
@@ -342,7 +342,7 @@ mod tests {
     fn a_zero_is_rejected_with_whichever_neighbor_it_shares_a_second() {
         for times in [[5, 5, 5], [5, 5, 6], [5, 6, 6], [5, 6, 7]] {
             let readings = times.into_iter().zip([94_500, 0, 94_501]).map(|(time, value)| Reading { time, value });
-            let series = Series { readings: readings.collect(), exchanges: Vec::new() };
+            let series = Series { readings: readings.collect(), ..Series::default() };
             let (curve, rejected) = validate(&Counter::UNLIMITED, &series);
             assert_eq!(curve.consumption(0..10, GAP_SECONDS).quantity, 1, "{times:?}");
             assert_eq!(Vec::from_iter(rejected), [series.readings[1]]);

@@ -103,11 +103,12 @@ impl Escrow<'_> {
         if meters.iter().any(|meter| meter.key.is_empty()) {
             print_field("warning", "the supplier and its gateways can invent the readings of a meter without a key");
         }
-        let bound = format!("a quarter of the largest increase in {gap}");
-        print_field(
-            "warning",
-            &format!("by delaying a reading at a period's end, the supplier can bill {bound} twice"),
-        );
+        if meters.iter().any(|meter| !meter.key.is_empty()) {
+            print_field(
+                "ends",
+                "the supplier loses the increase of a meter with a key that may lie outside the period",
+            );
+        }
         if self.terms.graceSeconds < tariff.maxGapSeconds {
             print_field("warning", "the grace period may end before a meter's first reading after the period");
         }

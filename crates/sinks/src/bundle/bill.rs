@@ -94,7 +94,8 @@ impl BundleVerifier {
         let defined = ITotals::Tariff::abi_decode(&proof.tariff).ok().zip(meter).filter(|_| is_defined);
         let (tariff, meter) =
             defined.ok_or(BundleError::Inconsistent("the tariff or the meters are not those of the terms"))?;
-        let mut registers = Vec::from_iter(tariff.registers.iter().map(|it| (it.property, Series::default())));
+        let empty = Series { is_pinned: !meter.key.is_empty(), ..Series::default() };
+        let mut registers = Vec::from_iter(tariff.registers.iter().map(|it| (it.property, empty.clone())));
         let tariff = compile(tariff);
 
         let is_private = logs.first::<MeasurementApproved>(THINGS_ADDRESS)?.1.arbiterMember != 0;
@@ -129,7 +130,7 @@ impl BundleVerifier {
                 let own = device.readings.iter().filter(counts).filter(|it| it.property == *property);
                 let readings =
                     own.filter_map(|it| Some(Reading { time: it.time_ms / 1_000, value: it.number.try_into().ok()? }));
-                let kept = tariff.summarize(&Series { readings: readings.collect(), exchanges: Vec::new() }).readings;
+                let kept = tariff.summarize(&Series { readings: readings.collect(), ..Series::default() }).readings;
                 series.readings.extend(kept.into_iter().filter(|reading| (start..from).contains(&reading.time)));
                 series.exchanges.extend(next.map(|it| counter::Exchange {
                     time: it.time,

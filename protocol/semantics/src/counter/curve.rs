@@ -1,5 +1,5 @@
 //! [`Curve`]: the readings of a counter that are accepted, and the increases between them.
-use super::{Counter, Quality, Reading, Series, Tariff};
+use super::{Counter, Quality, Reading, Register, Series, Tariff};
 use std::{collections::BTreeSet, ops::Range};
 
 /// The maximum number of consecutive dips and spikes that one span passes over.
@@ -10,8 +10,8 @@ const OUTLIERS_MAX: usize = 3;
 pub(super) struct Span {
     from: u64,
     to: u64,
-    /// The value at the start.
-    value: u64,
+    /// The value at the start, unless the span was cut at an end of a period.
+    value: Option<u64>,
     increase: u64,
 }
 
@@ -26,8 +26,12 @@ impl Span {
     }
 
     /// Returns whether this is a gap across the start or the end of a period.
-    pub(super) const fn hides_edge(&self, period: &Range<u64>, max_gap: u64) -> bool {
-        self.seconds() > max_gap && self.increase != 0 && (self.from < period.start || self.to > period.end)
+    const fn hides_edge(&self, period: &Range<u64>, max_gap: u64) -> bool {
+        self.seconds() > max_gap && self.increase != 0 && self.exceeds(period)
+    }
+
+    const fn exceeds(&self, period: &Range<u64>) -> bool {
+        self.from < period.start || self.to > period.end
     }
 
     /// Returns a period's share of the increase. The shares of consecutive periods add up exactly.
@@ -93,23 +97,40 @@ impl Curve {
 }
 
 impl Tariff {
+    /// Returns the spans that a total counts in a summarized series.
+    pub(super) fn billed(&self, register: &Register, series: &Series) -> Curve {
+        let (mut curve, period) = (register.counter.curve(series), self.period());
+        // Dividing a gap between two periods would let the owner choose the tariff that applies.
+        curve.spans.retain(|span| !span.hides_edge(&period, self.max_gap));
+        // The owner can show each period other readings, so shares in proportion to time could add up to too much.
+        for span in curve.spans.iter_mut().filter(|span| series.is_pinned && span.exceeds(&period)) {
+            let Range { start: from, end: to } = span.clip(&period);
+            if from < to {
+                let increase = self.least_share(register, &(span.from..span.to), span.increase);
+                *span = Span { from, to, value: None, increase };
+            }
+        }
+        curve
+    }
+
     /// Returns the curve by which a total bills `series`, in more detail. The other `readings` only divide the increases
     /// inside of a window, so the consumption of each window and of the period is exactly what the total counts.
-    pub fn curve(&self, counter: &Counter, series: &Series, readings: &[Reading]) -> Curve {
-        let (kept, period) = (self.summarize(series), self.period());
-        let all = Series { readings: readings.to_vec(), exchanges: series.exchanges.clone() };
-        let (billed, outliers) = (counter.curve(&kept), BTreeSet::from_iter(counter.curve(&all).rejected));
+    pub fn curve(&self, register: &Register, series: &Series, readings: &[Reading]) -> Curve {
+        let (kept, counter) = (self.summarize(series), &register.counter);
+        let all = Series { readings: readings.to_vec(), exchanges: series.exchanges.clone(), ..*series };
+        let (billed, outliers) = (self.billed(register, &kept), BTreeSet::from_iter(counter.curve(&all).rejected));
         let (mut spans, mut unused) = (Vec::new(), BTreeSet::from_iter(all.readings));
-        for mut span in billed.spans.into_iter().filter(|span| !span.hides_edge(&period, self.max_gap)) {
+        for mut span in billed.spans {
             let next = self.boundaries.get(self.boundaries.partition_point(|boundary| *boundary <= span.from));
             let end = if next.is_some_and(|boundary| *boundary >= span.to) { span.to } else { span.from };
             let later = unused.range(Reading { time: span.from.saturating_add(1), value: 0 }..).copied();
             for reading in Vec::from_iter(later.take_while(|it| it.time < end).filter(|it| !outliers.contains(it))) {
-                if let Some(increase) = counter.increase(Reading { time: span.from, value: span.value }, reading)
+                if let Some(value) = span.value
+                    && let Some(increase) = counter.increase(Reading { time: span.from, value }, reading)
                     && let Some(rest) = span.increase.checked_sub(increase)
                 {
                     spans.push(Span { to: reading.time, increase, ..span });
-                    span = Span { from: reading.time, to: span.to, value: reading.value, increase: rest };
+                    span = Span { from: reading.time, to: span.to, value: Some(reading.value), increase: rest };
                     unused.remove(&reading);
                 }
             }
@@ -135,7 +156,7 @@ struct Choice {
 impl Counter {
     /// Validates a series. Each meter between two exchanges is judged separately.
     pub fn curve(&self, series: &Series) -> Curve {
-        let Series { mut readings, mut exchanges } = series.clone();
+        let Series { mut readings, mut exchanges, .. } = series.clone();
         readings.sort_unstable();
         readings.dedup();
         exchanges.sort_by_key(|exchange| exchange.time);
@@ -188,7 +209,12 @@ impl Counter {
         let [first, skipped @ .., last] = readings else { return None };
         let increase = self.increase(*first, *last)?;
         let is_outlier = |reading: &Reading| self.distance(first.value, reading.value).is_none_or(|it| it > increase);
-        skipped.iter().all(is_outlier).then_some(Span { from: first.time, to: last.time, value: first.value, increase })
+        skipped.iter().all(is_outlier).then_some(Span {
+            from: first.time,
+            to: last.time,
+            value: Some(first.value),
+            increase,
+        })
     }
 
     /// Removes each run of zeros, however long, after which the counter continues where it was.

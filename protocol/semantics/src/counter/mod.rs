@@ -55,6 +55,8 @@ pub struct Series {
     pub readings: Vec<Reading>,
     /// The exchanges, in any order.
     pub exchanges: Vec<Exchange>,
+    /// Whether the terms pin the meter's key, so that its owner can withhold readings but not invent them.
+    pub is_pinned: bool,
 }
 
 /// The reliability of a result. That of a sum is the greatest among its parts.

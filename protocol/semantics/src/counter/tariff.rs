@@ -71,10 +71,9 @@ impl Tariff {
     pub fn total(&self, series: &[Series]) -> Total {
         let (mut sum, period) = (Sum::default(), self.period());
         for (register, series) in self.registers.iter().zip(series) {
-            let curve = register.counter.curve(&self.summarize(series));
+            let curve = self.billed(register, &self.summarize(series));
             let mut known_until = period.start;
-            // Dividing a gap between two periods would let the owner choose the tariff that applies.
-            for span in curve.spans_in(&period).iter().filter(|span| !span.hides_edge(&period, self.max_gap)) {
+            for span in curve.spans_in(&period) {
                 let times = span.clip(&period);
                 self.add_unknown(&mut sum, register, &(known_until..times.start));
                 if self.add_known(&mut sum, register, &times, span.share(&period)) && span.seconds() > self.max_gap {
@@ -100,7 +99,7 @@ impl Tariff {
         all.dedup();
         let windows = all.chunk_by(|left, right| left.0 == right.0);
         let ends = windows.flat_map(|window| window.iter().take(2).chain(window.iter().rev().take(2)));
-        Series { readings: ends.map(|(_, reading)| *reading).collect(), exchanges: series.exchanges.clone() }
+        Series { readings: ends.map(|(_, reading)| *reading).collect(), exchanges: series.exchanges.clone(), ..*series }
     }
 
     /// Returns the weight of each window that a part of the period touches, and the seconds that they share.
@@ -113,6 +112,27 @@ impl Tariff {
             Some((*register.weights.get(index)?, end.min(times.end).saturating_sub(start.max(times.start)).into()))
         };
         windows.filter_map(overlap).collect()
+    }
+
+    /// Returns the part of an increase across an end of the period that gives the period its least total. The time
+    /// outside of the period is like a window with the weight zero.
+    pub(super) fn least_share(&self, register: &Register, times: &Range<u64>, increase: u64) -> u64 {
+        let (period, counter) = (self.period(), Counter { modulus: 0, ..register.counter });
+        let inside = times.start.max(period.start)..times.end.min(period.end);
+        let capacity = |part: Range<u64>| match part.end.saturating_sub(part.start) {
+            0 => 0,
+            seconds => counter.limit(seconds).unwrap_or(u128::MAX),
+        };
+        let outside = capacity(times.start..inside.start).saturating_add(capacity(inside.end..times.end));
+        let windows = self.overlaps(register, &inside);
+        let at_negative_weights = if windows.iter().all(|(weight, _)| *weight < 0) {
+            capacity(inside)
+        } else {
+            let seconds: u128 = windows.iter().filter(|(weight, _)| *weight < 0).map(|(_, seconds)| seconds).sum();
+            seconds.saturating_mul(counter.max_per_hour.into()) / HOUR_SECONDS
+        };
+        let share = u128::from(increase).saturating_sub(outside).max(at_negative_weights);
+        u64::try_from(share).map_or(increase, |share| share.min(increase))
     }
 
     /// Adds an increase, of which the windows with the lowest weights get as much as the counter's rate allows. Returns

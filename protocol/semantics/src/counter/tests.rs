@@ -11,7 +11,7 @@ const fn hour(index: u64) -> u64 {
 
 fn hourly(values: &[u64]) -> Series {
     let readings = values.iter().zip(0..).map(|(value, index)| Reading { time: hour(index), value: *value });
-    Series { readings: readings.filter(|reading| reading.value != X).collect(), exchanges: Vec::new() }
+    Series { readings: readings.filter(|reading| reading.value != X).collect(), ..Series::default() }
 }
 
 fn tariff(counter: Counter, weights: &[i64]) -> Tariff {
@@ -71,8 +71,9 @@ fn the_curve_of_a_tariff_adds_up_to_its_total_whatever_the_readings() {
     for case in 0..3u64.pow(9) {
         // Each reading is true, or part of a small reset, or part of a jump.
         let value = |index: u32| [1_000, 900, 1_150][(case / 3u64.pow(index) % 3) as usize] + 31 * u64::from(index);
-        let series = hourly(&Vec::from_iter((0..10).map(value)));
-        let (curve, total) = (tariff.curve(&METER, &series, &series.readings), total(&tariff, series.clone()));
+        let series = Series { is_pinned: case % 2 == 1, ..hourly(&Vec::from_iter((0..10).map(value))) };
+        let (curve, total) =
+            (tariff.curve(&tariff.registers[0], &series, &series.readings), total(&tariff, series.clone()));
         let hours = (0..9).map(|index| curve.consumption(hour(index).max(hour(0) + 700)..hour(index + 1), 3_600));
         let (sum, quality) = hours.fold((0, Measured), |sum, it| (sum.0 + it.quantity, sum.1.max(it.quality)));
         assert_eq!((sum.cast_signed(), quality == Doubtful), (total.0, total.1 == Doubtful), "{series:?}");
@@ -137,13 +138,46 @@ fn withholding_any_readings_never_raises_the_total() {
         for withheld in 0..1 << 11 {
             let kept = (0..11).filter(|index| withheld >> index & 1 == 0);
             let readings = kept.map(|index| Reading { time: START + index * 1_800, value: value(index) }).collect();
-            let (amount, _) = total(&tariff, Series { readings, exchanges: Vec::new() });
+            let (amount, _) = total(&tariff, Series { readings, ..Series::default() });
             assert!(
                 amount == i128::from(truth) || (withheld != 0 && amount < i128::from(truth)),
                 "{weights:?} {withheld:b}"
             );
         }
     }
+}
+
+/// Each period is at most its truth, so showing different readings to consecutive periods cannot bill anything twice.
+#[test]
+fn withholding_readings_of_a_pinned_meter_around_the_period_never_raises_the_total() {
+    // Two half hours precede the period, and two follow it.
+    for (counter, increases) in [
+        (METER, [50, 50, 0, 0, 13, 0, 50, 50]),
+        (METER, [0, 0, 50, 50, 37, 50, 0, 0]),
+        (METER, [7, 50, 50, 1, 0, 20, 50, 3]),
+        (Counter { resolution: 200, ..METER }, [0, 200, 0, 0, 0, 0, 200, 0]),
+    ] {
+        for weights in [[30, 10], [-8, 3], [5, -1], [-1, -9], [0, 4]] {
+            let tariff = Tariff { max_gap: 4 * 3_600, ..tariff(counter, &weights) };
+            let truth = i128::from((0..4).map(|index| increases[index + 2] * weights[index / 2]).sum::<i64>());
+            let value = |index: u64| 900 + increases[..index as usize].iter().sum::<i64>().cast_unsigned();
+            for withheld in 0..1 << 9 {
+                let kept = (0..9).filter(|index| withheld >> index & 1 == 0);
+                let readings = kept.map(|index| Reading { time: START - 3_600 + index * 1_800, value: value(index) });
+                let series = Series { readings: readings.collect(), exchanges: Vec::new(), is_pinned: true };
+                let (amount, _) = total(&tariff, series);
+                assert!(amount == truth || (withheld != 0 && amount < truth), "{increases:?} {weights:?} {withheld:b}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_pinned_meter_that_reports_near_the_ends_loses_only_what_could_lie_outside() {
+    let readings = vec![Reading { time: hour(0) - 71, value: 10 }, Reading { time: hour(1) + 35, value: 70 }];
+    let series = Series { readings, exchanges: Vec::new(), is_pinned: true };
+    let tariffs = [1, -1].map(|weight| Tariff { max_gap: 7_200, ..tariff(METER, &[weight]) });
+    assert_eq!(tariffs.map(|tariff| total(&tariff, series.clone())), [(60 - 2 - 1, Measured), (-60, Measured)]);
 }
 
 #[test]

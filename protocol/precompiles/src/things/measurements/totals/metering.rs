@@ -242,7 +242,8 @@ impl Metering {
 
     /// Collects the readings of each source from the time in which it served as this meter.
     fn series(&self, cells: &mut impl Cells, meter: usize, register: usize) -> Result<Series> {
-        let (mut series, mut source, mut from) = (Series::default(), meter, 0);
+        let is_pinned = self.meters.get(meter).is_some_and(|meter| !meter.key.is_empty());
+        let (mut series, mut source, mut from) = (Series { is_pinned, ..Series::default() }, meter, 0);
         let window_at = |time: u64| self.tariff.boundaries.partition_point(|boundary| *boundary < time);
         for next in self.exchanges.iter().filter(|exchange| exchange.meter as usize == meter).map(Some).chain([None]) {
             let until = next.map_or(u64::MAX, |exchange| exchange.time);

@@ -141,6 +141,23 @@ fn only_the_key_that_is_pinned_for_the_time_counts() {
 }
 
 #[test]
+fn holding_back_the_reading_at_the_end_bills_nothing_of_the_next_period() {
+    for visibility in [Public, Private] {
+        let (mut community, meter) = (Community::new(visibility, 1), Device::new(7));
+        community.pin(0, &meter);
+        let mut community = community.funded(short_tariff([[10, 0]; 3]));
+        community.run_to(Stage::Grace);
+        community.trip.block(5);
+        // The reading at the end was still 150.
+        let samples = [(BEGIN, 100), (END - 5, 150), (END + 5, 164)];
+        let messages =
+            samples.map(|(time, value)| community.sign(&Sample { device: 0, time, values: [value, 0] }, &meter));
+        community.submit_signed(&messages).unwrap();
+        assert_eq!(community.close(), [bill(50 * 10, Quality::Measured)], "{visibility:?}");
+    }
+}
+
+#[test]
 fn the_undisputed_part_is_paid_before_the_arbiter_decides() {
     let mut community = with_reset(Private);
     community.run_to(Stage::Stating);

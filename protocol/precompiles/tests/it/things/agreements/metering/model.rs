@@ -109,7 +109,7 @@ fn a_verifier_with_all_readings_gets_the_total_of_the_chain_even_for_noise() {
         let total = tariff.total(&[0, 1].map(|register| {
             let own = samples.iter().filter(|sample| sample.device == device);
             let readings = own.map(|sample| counter::Reading { time: sample.time, value: sample.values[register] });
-            counter::Series { readings: readings.collect(), exchanges: Vec::new() }
+            counter::Series { readings: readings.collect(), ..counter::Series::default() }
         }));
         assert_eq!((bill.amount, bill.quality), (total.amount, total.quality as u8));
     }
