@@ -24,7 +24,7 @@ interface ITotals is IPrecompile {
         Rates,
         /// At maxPerHour, a register could make a full turn within one window or gap; use shorter ones.
         Modulus,
-        /// There must be a meter, and each device may serve only one.
+        /// There must be a meter, and each device and each meter key may serve only one.
         Meters,
         /// The tariff and the meters must be defined first.
         Undefined,

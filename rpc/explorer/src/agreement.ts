@@ -26,7 +26,6 @@ const abi: Abi = parseAbi([
 
 /** The creation code of this release's templates. */
 const TEMPLATES = { "cold-chain": coldChain, metered };
-const METER_KEY_BYTES = 97;
 const PHASES = ["Offered", "Accepted", "Funded", "Settled"] as const;
 const STAGES = ["Proposed", "Measuring", "Grace", "Stating", "Collecting", "Ruling", "Final", "Canceled"] as const;
 const ROLES = ["supplier", "customer", "arbiter"] as const;
@@ -68,18 +67,16 @@ async function isFeeDynamic(): Promise<boolean> {
 }
 
 /** Returns the ways in which one party has power over the other, which `pervade agreement check` refuses. */
-async function powersOf(terms: Terms, meters: readonly { key: Hex }[], registers: readonly Register[]): Promise<string[]> {
+async function powersOf(terms: Terms, registers: readonly Register[]): Promise<string[]> {
   const memberOf = async (account: Hex) => (await unlessReverted(readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [account])))?.[0] ?? 0;
   const accounts = (await unlessReverted(readPrecompile<Hex[]>(THINGS, "gatewaysOf", [terms.thing]))) ?? [];
   const [supplier = 0, customer = 0, ...gateways] = await Promise.all([terms.supplier, terms.customer, ...accounts].map(memberOf));
-  const keys = meters.map(({ key }) => key).filter((key) => key.length === 2 + 2 * METER_KEY_BYTES);
   const isNarrow = (it: Register) => it.weights.some((weight) => (weight > 0n && it.fallbackMin > 0n) || (weight < 0n && it.fallbackMax < it.maxPerHour));
   const powers: [boolean, string][] = [
     [customer !== 0 && supplier === customer, "Both parties belong to one member, whose admin can revoke their accounts."],
     [customer !== 0 && gateways.includes(customer), "A gateway of the device belongs to the customer, which can use it to cause gaps."],
     [supplier === 0 || !gateways.includes(supplier), "No gateway of the device is an account of the supplier's member, so others can keep its readings out of blocks."],
     [registers.some(isNarrow), "The tariff has narrow fallback rates, so withholding readings can pay."],
-    [new Set(keys).size < keys.length, "Two meters have the same meter key, so the supplier can bill its records twice."],
     [await isFeeDynamic(), "The base fee is dynamic, so a party can raise it beyond what the other can pay."],
   ];
   return powers.filter(([holds]) => holds).map(([, text]) => text);
@@ -122,6 +119,6 @@ export async function readAgreement(address: Hex) {
   };
   const decimals = BigInt(token) === 0n ? undefined : await viewAt<number>(token, "decimals").catch(() => undefined);
   const tariff = total && (await cached(`registers ${total.tariff}`, () => readPrecompile<{ registers: readonly Register[] }>(THINGS, "tariffOf", [total.tariff])));
-  const powers = await powersOf(terms, metering?.meters ?? [], tariff?.registers ?? []);
+  const powers = await powersOf(terms, tariff?.registers ?? []);
   return { powers, metering, decimals, terms, phase: PHASES[phase], stage: STAGES[progress.stage], deadline: progress.deadline, token, price, fee, template, outcome, property, isPrivate, parties, penalty };
 }

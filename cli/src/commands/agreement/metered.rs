@@ -13,7 +13,6 @@ use crate::{
 };
 use alloy_primitives::{I256, U256};
 use alloy_sol_types::SolCall;
-use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IMeasurements::Stage,
@@ -22,7 +21,6 @@ use pervade_contracts::{
     Metered,
 };
 use pervade_node::NodeError;
-use std::collections::BTreeSet;
 
 /// The creation code of the template in hex, without the compiler's metadata.
 pub(super) const TEMPLATE: &str = include_str!("../../../../tests/contracts/Metered.hex");
@@ -38,18 +36,10 @@ pub(super) struct Metering {
 }
 
 impl Metering {
-    /// Returns the ways in which these terms let the supplier get more than its meters have measured.
-    pub(super) fn powers(&self) -> Vec<&'static str> {
-        let mut powers = Vec::new();
-        if self.tariff.registers.iter().any(rewards_withholding) {
-            powers.push("fallbackMin is above 0 or fallbackMax is below maxPerHour, so withholding readings can pay");
-        }
-        let mut seen = BTreeSet::new();
-        // A meter key has one encoding, and its records name no device. Other keys sign the device's ID.
-        if self.meters.iter().any(|meter| meter.key.len() == PublicKey::METER_KEY_BYTES && !seen.insert(&meter.key)) {
-            powers.push("two meters have the same meter key, so the supplier can bill its records twice");
-        }
-        powers
+    /// Returns how these terms let the supplier get more than its meters have measured, if they do.
+    pub(super) fn power(&self) -> Option<&'static str> {
+        let power = "fallbackMin is above 0 or fallbackMax is below maxPerHour, so withholding readings can pay";
+        self.tariff.registers.iter().any(rewards_withholding).then_some(power)
     }
 }
 
@@ -177,14 +167,8 @@ fn rewards_withholding(register: &Register) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Meter, Metering, PublicKey, Register, Tariff};
+    use super::{Register, rewards_withholding};
     use alloy_primitives::B256;
-    use pervade_contracts::IThings::KeyType;
-
-    fn is_refused(registers: Vec<Register>, meters: Vec<Meter>) -> bool {
-        let tariff = Tariff { boundaries: Vec::new(), maxGapSeconds: 1, registers };
-        !Metering { tariff, meters }.powers().is_empty()
-    }
 
     #[test]
     fn only_the_worst_fallback_for_the_supplier_never_rewards_withholding() {
@@ -198,18 +182,8 @@ mod tests {
                 fallbackMax: most,
                 weights: vec![0, weight],
             };
-            is_refused(vec![register], Vec::new())
+            rewards_withholding(&register)
         };
         assert_eq!([check(0, 8, 1), check(1, 9, -1), check(1, 9, 1), check(0, 8, -1)], [false, false, true, true]);
-    }
-
-    #[test]
-    fn a_meter_key_must_not_be_listed_twice() {
-        let check = |bytes: [u8; 3], length: usize| {
-            let meter = |byte: u8| Meter { device: B256::ZERO, keyType: KeyType::P256, key: vec![byte; length].into() };
-            is_refused(Vec::new(), bytes.map(meter).to_vec())
-        };
-        assert!(check([1, 2, 1], PublicKey::METER_KEY_BYTES));
-        assert_eq!([check([1, 2, 3], PublicKey::METER_KEY_BYTES), check([1; 3], 33), check([1; 3], 0)], [false; 3]);
     }
 }

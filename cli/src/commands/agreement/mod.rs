@@ -400,7 +400,7 @@ impl<'a> Escrow<'a> {
             powers.extend(power_over(*supplier, *customer, gateways));
         }
         if self.terms.is_total() {
-            powers.extend(self.metering().await?.powers());
+            powers.extend(self.metering().await?.power());
         }
         let tip: U256 = self.node.call("eth_maxPriorityFeePerGas", json!([])).await?;
         let fee: U256 = self.node.call("eth_baseFee", json!([])).await?;

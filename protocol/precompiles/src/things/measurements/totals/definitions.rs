@@ -12,6 +12,7 @@ use crate::{
 };
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolValue;
+use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
@@ -102,13 +103,21 @@ pub(super) fn define_tariff(frame: &mut Frame<'_>, call: abi::defineTariffCall) 
     store(frame, TARIFFS, &call.tariff.abi_encode())
 }
 
+/// Returns the key of a meter if it is a meter key. Its records name no device, so two meters could bill each of them.
+pub(super) fn meter_key(meter: &Meter) -> Option<&Bytes> {
+    (meter.key.len() == PublicKey::METER_KEY_BYTES).then_some(&meter.key)
+}
+
 pub(super) fn define_meters(frame: &mut Frame<'_>, call: abi::defineMetersCall) -> Result<B256> {
     check_limit(Limit::Meters, call.meters.len(), rule(frame.rules().limits.total_meters_max)?)?;
     require(!call.meters.is_empty(), TotalFault::Meters)?;
-    let mut devices = BTreeSet::new();
+    let (mut devices, mut keys) = (BTreeSet::new(), BTreeSet::new());
     for meter in &call.meters {
         frame.charge(frame.rules().gas.trigger_step)?;
-        require(devices.insert(meter.device), TotalFault::Meters)?;
+        require(
+            devices.insert(meter.device) && meter_key(meter).is_none_or(|key| keys.insert(&key[..])),
+            TotalFault::Meters,
+        )?;
         terms::key(frame, meter.keyType, &meter.key)?;
     }
     store(frame, METER_LISTS, &call.meters.abi_encode())

@@ -145,10 +145,10 @@ impl Metering {
             && [exchange.last.len(), exchange.first.len()] == [self.properties.len(); 2];
         require(is_valid, TotalFault::Exchange)?;
         let served = (0..).take(self.meters.len()).chain(self.exchanges.iter().map(|other| other.meter));
-        let is_free = self
-            .sources()
-            .zip(served)
-            .all(|(source, meter)| source.device != successor.device || meter == exchange.meter);
+        let key = definitions::meter_key(successor);
+        let is_free = self.sources().zip(served).all(|(source, meter)| {
+            (source.device != successor.device && Some(&source.key) != key) || meter == exchange.meter
+        });
         require(is_free, TotalFault::Meters)?;
         terms::key(frame, successor.keyType, &successor.key)?;
         let (thing, sole) = (Thing::load_any(frame, self.terms.thing)?, self.common_terms().device);

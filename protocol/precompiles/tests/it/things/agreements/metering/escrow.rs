@@ -158,6 +158,29 @@ fn holding_back_the_reading_at_the_end_bills_nothing_of_the_next_period() {
 }
 
 #[test]
+fn a_meter_key_serves_only_one_meter() {
+    let mut community = Community::new(Private, 2);
+    let point =
+        pervade_attestation::PublicKey::from_raw(pervade_attestation::KeyType::Secp256k1, &Device::new(7).key());
+    let key = [point.unwrap().point(), community.trip.terms.mappingId.to_vec()].concat();
+    let [first, second] = [0, 1].map(|index| Meter {
+        keyType: IThings::KeyType::Secp256k1,
+        key: key.clone().into(),
+        ..community.meters[index]
+    });
+    let define = ITotals::defineMetersCall { meters: vec![first.clone(), second.clone()] };
+    assert!(community.trip.things(SUPPLIER, &define).is_err());
+    community.meters[0] = first.clone();
+    let mut community = community.funded(short_tariff([[10, 0]; 3]));
+    community.run_to(Stage::Grace);
+    for (meter, successor) in [(1, second), (0, first)] {
+        let exchange = Exchange { meter, time: BEGIN, successor, last: vec![0; 2], first: vec![0; 2] };
+        let declare = ITotals::declareExchangeCall { measurement: community.measurement, exchange };
+        assert_eq!(community.call(community.trip.escrow, THINGS_ADDRESS, &declare).is_ok(), meter == 0);
+    }
+}
+
+#[test]
 fn the_undisputed_part_is_paid_before_the_arbiter_decides() {
     let mut community = with_reset(Private);
     community.run_to(Stage::Stating);
