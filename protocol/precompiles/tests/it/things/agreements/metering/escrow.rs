@@ -175,8 +175,9 @@ fn a_meter_key_serves_only_one_meter() {
     community.run_to(Stage::Grace);
     for (meter, successor) in [(1, second), (0, first)] {
         let exchange = Exchange { meter, time: BEGIN, successor, last: vec![0; 2], first: vec![0; 2] };
-        let declare = ITotals::declareExchangeCall { measurement: community.measurement, exchange };
-        assert_eq!(community.call(community.trip.escrow, THINGS_ADDRESS, &declare).is_ok(), meter == 0);
+        let propose = Metered::proposeExchangeCall::from(exchange);
+        community.escrow(SUPPLIER, &propose).unwrap();
+        assert_eq!(community.escrow(CUSTOMER, &propose).is_ok(), meter == 0);
     }
 }
 
