@@ -182,6 +182,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     function _shareWatermark(State storage state, IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool datedByGateway) private {
         (bool beyond,) = _compare(t, firing);
         if (track.resting) track.watermarkMs = state.sharedWatermarkMs;
+        if (datedByGateway && firing.timeMs < track.watermarkMs) track.late.fired = false;
         bool newest = firing.timeMs >= state.sharedWatermarkMs && (track.resting || firing.timeMs > track.watermarkMs);
         track.resting = datedByGateway && newest && !beyond && !track.live.fired;
         if (track.resting) state.sharedWatermarkMs = firing.timeMs;

@@ -160,6 +160,9 @@ impl Model {
             assert!(subject.watermark <= self.s.shared_watermark, "a late reading could pass as live");
             subject.watermark = self.s.shared_watermark;
         }
+        if is_dated_by_gateway && reading.timeMs < subject.watermark {
+            subject.latches[1].has_fired = false;
+        }
         subject.is_resting = is_dated_by_gateway
             && !compare(&self.t, reading).is_beyond
             && !subject.latches[0].has_fired

@@ -65,6 +65,11 @@ impl Track {
         self.has_fired
     }
 
+    /// Returns the state in which the next reading beyond the limit fires.
+    pub(crate) fn armed(self) -> Self {
+        Self { has_fired: false, ..self }
+    }
+
     pub(crate) fn is_resting(self) -> bool {
         self.is_resting
     }

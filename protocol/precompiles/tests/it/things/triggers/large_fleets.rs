@@ -120,10 +120,29 @@ fn silence_from_before_the_upgrade_stays_exact() {
 fn backlog_behind_an_unrecorded_reading_does_not_hide_the_next_excursion() {
     let mut site = Site::new(ProtocolVersion::V2, 2);
     site.watch(TriggerKind::Threshold, 0, 0);
-    site.report(&[(0, 1, 4), (0, 50, 4), (1, 60, 4), (0, 20, 12), (0, 21, 13), (0, 70, 14), (1, 70, 15)]);
+    site.report(&[(0, 1, 4), (0, 50, 4), (1, 60, 4), (0, 20, 12), (0, 55, 13), (0, 70, 14), (1, 70, 15)]);
     let firings = site.world.deliver();
-    assert_eq!(degrees(&firings), [12, 14, 15]);
-    assert_eq!([firings[0].late, firings[1].late, firings[2].late], [true, false, false]);
+    assert_eq!(degrees(&firings), [12, 13, 14, 15]);
+    assert_eq!(Vec::from_iter(firings.iter().map(|firing| firing.late)), [true, true, false, false]);
+}
+
+#[test]
+fn shared_watermark_loses_no_firing_of_version_1_in_any_order() {
+    for seed in 0..16 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let readings = Vec::from_iter((0..120u32).map(|number| {
+            let delay = if random.random_ratio(1, 3) { random.random_range(0..20) } else { 0 };
+            let value = if random.random_ratio(1, 3) { 10 + i64::from(number) } else { 4 };
+            (random.random_range(0..3usize), u64::from(number).saturating_sub(delay), value)
+        }));
+        let [own, shared] = [ProtocolVersion::V1, ProtocolVersion::V2].map(|version| {
+            let mut site = Site::new(version, 3);
+            site.watch(TriggerKind::Threshold, 0, 0);
+            site.report(&readings);
+            degrees(&site.world.wait(1))
+        });
+        assert!(own.len() > 10 && own.iter().all(|value| shared.contains(value)), "seed {seed}: {own:?}, {shared:?}");
+    }
 }
 
 /// This checker knows nothing of watermarks. In every second history, the devices lag behind each other.
