@@ -9,7 +9,8 @@ import {IThings} from "./IThings.sol";
 /// Approve, cancel and follow it with IMeasurements. examples/Metered.sol is an escrow for one. These functions exist from protocol
 /// version 2, and docs/specification/totals.md specifies them. Times are in Unix seconds, and quantities at the scale of their property.
 interface ITotals is IPrecompile {
-    /// @notice Estimated: a gap hides which weight applies, so the lowest possible one does. Doubtful: the fallback applies to some time.
+    /// @notice Estimated: a gap hides which weight applies, so the lowest possible one does, or a meter with a key advanced across
+    /// an end of the period. Doubtful: the fallback applies to some time.
     enum Quality { Measured, Estimated, Doubtful }
 
     enum Role { Supplier, Customer, Arbiter }

@@ -50,7 +50,7 @@ pub struct PeriodConsumption {
     /// The known increase, in units of `10^exponent`.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub quantity: U256,
-    /// The number of meters for which a gap across an end of the period was interpolated.
+    /// The number of meters for which an increase across an end of the period, or of a bill, was estimated.
     pub estimated: u64,
     /// The number of meters whose increase is unknown for a part of the period.
     pub doubtful: u64,

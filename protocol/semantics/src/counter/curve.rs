@@ -10,7 +10,7 @@ const OUTLIERS_MAX: usize = 3;
 pub(super) struct Span {
     from: u64,
     to: u64,
-    /// The value at the start, unless the span was cut at an end of a period.
+    /// The value at the start, unless an increase was cut at an end of a period.
     value: Option<u64>,
     increase: u64,
 }
@@ -18,6 +18,11 @@ pub(super) struct Span {
 impl Span {
     pub(super) const fn seconds(&self) -> u64 {
         self.to.saturating_sub(self.from)
+    }
+
+    /// Returns whether the span has only the least share of an increase across an end of a period.
+    pub(super) const fn is_least_share(&self) -> bool {
+        self.value.is_none()
     }
 
     /// Returns the part of a period that the span covers.
@@ -66,12 +71,12 @@ pub struct Curve {
 
 impl Curve {
     /// Returns the consumption in a period. It is an estimate if the readings around either end are more than `max_gap`
-    /// seconds apart.
+    /// seconds apart, or if it includes a pinned meter's share of an increase across an end of a billed period.
     pub fn consumption(&self, period: Range<u64>, max_gap: u64) -> Consumption {
         let (mut sum, mut known_until) = (Consumption::default(), period.start);
         for span in self.spans_in(&period) {
             sum.quantity = sum.quantity.saturating_add(span.share(&period));
-            if span.hides_edge(&period, max_gap) {
+            if span.hides_edge(&period, max_gap) || span.is_least_share() {
                 sum.quality = Quality::Estimated;
             }
             if span.from <= known_until {
@@ -107,7 +112,7 @@ impl Tariff {
             let Range { start: from, end: to } = span.clip(&period);
             if from < to {
                 let increase = self.least_share(register, &(span.from..span.to), span.increase);
-                *span = Span { from, to, value: None, increase };
+                *span = Span { from, to, value: span.value.filter(|_| span.increase == 0), increase };
             }
         }
         curve

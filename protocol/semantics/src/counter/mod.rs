@@ -65,7 +65,8 @@ pub enum Quality {
     /// There are accepted readings at or near each boundary.
     #[default]
     Measured,
-    /// The increase is known, but a gap hides on which side of a boundary it happened.
+    /// The increase is known, but not on which side of a boundary it happened. Either a gap hides that, or a pinned
+    /// meter has no reading at an end of a billed period.
     Estimated,
     /// The increase is unknown for a part of the period.
     Doubtful,

@@ -76,7 +76,8 @@ impl Tariff {
             for span in curve.spans_in(&period) {
                 let times = span.clip(&period);
                 self.add_unknown(&mut sum, register, &(known_until..times.start));
-                if self.add_known(&mut sum, register, &times, span.share(&period)) && span.seconds() > self.max_gap {
+                let weights_differ = self.add_known(&mut sum, register, &times, span.share(&period));
+                if (weights_differ && span.seconds() > self.max_gap) || span.is_least_share() {
                     sum.quality = sum.quality.max(Quality::Estimated);
                 }
                 known_until = times.end;

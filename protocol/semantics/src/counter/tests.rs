@@ -177,7 +177,26 @@ fn a_pinned_meter_that_reports_near_the_ends_loses_only_what_could_lie_outside()
     let readings = vec![Reading { time: hour(0) - 71, value: 10 }, Reading { time: hour(1) + 35, value: 70 }];
     let series = Series { readings, exchanges: Vec::new(), is_pinned: true };
     let tariffs = [1, -1].map(|weight| Tariff { max_gap: 7_200, ..tariff(METER, &[weight]) });
-    assert_eq!(tariffs.map(|tariff| total(&tariff, series.clone())), [(60 - 2 - 1, Measured), (-60, Measured)]);
+    assert_eq!(tariffs.map(|tariff| total(&tariff, series.clone())), [(60 - 2 - 1, Estimated), (-60, Estimated)]);
+}
+
+#[test]
+fn consecutive_periods_of_a_pinned_meter_count_each_unit_once_or_are_both_estimated() {
+    for (end, values, weight, amounts, quality) in [
+        (hour(1), [0, 10, 21, 31], 1, [10, 21], Measured),
+        (hour(1) + 1_000, [0, 10, 10, 31], 1, [10, 21], Measured),
+        (hour(1) + 1_000, [0, 10, 21, 31], 1, [10, 10], Estimated),
+        (hour(1) + 1_000, [0, 10, 21, 31], -1, [-21, -21], Estimated),
+    ] {
+        let series = Series { is_pinned: true, ..hourly(&values) };
+        for (period, amount) in [[hour(0), end], [end, hour(3)]].into_iter().zip(amounts) {
+            let tariff = Tariff { boundaries: period.into(), ..tariff(METER, &[weight]) };
+            assert_eq!(total(&tariff, series.clone()), (amount, quality), "{values:?} {period:?}");
+            let curve = tariff.curve(&tariff.registers[0], &series, &series.readings);
+            let expected = Consumption { quantity: i128::unsigned_abs(amount), quality };
+            assert_eq!(curve.consumption(tariff.period(), 3_600), expected, "{values:?} {period:?}");
+        }
+    }
 }
 
 #[test]

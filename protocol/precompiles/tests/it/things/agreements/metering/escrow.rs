@@ -153,7 +153,7 @@ fn holding_back_the_reading_at_the_end_bills_nothing_of_the_next_period() {
         let messages =
             samples.map(|(time, value)| community.sign(&Sample { device: 0, time, values: [value, 0] }, &meter));
         community.submit_signed(&messages).unwrap();
-        assert_eq!(community.close(), [bill(50 * 10, Quality::Measured)], "{visibility:?}");
+        assert_eq!(community.close(), [bill(50 * 10, Quality::Estimated)], "{visibility:?}");
     }
 }
 
