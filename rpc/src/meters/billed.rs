@@ -19,7 +19,6 @@ pub(super) struct Sample {
 /// A total with the blocks whose readings count for it.
 pub(super) struct BilledView {
     pub(super) total: Total,
-    /// The windows, without their weights.
     windows: Tariff,
     blocks: Range<u64>,
     /// The public sources that exchanges have added, each with the block from which it counts.
@@ -83,6 +82,7 @@ impl BilledView {
             time: it.time,
             last: it.last[register],
             first: it.first[register],
+            is_pinned: !it.successor.key.is_empty(),
         });
         let is_pinned = !self.total.sources().find(|(served, _)| *served == meter)?.1.key.is_empty();
         let (mut kept, mut all, mut from) =

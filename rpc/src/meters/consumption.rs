@@ -288,8 +288,12 @@ impl Run<'_> {
                     (false, true) if service.end == u64::MAX => service.start = exchange.time,
                     (_, true) => service.end = u64::MAX,
                 }
-                let exchange =
-                    Exchange { time: exchange.time, last: exchange.last[index], first: exchange.first[index] };
+                let exchange = Exchange {
+                    time: exchange.time,
+                    last: exchange.last[index],
+                    first: exchange.first[index],
+                    is_pinned: false,
+                };
                 if !exchanges.contains(&exchange) {
                     exchanges.push(exchange);
                 }

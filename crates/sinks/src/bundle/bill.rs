@@ -136,6 +136,7 @@ impl BundleVerifier {
                     time: it.time,
                     last: it.last[register],
                     first: it.first[register],
+                    is_pinned: !it.successor.key.is_empty(),
                 }));
             }
         }

@@ -108,7 +108,7 @@ impl Tariff {
         // Dividing a gap between two periods would let the owner choose the tariff that applies.
         curve.spans.retain(|span| !span.hides_edge(&period, self.max_gap));
         // The owner can show each period other readings, so shares in proportion to time could add up to too much.
-        for span in curve.spans.iter_mut().filter(|span| series.is_pinned && span.exceeds(&period)) {
+        for span in curve.spans.iter_mut().filter(|span| span.exceeds(&period) && series.is_pinned_at(span.from)) {
             let Range { start: from, end: to } = span.clip(&period);
             if from < to {
                 let increase = self.least_share(register, &(span.from..span.to), span.increase);

@@ -46,6 +46,8 @@ pub struct Exchange {
     pub last: u64,
     /// The first value of the new meter.
     pub first: u64,
+    /// Whether the new meter's key is pinned.
+    pub is_pinned: bool,
 }
 
 /// The history of one counter at a metering point.
@@ -55,8 +57,16 @@ pub struct Series {
     pub readings: Vec<Reading>,
     /// The exchanges, in any order.
     pub exchanges: Vec<Exchange>,
-    /// Whether the terms pin the meter's key, so that its owner can withhold readings but not invent them.
+    /// Whether the terms pin the first meter's key, so that its owner can withhold readings but not invent them.
     pub is_pinned: bool,
+}
+
+impl Series {
+    /// Returns whether the key of the meter that serves from a time on is pinned.
+    fn is_pinned_at(&self, time: u64) -> bool {
+        let earlier = self.exchanges.iter().filter(|exchange| exchange.time <= time);
+        earlier.max_by_key(|exchange| exchange.time).map_or(self.is_pinned, |exchange| exchange.is_pinned)
+    }
 }
 
 /// The reliability of a result. That of a sum is the greatest among its parts.

@@ -94,7 +94,8 @@ fn an_exchange_joins_two_meters() {
     for (time, last, expected) in
         [(hour(1) + 600, 514, (27, Measured)), (hour(2), 514, (27, Measured)), (hour(2), 9_000, (23, Doubtful))]
     {
-        let series = Series { exchanges: vec![Exchange { time, last, first: 67 }], ..hourly(&[500, 510, 70, 80]) };
+        let exchanges = vec![Exchange { time, last, first: 67, is_pinned: false }];
+        let series = Series { exchanges, ..hourly(&[500, 510, 70, 80]) };
         assert_eq!(total(&tariff(METER, &[1; 3]), series), expected);
     }
 }
@@ -195,6 +196,24 @@ fn consecutive_periods_of_a_pinned_meter_count_each_unit_once_or_are_both_estima
             let curve = tariff.curve(&tariff.registers[0], &series, &series.readings);
             let expected = Consumption { quantity: i128::unsigned_abs(amount), quality };
             assert_eq!(curve.consumption(tariff.period(), 3_600), expected, "{values:?} {period:?}");
+        }
+    }
+}
+
+#[test]
+fn each_end_of_the_period_follows_the_meter_that_serves_there() {
+    let tariff = Tariff { boundaries: vec![hour(0) + 1_800, hour(2) + 1_800], ..tariff(METER, &[1]) };
+    for (old, new, expected) in [
+        (false, false, (5 + 10 + 15, Measured)),
+        (false, true, (5 + 10, Estimated)),
+        (true, false, (10 + 15, Estimated)),
+        (true, true, (10, Estimated)),
+    ] {
+        // The exchange ends the span across the start, or starts the one across the end.
+        for (time, value) in [(hour(1), 10), (hour(2), 20)] {
+            let exchanges = vec![Exchange { time, last: value, first: value, is_pinned: new }];
+            let series = Series { exchanges, is_pinned: old, ..hourly(&[0, 10, 20, 50]) };
+            assert_eq!(total(&tariff, series), expected, "{old} {new} {time}");
         }
     }
 }

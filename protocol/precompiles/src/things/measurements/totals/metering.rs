@@ -253,7 +253,12 @@ impl Metering {
                 series.readings.extend(readings.into_iter().filter(|reading| (from..until).contains(&reading.time)));
             }
             if let Some(Exchange { successor, last, first, .. }) = next {
-                series.exchanges.push(counter::Exchange { time: until, last: last[register], first: first[register] });
+                series.exchanges.push(counter::Exchange {
+                    time: until,
+                    last: last[register],
+                    first: first[register],
+                    is_pinned: !successor.key.is_empty(),
+                });
                 (source, from) = (self.number_of(successor), until);
             }
         }

@@ -158,6 +158,23 @@ fn holding_back_the_reading_at_the_end_bills_nothing_of_the_next_period() {
 }
 
 #[test]
+fn a_pinned_successor_of_a_meter_without_a_key_bills_nothing_of_the_next_period() {
+    for visibility in [Public, Private] {
+        let (mut community, meter) = (Community::new(visibility, 1).funded(short_tariff(FLAT)), Device::new(7));
+        community.run_to(Stage::Grace);
+        community.trip.block(5);
+        let sample = |time, value| Sample { device: 0, time, values: [value, 0] };
+        community.submit(&[sample(BEGIN - 5, 90), sample(BEGIN + 5, 100)]);
+        community.pin(0, &meter);
+        let successor = community.meters[0].clone();
+        community.exchange(Exchange { meter: 0, time: BEGIN + 40, successor, last: vec![120, 0], first: vec![3, 0] });
+        let messages = [sample(END - 5, 53), sample(END + 5, 67)].map(|it| community.sign(&it, &meter));
+        community.submit_signed(&messages).unwrap();
+        assert_eq!(community.close(), [bill((5 + 20 + 50) * 10, Quality::Estimated)], "{visibility:?}");
+    }
+}
+
+#[test]
 fn a_meter_key_serves_only_one_meter() {
     let mut community = Community::new(Private, 2);
     let point =
