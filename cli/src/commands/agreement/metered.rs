@@ -83,20 +83,23 @@ impl Escrow<'_> {
         for (index, meter) in meters.iter().enumerate() {
             print_field("meter", &format!("{index}: {}", describe(meter)));
         }
-        for it in self.totals(&ITotals::exchangesOfCall { measurement: self.measurement }).await? {
+        let exchanges = self.totals(&ITotals::exchangesOfCall { measurement: self.measurement }).await?;
+        for it in &exchanges {
             let (time, successor) = (format_time(it.time), describe(&it.successor));
             print_field(
                 "exchange",
                 &format!("{}: at {time} from {:?} to {:?} of {successor}", it.meter, it.last, it.first),
             );
         }
-        if meters.iter().any(|meter| meter.key.is_empty()) {
+        let sources = || meters.iter().chain(exchanges.iter().map(|it| &it.successor));
+        if sources().any(|meter| meter.key.is_empty()) {
             print_field("warning", "the supplier and its gateways can invent the readings of a meter without a key");
         }
-        if meters.iter().any(|meter| !meter.key.is_empty()) {
+        if sources().any(|meter| !meter.key.is_empty()) {
             print_field(
-                "ends",
-                "the supplier loses the increase of a meter with a key that may lie outside the period",
+                "warning",
+                "unless a meter with a key reports at the exact start and end of the period, the supplier can \
+                 lose the increase between the two nearest readings, or pay for it twice at a negative weight",
             );
         }
         if self.terms.graceSeconds < tariff.maxGapSeconds {

@@ -29,12 +29,15 @@ async function prepareToken(account) {
 /// Returns the groups of meters, each with the ID of its list.
 async function defineGroups(account, lists) {
   const groups = [];
+  let hasKeys = false;
   for (const entries of lists) {
     const list = [];
     for (const entry of entries) list.push(await findMeter(entry));
+    hasKeys ||= list.some(({ key }) => key !== '0x');
     const meters = entries.map(({ id, household }, index) => ({ id: String(id), household, device: list[index].device }));
     groups.push({ meters, id: await define(totals.connect(account).defineMeters, list) });
   }
+  if (hasKeys) print('warning', 'unless a meter with a key reports at the exact start and end of the period, the supplier can lose the increase between the two nearest readings, or pay for it twice at a negative price');
   return groups;
 }
 

@@ -89,6 +89,7 @@ function trust(agreement: Agreement): Item[] {
   return [
     ["Code", template ? `This release's ${template} template` : warning("This is not a known deployment of a template, and may pay anything. Review its source and constructor.")],
     ["Readings", keyless > 0 ? unsigned : metering ? "Both parties trust that only the meters can use their pinned keys." : <>Both parties trust that only the device can use the key <span class="code">{terms.key}</span></>],
+    ["Period ends", metering && keyless < metering.meters.length && warning("Unless a meter with a key reports at the exact start and end of the period, the supplier can lose the increase between the two nearest readings, or pay for it twice at a negative price.")],
     ["No guarantee", agreement.powers.length > 0 && warning(agreement.powers.join(" "))],
     ["Token", BigInt(agreement.token) !== 0n && "Both parties trust whoever controls the token."],
     ["Disputes", isPrivate && <>Both parties trust the arbiter, which sees the readings and decides if their nodes do not agree within {span(terms.responseSeconds)}. A party that is wrong pays it {amount(agreement, agreement.fee)}.</>],
