@@ -1,7 +1,7 @@
 // Tests the explorer's view of an agreement, on the network of operations.mjs.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { AbiCoder, ZeroAddress, ZeroHash, concat, id, parseEther } from 'ethers';
+import { AbiCoder, ZeroAddress, ZeroHash, concat, id, parseEther, toUtf8Bytes } from 'ethers';
 import { TEMPERATURE } from './carriers.mjs';
 import { SIZES, audit, done, open, shows } from './pages.mjs';
 
@@ -36,4 +36,19 @@ export async function testAgreement(net) {
   await page.goto(`${net.url}/#/account/${await deploy(CODE)}`);
   await shows(page, 'A gateway of the device belongs to the customer');
   await done(page);
+
+  // This customer has no member, and is itself a gateway. A new page cannot still show the previous warning.
+  assert.equal((await net.governance.memberOf(net.outsider.address)).memberId, 0n);
+  const [{ things }, name, gateways] = [net.world, 'urn:example:cooler', [net.nordfrost.address, net.outsider.address]];
+  const description = { '@context': 'https://www.w3.org/2022/wot/td/v1.1', id: name, title: 'Cooler', securityDefinitions: { open: { scheme: 'nosec' } }, security: 'open' };
+  await (await things.register(name, 3, '0x', toUtf8Bytes(JSON.stringify(description)), '0x')).wait();
+  const cooler = await things.resolve(net.nordfrost.address, name);
+  await (await things.setMinTrustLevel(cooler, 1)).wait();
+  await (await things.assignGateways(cooler, gateways)).wait();
+  terms.splice(0, 4, ...gateways, ZeroAddress, cooler);
+  const offer = await deploy(CODE);
+  assert.throws(() => net.command(0, 'agreement', 'check', offer), /belongs to the customer/);
+  const fresh = await open(`${net.url}/#/account/${offer}`, SIZES.phone);
+  await shows(fresh, 'A gateway of the device belongs to the customer');
+  await done(fresh);
 }

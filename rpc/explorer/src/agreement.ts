@@ -71,10 +71,11 @@ async function powersOf(terms: Terms, registers: readonly Register[]): Promise<s
   const memberOf = async (account: Hex) => (await unlessReverted(readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [account])))?.[0] ?? 0;
   const accounts = (await unlessReverted(readPrecompile<Hex[]>(THINGS, "gatewaysOf", [terms.thing]))) ?? [];
   const [supplier = 0, customer = 0, ...gateways] = await Promise.all([terms.supplier, terms.customer, ...accounts].map(memberOf));
+  const isCustomerGateway = accounts.some((account) => account.toLowerCase() === terms.customer.toLowerCase());
   const isNarrow = (it: Register) => it.weights.some((weight) => (weight > 0n && it.fallbackMin > 0n) || (weight < 0n && it.fallbackMax < it.maxPerHour));
   const powers: [boolean, string][] = [
     [customer !== 0 && supplier === customer, "Both parties belong to one member, whose admin can revoke their accounts."],
-    [customer !== 0 && gateways.includes(customer), "A gateway of the device belongs to the customer, which can use it to cause gaps."],
+    [isCustomerGateway || (customer !== 0 && gateways.includes(customer)), "A gateway of the device belongs to the customer, which can use it to cause gaps."],
     [supplier === 0 || !gateways.includes(supplier), "No gateway of the device is an account of the supplier's member, so others can keep its readings out of blocks."],
     [registers.some(isNarrow), "The tariff has narrow fallback rates, so withholding readings can pay."],
     [await isFeeDynamic(), "The base fee is dynamic, so a party can raise it beyond what the other can pay."],

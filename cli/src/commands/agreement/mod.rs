@@ -389,14 +389,14 @@ impl<'a> Escrow<'a> {
     async fn powers(&self) -> Result<Vec<&'static str>, NodeError> {
         let call = IThings::gatewaysOfCall { thing: self.terms.thing };
         let gateways = self.node.view_unless_reverted(THINGS_ADDRESS, &call).await?.unwrap_or_default();
-        let mut members = Vec::new();
+        let mut actors = Vec::new();
         for account in [self.terms.supplier, self.terms.customer].into_iter().chain(gateways) {
             let found =
                 self.node.view_unless_reverted(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?;
-            members.push(found.map_or(0, |found| found.memberId));
+            actors.push(Actor { account, member: found.map_or(0, |found| found.memberId) });
         }
         let mut powers = Vec::new();
-        if let [supplier, customer, gateways @ ..] = &members[..] {
+        if let [supplier, customer, gateways @ ..] = &actors[..] {
             powers.extend(power_over(*supplier, *customer, gateways));
         }
         if self.terms.is_total() {
@@ -427,13 +427,22 @@ impl<'a> Escrow<'a> {
     }
 }
 
-/// Describes the power that one party has over the other, given the IDs of the members. Zero stands for none.
-fn power_over(supplier: u32, customer: u32, gateways: &[u32]) -> Option<&'static str> {
-    if customer != 0 && supplier == customer {
+/// A party or a gateway.
+#[derive(Clone, Copy)]
+struct Actor {
+    account: Address,
+    /// The ID of the account's member, or zero if it has none.
+    member: u32,
+}
+
+/// Describes the power that one party has over the other.
+fn power_over(supplier: Actor, customer: Actor, gateways: &[Actor]) -> Option<&'static str> {
+    let has_gateway = |member: u32| member != 0 && gateways.iter().any(|gateway| gateway.member == member);
+    if customer.member != 0 && supplier.member == customer.member {
         Some("both parties belong to one member, whose admin can revoke their accounts")
-    } else if customer != 0 && gateways.contains(&customer) {
+    } else if has_gateway(customer.member) || gateways.iter().any(|gateway| gateway.account == customer.account) {
         Some("a gateway of the device belongs to the customer, which can use it to cause gaps")
-    } else if supplier == 0 || !gateways.contains(&supplier) {
+    } else if !has_gateway(supplier.member) {
         Some(
             "no gateway of the device is an account of the supplier's member (see `pervade member add-account`), so others can keep its readings out of blocks",
         )
@@ -450,7 +459,11 @@ fn is_fee_dynamic(first_fee: U256, fee: U256, tip: U256) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{U256, is_fee_dynamic, power_over};
+    use super::{Actor, Address, U256, is_fee_dynamic, power_over};
+
+    fn actor(account: u8, member: u32) -> Actor {
+        Actor { account: Address::repeat_byte(account), member }
+    }
 
     #[test]
     fn a_changed_fee_or_a_sampled_tip_shows_a_dynamic_base_fee() {
@@ -462,9 +475,19 @@ mod tests {
 
     #[test]
     fn warns_unless_the_supplier_has_a_member_and_a_gateway_of_its_own() {
-        assert_eq!([power_over(1, 2, &[1, 3]), power_over(1, 0, &[0, 1])], [None; 2]);
-        assert!(power_over(1, 1, &[1]).unwrap().contains("revoke"));
-        assert!(power_over(1, 2, &[1, 2]).unwrap().contains("belongs to the customer"));
-        assert!([0, 1].into_iter().all(|supplier| power_over(supplier, 2, &[0]).unwrap().contains("out of blocks")));
+        let power = |supplier: u32, customer: u32, members: &[u32]| {
+            let gateways: Vec<_> = members.iter().zip(3u8..).map(|(member, account)| actor(account, *member)).collect();
+            power_over(actor(1, supplier), actor(2, customer), &gateways)
+        };
+        assert_eq!([power(1, 2, &[1, 3]), power(1, 0, &[0, 1])], [None; 2]);
+        assert!(power(1, 1, &[1]).unwrap().contains("revoke"));
+        assert!(power(1, 2, &[1, 2]).unwrap().contains("belongs to the customer"));
+        assert!([0, 1].into_iter().all(|supplier| power(supplier, 2, &[0]).unwrap().contains("out of blocks")));
+    }
+
+    #[test]
+    fn warns_if_a_customer_without_a_member_is_itself_a_gateway() {
+        let (supplier, customer) = (actor(1, 1), actor(2, 0));
+        assert!(power_over(supplier, customer, &[supplier, customer]).unwrap().contains("belongs to the customer"));
     }
 }
