@@ -50,7 +50,7 @@ export class Carriers {
     this.provider = new JsonRpcProvider(this.url, 1337, { cacheTimeout: -1, pollingInterval: 50, batchStallTime: 0, staticNetwork: true });
     [this.outsider, this.gateway] = [8, 9].map((index) => HDNodeWallet.fromPhrase(MNEMONIC, '', `m/44'/60'/0'/0/${index}`).connect(this.provider));
     const keystore = encryptKeystoreJsonSync({ address: this.gateway.address, privateKey: this.gateway.privateKey }, 'secret', { scrypt: { N: 16 } });
-    writeFileSync(join(this.directory, 'gateway.json'), keystore.replace('"Crypto"', '"crypto"'), { mode: 0o600 });
+    writeFileSync(join(this.directory, 'gateway.json'), keystore, { mode: 0o600 });
     writeFileSync(join(this.directory, 'gateway.txt'), 'secret\n', { mode: 0o600 });
     this.launch('broker', '/usr/sbin/mosquitto', ['-p', String(this.brokerPort)]);
     await Promise.all([this.startNode(0), this.startNode(1)]);

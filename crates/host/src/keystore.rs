@@ -7,8 +7,13 @@ use k256::elliptic_curve::rand_core::OsRng;
 use serde_json::Value;
 use std::{
     fs::{self, DirBuilder, File, Permissions},
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
-    path::Path,
+    io::{self, PipeReader, Write},
+    os::{
+        fd::AsRawFd,
+        unix::fs::{DirBuilderExt, PermissionsExt},
+    },
+    path::{Path, PathBuf},
+    thread,
 };
 
 /// The maximum size of a keystore file in bytes. A typical one is smaller than 1 KiB.
@@ -19,6 +24,8 @@ const SCRYPT_BYTES_MAX: u64 = 1 << 30;
 const SCRYPT_LANES_MAX: u64 = 64;
 /// The maximum number of PBKDF2 rounds, which take about ten seconds.
 const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
+/// The name under which ethers writes the member `crypto`.
+const ETHERS_CRYPTO: &str = "Crypto";
 
 /// Decrypts a keystore.
 ///
@@ -27,7 +34,12 @@ const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
 pub fn read_keystore(file: &Path, password: &str) -> Result<PrivateKeySigner, SecretError> {
     let json = read_json(file)?;
     KeystoreValidator { file, json: &json }.check()?;
-    let signer = PrivateKeySigner::decrypt_keystore(file, password).map_err(|e| {
+    // The keystore library takes only a path, and ignores `Crypto`. A pipe keeps the amended copy off the disk.
+    let copy = json.get(ETHERS_CRYPTO).map(|_| pipe_of(json.to_string())).transpose();
+    let copy = copy.map_err(SecretError::file("read", file))?;
+    let path =
+        copy.as_ref().map_or_else(|| file.to_owned(), |pipe| PathBuf::from(format!("/dev/fd/{}", pipe.as_raw_fd())));
+    let signer = PrivateKeySigner::decrypt_keystore(path, password).map_err(|e| {
         let reason = e.to_string();
         let reason =
             if reason.contains("Mac Mismatch") { "wrong password, or the file is corrupt".into() } else { reason };
@@ -99,6 +111,7 @@ fn encrypt_in(
     File::open(&path).and_then(|f| f.sync_all()).map_err(SecretError::file("sync", file))
 }
 
+/// Parses a keystore, and adds the member `crypto` to one that ethers has written.
 fn read_json(file: &Path) -> Result<Value, SecretError> {
     check_mode(file, "file")?;
     let bytes = fs::metadata(file).map_err(SecretError::file("read", file))?.len();
@@ -106,7 +119,21 @@ fn read_json(file: &Path) -> Result<Value, SecretError> {
         return Err(invalid(file, "file", format!("has {bytes} bytes, which is too large for a keystore")));
     }
     let text = fs::read(file).map_err(SecretError::file("read", file))?;
-    serde_json::from_slice(&text).map_err(|e| invalid(file, "file", format!("is not valid JSON: {e}")))
+    let mut json: Value =
+        serde_json::from_slice(&text).map_err(|e| invalid(file, "file", format!("is not valid JSON: {e}")))?;
+    if let Some(object) = json.as_object_mut()
+        && let Some(crypto) = object.get(ETHERS_CRYPTO).cloned()
+    {
+        object.entry("crypto").or_insert(crypto);
+    }
+    Ok(json)
+}
+
+/// Returns a pipe that yields a text. A thread writes it, because it may exceed the pipe's buffer.
+fn pipe_of(text: String) -> io::Result<PipeReader> {
+    let (reader, mut writer) = io::pipe()?;
+    thread::Builder::new().spawn(move || writer.write_all(text.as_bytes()))?;
+    Ok(reader)
 }
 
 fn address_field(json: &Value) -> Option<Address> {
@@ -200,7 +227,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn new_keystore() -> (tempfile::TempDir, std::path::PathBuf, PrivateKeySigner) {
+    fn new_keystore() -> (tempfile::TempDir, PathBuf, PrivateKeySigner) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("keys/validator.json");
         let signer = PrivateKeySigner::random();
@@ -215,6 +242,24 @@ mod tests {
         assert_eq!(stored_address(&file).unwrap(), Some(signer.address()));
         let error = read_keystore(&file, "guess").unwrap_err().to_string();
         assert!(error.contains("wrong password") && error.contains("validator.json"), "{error}");
+    }
+
+    #[test]
+    fn reads_and_validates_a_keystore_of_ethers() {
+        // The output of `encryptKeystoreJsonSync` in ethers 6.17.0.
+        let text = r#"{"address":"19e7e376e7c213b7e7e7e46cc70a5dd086daff2a","id":"a8f4ae07-0644-4368-8e21-d28b6ffb6115",
+            "version":3,"Crypto":{"cipher":"aes-128-ctr","cipherparams":{"iv":"bc85023311ed440c2d11789bc344dfce"},
+            "ciphertext":"c09f7d1fa858e09475fafb851be97dcbed79be825fb33512a3d2090e34d92599","kdf":"scrypt",
+            "kdfparams":{"salt":"d59f11eb95d32c1c4091748710a0e1db33c79b9fe5ecb094b72d44e15ee4e893","n":16,
+            "dklen":32,"p":1,"r":8},"mac":"e3a9ca29abdf7beae6e17b2b65003339ff6a1dce5d92d16cd01bb4ece11dfec6"}}"#;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), text).unwrap();
+        let signer = read_keystore(file.path(), "secret").unwrap();
+        assert_eq!(signer.to_bytes().0, [0x11; 32]);
+        assert_eq!(stored_address(file.path()).unwrap(), Some(signer.address()));
+        assert!(read_keystore(file.path(), "guess").unwrap_err().to_string().contains("wrong password"));
+        fs::write(file.path(), text.replace(r#""dklen":32"#, r#""dklen":8"#)).unwrap();
+        assert!(read_keystore(file.path(), "secret").unwrap_err().to_string().contains("dklen"));
     }
 
     #[test]
