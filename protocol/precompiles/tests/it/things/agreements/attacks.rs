@@ -95,6 +95,34 @@ fn a_silent_customer_and_its_false_challenge_cost_the_supplier_nothing() {
 }
 
 #[test]
+fn a_false_challenge_of_a_shared_batch_holds_up_no_other_agreement() {
+    let (mut trip, messages) = start(Private);
+    let (stream, contested) = (trip.terms.thing, trip.escrow);
+    let others = [2, 3].map(|measurement| {
+        trip.offer(CUSTOMER).unwrap();
+        trip.things(SUPPLIER, &abi::approveMeasurementCall { measurement }).unwrap();
+        trip.pay(SUPPLIER, FEE, &Agreement::acceptCall {}).unwrap();
+        trip.confirm(CUSTOMER, measurement).unwrap();
+        trip.pay(CUSTOMER, PRICE + FEE, &Agreement::fundCall {}).unwrap();
+        (measurement, trip.escrow)
+    });
+    trip.deliver(&messages);
+    trip.state_from(SUPPLIER, |_| true);
+    trip.things(CUSTOMER, &IPrivateStreams::challengeCall { stream, batch: 1, device: B256::ZERO }).unwrap();
+    (0..121).for_each(|_| trip.block(5));
+    trip.things(CUSTOMER, &IPrivateStreams::declareDisputeCall { stream, member: 2, batch: 1 }).unwrap();
+    for (measurement, escrow) in others {
+        for party in [SUPPLIER, CUSTOMER] {
+            trip.things(party, &abi::submitStatementCall { measurement, ..statement(SLOT) }).unwrap();
+        }
+        trip.escrow = escrow;
+        assert_eq!(trip.withdraw_all(), [OWED + FEE, SLOT + FEE, 0]);
+    }
+    trip.escrow = contested;
+    assert_eq!(trip.withdraw_all(), [0; 3]);
+}
+
+#[test]
 fn altering_or_dropping_a_signed_reading_leaves_gaps() {
     let changes: [(fn(&mut Vec<Message>), u64); 6] = [
         (|all| all[WARM].payload = all[0].payload.clone(), 2),
