@@ -1,5 +1,6 @@
 //! Known attacks, one at a time. The trip has one warm reading, which shares its slot with a cold one.
 use super::*;
+use crate::members;
 use pervade_contracts::{IGovernance, IThings::TriggerKind};
 
 const WARM: usize = 6;
@@ -27,6 +28,34 @@ fn the_deployer_gains_nothing_by_revoking_the_contract() {
     let revoke = IGovernance::revokeAccountCall { account: trip.escrow };
     trip.harness.send(CUSTOMER, GOVERNANCE_ADDRESS, U256::ZERO, &revoke).unwrap();
     assert_eq!(trip.settle(&messages), OWED);
+}
+
+#[test]
+fn an_expelled_member_cannot_state_the_outcome_and_its_share_stays_in_the_contract() {
+    let cases = [
+        ("carrier", SUPPLIER, [CUSTOMER, ARBITER], [SLOT + FEE, FEE], OWED),
+        ("retailer", CUSTOMER, [SUPPLIER, ARBITER], [OWED + FEE, 0], SLOT + FEE),
+        ("auditor", ARBITER, [SUPPLIER, CUSTOMER], [OWED + FEE, SLOT + FEE], 0),
+    ];
+    for (name, expelled, others, shares, rest) in cases {
+        let (mut trip, messages) = start(Private);
+        trip.deliver(&messages);
+        let propose = IGovernance::proposeCall {
+            action: IGovernance::Action::ExpelMember,
+            arguments: members::expulsion(name).into(),
+            expiry: trip.now() + 60,
+        };
+        let proposal = members::send(&mut trip.harness, validator(0), &propose).unwrap();
+        let vote = IGovernance::voteCall { proposalId: proposal, support: true };
+        for index in [1, 2] {
+            members::send(&mut trip.harness, validator(index), &vote).unwrap();
+        }
+        trip.run_to(Stage::Collecting);
+        assert!(trip.things(expelled, &statement(SLOT)).is_err(), "{name}");
+        others.into_iter().for_each(|account| trip.state_from(account, |_| true));
+        assert_eq!(others.map(|account| trip.withdraw(account)), shares, "{name}");
+        assert_eq!(trip.harness.balance(trip.escrow), U256::from(rest), "{name}");
+    }
 }
 
 #[test]
