@@ -74,15 +74,20 @@ impl Backlog {
     /// Queues the retries that are due, and starts a sweep if the last one has ended and its interval has passed.
     pub(super) fn queue_due(&mut self, now: Instant) {
         if self.queue.is_empty() && self.next_sweep <= now {
-            self.next_sweep = now + self.sweep_interval;
-            self.queue = self.failed.clone();
-            self.in_flight.iter().for_each(|batch| self.queue.remove(batch));
+            self.start_sweep(now);
         }
         for (batch, retry) in &mut self.retries {
             if retry.due.take_if(|due| *due <= now).is_some() {
                 self.queue.insert(*batch);
             }
         }
+    }
+
+    /// Replaces the queue with all failed batches. It must hold no others.
+    pub(super) fn start_sweep(&mut self, now: Instant) {
+        self.next_sweep = now + self.sweep_interval;
+        self.queue = self.failed.clone();
+        self.in_flight.iter().for_each(|batch| self.queue.remove(batch));
     }
 
     /// Records that a queued batch has been requested.

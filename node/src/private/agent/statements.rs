@@ -78,6 +78,8 @@ struct Duty {
     fruitless: Duration,
     /// The value of `tried` at which the arbiter rules with what it has.
     tried_max: Duration,
+    /// Whether a sweep has started after the response time ran out.
+    is_last_sweep: bool,
     /// Whether the last step has found nothing to do but to wait for a retry.
     awaits_supplier: bool,
     /// The earliest time of the next task. Within a pair, the duty that has waited longest goes first.
@@ -160,9 +162,15 @@ impl Statements {
             let is_scanned = is_examined && evidence.stored_bytes == self.service.store.statistics(duty.stream).bytes;
             let response = Duration::from_secs(evidence.assessor.terms().responseSeconds.into());
             let has_tried_all = is_scanned && evidence.backlog.failed().len() == evidence.scan.gaps.len();
-            let gives_up = (duty.progress.stage, Some(duty.progress.arbiter.member)) == (Stage::Ruling, self.member)
-                && duty.problem.is_none()
-                && ((has_tried_all && duty.fruitless >= response) || duty.tried >= duty.tried_max);
+            let may_rule = (duty.progress.stage, Some(duty.progress.arbiter.member)) == (Stage::Ruling, self.member)
+                && duty.problem.is_none();
+            let is_overdue = may_rule && has_tried_all && duty.fruitless >= response;
+            // The supplier's node may have come back since the last sweep.
+            if is_overdue && !std::mem::replace(&mut duty.is_last_sweep, true) {
+                evidence.backlog.start_sweep(now);
+            }
+            let gives_up =
+                (is_overdue && evidence.backlog.queue().is_empty()) || (may_rule && duty.tried >= duty.tried_max);
             evidence.backlog.queue_due(now);
             duty.awaits_supplier = is_scanned && evidence.backlog.queue().is_empty();
             let of_supplier = self.busy.iter().filter(|busy| busy.supplier == pair.supplier).count();
@@ -197,7 +205,7 @@ impl Statements {
         let Evidence { scan, backlog, .. } = &mut *task.evidence;
         for batch in backlog.missing().clone().iter().filter(|batch| !scan.gaps.contains(*batch)) {
             backlog.remove(batch);
-            duty.fruitless = Duration::ZERO;
+            (duty.fruitless, duty.is_last_sweep) = (Duration::ZERO, false);
         }
         scan.gaps.iter().for_each(|batch| backlog.add(batch));
         task.requested.iter().for_each(|batch| backlog.on_failure(*batch, now));
@@ -260,6 +268,7 @@ impl Duty {
             tried: Duration::ZERO,
             fruitless: Duration::ZERO,
             tried_max: response * RESPONSE_TIMES_MAX + period.min(BATCH_TIME * batches),
+            is_last_sweep: false,
             awaits_supplier: false,
             due: now,
             problem: None,

@@ -139,6 +139,20 @@ fn withheld_batches_are_gaps_only_after_the_arbiter_itself_has_tried_for_the_res
 }
 
 #[test]
+fn the_arbiter_asks_once_more_before_it_rules_without_the_readings() {
+    let network = Network::new();
+    let [supplier, _, mut arbiter] = trip(&network, 1);
+    run(&network, 2 * RESPONSE);
+    network.sync(&arbiter.node, &[]);
+    for _ in 0..RESPONSE / 4 {
+        assert_eq!(arbiter.assess(&network, &[]), 0);
+        network.wait(4);
+    }
+    assert_eq!(arbiter.assess(&network, &[&supplier.node]), 1);
+    assert_eq!(abi::submitStatementCall::abi_decode(&arbiter.statements.actions()[0].input).unwrap().statement, TRUTH);
+}
+
+#[test]
 fn a_node_at_its_quota_states_the_outcome_at_once_and_stores_nothing() {
     let network = Network::new();
     let [supplier, ..] = trip(&network, 1);
