@@ -70,8 +70,9 @@ abstract contract Escrow {
         (payment, collateral) = (payment_, collateral_);
     }
 
-    /// @dev Returns the supplier's amount if a member's statement is right. It must never change or revert.
-    function _stated(ITotals.Role role, IMeasurements.Outcome memory statement) internal view virtual returns (Range memory);
+    /// @dev Returns the supplier's amount if a member's statement is right, and how far corrections could move it.
+    /// It must never change or revert.
+    function _stated(ITotals.Role role, IMeasurements.Outcome memory statement) internal view virtual returns (uint256, Range memory);
 
     /// @dev Returns the supplier's amount once the outcome is final. It may only narrow, and must end up as one value.
     function _decided() internal view virtual returns (Range memory);
@@ -151,12 +152,15 @@ abstract contract Escrow {
     /// outcome, so its silence counts too. That of a customer does not, because the supplier may have withheld the readings.
     function _forfeits(IMeasurements.Progress memory progress) private view returns (uint256 ofSupplier, uint256 ofCustomer) {
         if (!progress.arbiter.hasStated) return (0, 0);
-        uint256 ruled = _stated(ITotals.Role.Arbiter, progress.arbiter.statement).least;
-        if (!progress.supplier.hasStated || _stated(ITotals.Role.Supplier, progress.supplier.statement).least > ruled) {
-            ofSupplier = payment.arbitrationFee;
+        (uint256 ruled,) = _stated(ITotals.Role.Arbiter, progress.arbiter.statement);
+        ofSupplier = payment.arbitrationFee;
+        if (progress.supplier.hasStated) {
+            (uint256 claimed,) = _stated(ITotals.Role.Supplier, progress.supplier.statement);
+            if (claimed <= ruled) ofSupplier = 0;
         }
-        if (progress.customer.hasStated && _stated(ITotals.Role.Customer, progress.customer.statement).least < ruled) {
-            ofCustomer = payment.arbitrationFee;
+        if (progress.customer.hasStated) {
+            (uint256 conceded,) = _stated(ITotals.Role.Customer, progress.customer.statement);
+            if (conceded < ruled) ofCustomer = payment.arbitrationFee;
         }
     }
 
@@ -164,8 +168,8 @@ abstract contract Escrow {
     function _bounds(IMeasurements.Progress memory progress) private view returns (uint256 least, uint256 most) {
         most = _pot();
         if (progress.supplier.hasStated && progress.customer.hasStated) {
-            Range memory one = _stated(ITotals.Role.Supplier, progress.supplier.statement);
-            Range memory other = _stated(ITotals.Role.Customer, progress.customer.statement);
+            (, Range memory one) = _stated(ITotals.Role.Supplier, progress.supplier.statement);
+            (, Range memory other) = _stated(ITotals.Role.Customer, progress.customer.statement);
             (least, most) = (one.least < other.least ? one.least : other.least, one.most > other.most ? one.most : other.most);
         }
         if (progress.stage == IMeasurements.Stage.Final) {
@@ -228,8 +232,8 @@ abstract contract Agreement is Escrow {
         return _clamp(_amountOwed(outcome.exposedSeconds + outcome.gapSeconds, outcome.arrivalTime), 0, payment.price);
     }
 
-    function _stated(ITotals.Role, IMeasurements.Outcome memory statement) internal view override returns (Range memory range) {
-        range.least = range.most = _earned(statement);
+    function _stated(ITotals.Role, IMeasurements.Outcome memory statement) internal view override returns (uint256 amount, Range memory range) {
+        range.least = range.most = amount = _earned(statement);
     }
 
     function _decided() internal view override returns (Range memory range) {

@@ -132,14 +132,14 @@ contract Metered is Escrow {
         return amount < type(int128).min ? type(int128).min : amount > type(int128).max ? type(int128).max : int128(amount);
     }
 
-    function _stated(ITotals.Role role, IMeasurements.Outcome memory) internal view override returns (Range memory) {
+    function _stated(ITotals.Role role, IMeasurements.Outcome memory) internal view override returns (uint256, Range memory) {
         ITotals.Total[] memory totals = TOTALS.statedTotalsOf(measurement, role);
         (int256 amount, uint256 open) = (0, 0);
         for (uint256 i; i < totals.length; ++i) {
             amount += amountOf(totals[i].amount);
             if (totals[i].quality == ITotals.Quality.Doubtful) ++open;
         }
-        return _range(amount, open);
+        return (_range(amount, 0).least, _range(amount, open));
     }
 
     function _decided() internal view override returns (Range memory) {

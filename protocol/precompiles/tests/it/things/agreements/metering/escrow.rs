@@ -215,6 +215,22 @@ fn the_undisputed_part_is_paid_before_the_arbiter_decides() {
 }
 
 #[test]
+fn a_party_loses_its_fee_for_a_false_amount_whatever_quality_it_states() {
+    for (party, other, excess, fine) in [(SUPPLIER, CUSTOMER, 500, FEE), (CUSTOMER, SUPPLIER, 0, 0)] {
+        let mut community = with_reset(Private);
+        community.run_to(Stage::Stating);
+        let truth = community.assess(|_| true);
+        let mut doubt = truth.clone();
+        doubt.totals[0].amount += excess;
+        doubt.totals[0].quality = ITotals::Quality::Doubtful;
+        for (account, statement) in [(party, &doubt), (other, &truth), (ARBITER, &truth)] {
+            community.trip.things(account, statement).unwrap();
+        }
+        assert_eq!(community.trip.withdraw(ARBITER), fine);
+    }
+}
+
+#[test]
 fn the_collateral_returns_if_the_customer_never_funds() {
     let mut community = Community::new(Public, 1);
     community.offer(short_tariff([[-10, -10]; 3]), 0..1);
