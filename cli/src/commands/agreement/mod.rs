@@ -344,6 +344,7 @@ impl<'a> Escrow<'a> {
                     "the arbiter, if the parties' nodes do not agree within {time}; a party that is wrong pays it {fee}"
                 ),
             );
+            print_field("outage", &format!("readings that the arbiter cannot fetch for {time} count as missing"));
             if self.progress.needsConfirmation {
                 let ether = decimal(I256::from_raw(U256::from(self.progress.rulingDeposit)), -18);
                 print_field(
