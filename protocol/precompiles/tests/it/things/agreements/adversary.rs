@@ -81,6 +81,7 @@ impl World {
         current.journaled_state.database.clone_from(&start.journaled_state.database);
         current.block.clone_from(&start.block);
         self.trip.batches.clear();
+        self.trip.gifts = U256::ZERO;
     }
 }
 
@@ -291,7 +292,7 @@ fn play(worlds: &mut Worlds, without: Option<Safeguard>, seed: u64) -> Option<Ad
     (0..4).for_each(|_| game.attack());
     let (trip, owed) = (&mut game.world.trip, owed(&warm, arrival));
     let [_, received, _] = [hostile, honest, ARBITER].map(|account| trip.withdraw(account));
-    assert_eq!(trip.harness.balance(trip.escrow), U256::ZERO, "funds stay locked");
+    assert_eq!(trip.harness.balance(trip.escrow), trip.gifts, "funds stay locked");
     (received < FEE + if honest == SUPPLIER { owed } else { PRICE - owed })
         .then_some(honest)
         .or_else(|| game.victim_of_decoys())

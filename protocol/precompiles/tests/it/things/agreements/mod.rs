@@ -69,6 +69,8 @@ struct Trip {
     token: Address,
     escrow: Address,
     batches: Vec<Batch>,
+    /// The wei that a hostile party has forced on the agreement through a precompile. No one is owed them.
+    gifts: U256,
 }
 
 impl Trip {
@@ -86,8 +88,11 @@ impl Trip {
         chain.protocol_version = ProtocolVersion::V2;
         configure(&mut chain);
         let code = forwarder(THINGS_ADDRESS, 0xf1);
-        let mut harness =
-            Harness::with_code(chain, &[SUPPLIER, CUSTOMER, ARBITER, ACCOMPLICE, RELAYER], &[(CONTRACT, &code)]);
+        let mut harness = Harness::with_code(
+            chain,
+            &[SUPPLIER, CUSTOMER, ARBITER, ACCOMPLICE, RELAYER, validator(0)],
+            &[(CONTRACT, &code)],
+        );
         let property = |iri: &str, kind, exponent| ISemantics::Property {
             property: keccak256(iri),
             iri: iri.into(),
@@ -128,7 +133,16 @@ impl Trip {
             ..MeasurementTerms::at_most(keccak256("urn:t"), I256::unchecked_from(8))
         };
         harness.as_protocol(THINGS_ADDRESS, things::advance_uptime).unwrap();
-        Self { harness, tracker, visibility, terms, token: Address::ZERO, escrow: Address::ZERO, batches: Vec::new() }
+        Self {
+            harness,
+            tracker,
+            visibility,
+            terms,
+            token: Address::ZERO,
+            escrow: Address::ZERO,
+            batches: Vec::new(),
+            gifts: U256::ZERO,
+        }
     }
 
     fn offer(&mut self, deployer: Address) -> Result<(), Failure> {

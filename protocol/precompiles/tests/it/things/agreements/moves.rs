@@ -1,30 +1,33 @@
 //! Random calls of every function that changes the state, with arguments that are derived from its signature.
 use super::*;
-use pervade_contracts::{IGovernance, ITotals, Rules};
+use pervade_contracts::{IContractDatabase, IFleetCommands, IGovernance, ITotals, Rules};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
-use std::sync::LazyLock;
+use std::{collections::BTreeMap, sync::LazyLock};
 
-/// The signatures with their precompile, or with `None` for the agreement. Measurements use nothing of the Contract
-/// Database, and only mappings and models of Semantics, which never change.
-static FUNCTIONS: LazyLock<Vec<(Option<Address>, String)>> = LazyLock::new(|| {
+/// The precompile (or `None` for the agreement) and the signature of each function, and whether it is payable.
+static FUNCTIONS: LazyLock<Vec<(Option<Address>, String, bool)>> = LazyLock::new(|| {
     let interfaces = [
         IThings::abi::contract(),
         IPrivateStreams::abi::contract(),
         abi::abi::contract(),
         ITotals::abi::contract(),
+        IFleetCommands::abi::contract(),
         IGovernance::abi::contract(),
+        IContractDatabase::abi::contract(),
+        ISemantics::abi::contract(),
     ];
     let declared = interfaces.iter().flat_map(|interface| interface.functions.values().flatten());
-    let views: Vec<_> = declared
-        .filter_map(|it| (!it.state_mutability.as_json_str().ends_with("payable")).then_some(it.selector()))
-        .collect();
-    // The rules list every function, so those of a new interface are played too.
+    let mutabilities: BTreeMap<_, _> =
+        declared.map(|it| (it.selector().0, it.state_mutability.as_json_str())).collect();
+    // The rules list every function of every precompile, so those of a new interface are played too.
     let mut all = Vec::new();
-    for changes in
-        Rules::LATEST.functions.iter().filter(|it| [THINGS_ADDRESS, GOVERNANCE_ADDRESS].contains(&it.precompile))
-    {
-        let writing = changes.added.iter().filter(|(selector, _)| !views.contains(&selector.to_be_bytes().into()));
-        all.extend(writing.map(|(_, signature)| (Some(changes.precompile), (*signature).to_owned())));
+    for changes in Rules::LATEST.functions {
+        for (selector, signature) in changes.added {
+            let mutability = mutabilities.get(&selector.to_be_bytes()).copied().unwrap_or("payable");
+            if mutability.ends_with("payable") {
+                all.push((Some(changes.precompile), (*signature).to_owned(), mutability == "payable"));
+            }
+        }
     }
     let sources = concat!(
         include_str!("../../../../../../contracts/Agreement.sol"),
@@ -34,19 +37,30 @@ static FUNCTIONS: LazyLock<Vec<(Option<Address>, String)>> = LazyLock::new(|| {
         if !declaration.starts_with('_') && !declaration.contains(" view ") {
             let name = declaration.split_inclusive('(').next().unwrap();
             let known = Agreement::AgreementCalls::SIGNATURES.iter().find(|signature| signature.starts_with(name));
-            all.push((None, known.unwrap_or_else(|| panic!("the bindings lack {declaration}")).to_string()));
+            let signature = known.unwrap_or_else(|| panic!("the bindings lack {declaration}"));
+            all.push((None, signature.to_string(), declaration.contains(" payable ")));
         }
     }
     all
 });
 
-/// Makes a random call, which may well revert. A quarter of the calls go to the agreement.
-pub(super) fn call_any(trip: &mut Trip, random: &mut StdRng, from: Address) -> Result<(), Failure> {
-    let (precompiles, agreement) = FUNCTIONS.split_at(FUNCTIONS.partition_point(|(to, _)| to.is_some()));
-    let (to, signature) = if random.random_ratio(1, 4) { agreement } else { precompiles }.choose(random).unwrap();
+/// Makes a random call, which may well revert. A quarter of the calls go to the agreement, and an eighth come from
+/// the account of the party's validator.
+pub(super) fn call_any(trip: &mut Trip, random: &mut StdRng, party: Address) -> Result<(), Failure> {
+    let (precompiles, agreement) = FUNCTIONS.split_at(FUNCTIONS.partition_point(|(to, ..)| to.is_some()));
+    let (to, signature, is_payable) =
+        if random.random_ratio(1, 4) { agreement } else { precompiles }.choose(random).unwrap();
     let arguments = Arguments { trip, random }.encode(&signature[signature.find('(').unwrap()..]).0;
     let input = [&keccak256(signature)[..4], &arguments.concat()].concat();
-    trip.harness.transact(from, to.unwrap_or(trip.escrow), U256::ZERO, input.into()).map(drop)
+    let from = if random.random_ratio(1, 8) { validator(0) } else { party };
+    let amounts = [0, FEE, PRICE + FEE, trip.harness.balance(from).to::<u64>() / 100];
+    let wei = if *is_payable { *amounts.choose(random).unwrap() } else { 0 };
+    let before = trip.harness.balance(trip.escrow);
+    trip.harness.transact(from, to.unwrap_or(trip.escrow), U256::from(wei), input.into())?;
+    if to.is_some() {
+        trip.gifts += trip.harness.balance(trip.escrow).saturating_sub(before);
+    }
+    Ok(())
 }
 
 struct Arguments<'a> {

@@ -128,7 +128,7 @@ fn loss(seed: u64, has_keys: bool, has_fallback: bool) -> i128 {
     let gain = game.community.gain(honest);
     let trip = &mut game.community.trip;
     trip.withdraw_all();
-    assert_eq!(trip.harness.balance(trip.escrow), U256::ZERO, "seed {seed}: funds stay locked");
+    assert_eq!(trip.harness.balance(trip.escrow), trip.gifts, "seed {seed}: funds stay locked");
     if honest == SUPPLIER { owed - gain } else { -owed - gain }
 }
 
