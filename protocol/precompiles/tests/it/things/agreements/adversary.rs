@@ -2,6 +2,7 @@
 //!
 //! `GAMES` sets the number of games, and `SEED` the first one.
 use super::*;
+use pervade_precompiles::governance::permissions_at;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,6 +11,10 @@ use std::{
 
 /// The number of blocks within which every outcome must be final.
 const BLOCKS_MAX: u32 = 1_000;
+/// The number of blocks that a late arbiter misses, which is enough for a challenge to become a dispute.
+const ABSENT_BLOCKS: u32 = 200;
+const CUSTOMER_MEMBER: u32 = 2;
+const ACCOMPLICE_MEMBER: u32 = 4;
 
 /// A safeguard that a game can defeat from the outside, to show that the adversary then wins.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -30,6 +35,12 @@ enum Safeguard {
     Confirmation,
     /// Without it, a measurement has no deposit for the arbiter's gas.
     Deposit,
+    /// Without it, a public measurement counts no message once its contract is revoked, like a suspended trigger.
+    Irrevocability,
+    /// Without it, a batch is no evidence once the customer's challenge of it has become a dispute.
+    DisputedEvidence,
+    /// Without it, a supplier that deploys the contract names a member of its choice to speak for the customer.
+    DerivedMembers,
 }
 
 /// A funded trip that each game starts from, with everything that the tracker can sign on it.
@@ -51,6 +62,19 @@ fn overwrite(trip: &mut Trip, (key, mapping): (B256, u64), offset: u64, word: U2
     before
 }
 
+/// Submits messages, which the measurement misses if it depends on a permission that its contract has lost.
+fn submit(trip: &mut Trip, without: Option<Safeguard>, messages: &[Message]) -> Result<(), Failure> {
+    let (escrow, number, entry) = (trip.escrow, trip.harness.block().0, (trip.terms.thing, 0));
+    let is_suspended = (without, trip.visibility) == (Some(Safeguard::Irrevocability), Public)
+        && trip.harness.as_protocol(GOVERNANCE_ADDRESS, |frame| permissions_at(frame, escrow, number)).unwrap() == 0;
+    let listed = is_suspended.then(|| overwrite(trip, entry, 21, U256::ZERO));
+    let result = trip.submit(messages);
+    if let Some(count) = listed {
+        overwrite(trip, entry, 21, count);
+    }
+    result
+}
+
 impl World {
     fn new(is_public: bool, has_destination: bool, deployer: Address, without: Option<Safeguard>) -> Self {
         let [mut start, trip] = [(); 2].map(|()| {
@@ -67,6 +91,11 @@ impl World {
         });
         for word in (0..2).filter(|_| without == Some(Safeguard::Sequences)) {
             overwrite(&mut start, (B256::with_last_byte(1), 39), 6 + (1 << 32) + word, U256::MAX);
+        }
+        if without == Some(Safeguard::DerivedMembers) && deployer == SUPPLIER && !is_public {
+            let entry = (B256::with_last_byte(1), 39);
+            let members = overwrite(&mut start, entry, 2, U256::ZERO);
+            overwrite(&mut start, entry, 2, members ^ U256::from(u64::from(CUSTOMER_MEMBER ^ ACCOMPLICE_MEMBER) << 32));
         }
         let all: Vec<_> = (0..READINGS).collect();
         let signed = [&[][..], &all].map(|warm| [READINGS, 0].map(|arrival| trip.messages(warm, arrival)));
@@ -112,13 +141,14 @@ impl Game<'_> {
                     let progress = trip.progress();
                     lie.statement = if hostile == SUPPLIER { progress.customer } else { progress.supplier }.statement;
                 }
+                let _ = trip.things(ACCOMPLICE, &lie);
                 trip.things(hostile, &lie)
             }
             // Anyone who has seen a public message can submit it.
             1 | 2 if hostile == SUPPLIER || trip.visibility == Public => {
                 let messages: Vec<_> =
                     self.messages[..taken].iter().filter(|_| random.random_ratio(1, 3)).cloned().collect();
-                trip.submit(&messages).map(|()| {
+                submit(trip, self.without, &messages).map(|()| {
                     for withheld in &mut self.withheld[..random.random_range(0..8usize).saturating_sub(5)] {
                         withheld.insert(trip.batches.len() as u64);
                     }
@@ -134,6 +164,11 @@ impl Game<'_> {
                     overwrite(trip, entry, 21, count);
                 }
                 Ok(())
+            }
+            3 if trip.visibility == Private => {
+                let (stream, batch) = (trip.terms.thing, random.random_range(0..=trip.batches.len() as u64));
+                let _ = trip.things(hostile, &IPrivateStreams::challengeCall { stream, batch, device: B256::ZERO });
+                trip.things(hostile, &IPrivateStreams::declareDisputeCall { stream, member: CUSTOMER_MEMBER, batch })
             }
             4 if hostile == SUPPLIER && trip.visibility == Private && self.decoys.len() < 2 => self.add_decoy(),
             _ => moves::call_any(trip, random, hostile),
@@ -184,10 +219,10 @@ impl Game<'_> {
     }
 
     /// Does what the gateway, the node of the honest party and that of the arbiter do. Returns whether it is all over.
-    fn follow_protocol(&mut self) -> bool {
+    fn follow_protocol(&mut self, has_arbiter: bool) -> bool {
         let (taken, trip) = (self.taken(), &mut self.world.trip);
         if let Some(submitted) = self.submitted.filter(|submitted| *submitted < taken) {
-            let result = trip.submit(&self.messages[submitted..taken]);
+            let result = submit(trip, self.without, &self.messages[submitted..taken]);
             assert!(result.is_ok() || self.hostile == SUPPLIER, "the customer has stopped the gateway: {result:?}");
             self.submitted = Some(taken);
         }
@@ -199,10 +234,12 @@ impl Game<'_> {
             if self.hostile == CUSTOMER { (SUPPLIER, &progress.supplier) } else { (CUSTOMER, &progress.customer) };
         let [party_has_all, arbiter_has_all] =
             self.withheld.each_ref().map(|it| it.range(..=progress.lastBatch).next().is_none());
+        let can_state = party_has_all && !part.hasStated && part.member != ACCOMPLICE_MEMBER;
         match progress.stage {
-            Stage::Stating | Stage::Collecting | Stage::Ruling if party_has_all && !part.hasStated => {
+            Stage::Stating | Stage::Collecting | Stage::Ruling if can_state => {
                 trip.state_from(honest, |_| true);
             }
+            _ if !has_arbiter => {}
             Stage::Collecting if self.without == Some(Safeguard::Arbiter) => {
                 let (supplier, customer) = (&progress.supplier, &progress.customer);
                 let exposed = supplier.statement.exposedSeconds.min(customer.statement.exposedSeconds);
@@ -211,7 +248,16 @@ impl Game<'_> {
                 trip.things(ARBITER, &both).unwrap();
             }
             Stage::Collecting if !arbiter_has_all => {}
-            Stage::Collecting | Stage::Ruling => trip.state_from(ARBITER, |batch| !self.withheld[1].contains(&batch)),
+            Stage::Collecting | Stage::Ruling => {
+                let stream = trip.terms.thing;
+                for batch in (1..=progress.lastBatch).filter(|_| self.without == Some(Safeguard::DisputedEvidence)) {
+                    let is_void = trip.harness.as_protocol(THINGS_ADDRESS, |frame| {
+                        things::private::is_disputed(frame, stream, CUSTOMER_MEMBER, batch)
+                    });
+                    self.withheld[1].extend(is_void.unwrap().then_some(batch));
+                }
+                trip.state_from(ARBITER, |batch| !self.withheld[1].contains(&batch));
+            }
             _ => {}
         }
         matches!(progress.stage, Stage::Final | Stage::Canceled)
@@ -221,7 +267,8 @@ impl Game<'_> {
         // On a slow chain, every block is late.
         let (mut halts, pace) = if self.random.random_ratio(1, 16) { (0, 20..30) } else { (2, 0..10) };
         let (mut censored, mut reconnecting, activity) = (0u8, 0u8, self.random.random_range(0.0..1.0));
-        for _ in 0..BLOCKS_MAX {
+        let absence = if self.random.random_ratio(1, 12) { ABSENT_BLOCKS } else { 0 };
+        for block in 0..BLOCKS_MAX {
             let (trip, mut seconds) = (&mut self.world.trip, self.random.random_range(pace.clone()));
             if halts > 0 && self.random.random_ratio(1, 20) {
                 (halts, seconds, reconnecting) = (halts - 1, self.random.random_range(40..100), 3);
@@ -236,7 +283,7 @@ impl Game<'_> {
                 if self.random.random_bool(activity) {
                     self.attack();
                 }
-                if is_before && censored == 0 && reconnecting == 0 && self.follow_protocol() {
+                if is_before && censored == 0 && reconnecting == 0 && self.follow_protocol(block >= absence) {
                     return;
                 }
             }
@@ -324,11 +371,13 @@ fn the_honest_party_never_gets_less_than_it_is_owed() {
 #[test]
 fn the_adversary_wins_without_any_one_safeguard() {
     use Safeguard::*;
-    let of_supplier = [Uptime, HonestProposer, Arbiter].map(|safeguard| (safeguard, SUPPLIER));
-    let of_customer = [Arbiter, PinnedKey, Sequences, Lock, Confirmation].map(|safeguard| (safeguard, CUSTOMER));
+    let of_supplier =
+        [Uptime, HonestProposer, Arbiter, Irrevocability, DisputedEvidence].map(|safeguard| (safeguard, SUPPLIER));
+    let of_customer =
+        [Arbiter, PinnedKey, Sequences, Lock, Confirmation, DerivedMembers].map(|safeguard| (safeguard, CUSTOMER));
     for (safeguard, victim) in of_supplier.into_iter().chain(of_customer).chain([(Deposit, ARBITER)]) {
         let mut worlds = Worlds::new();
-        let seed = (0..1_000).find(|seed| play(&mut worlds, Some(safeguard), *seed) == Some(victim));
+        let seed = (0..3_000).find(|seed| play(&mut worlds, Some(safeguard), *seed) == Some(victim));
         println!(
             "{safeguard:?}: {victim} loses game {}",
             seed.unwrap_or_else(|| panic!("no game needs {safeguard:?}"))
