@@ -75,7 +75,7 @@ pub enum Error {
     /// The stream has [`STAGED_BATCHES_MAX`] staged batches.
     #[error("the stream has {STAGED_BATCHES_MAX} uncommitted batches; commit them before submitting more")]
     TooManyStaged,
-    /// An earlier tombstone has not been applied.
+    /// An earlier tombstone has not been recorded.
     #[error("tombstone {given} is out of order; apply tombstone {expected} first")]
     TombstoneGap {
         /// The index of the next tombstone.

@@ -3,7 +3,7 @@ use super::{
     Result,
     chain::{Head, access, registered_definition, scope},
     service::PrivateService,
-    settle::{Eraser, settle_staged},
+    settle::{record_tombstones, settle_staged},
     wire::{LENGTH_BYTES, Request, append_item},
 };
 use alloy_primitives::B256;
@@ -52,9 +52,9 @@ pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request)
     if let Some(own) = stream.as_ref().filter(|stream| Some(stream.member) == member) {
         // The follower reports a failure, and the stored batches are served despite it.
         let _ = settle_staged(head, store, id, own);
-        Eraser::default().advance(head, store, id)?;
+        record_tombstones(head, store, id)?;
     }
-    let stream = stream.filter(|stream| store.tombstone_count(id) >= stream.tombstones);
+    let stream = stream.filter(|stream| store.recorded_tombstones(id) >= stream.tombstones);
     match (request, stream) {
         (Request::Definition { .. }, Some(stream)) if members.contains(&stream.member) => {
             let definition = registered_definition(store, id, &stream)?;

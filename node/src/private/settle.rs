@@ -47,7 +47,20 @@ fn is_orphaned(head: &Head<'_>, id: B256, header: &Header) -> Result<bool> {
     Ok(!state.gateways(id)?.contains(&header.gateway) && state.sequence(id, header.gateway)? < header.sequence)
 }
 
-/// One thread's progress through the tombstones of a stream.
+/// Records new tombstones for a limited time, which hides what they cover. The follower rewrites the files later.
+pub(super) fn record_tombstones(head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
+    let first = store.recorded_tombstones(id);
+    let (new, started) = (head.state.tombstones(id, first)?, Instant::now());
+    for (index, tombstone) in (first..).zip(&new) {
+        store.record_tombstone(id, index, &Tombstone::from(tombstone))?;
+        if started.elapsed() >= ERASURE_TIME_TARGET {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The follower's progress through the tombstones of a stream.
 #[derive(Default)]
 pub(super) struct Eraser {
     /// The number of tombstones that are known to be applied.
@@ -59,12 +72,6 @@ pub(super) struct Eraser {
 impl Eraser {
     pub(super) fn has_work_left(&self) -> bool {
         !self.rest.is_empty()
-    }
-
-    /// Applies tombstones for a limited time.
-    pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
-        self.load(head, store, id)?;
-        self.apply(store, id)
     }
 
     /// Reads the tombstones that the store lacks, unless some are left.

@@ -13,20 +13,23 @@ use crate::{Error, Tombstone, batch::Evidence, error::At};
 use std::{collections::BTreeSet, fs::File};
 
 impl StreamStore {
-    pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
-        let _eraser = self.eraser.lock();
-        self.complete_erasure()?;
-        let expected = self.state.read().tombstones.applied;
+    pub fn record_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
+        let _writer = self.writer.lock();
+        let expected = self.state.read().tombstones.recorded();
         if index > expected {
             return Err(Error::TombstoneGap { expected, given: index });
         }
-        if index == expected {
-            self.record(Some(*tombstone))?;
-        }
-        self.complete_erasure()
+        if index == expected { self.record(Some(*tombstone)) } else { Ok(()) }
     }
 
-    /// Carries out the pending erasure, if any. Other writers proceed between its steps.
+    pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
+        let _eraser = self.eraser.lock();
+        self.record_tombstone(index, tombstone)?;
+        let applied = self.state.read().tombstones.applied;
+        (applied..=index).try_for_each(|_| self.complete_erasure())
+    }
+
+    /// Carries out the oldest pending erasure, if any. Other writers proceed between its steps.
     pub fn complete_erasure(&self) -> Result<(), Error> {
         let Some(tombstone) = self.state.read().tombstones.pending() else { return Ok(()) };
         // Backups and checks rely on files only growing.
@@ -43,11 +46,12 @@ impl StreamStore {
         }
         self.remove_unused_devices(&tombstone)?;
         files::sync_directory(&self.directory)?;
+        let _writer = self.writer.lock();
         self.record(None)
     }
 
+    /// Appends to the file of tombstones. The caller holds `writer`.
     fn record(&self, record: Option<Tombstone>) -> Result<(), Error> {
-        let _writer = self.writer.lock();
         self.state.read().tombstones.write(record)?;
         self.state.write().tombstones.register(record);
         Ok(())

@@ -346,13 +346,27 @@ impl Store {
         Ok(selected.map(|(commitment, contents)| contents.into_proof(commitment, device)))
     }
 
+    /// Hides the messages that a tombstone covers, without waiting for an erasure in progress. They stay in the files
+    /// until [`Self::apply_tombstone`]. A recorded tombstone is ignored.
+    ///
+    /// # Errors
+    /// Returns [`Error::TombstoneGap`] if an earlier tombstone has not been recorded.
+    pub fn record_tombstone(&self, stream: B256, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
+        self.stream_or_create(stream)?.record_tombstone(index, tombstone)
+    }
+
+    /// Returns the number of recorded tombstones, which include the applied ones.
+    pub fn recorded_tombstones(&self, stream: B256) -> u64 {
+        self.stream(stream).map_or(0, |stream| stream.state.read().tombstones.recorded())
+    }
+
     /// Erases what the stream's tombstone with this index covers. Indexes start at 0, and an applied one is ignored.
     ///
     /// When it returns, the payloads and seeds are gone from every file, and so are the IDs and salts of devices that
     /// have no other messages. A staged batch is not committed, so no tombstone covers it until it is promoted.
     ///
     /// # Errors
-    /// Returns [`Error::TombstoneGap`] if an earlier tombstone has not been applied.
+    /// Returns [`Error::TombstoneGap`] if an earlier tombstone has not been recorded.
     pub fn apply_tombstone(&self, stream: B256, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
         self.stream_or_create(stream)?.apply_tombstone(index, tombstone)
     }

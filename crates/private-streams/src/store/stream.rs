@@ -252,7 +252,7 @@ impl State {
         Ok(Contents { entries: entries.collect(), evidence })
     }
 
-    /// Loads a batch with its entries sorted by tag. An erasure in progress already applies.
+    /// Loads a batch with its entries sorted by tag. Pending erasures already apply.
     pub fn load(&self, batch: u64) -> Result<Option<Loaded>, Error> {
         let (mut commitment, mut kind, mut contents) = (None, Kind::Scoped, Contents::default());
         self.visit_parts(batch, |part| {

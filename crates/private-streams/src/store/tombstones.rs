@@ -1,6 +1,6 @@
 //! The tombstones of a stream, in an append-only file.
 //!
-//! A frame with a tombstone starts its erasure, and an empty frame records that the erasure is complete.
+//! A frame with a tombstone hides what it covers. An empty frame records that the oldest pending erasure is complete.
 use super::files;
 use crate::{Commitment, Erasure, Error, Tombstone, codec::Reader, error::At};
 use std::path::PathBuf;
@@ -26,7 +26,11 @@ impl Tombstones {
         Ok(tombstones)
     }
 
-    /// Returns the tombstone whose erasure has started but is not complete.
+    pub fn recorded(&self) -> u64 {
+        self.list.len() as u64
+    }
+
+    /// Returns the oldest tombstone whose erasure is not complete.
     pub fn pending(&self) -> Option<Tombstone> {
         self.list.get(self.applied as usize).map(|(tombstone, _)| *tombstone)
     }
@@ -36,7 +40,7 @@ impl Tombstones {
         Erasure::of(commitment, self.list[first..].iter().map(|(tombstone, _)| *tombstone))
     }
 
-    /// Writes the start of an erasure, or with `None` its completion. It takes effect with [`Self::register`].
+    /// Writes a tombstone, or with `None` the end of an erasure. It takes effect with [`Self::register`].
     pub fn write(&self, record: Option<Tombstone>) -> Result<(), Error> {
         files::append(&self.path, self.bytes, &encode(record))
     }

@@ -19,7 +19,7 @@ use crate::private::{
     fetch::{Fetcher, Job, Transport, Wanted},
     follower::JOBS_PER_OWNER_MAX,
     service::PrivateService,
-    settle::{Eraser, settle_staged},
+    settle::{record_tombstones, settle_staged},
     wire::REQUEST_BATCHES_MAX,
 };
 use alloy_primitives::B256;
@@ -96,7 +96,6 @@ struct Evidence {
     stored_bytes: u64,
     /// The number of the stream's tombstones when the duty arose. Later ones cannot cover the evidence.
     tombstones: u64,
-    eraser: Eraser,
 }
 
 /// A bounded part of the work on one statement.
@@ -259,11 +258,11 @@ impl Duty {
         let response = Duration::from_secs(assessor.terms().responseSeconds.into());
         let scan = DeviceScan::new(head, stream, assessor.devices().collect(), times, progress.lastBatch)?;
         let batches = u32::try_from(scan.remaining(progress.lastBatch)).unwrap_or(u32::MAX);
-        let (tombstones, eraser) = (info.tombstones, Eraser::default());
+        let tombstones = info.tombstones;
         Ok(Some(Self {
             stream,
             progress,
-            evidence: Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0, tombstones, eraser })),
+            evidence: Some(Box::new(Evidence { assessor, scan, backlog, stored_bytes: 0, tombstones })),
             statement: None,
             tried: Duration::ZERO,
             fruitless: Duration::ZERO,
@@ -299,16 +298,18 @@ impl Task {
     }
 
     fn collect(&mut self, service: &PrivateService, fetcher: &Fetcher, peers: &impl Transport) -> Result<()> {
-        let Evidence { assessor, scan, stored_bytes, tombstones, eraser, .. } = &mut *self.evidence;
+        let Evidence { assessor, scan, stored_bytes, tombstones, .. } = &mut *self.evidence;
         let (store, stream, times) = (&service.store, assessor.terms().thing, assessor.times());
         let mut head = service.head()?;
         if let Some(info) = head.state.stream(stream)? {
             // The follower reports a failure, and the batch then counts as missing.
             let _ = settle_staged(&mut head, store, stream, &info);
         }
-        // A node that has yet to apply an erasure would count readings that the others no longer have.
-        if store.tombstone_count(stream) < *tombstones {
-            return eraser.advance(&mut head, store, stream);
+        // Even a tombstone that spares the evidence is needed to verify a batch from which the supplier has erased.
+        record_tombstones(&mut head, store, stream)?;
+        // A node that lacks an earlier one would count readings that the others no longer have.
+        if store.recorded_tombstones(stream) < *tombstones {
+            return Ok(());
         }
         let bytes = store.statistics(stream).bytes;
         scan.advance_within_period(

@@ -199,6 +199,35 @@ fn a_statement_and_a_ruling_need_no_step_of_a_follower() {
 }
 
 #[test]
+fn a_statement_and_a_ruling_do_not_wait_for_erasures() {
+    let network = Network::new();
+    let [mut supplier, _, mut arbiter] = trip(&network, 1);
+    let (stream, day) = (network.stream, pervade_contracts::private::day_of(START));
+    let erase = |device| {
+        let device = network.tag(device);
+        network.send(OWNER, &IPrivateStreams::eraseCall { stream, device, firstDay: day, lastDay: day });
+    };
+    erase("c");
+    assert_eq!(supplier.assess(&network, &[]), 1);
+    run(&network, 2 * RESPONSE);
+    assert_eq!(arbiter.assess(&network, &[]), 0);
+    // This one comes after the arbiter's duty has arisen.
+    erase("b");
+    run(&network, 20);
+    assert_eq!(arbiter.assess(&network, &[&supplier.node]), 1);
+    for Party { node, statements, .. } in [&supplier, &arbiter] {
+        assert_eq!(abi::submitStatementCall::abi_decode(&statements.actions()[0].input).unwrap().statement, TRUTH);
+        assert_eq!(
+            (node.service.store.recorded_tombstones(stream), node.service.store.tombstone_count(stream)),
+            (2, 0)
+        );
+        assert!(node.values(network.tag("b")).is_empty());
+    }
+    network.sync(&supplier.node, &[]);
+    assert_eq!(supplier.node.service.store.tombstone_count(stream), 2);
+}
+
+#[test]
 fn new_erasures_and_outages_of_the_arbiter_do_not_restart_its_time() {
     let network = Network::new();
     let [_, _, mut arbiter] = trip(&network, 1);

@@ -114,6 +114,35 @@ fn a_peer_may_omit_only_what_a_tombstone_covers() {
 }
 
 #[test]
+fn recorded_tombstones_hide_messages_during_another_erasure_and_after_a_restart() {
+    let (directory, store, stream) = open();
+    let payloads = ["marker-first", "marker-second", "marker-kept"];
+    let batch = commit(&store, 1, (0..).zip(payloads).map(|(device, text)| message(device, NOON_MS, text)).collect());
+    let tombstones = [0, 1].map(|device| tombstone(Some(tag(device)), 2));
+    let export = |store: &Store| store.export(stream, 1, &Scope::Whole, &Access::all()).unwrap().unwrap();
+    let (_reader_directory, reader, _) = open();
+    let masked = {
+        let files = store.stream(stream).unwrap();
+        let _eraser = files.eraser.lock();
+        for (index, tombstone) in (0..).zip(&tombstones) {
+            store.record_tombstone(stream, index, tombstone).unwrap();
+            reader.record_tombstone(stream, index, tombstone).unwrap();
+        }
+        export(&store)
+    };
+    assert_eq!((store.recorded_tombstones(stream), store.tombstone_count(stream)), (2, 0));
+    assert_eq!(reader.inspect(stream, &batch, &Scope::Whole, &Access::all(), &masked).unwrap().len(), 1);
+
+    drop(store);
+    let store = Store::open(directory.path()).unwrap();
+    assert_eq!(export(&store), masked);
+    store.apply_tombstone(stream, 1, &tombstones[1]).unwrap();
+    assert_eq!((export(&store), store.tombstone_count(stream)), (masked, 2));
+    let remains = Remains::of(directory.path());
+    assert_eq!(payloads.map(|payload| remains.contain(payload)), [false, false, true]);
+}
+
+#[test]
 fn a_tombstone_reaches_a_staged_batch_when_it_is_promoted() {
     let (directory, store, stream) = open();
     let messages = vec![message(0, NOON_MS, "marker-erased"), message(1, NOON_MS, "marker-kept")];
