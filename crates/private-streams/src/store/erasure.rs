@@ -10,7 +10,8 @@ use super::{
     stream::StreamStore,
 };
 use crate::{Error, Tombstone, batch::Evidence, error::At};
-use std::{collections::BTreeSet, fs::File};
+use parking_lot::MutexGuard;
+use std::{collections::BTreeSet, fs::File, thread};
 
 impl StreamStore {
     pub fn record_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
@@ -42,7 +43,7 @@ impl StreamStore {
             state.segments.len()
         };
         for position in 0..count {
-            self.erase_from_segment(position, &tombstone)?;
+            self.erase_from_segment(position, &tombstone, thread::yield_now)?;
         }
         self.remove_unused_devices(&tombstone)?;
         files::sync_directory(&self.directory)?;
@@ -57,8 +58,14 @@ impl StreamStore {
         Ok(())
     }
 
-    fn erase_from_segment(&self, position: usize, tombstone: &Tombstone) -> Result<(), Error> {
-        let _writer = self.writer.lock();
+    /// Rewrites a segment. After each covered part, it lets other writers proceed and calls `pause`.
+    pub fn erase_from_segment(
+        &self,
+        position: usize,
+        tombstone: &Tombstone,
+        mut pause: impl FnMut(),
+    ) -> Result<(), Error> {
+        let mut writer = self.writer.lock();
         let state = self.state.read();
         let segment = &state.segments[position];
         let device = match tombstone.device.map(|tag| state.devices.number(tag)) {
@@ -76,22 +83,34 @@ impl StreamStore {
             return Ok(());
         }
 
-        let (source, index, index_path) = (segment.source()?, segment.load_index()?, segment.index_path());
+        let index_path = segment.index_path();
         let mut rewritten = Segment::new(&self.directory, segment.number);
         let mut replacement = Replacement::create(&segment.path)?;
-        let is_last = position + 1 == state.segments.len();
         drop(state);
-        for (PartRef { offset, .. }, devices) in index.parts.iter().zip(&index.devices) {
-            let part = Part::open(&source, *offset)?;
-            let encoded = if covered.contains(offset) {
-                self.erase_from_part(&part, device)?
-            } else {
-                let bytes = source.bytes(*offset, part.end - offset)?;
-                Encoded { label: part.label, messages: part.messages, devices: devices.clone(), bytes }
-            };
-            replacement.write(&encoded.bytes)?;
-            rewritten.push(&encoded.label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
-        }
+        let mut done = 0;
+        // Parts that are appended meanwhile have nothing to erase, and a further pass copies them.
+        let (index, is_last) = loop {
+            let state = self.state.read();
+            let (source, index) = (state.segments[position].source()?, state.segments[position].load_index()?);
+            if done == index.parts.len() {
+                break (index, position + 1 == state.segments.len());
+            }
+            drop(state);
+            for (PartRef { offset, .. }, devices) in index.parts.iter().zip(&index.devices).skip(done) {
+                let part = Part::open(&source, *offset)?;
+                let encoded = if covered.contains(offset) {
+                    let encoded = self.erase_from_part(&part, device)?;
+                    MutexGuard::unlocked_fair(&mut writer, &mut pause);
+                    encoded
+                } else {
+                    let bytes = source.bytes(*offset, part.end - offset)?;
+                    Encoded { label: part.label, messages: part.messages, devices: devices.clone(), bytes }
+                };
+                replacement.write(&encoded.bytes)?;
+                rewritten.push(&encoded.label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
+            }
+            done = index.parts.len();
+        };
         replacement.sync()?;
 
         // An index file must never describe another version of its segment, so it is removed before the switch.

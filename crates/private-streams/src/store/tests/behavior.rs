@@ -143,6 +143,29 @@ fn recorded_tombstones_hide_messages_during_another_erasure_and_after_a_restart(
 }
 
 #[test]
+fn batches_can_be_added_to_a_segment_while_it_is_rewritten() {
+    // The smaller segment also becomes full and is sealed meanwhile.
+    for segment_parts in [3, 8] {
+        let (directory, stream) = (directory(), fleet().stream());
+        let store = Store::open_with(directory.path(), Tuning { segment_parts, ..Tuning::DEFAULT }).unwrap();
+        let mut batch = 0;
+        let mut add = || {
+            batch += 1;
+            commit(&store, batch, vec![message(0, NOON_MS, "a"), message(1, NOON_MS, "b")]);
+        };
+        add();
+        add();
+        let erasure = tombstone(Some(tag(0)), 3);
+        store.record_tombstone(stream, 0, &erasure).unwrap();
+        store.stream(stream).unwrap().erase_from_segment(0, &erasure, add).unwrap();
+        let counts = |store: &Store| [1, 2, 3, 4].map(|batch| store.batch(stream, batch).unwrap().unwrap().len());
+        assert_eq!((counts(&store), store.statistics(stream).messages), ([1, 1, 2, 2], 6));
+        drop(store);
+        assert_eq!(counts(&Store::open(directory.path()).unwrap()), [1, 1, 2, 2]);
+    }
+}
+
+#[test]
 fn a_tombstone_reaches_a_staged_batch_when_it_is_promoted() {
     let (directory, store, stream) = open();
     let messages = vec![message(0, NOON_MS, "marker-erased"), message(1, NOON_MS, "marker-kept")];
