@@ -131,7 +131,8 @@ impl StreamStore {
 
     /// Encodes a part without the erased messages of `device`, or of all devices.
     fn erase_from_part(&self, part: &Part<'_>, device: Option<u32>) -> Result<Encoded, Error> {
-        let erasure = self.state.read().tombstones.of(&part.label.commitment);
+        // A later tombstone can cover another device, whose trie value needs rows that are left out here.
+        let erasure = self.state.read().tombstones.through_pending(&part.label.commitment);
         let (label, rows, evidence) = if erasure.covers_batch(None) {
             (Label { kind: Kind::Erased, ..part.label }, Vec::new(), Evidence::default())
         } else {

@@ -36,8 +36,17 @@ impl Tombstones {
     }
 
     pub fn of(&self, commitment: &Commitment) -> Erasure {
+        self.among_first(self.list.len(), commitment)
+    }
+
+    /// Like [`Self::of`], but without the tombstones after [`Self::pending`].
+    pub fn through_pending(&self, commitment: &Commitment) -> Erasure {
+        self.among_first(self.applied as usize + 1, commitment)
+    }
+
+    fn among_first(&self, count: usize, commitment: &Commitment) -> Erasure {
         let first = self.list.partition_point(|(_, reach)| *reach <= commitment.number);
-        Erasure::of(commitment, self.list[first..].iter().map(|(tombstone, _)| *tombstone))
+        Erasure::of(commitment, self.list.iter().take(count).skip(first).map(|(tombstone, _)| *tombstone))
     }
 
     /// Writes a tombstone, or with `None` the end of an erasure. It takes effect with [`Self::register`].

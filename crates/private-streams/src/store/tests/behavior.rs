@@ -166,6 +166,19 @@ fn batches_can_be_added_to_a_segment_while_it_is_rewritten() {
 }
 
 #[test]
+fn recording_tombstones_early_keeps_the_trie_value_of_a_partly_erased_device() {
+    let (_directory, store, stream) = open();
+    let messages = vec![message(0, NOON_MS, "a"), message(1, NOON_MS - DAY_MS, "b"), message(1, NOON_MS, "c")];
+    let batch = commit(&store, 1, messages);
+    let [other, partial] = [0, 1].map(|device| tombstone(Some(tag(device)), 2));
+    store.apply_tombstone(stream, 0, &partial).unwrap();
+    store.record_tombstone(stream, 1, &other).unwrap();
+    store.apply_tombstone(stream, 2, &Tombstone { first_day: 0, ..partial }).unwrap();
+    let bytes = store.export(stream, 1, &Scope::Whole, &Access::all()).unwrap().unwrap();
+    assert_eq!(store.inspect(stream, &batch, &Scope::Whole, &Access::all(), &bytes).unwrap(), []);
+}
+
+#[test]
 fn a_tombstone_reaches_a_staged_batch_when_it_is_promoted() {
     let (directory, store, stream) = open();
     let messages = vec![message(0, NOON_MS, "marker-erased"), message(1, NOON_MS, "marker-kept")];
