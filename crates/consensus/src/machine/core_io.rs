@@ -85,23 +85,29 @@ impl Machine {
 
     /// Asks the driver to build a block for this round.
     pub(super) fn request_block(&mut self, round: u32) {
+        // The others wait only briefly for such a proposer, so with a full block it would miss every further slot.
+        let seems_offline = self.seems_offline(self.address);
         let Some(height) = &mut self.height else { return };
         height.stopwatch.start(Execution::Build { round }, self.now.monotonic_ms);
-        let budget_ms = height.timeouts.step_ms(RoundStep::Propose, false);
+        let budget_ms = height.timeouts.step_ms(RoundStep::Propose, seems_offline);
         self.actions.push(Action::Build { height: height.number, round, budget_ms });
+    }
+
+    fn seems_offline(&self, proposer: Address) -> bool {
+        self.missed.get(&proposer).is_some_and(|missed| *missed >= MISSED_SLOTS_OFFLINE)
     }
 
     fn schedule_timeout(&mut self, timeout: &Timeout) {
         let (Some(timer), Some(height)) = (round_timer(timeout), &self.height) else { return };
         let step_timeout_ms = match timer {
             Timer::Timeout { step, round } => {
-                let missed = self.missed.get(&height.core.proposer(round)).copied().unwrap_or(0);
+                let proposer = height.core.proposer(round);
                 // A quorum precommitted nil, so this round cannot decide and the full timeout is unnecessary. A short
                 // backoff keeps repeatedly rejected proposals from flooding the WAL and the network.
                 if step == RoundStep::Precommit && height.core.has_nil_precommits(round) {
                     NIL_ROUND_STEP_MS.saturating_mul(round.into()).min(NIL_ROUND_MS_MAX)
                 } else {
-                    height.timeouts.step_ms(step, missed >= MISSED_SLOTS_OFFLINE)
+                    height.timeouts.step_ms(step, proposer != self.address && self.seems_offline(proposer))
                 }
             }
             _ => rebroadcast_ms(height.rebroadcasts).saturating_add(self.random.below(REBROADCAST_JITTER_MS)),
@@ -208,6 +214,7 @@ impl Machine {
                     height.own.insert((SignedStep::Proposal, proposal.round, digest));
                     height.own_proposal = Some(proposal);
                     height.proposed.insert(proposal.round);
+                    self.missed.remove(&self.address);
                     if proposal.polka_round.is_none() {
                         self.stream(proposal.block_hash);
                     }

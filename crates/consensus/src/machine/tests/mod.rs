@@ -1,6 +1,7 @@
 //! Tests how a validator votes on fresh proposals, and what it persists before voting.
 mod flood;
 mod halt;
+mod overload;
 mod stall;
 
 use super::{
