@@ -1,16 +1,19 @@
 //! Consensus timeouts. They are local settings: nodes that use different values remain safe.
 //!
 //! Step timeouts have no maximum, because Tendermint is live only if they eventually exceed the time that it takes to
-//! build, send and execute a block. They start again at every height, and grow only after a *slow round*: one in which
-//! this node ran out of time. An outage therefore does not lengthen them. Rounds do not advance without a quorum, and a
-//! round that a quorum rejects promptly is not slow. Votes are rebroadcast at least every 1.25 seconds, so once the
-//! quorum returns, the next block takes at most one rebroadcast interval, the rest of the current round, and one more
-//! round.
+//! build, send and execute a block. They start again at every height, with a bounded allowance for the execution times
+//! of recent blocks, and grow only after a *slow round*: one in which this node ran out of time.
+//!
+//! An outage therefore does not lengthen them. Rounds do not advance without a quorum, and a round that a quorum
+//! rejects promptly is not slow. Votes are rebroadcast at least every 1.25 seconds, so once the quorum returns, the
+//! next block takes at most one rebroadcast interval, the rest of the current round, and one more round.
 use crate::notice::RoundStep;
 use pervade_chainspec::params::PROPOSAL_AGE_MS_MAX;
 
 /// The initial propose timeout, in milliseconds. It allows time to build, send and execute a full block.
 pub(crate) const PROPOSE_MS: u64 = 1_000;
+/// The longest initial propose timeout after blocks that were slow to execute, in milliseconds.
+pub(crate) const PROPOSE_BUSY_MS_MAX: u64 = 3_000;
 /// The initial propose timeout for a proposer that is considered offline, in milliseconds.
 pub(crate) const PROPOSE_OFFLINE_MS: u64 = 250;
 /// The increase of the propose timeout per slow round, in milliseconds.
@@ -79,9 +82,18 @@ pub(crate) struct StepTimeouts {
     last_slow_round: Option<u32>,
     /// The longest time that this node took to build or validate a block, in milliseconds.
     execution_ms: u64,
+    /// The propose timeout that the blocks of recent heights needed, in milliseconds.
+    recent_ms: u64,
 }
 
 impl StepTimeouts {
+    /// Returns the timeouts with which the next height starts. If they ignored slow blocks, a busy network would
+    /// execute a block in vain at every height, and stay busy. The allowance fades by a quarter per height.
+    pub(crate) fn for_next_height(&self) -> Self {
+        let faded_ms = self.recent_ms.saturating_mul(3) / 4;
+        Self { recent_ms: self.needed_ms().max(faded_ms).min(PROPOSE_BUSY_MS_MAX), ..Self::default() }
+    }
+
     /// Records that this node ran out of time in a round. Each round counts once.
     pub(crate) fn on_slow_round(&mut self, round: u32) {
         if self.last_slow_round < Some(round) {
@@ -99,7 +111,7 @@ impl StepTimeouts {
     pub(crate) fn step_ms(&self, step: RoundStep, proposer_is_offline: bool) -> u64 {
         match step {
             RoundStep::Propose if proposer_is_offline => self.propose_ms(PROPOSE_OFFLINE_MS),
-            RoundStep::Propose => self.propose_ms(PROPOSE_MS),
+            RoundStep::Propose => self.propose_ms(PROPOSE_MS.max(self.recent_ms)),
             RoundStep::Prevote | RoundStep::Precommit => self.linear_ms(VOTES_MS, VOTES_STEP_MS),
         }
     }
@@ -107,15 +119,18 @@ impl StepTimeouts {
     /// Returns the maximum age of a fresh proposal's timestamp, in milliseconds. A block gets its timestamp before it
     /// is built, so this limit grows with the propose timeout.
     pub(crate) fn proposal_age_ms(&self) -> u64 {
-        PROPOSAL_AGE_MS_MAX.saturating_add(self.propose_ms(PROPOSE_MS).saturating_sub(PROPOSE_MS))
+        PROPOSAL_AGE_MS_MAX.saturating_add(self.step_ms(RoundStep::Propose, false).saturating_sub(PROPOSE_MS))
     }
 
     /// Grows linearly, but doubles while the timeout is too short for the blocks that this node has executed. It never
     /// jumps to the measured time, which may include a suspension of the host.
     fn propose_ms(&self, initial_ms: u64) -> u64 {
-        let needed_ms = self.execution_ms.saturating_mul(EXECUTIONS_PER_PROPOSAL);
         let doubled_ms = initial_ms.saturating_mul(2_u64.saturating_pow(self.slow_rounds));
-        self.linear_ms(initial_ms, PROPOSE_STEP_MS).max(doubled_ms.min(needed_ms))
+        self.linear_ms(initial_ms, PROPOSE_STEP_MS).max(doubled_ms.min(self.needed_ms()))
+    }
+
+    fn needed_ms(&self) -> u64 {
+        self.execution_ms.saturating_mul(EXECUTIONS_PER_PROPOSAL)
     }
 
     fn linear_ms(&self, initial_ms: u64, step_ms: u64) -> u64 {

@@ -184,7 +184,7 @@ impl Machine {
             disabled_reason,
             is_replay: false,
             started_ms: None,
-            timeouts: StepTimeouts::default(),
+            timeouts: self.height.as_ref().map(|height| height.timeouts.for_next_height()).unwrap_or_default(),
             stopwatch: Stopwatch::default(),
             queued: Vec::new(),
             early_voters: BTreeSet::new(),
