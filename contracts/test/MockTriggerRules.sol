@@ -42,6 +42,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         Latch late;
         uint64 watermarkMs;
         bool resting;                       // Whether the shared watermark applies.
+        bool hasRested;
         uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
         mapping(uint256 slot => bool) exposed;
@@ -181,8 +182,8 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     /// @dev Decides whether a subject of a fleet rests.
     function _shareWatermark(State storage state, IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool datedByGateway) private {
         (bool beyond,) = _compare(t, firing);
-        if (track.resting) track.watermarkMs = state.sharedWatermarkMs;
-        if (datedByGateway && firing.timeMs < track.watermarkMs) track.late.fired = false;
+        if (track.resting) (track.watermarkMs, track.hasRested) = (state.sharedWatermarkMs, true);
+        if (track.hasRested) delete track.late;
         bool newest = firing.timeMs >= state.sharedWatermarkMs && (track.resting || firing.timeMs > track.watermarkMs);
         track.resting = datedByGateway && newest && !beyond && !track.live.fired;
         if (track.resting) state.sharedWatermarkMs = firing.timeMs;

@@ -131,8 +131,7 @@ fn track(
     let thing = message.name;
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
     let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
-    let may_share = may_share_watermark(frame, trigger, message, reading);
-    let is_quiet = may_share && side != Side::Beyond;
+    let is_quiet = side != Side::Beyond && may_share_watermark(frame, trigger, message, reading);
     if is_quiet || live.is_resting() {
         let shared_ms: u64 = frame.load(THINGS_ADDRESS, trigger.shared_slot())?.saturating_to();
         if let Some(resting) = live.rest(shared_ms, reading).filter(|_| is_quiet) {
@@ -151,9 +150,7 @@ fn track(
         Some(state) => (live_slot, state),
         None => {
             let slot = offset(live_slot, 1);
-            let late = Track::from_word(frame.load(THINGS_ADDRESS, slot)?).for_late(live, reading);
-            // A normal reading that left no trace may lie between this reading and the previous late one.
-            (slot, if may_share { late.armed() } else { late })
+            (slot, Track::from_word(frame.load(THINGS_ADDRESS, slot)?).for_late(live, reading))
         }
     };
     let kind = state.step(&trigger.config, reading, side);

@@ -49,6 +49,7 @@ struct Subject {
     latches: [Latch; 2],
     watermark: u64,
     is_resting: bool,
+    has_rested: bool,
     watermark_at_reset: u64,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
@@ -160,7 +161,8 @@ impl Model {
             assert!(subject.watermark <= self.s.shared_watermark, "a late reading could pass as live");
             subject.watermark = self.s.shared_watermark;
         }
-        if is_dated_by_gateway && reading.timeMs < subject.watermark {
+        subject.has_rested |= subject.is_resting;
+        if subject.has_rested {
             subject.latches[1].has_fired = false;
         }
         subject.is_resting = is_dated_by_gateway

@@ -16,6 +16,7 @@ const PREVIOUS_MS: Field = Field::new(100, 50);
 const COUNT: Field = Field::new(150, 16);
 const HAS_FIRED: Field = Field::new(166, 1);
 const IS_RESTING: Field = Field::new(167, 1);
+const HAS_RESTED: Field = Field::new(168, 1);
 
 /// The live or the late state of one subject.
 #[derive(Debug, Clone, Copy, Default)]
@@ -26,6 +27,8 @@ pub(crate) struct Track {
     run: Option<Run>,
     /// Whether the subject uses the trigger's shared watermark, so that its readings need not change this state.
     is_resting: bool,
+    /// Whether a rest has ended, so that the times of some normal readings are unknown.
+    has_rested: bool,
 }
 
 /// Consecutive readings beyond the limit that have not fired a `Sustained` trigger yet.
@@ -45,6 +48,7 @@ impl Track {
             has_fired: HAS_FIRED.is_set(word),
             run: (count > 0).then_some(run),
             is_resting: IS_RESTING.is_set(word),
+            has_rested: HAS_RESTED.is_set(word),
         }
     }
 
@@ -57,17 +61,13 @@ impl Track {
             (COUNT, run.count.into()),
             (HAS_FIRED, self.has_fired.into()),
             (IS_RESTING, self.is_resting.into()),
+            (HAS_RESTED, self.has_rested.into()),
         ])
     }
 
     /// Returns whether the trigger has fired and is not armed again yet.
     pub(crate) fn has_fired(self) -> bool {
         self.has_fired
-    }
-
-    /// Returns the state in which the next reading beyond the limit fires.
-    pub(crate) fn armed(self) -> Self {
-        Self { has_fired: false, ..self }
     }
 
     pub(crate) fn is_resting(self) -> bool {
@@ -83,7 +83,7 @@ impl Track {
 
     /// Returns the state of a subject that stops resting. None of its readings is newer than the shared watermark.
     pub(crate) fn after_rest(shared_ms: u64) -> Self {
-        Self { mark_ms: shared_ms, ..Self::default() }
+        Self { mark_ms: shared_ms, has_rested: true, ..Self::default() }
     }
 
     /// Returns the live state with its watermark at the reading's time, or `None` if the reading is late.
@@ -93,7 +93,9 @@ impl Track {
 
     /// Returns the late state in which to evaluate a late reading. It is reset if the reading starts a new backlog.
     pub(crate) fn for_late(self, live: Self, reading: &Reading) -> Self {
-        if reading.time_ms > self.mark_ms { Self { mark_ms: live.mark_ms, ..Self::default() } } else { self }
+        // An unrecorded normal reading may lie between this reading and the previous late one.
+        let is_new = live.has_rested || reading.time_ms > self.mark_ms;
+        if is_new { Self { mark_ms: live.mark_ms, ..Self::default() } } else { self }
     }
 
     /// Evaluates a reading that lies on `side` of the limit, and returns the kind of firing that it causes.

@@ -127,6 +127,20 @@ fn backlog_behind_an_unrecorded_reading_does_not_hide_the_next_excursion() {
 }
 
 #[test]
+fn readings_with_timestamps_behind_an_unrecorded_one_both_fire() {
+    let mut site = Site::new(ProtocolVersion::V2, 2);
+    site.watch(TriggerKind::Threshold, 0, 0);
+    site.report(&[(0, 1, 4), (0, 4, 4), (1, 9, 4)]);
+    site.world.mapping = site.world.define_mapping(
+        r#"{"observations": [{"property": "urn:temperature", "value": "$[1]", "time": {"path": "$[0]", "format": "unix-ms"}}]}"#,
+    );
+    let message = |(second, value)| site.world.message(site.devices[0], format!("[{}, {value}]", ms(second)));
+    let messages = [(2, 12), (6, 13)].map(message).to_vec();
+    site.world.publish(messages);
+    assert_eq!(degrees(&site.world.deliver()), [12, 13]);
+}
+
+#[test]
 fn shared_watermark_loses_no_firing_of_version_1_in_any_order() {
     for seed in 0..16 {
         let mut random = StdRng::seed_from_u64(seed);
