@@ -18,13 +18,21 @@ use serde_json::json;
 /// # Errors
 /// Returns an error that explains the upgrade if the chain's protocol version is too old.
 pub(in crate::commands) async fn check_chain(node: &Remote) -> Result<(), NodeError> {
+    require_version_2(node, "private streams").await
+}
+
+/// Checks that the chain is at protocol version 2 or later. `features` names what needs it, in the plural.
+///
+/// # Errors
+/// Returns an error that explains the upgrade otherwise.
+pub(in crate::commands) async fn require_version_2(node: &Remote, features: &str) -> Result<(), NodeError> {
     let version = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::protocolVersionCall {}).await?.version;
     let needed = ProtocolVersion::V2.get();
     if version >= needed {
         return Ok(());
     }
     Err(node.error(format!(
-        "private streams need protocol version {needed}, but the chain is at version {version}. One validator proposes \
+        "{features} need protocol version {needed}, but the chain is at version {version}. One validator proposes \
          the upgrade with `pervade governance propose upgrade {needed}`, and the others run `pervade governance vote`"
     )))
 }
