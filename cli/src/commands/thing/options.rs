@@ -31,11 +31,8 @@ pub(super) async fn check(account: &Account, args: &OptionArgs) -> Result<(), No
     Ok(())
 }
 
-/// Changes the options that the arguments name, and keeps the others.
+/// Changes the options that the arguments name, keeps the others, and prints those in effect.
 pub(super) async fn set(account: &Account, thing: B256, args: &OptionArgs) -> Result<(), NodeError> {
-    if args.urgent.is_none() && !args.no_latest {
-        return Ok(());
-    }
     let known = names::get(&account.node, thing).await?.unwrap_or_default();
     let (urgent, no_latest) = (args.urgent.unwrap_or(known.urgent), args.no_latest || known.no_latest);
     if (urgent, no_latest) != (known.urgent, known.no_latest) {

@@ -27,10 +27,11 @@ async fn urgent_readings_do_not_wait_for_the_batch_delay() -> eyre::Result<()> {
             wait_until("the reading", async || Ok(testbed.temperatures(thing).await?.len() == count)).await?;
         }
     }
-    for (flags, is_urgent) in [("--urgent --no-latest", true), ("--urgent=false", false)] {
-        testbed.run(&format!("fleet add urn:y:{{{{N}}}} --mqtt BROKER/y/{{{{N}}}} {flags}"))?;
-        let shown = testbed.run("thing show urn:y:{{N}}")?;
-        assert_eq!((shown.contains("urgent"), shown.contains("no latest")), (is_urgent, true), "{shown}");
+    for (flags, is_urgent) in [("--urgent --no-latest", true), ("", true), ("--urgent=false", false)] {
+        let added = testbed.run(format!("fleet add urn:y:{{{{N}}}} --mqtt BROKER/y/{{{{N}}}} {flags}").trim_end())?;
+        for shown in [added, testbed.run("thing show urn:y:{{N}}")?] {
+            assert_eq!((shown.contains("urgent"), shown.contains("no latest")), (is_urgent, true), "{shown}");
+        }
     }
     Ok(())
 }
