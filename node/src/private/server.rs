@@ -48,10 +48,14 @@ pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request)
     let mut head = service.head()?;
     let (head, store, member) = (&mut head, &service.store, service.progress.borrow().member);
     let (members, stream) = (head.members()?.listing(peer), head.state.stream(id)?);
-    // The follower may not have reached this block yet. Only the owner is obliged to deliver.
-    if let Some(own) = stream.as_ref().filter(|stream| Some(stream.member) == member) {
+    // The follower may not have reached this block yet.
+    let own = stream.as_ref().filter(|stream| Some(stream.member) == member);
+    if let Some(own) = own {
         // The follower reports a failure, and the stored batches are served despite it.
         let _ = settle_staged(head, store, id, own);
+    }
+    // A member that reads the stream may have to show its evidence to an arbiter.
+    if own.is_some() || (member.is_some() && store.statistics(id).batches > 0) {
         record_tombstones(head, store, id)?;
     }
     let stream = stream.filter(|stream| store.recorded_tombstones(id) >= stream.tombstones);

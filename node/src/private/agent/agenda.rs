@@ -19,7 +19,7 @@ const STEP_CHECKS_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Pair {
     pub(super) supplier: u32,
-    customer: u32,
+    pub(super) customer: u32,
 }
 
 impl Pair {

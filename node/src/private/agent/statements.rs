@@ -6,6 +6,8 @@
 //! Each pair of parties has one [`Task`] at a time, which reads the store and asks the supplier's nodes for the rest. It
 //! stores nothing, so no quota can stop a statement. The time in which a duty waits for its turn does not count, so only
 //! the supplier can use up the time for its evidence.
+//!
+//! Whenever the supplier fails to deliver, the arbiter's next task asks a customer that has stated, on a separate clock.
 use super::{
     agenda::{Agenda, Pair, is_open, is_over},
     budget::Priority,
@@ -78,6 +80,10 @@ struct Duty {
     fruitless: Duration,
     /// The value of `tried` at which the arbiter rules with what it has.
     tried_max: Duration,
+    /// The batch from which the customer is asked next, because the supplier has not delivered it.
+    relay_from: Option<u64>,
+    /// The time spent on asking the customer. It is also limited to `tried_max`.
+    relay_time: Duration,
     /// Whether a sweep has started after the response time ran out.
     is_last_sweep: bool,
     /// Whether the last step has found nothing to do but to wait for a retry.
@@ -105,6 +111,8 @@ pub(in crate::private) struct Task {
     last_batch: u64,
     evidence: Box<Evidence>,
     requested: Vec<u64>,
+    /// Whether it asks the customer instead of the supplier.
+    is_relay: bool,
     error: Option<PrivateError>,
 }
 
@@ -163,6 +171,9 @@ impl Statements {
             let has_tried_all = is_scanned && evidence.backlog.failed().len() == evidence.scan.gaps.len();
             let may_rule = (duty.progress.stage, Some(duty.progress.arbiter.member)) == (Stage::Ruling, self.member)
                 && duty.problem.is_none();
+            let may_relay = may_rule && duty.progress.customer.hasStated && duty.relay_time < duty.tried_max;
+            let relay_from = duty.relay_from.filter(|_| may_relay);
+            let is_relay = relay_from.is_some();
             let is_overdue = may_rule && has_tried_all && duty.fruitless >= response;
             // The supplier's node may have come back since the last sweep.
             if is_overdue && !std::mem::replace(&mut duty.is_last_sweep, true) {
@@ -170,11 +181,13 @@ impl Statements {
             }
             let gives_up =
                 (is_overdue && evidence.backlog.queue().is_empty()) || (may_rule && duty.tried >= duty.tried_max);
-            evidence.backlog.queue_due(now);
-            duty.awaits_supplier = is_scanned && evidence.backlog.queue().is_empty();
+            if !is_relay {
+                evidence.backlog.queue_due(now);
+            }
+            duty.awaits_supplier = !is_relay && is_scanned && evidence.backlog.queue().is_empty();
             let of_supplier = self.busy.iter().filter(|busy| busy.supplier == pair.supplier).count();
             let has_capacity = self.busy.len() < TASKS_MAX && of_supplier < TASKS_PER_SUPPLIER_MAX;
-            if gives_up || (is_examined && evidence.scan.gaps.is_empty()) {
+            if (gives_up && !is_relay) || (is_examined && evidence.scan.gaps.is_empty()) {
                 if let Some(totals) = evidence.assessor.totals() {
                     duty.state(self.member, measurement, &submitTotalsCall { measurement, totals });
                 } else {
@@ -182,9 +195,8 @@ impl Statements {
                     duty.state(self.member, measurement, &submitStatementCall { measurement, statement });
                 }
             } else if !duty.awaits_supplier && has_capacity && self.busy.insert(pair) {
-                let requested: Vec<_> = evidence.backlog.queue().iter().take(REQUEST_BATCHES_MAX).collect();
-                requested.iter().for_each(|batch| evidence.backlog.on_requested(*batch));
-                tasks.push(Task { measurement, pair, last_batch, evidence, requested, error: None });
+                let requested = evidence.next_request(relay_from);
+                tasks.push(Task { measurement, pair, last_batch, evidence, requested, is_relay, error: None });
             } else {
                 duty.evidence = Some(evidence);
             }
@@ -197,7 +209,9 @@ impl Statements {
         self.busy.remove(&task.pair);
         self.served.insert(task.pair, now);
         let Some(duty) = self.duties.get_mut(&task.measurement) else { return };
-        if task.error.is_none() {
+        if task.is_relay {
+            duty.relay_time += took.min(TASK_TIME_MAX);
+        } else if task.error.is_none() {
             duty.tried += took.min(TASK_TIME_MAX);
             duty.fruitless += took.min(TASK_TIME_MAX);
         }
@@ -208,6 +222,12 @@ impl Statements {
         }
         scan.gaps.iter().for_each(|batch| backlog.add(batch));
         task.requested.iter().for_each(|batch| backlog.on_failure(*batch, now));
+        if !task.is_relay {
+            duty.relay_from = task.requested.iter().copied().find(|batch| scan.gaps.contains(*batch));
+        } else if task.error.is_none() && task.requested.iter().all(|batch| scan.gaps.contains(*batch)) {
+            // The customer keeps its turn while it delivers, so a slow supplier cannot limit how much it is asked for.
+            duty.relay_from = None;
+        }
         duty.problem = task.error.filter(|error| !error.is_outdated()).map(|error| error.to_string());
         duty.due = if duty.problem.is_some() { now + self.service.settings.retry_interval.0 } else { now };
         duty.evidence = Some(task.evidence);
@@ -267,6 +287,8 @@ impl Duty {
             tried: Duration::ZERO,
             fruitless: Duration::ZERO,
             tried_max: response * RESPONSE_TIMES_MAX + period.min(BATCH_TIME * batches),
+            relay_from: None,
+            relay_time: Duration::ZERO,
             is_last_sweep: false,
             awaits_supplier: false,
             due: now,
@@ -282,6 +304,18 @@ impl Duty {
         };
         let action = Action::new(Subject::Statement { measurement }, self.progress.customer.member, priority, call);
         self.statement = Some(Action { refund, ..action });
+    }
+}
+
+impl Evidence {
+    /// Returns the batches for the next task. Those for the customer leave the supplier's schedule as it is.
+    fn next_request(&mut self, relay_from: Option<u64>) -> Vec<u64> {
+        if let Some(first) = relay_from {
+            return self.scan.gaps.iter().skip_while(|batch| *batch < first).take(REQUEST_BATCHES_MAX).collect();
+        }
+        let requested: Vec<_> = self.backlog.queue().iter().take(REQUEST_BATCHES_MAX).collect();
+        requested.iter().for_each(|batch| self.backlog.on_requested(*batch));
+        requested
     }
 }
 
@@ -329,16 +363,14 @@ impl Task {
             lacking.map(|batch| Ok(Commitment::from(&head.batch(stream, *batch)?))).collect::<Result<Vec<_>>>()?;
         let scope = tag(assessor.terms().device).map_or(Scope::Whole, |device| Scope::Devices([device].into()));
         let members = head.members()?;
+        let source = if self.is_relay { self.pair.customer } else { self.pair.supplier };
         let job = Job {
             stream,
             owner: self.pair.supplier,
             wanted: Wanted::Batches { scope: scope.clone(), commitments: commitments.clone() },
             access: Access::during(times.start, times.end),
-            owner_nodes: members
-                .nodes_of(self.pair.supplier)
-                .filter(|node| Some(*node) != service.identity.node)
-                .collect(),
-            // The customer's nodes could stall until the supplier's time is up.
+            owner_nodes: members.nodes_of(source).filter(|node| Some(*node) != service.identity.node).collect(),
+            // A task asks only the party on whose clock it runs, and does so even after a fault.
             reader_nodes: Vec::new(),
         };
         let delivered = fetcher.batches(&job, &scope, &commitments, peers, &mut |commitment, bytes| {

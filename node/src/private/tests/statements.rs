@@ -1,7 +1,7 @@
 //! Tests the statements of the parties' and the arbiter's nodes. The trip has three slots, of which the second is warm.
 use super::{
     agent::Party,
-    network::{AUDITOR, Calls, Network, OUTSIDER, OWNER, PROPERTY, READER, START, key, settings},
+    network::{AUDITOR, Calls, Network, OUTSIDER, OWNER, PROPERTY, READER, START, key, node_id, settings},
 };
 use crate::{
     config::PrivateSettings,
@@ -15,7 +15,10 @@ use pervade_contracts::{
     IPrivateStreams, ITotals,
 };
 use pervade_evm_ext::private::Risk;
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 const SLOT: u64 = 60;
 const RESPONSE: u64 = 40;
@@ -107,6 +110,52 @@ fn the_arbiter_gets_the_readings_that_the_supplier_denies_from_the_customer() {
     network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
     assert_eq!(arbiter.act(&network, &[&customer.node]), STATES);
     assert_eq!(ruling(&arbiter, 1), Some(TRUTH));
+}
+
+#[test]
+fn erasures_do_not_keep_the_customers_evidence_from_the_arbiter() {
+    let network = Network::new();
+    let [supplier, mut customer, mut arbiter] = trip(&network, 1);
+    assert_eq!(customer.act(&network, &[&supplier.node]), STATES);
+    // No follower gets to apply this.
+    let (stream, device, day) = (network.stream, network.tag("b"), pervade_contracts::private::day_of(START));
+    network.send(OWNER, &IPrivateStreams::eraseCall { stream, device, firstDay: day, lastDay: day });
+    network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
+    assert_eq!(arbiter.assess(&network, &[&customer.node]), 1);
+    assert_eq!(abi::submitStatementCall::abi_decode(&arbiter.statements.actions()[0].input).unwrap().statement, TRUTH);
+    let store = &customer.node.service.store;
+    assert_eq!((store.recorded_tombstones(stream), store.tombstone_count(stream)), (1, 0));
+}
+
+#[test]
+fn a_stalling_customer_has_limited_time_and_uses_none_of_the_suppliers() {
+    const STALL: u64 = 30;
+    let network = Network::new();
+    let [supplier, _, mut arbiter] = trip(&network, 1);
+    network.send(READER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
+    network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: TRUTH });
+    let Party { node, statements, .. } = &mut arbiter;
+    let mut stalls = 0;
+    for _ in 0..60 {
+        // Only the tasks take time.
+        statements.pause();
+        network.wait(STALL);
+        for task in statements.step(network.instant()).unwrap() {
+            let is_asked = AtomicBool::new(false);
+            let respond = |peer: NodeId, _: &Request| {
+                is_asked.fetch_or(peer == node_id(READER, 0), Ordering::Relaxed);
+                None
+            };
+            let task = task.run(&node.service, &node.fetcher, &Calls(&respond));
+            let stalled = u64::from(is_asked.load(Ordering::Relaxed));
+            stalls += stalled;
+            statements.on_finished(task, Duration::from_secs(stalled * STALL), network.instant());
+        }
+    }
+    assert_eq!(stalls, (10 * RESPONSE).div_ceil(STALL));
+    network.wait(2 * STALL);
+    assert_eq!(arbiter.assess(&network, &[&supplier.node]), 1);
+    assert_eq!(abi::submitStatementCall::abi_decode(&arbiter.statements.actions()[0].input).unwrap().statement, TRUTH);
 }
 
 #[test]
