@@ -31,7 +31,7 @@ impl StreamStore {
     }
 
     /// Carries out the oldest pending erasure, if any. Other writers proceed between its steps.
-    pub fn complete_erasure(&self) -> Result<(), Error> {
+    fn complete_erasure(&self) -> Result<(), Error> {
         let Some(tombstone) = self.state.read().tombstones.pending() else { return Ok(()) };
         // Backups and checks rely on files only growing.
         let _lock = files::lock_directory(&self.directory, File::lock)?;

@@ -128,7 +128,9 @@ impl fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens or creates the store in a directory. It removes torn writes and completes an interrupted erasure.
+    /// Opens or creates the store in a directory. It removes torn writes.
+    ///
+    /// An interrupted erasure keeps hiding what it covers, until [`Self::apply_tombstone`] completes it.
     ///
     /// # Errors
     /// Returns [`Error::Locked`] if the store is already open.

@@ -88,7 +88,7 @@ impl Loaded {
 }
 
 impl StreamStore {
-    /// Opens or creates a stream, and completes whatever a crash interrupted.
+    /// Opens or creates a stream, and completes whatever a crash interrupted, except an erasure, which can take minutes.
     pub fn open(id: B256, directory: PathBuf, tuning: Tuning) -> Result<Self, Error> {
         files::create_directory(&directory)?;
         files::remove_temporaries(&directory)?;
@@ -113,7 +113,6 @@ impl StreamStore {
         if let Some(label) = last.filter(|label| label.kind.is_final()) {
             stream.staging.discard(|staged| staged.competes_with(&label.commitment.header))?;
         }
-        stream.complete_erasure()?;
         Ok(stream)
     }
 

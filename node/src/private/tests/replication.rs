@@ -234,6 +234,27 @@ fn node_that_was_offline_through_an_erasure_serves_and_keeps_nothing_of_it() {
 }
 
 #[test]
+fn a_restart_leaves_a_pending_erasure_to_the_follower() {
+    const ERASED: &str = "urn:truck:to-be-forgotten";
+    let network = Network::new();
+    let owner = network.owner();
+    network.grant(READER, None, 0, ALWAYS);
+    network.commit(&owner, &[(ERASED, 1), ("b", 2)]);
+    let (stream, device, day) = (network.stream, network.tag(ERASED), day_of(START));
+    network.send(OWNER, &abi::eraseCall { stream, device, firstDay: day, lastDay: day });
+    assert!(is_served(&network, &owner, READER, &[], 1));
+    drop(owner);
+
+    let owner = network.node(OWNER, 0);
+    let store = &owner.service.store;
+    assert_eq!((store.recorded_tombstones(stream), store.tombstone_count(stream)), (1, 0));
+    assert!(is_served(&network, &owner, READER, &[], 1));
+    assert_eq!((owner.values(device), owner.values(network.tag("b"))), (vec![], vec![2]));
+    network.sync(&owner, &[]);
+    assert_eq!((store.tombstone_count(stream), files_contain(&owner.directory, ERASED)), (1, false));
+}
+
+#[test]
 fn committed_batches_do_not_block_a_gateway_while_the_follower_is_busy() {
     let network = Network::new();
     let owner = network.owner();
