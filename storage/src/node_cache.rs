@@ -22,6 +22,8 @@ const SHARDS: usize = 16;
 /// The memory overhead of an entry in addition to its RLP. It covers a slot in a map that is two thirds full (about 120
 /// bytes), a reference count and allocator overhead.
 const ENTRY_BYTES: usize = 176;
+/// The size to which the map of even the smallest shard may grow.
+const MAP_BYTES_MIN: usize = 1_024;
 
 /// A sharded LRU cache of trie nodes, bounded by size in bytes.
 pub(crate) struct NodeCache {
@@ -126,9 +128,9 @@ impl Limiter<u64, CachedNode> for ByteLimiter {
         self.bytes = 0;
     }
 
-    /// Always allows growth, because [`ENTRY_BYTES`] already accounts for the map's memory.
-    fn on_grow(&mut self, _memory_bytes: usize) -> bool {
-        true
+    /// Keeps the map near the share that [`ENTRY_BYTES`] allows for it. Evictions would otherwise make it double.
+    fn on_grow(&mut self, memory_bytes: usize) -> bool {
+        memory_bytes <= (self.bytes_max / 2).max(MAP_BYTES_MIN)
     }
 }
 
@@ -202,6 +204,17 @@ mod tests {
         cache.insert(None, &path, hash(3), vec![0; RLP_BYTES + 1].into());
         assert_eq!(cache.get(None, &path, &hash(3)), None);
         assert_eq!(cache.shards[0].lock().limiter().bytes, 0);
+    }
+
+    #[test]
+    fn evictions_do_not_grow_the_cache_beyond_its_limit() {
+        let cache = NodeCache::new(1 << 20);
+        for number in 0..200_000u32 {
+            cache.insert(None, &Nibbles::unpack(number.to_be_bytes()), hash(1), vec![1; 147].into());
+        }
+        let shard = cache.shards[0].lock();
+        let bytes = shard.memory_usage() + shard.iter().map(|(_, node)| node.rlp.len()).sum::<usize>();
+        assert!(shard.len() > 100 && bytes <= (1 << 20) / SHARDS, "{} nodes take {bytes} bytes", shard.len());
     }
 
     #[test]

@@ -6,17 +6,17 @@
 use crate::{Account, StateUpdate, StorageError};
 use alloy_primitives::{Address, B256, U256, map::DefaultHashBuilder};
 use parking_lot::Mutex;
-use schnellru::{ByLength, LruMap};
+use schnellru::{ByMemoryUsage, LruMap};
 use std::hash::{BuildHasher, Hash};
 
 /// The number of separately locked shards.
 const SHARDS: usize = 16;
-/// The maximum number of accounts per shard. It fills a hash table of 2,048 buckets, or 4.5 MiB in all shards.
-const SHARD_ACCOUNTS_MAX: u32 = 1_792;
-/// The maximum number of slots per shard. It fills a hash table of 32,768 buckets, or 48 MiB in all shards, which are
+/// The maximum size of a shard of accounts. It fits a hash table of 2,048 buckets, or 4.5 MiB in all shards.
+const SHARD_ACCOUNTS_BYTES_MAX: usize = 320 << 10;
+/// The maximum size of a shard of slots. It fits a hash table of 32,768 buckets, or 48 MiB in all shards, which are
 /// allocated as they fill. Devices report in turn, so a fleet whose slots do not all fit gets no hits at all. A device
 /// uses two slots.
-const SHARD_SLOTS_MAX: u32 = 28_672;
+const SHARD_SLOTS_BYTES_MAX: usize = 3_200 << 10;
 
 /// The identity of the state after one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,10 @@ pub(crate) struct StateCache {
 
 impl StateCache {
     pub(crate) fn new(state: StateId) -> Self {
-        Self { accounts: ValueCache::new(state, SHARD_ACCOUNTS_MAX), slots: ValueCache::new(state, SHARD_SLOTS_MAX) }
+        Self {
+            accounts: ValueCache::new(state, SHARD_ACCOUNTS_BYTES_MAX),
+            slots: ValueCache::new(state, SHARD_SLOTS_BYTES_MAX),
+        }
     }
 
     /// Moves the cache to the state after a committed block.
@@ -55,12 +58,13 @@ pub(crate) struct ValueCache<K, V> {
 
 struct Shard<K, V> {
     state: StateId,
-    values: LruMap<K, V, ByLength>,
+    /// A limit on its length would not do: schnellru 0.2 doubles a table that is more than half full once it evicts.
+    values: LruMap<K, V, ByMemoryUsage>,
 }
 
 impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
-    fn new(state: StateId, shard_values_max: u32) -> Self {
-        let shard = |_| Mutex::new(Shard { state, values: LruMap::new(ByLength::new(shard_values_max)) });
+    fn new(state: StateId, shard_bytes_max: usize) -> Self {
+        let shard = |_| Mutex::new(Shard { state, values: LruMap::new(ByMemoryUsage::new(shard_bytes_max)) });
         Self { shards: std::array::from_fn(shard), hasher: DefaultHashBuilder::default() }
     }
 
@@ -119,7 +123,7 @@ mod tests {
 
     #[test]
     fn serves_only_the_latest_state() {
-        let cache = ValueCache::new(state(1), 8);
+        let cache = ValueCache::new(state(1), 1_024);
         assert_eq!([get(&cache, state(1), 1, 10), get(&cache, state(1), 2, 20)], [10, 20]);
         cache.advance(state(1), state(2), [(1, 11)].into_iter());
         assert_eq!([get(&cache, state(2), 1, 0), get(&cache, state(2), 2, 0)], [11, 20]);
@@ -130,7 +134,7 @@ mod tests {
 
     #[test]
     fn read_that_races_with_a_commit_is_not_cached() {
-        let cache = ValueCache::new(state(1), 8);
+        let cache = ValueCache::new(state(1), 1_024);
         let read = || {
             cache.advance(state(1), state(2), [(1, 11)].into_iter());
             Ok(10)
@@ -141,19 +145,20 @@ mod tests {
 
     #[test]
     fn block_on_another_parent_clears_the_cache() {
-        let cache = ValueCache::new(state(5), 8);
+        let cache = ValueCache::new(state(5), 1_024);
         get(&cache, state(5), 1, 50);
         cache.advance(state(1), state(2), std::iter::empty());
         assert_eq!(get(&cache, state(2), 1, 20), 20);
     }
 
     #[test]
-    fn evicts_least_recently_used_value_when_full() {
-        let cache = ValueCache::new(state(1), 2);
-        let keys: Vec<u32> = (0..).filter(|key| cache.shard_of(key) == 0).take(3).collect();
-        for key in [keys[0], keys[1], keys[0], keys[2]] {
+    fn evicts_least_recently_used_values_within_its_memory() {
+        let cache = ValueCache::new(state(1), 1_200);
+        for key in 1..10_000 {
             get(&cache, state(1), key, 1);
+            assert_eq!(get(&cache, state(1), 0, key), 1);
         }
-        assert_eq!([keys[0], keys[2], keys[1]].map(|key| get(&cache, state(1), key, 2)), [1, 1, 2]);
+        assert_eq!([9_999, 1].map(|key| get(&cache, state(1), key, 2)), [1, 2]);
+        assert!(cache.shards.iter().all(|shard| shard.lock().values.memory_usage() <= 1_200));
     }
 }
