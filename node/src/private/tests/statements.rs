@@ -121,6 +121,8 @@ fn erasures_do_not_keep_the_customers_evidence_from_the_arbiter() {
     let (stream, device, day) = (network.stream, network.tag("b"), pervade_contracts::private::day_of(START));
     network.send(OWNER, &IPrivateStreams::eraseCall { stream, device, firstDay: day, lastDay: day });
     network.send(OWNER, &abi::submitStatementCall { measurement: 1, statement: Outcome::default() });
+    run(&network, 2 * RESPONSE);
+    assert_eq!(progress(&arbiter, 1).stage, Stage::Ruling);
     assert_eq!(arbiter.assess(&network, &[&customer.node]), 1);
     assert_eq!(abi::submitStatementCall::abi_decode(&arbiter.statements.actions()[0].input).unwrap().statement, TRUTH);
     let store = &customer.node.service.store;
