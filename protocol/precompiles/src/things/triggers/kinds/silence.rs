@@ -67,8 +67,8 @@ impl Monitor {
         let has_timer = matches!(self.phase, Phase::Watching | Phase::Canceled);
         (self.phase, self.last_time) =
             (Phase::Watching, rounded(config, thing, now).filter(|_| has_resolution).unwrap_or(now));
-        // The first timer is not rounded, so that the subjects of one batch share a bucket of the wheel.
-        (!has_timer).then_some(now.saturating_add(config.duration))
+        let jitter = if has_resolution { first_timer_jitter(config, now) } else { 0 };
+        (!has_timer).then_some(now.saturating_add(config.duration).saturating_sub(jitter))
     }
 
     /// Stops monitoring the subject until its next reading.
@@ -92,6 +92,17 @@ impl Monitor {
             TimerCheck::Fire(deadline)
         }
     }
+}
+
+/// Returns the seconds by which a subject's first timer is early. They are fewer than the resolution.
+///
+/// A new trigger meets all devices of a fleet within one reporting period, and their timers would expire in one burst.
+/// The jitter depends only on the time, so that the subjects of one batch share a bucket of the wheel.
+fn first_timer_jitter(config: &Trigger, now: u64) -> u64 {
+    /// 2^32 divided by the golden ratio, which spreads consecutive numbers evenly (Fibonacci hashing).
+    const MULTIPLIER: u64 = 0x9e37_79b9;
+    let fraction = now.wrapping_mul(MULTIPLIER) & u64::from(u32::MAX);
+    fraction.saturating_mul(config.interval.min(config.duration)) >> u32::BITS
 }
 
 /// Rounds the time of an instance's reading up to the resolution of a fleet's trigger. Returns `None` if it has none.

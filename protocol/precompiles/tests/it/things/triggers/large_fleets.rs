@@ -92,6 +92,25 @@ fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
 }
 
 #[test]
+fn first_silence_timers_of_a_fleet_do_not_expire_in_one_burst() {
+    let mut site = Site::new(ProtocolVersion::V2, 50);
+    site.watch(TriggerKind::Silence, 3_600, 600);
+    for device in 0..50 {
+        site.report(&[(device, 0, 4)]);
+        site.world.wait(1);
+    }
+    site.world.wait(2_900);
+    site.writes(0);
+    let mut fee_of_a_minute = |_| {
+        let before = site.world.balance(CONTRACT).0;
+        assert_eq!(site.world.wait(60), []);
+        before - site.world.balance(CONTRACT).0
+    };
+    let fees: Vec<u64> = (0..11).map(&mut fee_of_a_minute).collect();
+    assert!(fees.iter().all(|fee| *fee < fees.iter().sum::<u64>() / 6), "{fees:?}");
+}
+
+#[test]
 fn silence_is_never_early_and_late_by_less_than_its_resolution() {
     for (duration, interval, resolution) in [(3_600, 0, 1), (480, 60, 60), (3_600, 420, 420), (3_600, 1, 1), (9, 99, 9)]
     {
