@@ -18,7 +18,7 @@ mod sweep;
 use files::{Network, Releases};
 use node::Node;
 use recorder::Recorder;
-use script::{NETWORKS, OPEN, PERMISSIONED, UPGRADED};
+use script::{NETWORKS, OPEN, PERMISSIONED, STARTED_AT_2, UPGRADED};
 
 fn replay(network: &Network) {
     let mut node = Node::new(&network.read_genesis());
@@ -40,6 +40,11 @@ fn permissioned_network_replays() {
 #[test]
 fn upgraded_network_replays() {
     replay(&UPGRADED);
+}
+
+#[test]
+fn network_that_starts_at_version_2_replays() {
+    replay(&STARTED_AT_2);
 }
 
 /// `make replay-record` and `make replay-release` run this test with `REPLAY` set, to write the files first.

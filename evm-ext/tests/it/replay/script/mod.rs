@@ -65,10 +65,19 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "05-fleet-commands", script: private::record_commands },
         Segment { name: "06-totals", script: private::record_totals },
         Segment { name: "07-large-fleets", script: private::record_fleets },
+        Segment { name: "08-signatures", script: private::record_signatures },
+        Segment { name: "09-fleet-totals", script: private::record_fleet_totals },
     ],
 };
 
-pub(crate) static NETWORKS: [&Network; 3] = [&OPEN, &PERMISSIONED, &UPGRADED];
+/// A network that starts with version 2, and has a fixed base fee and a fixed beneficiary.
+pub(crate) static STARTED_AT_2: Network = Network {
+    name: "started-at-2",
+    genesis: private::genesis_at_2,
+    segments: &[Segment { name: "01-deadlines", script: private::record_deadlines }],
+};
+
+pub(crate) static NETWORKS: [&Network; 4] = [&OPEN, &PERMISSIONED, &UPGRADED, &STARTED_AT_2];
 
 /// The time of all genesis blocks. It is later than all timestamps in the bundled examples.
 const START: u64 = 1_900_000_000;

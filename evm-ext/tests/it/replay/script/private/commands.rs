@@ -24,6 +24,22 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
         chain.send(GATEWAY, update(id, index, status));
     }
     assert_eq!(chain.get(OTHER, devicesOfCall { requestId: id }).devices, pumps);
+    // Each shared outcome has its own code. The repeated update is skipped.
+    for status in [
+        DeviceStatus::Confirmed,
+        DeviceStatus::Unknown,
+        DeviceStatus::NotSent,
+        DeviceStatus::Refused,
+        DeviceStatus::HandedOver,
+        DeviceStatus::Replaced,
+    ] {
+        let id = chain.get(caller, command(fleet, &pumps));
+        chain.send(OTHER, update(id, 0, status)).gives("NotAuthorized");
+        for index in [0, 0, 1] {
+            chain.send(GATEWAY, update(id, index, status));
+        }
+        chain.send(OTHER, summaryOfCall { requestId: id });
+    }
 
     let single = chain.get(caller, IThings::requestCall { request_: write(pumps[0]) });
     let custody = Custody { requestHash: requests::Open::of(chain, single).hash };
@@ -33,6 +49,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OTHER, summaryOfCall { requestId: single }).gives("FleetCommandFault.SingleRequest");
 
     chain.send(OWNER, grant(stream, caller));
+    chain.send(caller, command(stream, &[stream])).gives("ForeignDevice");
     chain.limit(caller, "Limit.CommandDevices", 1_024, |count| command(stream, &Vec::from_iter((0..count).map(word))));
     chain.wait(61);
     chain.blocks(2);

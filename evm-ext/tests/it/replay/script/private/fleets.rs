@@ -10,14 +10,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OWNER, IThings::setOptionsCall { thing, options: OPTION_NO_LATEST });
     chain.send(OWNER, IThings::setOptionsCall { thing, options: OPTION_URGENT }).gives("InvalidOptions");
     assert_eq!(chain.get(OTHER, IThings::optionsOfCall { thing: rooms[0] }), OPTION_NO_LATEST);
-    for kind in [IThings::TriggerKind::Threshold, IThings::TriggerKind::Silence] {
-        let (comparison, base) = (IThings::Comparison::Greater, triggers::trigger(kind));
-        triggers::create(
-            chain,
-            consumer(0),
-            IThings::Trigger { thing, model, property, comparison, duration: 480, interval: 60, ..base },
-        );
-    }
+    watch(chain, thing, model);
     for (room, age_ms, value) in [(0, 9, 0), (0, 7, 0), (1, 5, 0), (0, 6, 1), (0, 4, 1), (1, 3, 1)] {
         let mut message = message(chain, rooms[room], mapping, &format!(r#"{{"n":{value}}}"#));
         message.observedAtMs -= age_ms;
@@ -27,4 +20,45 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
         .send(OTHER, ISemantics::latestCall { source: rooms[0], subject: rooms[0], model, property })
         .gives("LatestNotStored");
     run(chain, 620);
+    history(chain, model, mapping);
+}
+
+/// Creates a `Threshold` trigger for positive values, and a `Silence` trigger with an interval.
+pub(super) fn watch(chain: &mut Recorder, thing: B256, model: B256) {
+    let property = keccak256("urn:n4");
+    for kind in [IThings::TriggerKind::Threshold, IThings::TriggerKind::Silence] {
+        let (comparison, base) = (IThings::Comparison::Greater, triggers::trigger(kind));
+        triggers::create(
+            chain,
+            consumer(0),
+            IThings::Trigger { thing, model, property, comparison, duration: 480, interval: 60, ..base },
+        );
+    }
+}
+
+/// Publishes pseudorandom readings, some of them late or dated by their payload, and then sets options.
+fn history(chain: &mut Recorder, model: B256, mapping: B256) {
+    let thing = fleet(chain, "urn:hall:{{N}}");
+    let halls = chain.get(OWNER, enrollment(thing, &["a", "b", "c"]));
+    watch(chain, thing, model);
+    for _ in 0..80 {
+        let time = if chain.random.below(5) == 0 { format!(r#","ts":{}"#, chain.now - 1) } else { String::new() };
+        let (hall, value) = (chain.random.pick(&halls), chain.random.pick(&[0, 0, 1]));
+        let mut message = message(chain, hall, mapping, &format!(r#"{{"n":{value}{time}}}"#));
+        message.observedAtMs -= chain.random.pick(&[0_u64, 0, 1_000, 1_001, 5_000]);
+        chain.send(GATEWAY, IThings::publishCall { message });
+        chain.wait(1);
+    }
+    let (single, stream) = (sensor(chain, "urn:urgent"), Stream::register(chain, 110, true, mapping).name);
+    for (thing, options, outcome) in [
+        (halls[0], OPTION_URGENT, "InheritedFromFleet"),
+        (single, OPTION_NO_LATEST, "NotFleet"),
+        (stream, OPTION_NO_LATEST, "IsPrivate"),
+        (single, 4, "InvalidOptions"),
+        (stream, OPTION_URGENT, "OptionsSet"),
+        (thing, OPTION_URGENT, "OptionsSet"),
+        (thing, OPTION_NO_LATEST, "OptionsSet"),
+    ] {
+        chain.send(OWNER, IThings::setOptionsCall { thing, options }).gives(outcome);
+    }
 }

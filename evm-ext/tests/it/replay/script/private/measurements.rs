@@ -43,8 +43,62 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     statements(chain, stated);
 }
 
+/// Records what becomes of the deposit and the hold of a private measurement, and then a chain whose blocks are late.
+pub(in crate::replay::script) fn record_deadlines(chain: &mut Recorder) {
+    let mapping = Telemetry::define(chain).mapping;
+    let mut batches = Stream::register(chain, 100, false, mapping);
+    let stream = batches.name;
+    let terms = unsigned_terms(stream, mapping, chain.now);
+    let [unconfirmed, canceled, contested] = [(); 3].map(|()| start(chain, &terms));
+    chain.send(OTHER, confirmMeasurementCall { measurement: canceled }).gives("Underfunded");
+    for measurement in [canceled, contested] {
+        chain.send(OTHER, confirmMeasurementCall { measurement }).value(ETHER);
+    }
+    chain.send(OTHER, cancelMeasurementCall { measurement: canceled });
+    let challenge = challengeCall { stream, batch: batches.commit(chain, &[(stream, "{}")]), device: B256::ZERO };
+    chain.send(OTHER, challenge.clone());
+    chain.send(ADMIN, challenge.clone()).gives("NotReader");
+    let erasure = chain.get(OWNER, eraseCall { stream, device: stream, firstDay: 0, lastDay: u32::MAX }).erasure;
+    run(chain, 600);
+    chain.send(OWNER, completeErasureCall { stream, erasure }).gives("UnderMeasurement");
+    assert_eq!(chain.get(OTHER, progressOfCall { measurement: unconfirmed }).stage, Stage::Canceled);
+    let state = |gap| submitStatementCall {
+        measurement: contested,
+        statement: Outcome { gapSeconds: gap, ..Outcome::default() },
+    };
+    chain.send(OWNER, state(0));
+    chain.send(OTHER, state(10));
+    chain.send(ADMIN, challenge);
+    // The arbiter is paid once, although the dispute has ended.
+    chain.send(OTHER, cancelMeasurementCall { measurement: contested });
+    chain.send(ADMIN, state(0));
+    chain.send(ADMIN, state(0)).gives("WrongStage");
+    chain.send(OWNER, completeErasureCall { stream, erasure });
+    // A block is due after 5 seconds. Once the recoveries are used up, a halt must be twice as long.
+    for (blocks, seconds) in [(2, 14), (10, 15), (2, 24), (10, 25), (1, 45), (20, 15)] {
+        (0..blocks).for_each(|_| chain.wait(seconds));
+    }
+}
+
+/// Returns the terms for five minutes of a device without a key.
+pub(super) fn unsigned_terms(thing: B256, mapping: B256, start_time: u64) -> MeasurementTerms {
+    MeasurementTerms {
+        supplier: OWNER.address(),
+        customer: OTHER.address(),
+        arbiter: ADMIN.address(),
+        thing,
+        mappingId: mapping,
+        startTime: start_time,
+        endTime: start_time + 300,
+        interval: 10,
+        graceSeconds: 100,
+        responseSeconds: 3_600,
+        ..MeasurementTerms::at_most(keccak256("urn:n4"), int(500))
+    }
+}
+
 #[track_caller]
-fn start(chain: &mut Recorder, terms: &MeasurementTerms) -> u64 {
+pub(super) fn start(chain: &mut Recorder, terms: &MeasurementTerms) -> u64 {
     let measurement = chain.get(OTHER, createMeasurementCall { terms: terms.clone() });
     chain.send(OWNER, approveMeasurementCall { measurement });
     measurement

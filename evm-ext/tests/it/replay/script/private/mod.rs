@@ -1,21 +1,25 @@
-//! A network that activates version 2 by vote, and then uses private streams.
+//! The networks of version 2: one that activates it by vote, and one that starts with it.
+mod changes;
 mod commands;
 mod facts;
 mod fleets;
 mod measurements;
+mod signatures;
 mod streams;
 mod totals;
 
 pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
 pub(super) use fleets::record as record_fleets;
-pub(super) use measurements::record as record_measurements;
+pub(super) use measurements::{record as record_measurements, record_deadlines};
+pub(super) use signatures::record as record_signatures;
 pub(super) use streams::record as record_streams;
-pub(super) use totals::record as record_totals;
+pub(super) use totals::{record as record_totals, record_fleet_totals};
 
 use super::{devices::*, governance::schedule_upgrade, triggers, *};
 use crate::replay::recorder::Recorder;
-use pervade_chainspec::ProtocolVersion;
+use alloy_sol_types::SolCall;
+use pervade_chainspec::{BaseFeeRule, BeneficiaryRule, ProtocolVersion};
 use pervade_contracts::{
     IFleetCommands::IFleetCommandsCalls,
     IGovernance::{Readiness, protocolVersionCall},
@@ -33,14 +37,29 @@ const AUDITOR: u32 = 3;
 const GATEWAY: Actor = GATEWAYS[0];
 
 pub(super) fn genesis() -> String {
-    let members = [("carrier", OWNER), ("retailer", OTHER), ("auditor", ADMIN)];
+    genesis_file(network())
+}
+
+pub(super) fn genesis_at_2() -> String {
     genesis_file(NetworkParams {
+        chain_id: 7104,
+        protocol_version: ProtocolVersion::V2,
+        validators: VALIDATORS.map(|actor| validator(actor, 1)).to_vec(),
+        beneficiary: BeneficiaryRule::Fixed { address: unused_address(0) },
+        base_fee: BaseFeeRule::Fixed { value: 2_000_000_000 },
+        ..network()
+    })
+}
+
+fn network() -> NetworkParams {
+    let members = [("carrier", OWNER), ("retailer", OTHER), ("auditor", ADMIN)];
+    NetworkParams {
         members: members.map(|(name, admin)| MemberConfig::new(name, admin.address())).to_vec(),
         gas_limit: 600_000_000,
         transaction_gas_limit: 100_000_000,
         precompiles: PrecompileActivations::all_from_genesis(),
         ..NetworkParams::new(7103, vec![validator(VALIDATORS[0], 1)])
-    })
+    }
 }
 
 /// Lets a multiple of 10 seconds pass without a halt.
@@ -56,6 +75,8 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
     // Version 1 does not reserve the IDs of private streams.
     let taken = hashes::on_chain_id(word(1));
     chain.send(OWNER, registration(&taken));
+    let old = changes::OldState::create(chain);
+    old.call(chain, ProtocolVersion::V1);
 
     chain.announced = ProtocolVersion::V2;
     chain.send(VALIDATORS[0], schedule_upgrade(2, chain.now + 3_600, Readiness::AllValidators).proposal(chain));
@@ -65,6 +86,7 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
         IMeasurementsCalls::SELECTORS,
         IFleetCommandsCalls::SELECTORS,
         ITotalsCalls::SELECTORS,
+        &[IThings::setOptionsCall::SELECTOR, IThings::optionsOfCall::SELECTOR][..],
     ]
     .concat()
     {
@@ -78,6 +100,7 @@ pub(super) fn record_upgrade(chain: &mut Recorder) {
     chain.send(OTHER, privateStreamOfCall { stream: public }).gives("NotPrivate");
     triggers::publish(chain, public, 1);
     assert_eq!(chain.get(OTHER, protocolVersionCall {}).version, 2);
+    old.call(chain, ProtocolVersion::V2);
 }
 
 fn fund(contract: Actor) -> IThings::fundCall {
@@ -122,8 +145,15 @@ impl Stream {
             };
             (*device, message)
         };
-        self.batches.push(payloads.iter().map(message).collect());
-        let (batch, count) = (self.batches.len() as u64, payloads.len() as u32);
+        let messages = payloads.iter().map(message).collect();
+        self.commit_messages(chain, messages)
+    }
+
+    #[track_caller]
+    fn commit_messages(&mut self, chain: &mut Recorder, messages: Vec<(B256, PrivateMessage)>) -> u64 {
+        let (time_ms, count) = (chain.now * 1_000, messages.len() as u32);
+        self.batches.push(messages);
+        let batch = self.batches.len() as u64;
         let root = hashes::root(self.entries(batch));
         let call = commitCall { stream: self.name, sequence: batch, root, count, firstMs: time_ms, lastMs: time_ms };
         chain.send(GATEWAY, call);

@@ -1,7 +1,7 @@
 //! Totals of a public and a private meter, with each invalid term and each limit.
 use super::*;
 use pervade_contracts::{
-    IMeasurements::{approveMeasurementCall, confirmMeasurementCall, outcomeOfCall},
+    IMeasurements::{approveMeasurementCall, confirmMeasurementCall, countReadingsCall, outcomeOfCall},
     ISemantics::{Format, ValueKind, defineModelCall},
     ITotals::{self as totals, Exchange, Meter, Quality, Register, Tariff, Total, TotalTerms},
 };
@@ -12,23 +12,11 @@ const PROGRAM: &str =
 
 pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     let stream = Stream::register(chain, 90, true, B256::ZERO).name;
-    let properties = vec![property("urn:n4", ValueKind::Counter)];
-    let model = define_model(chain, defineModelCall { iri: "urn:counter".into(), properties });
-    let mapping = define_mapping(chain, model, Format::Json, PROGRAM);
+    let mapping = counter_mapping(chain);
     let thing = chain.get(OWNER, keyed_registration(chain, "urn:metered", KEY));
     let meter = Meter { device: thing, keyType: KEY.kind, key: KEY.public() };
-    let register = Register {
-        property: keccak256("urn:n4"),
-        maxPerHour: 3_600,
-        resolution: 1,
-        modulus: 1_000,
-        fallbackMin: 360,
-        fallbackMax: 720,
-        weights: vec![7, -2, 3],
-    };
     let start = chain.now - 290;
-    let boundaries = (0..4).map(|window| start + 100 * window).collect();
-    let tariff = Tariff { boundaries, maxGapSeconds: 30, registers: vec![register] };
+    let tariff = tariff_from(start, [7, -2, 3]);
     invalid_definitions(chain, &tariff);
     let public = TotalTerms {
         supplier: OWNER.address(),
@@ -87,6 +75,104 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(OTHER, totals::metersOfCall { id: public.meters });
     chain.send(OTHER, totals::exchangesOfCall { measurement });
     assert_eq!(chain.get(OTHER, totals::totalTermsOfCall { measurement }), public);
+}
+
+fn counter_mapping(chain: &mut Recorder) -> B256 {
+    let properties = vec![property("urn:n4", ValueKind::Counter)];
+    let model = define_model(chain, defineModelCall { iri: "urn:counter".into(), properties });
+    define_mapping(chain, model, Format::Json, PROGRAM)
+}
+
+fn tariff_from(start: u64, weights: [i64; 3]) -> Tariff {
+    let register = Register {
+        property: keccak256("urn:n4"),
+        maxPerHour: 3_600,
+        resolution: 1,
+        modulus: 1_000,
+        fallbackMin: 360,
+        fallbackMax: 720,
+        weights: weights.into(),
+    };
+    let boundaries = (0..4).map(|window| start + 100 * window).collect();
+    Tariff { boundaries, maxGapSeconds: 30, registers: vec![register] }
+}
+
+/// Records the totals and the counts of a public fleet, a measurement of an instance, and a ruling on a private fleet.
+pub(in crate::replay::script) fn record_fleet_totals(chain: &mut Recorder) {
+    let stream = Stream::register(chain, 91, true, B256::ZERO).name;
+    chain.send(OWNER, reader(stream, RETAILER, B256::ZERO));
+    let (mapping, fleet, start) = (counter_mapping(chain), fleet(chain, "urn:flat:{{N}}"), chain.now - 290);
+    let mut devices = chain.get(OWNER, enrollment(fleet, &["a", "b", "c", "d", "e", "f"]));
+    chain.send(OWNER, countReadingsCall { thing: fleet });
+    devices.extend(chain.get(OWNER, enrollment(fleet, &["g", "h", "i", "j", "k", "l"])));
+    let mut list: Vec<_> = devices.iter().copied().map(Meter::unsigned).collect();
+    for meter in list.iter_mut().step_by(2) {
+        (meter.keyType, meter.key) = (KEY.kind, KEY.public());
+        chain.send(OWNER, IThings::rotateKeyCall { thing: meter.device, keyType: KEY.kind, key: KEY.public() });
+    }
+    let measured = measurements::start(chain, &measurements::unsigned_terms(devices[1], mapping, start));
+    chain.send(OWNER, IThings::retireCall { thing: fleet }).gives("UnderMeasurement");
+    let meters = chain.get(OTHER, totals::defineMetersCall { meters: list[..11].to_vec() });
+    let [first, second, stated] =
+        [(fleet, [7, -2, 3]), (fleet, [-5, 4, -1]), (stream, [1; 3])].map(|(thing, weights)| {
+            let terms = TotalTerms {
+                supplier: OWNER.address(),
+                customer: OTHER.address(),
+                arbiter: ADMIN.address(),
+                thing,
+                mappingId: mapping,
+                tariff: chain.get(OTHER, totals::defineTariffCall { tariff: tariff_from(start, weights) }),
+                meters,
+                graceSeconds: 100,
+                responseSeconds: 3_600,
+            };
+            let measurement = chain.get(OTHER, totals::createTotalCall { terms });
+            chain.send(OWNER, approveMeasurementCall { measurement });
+            measurement
+        });
+    chain.send(OTHER, confirmMeasurementCall { measurement: stated }).value(ETHER);
+    let exchange =
+        Exchange { meter: 0, time: start + 150, successor: list[11].clone(), last: vec![10], first: vec![990] };
+    chain.send(OTHER, totals::declareExchangeCall { measurement: first, exchange });
+    run(chain, 50);
+    for meter in &list {
+        publish_history(chain, meter, mapping, start);
+    }
+    // The total of a fleet does not lock its instances, and one that is enrolled again is still counted.
+    chain.send(OWNER, IThings::retireCall { thing: devices[11] });
+    chain.send(OWNER, enrollment(fleet, &["l"]));
+    run(chain, 200);
+    for (actor, amount) in [(OWNER, 3), (OTHER, 1), (ADMIN, 2)] {
+        let totals = vec![Total { amount, quality: Quality::Measured }; 11];
+        chain.send(actor, totals::submitTotalsCall { measurement: stated, totals });
+    }
+    for measurement in [first, second, stated] {
+        chain.send(OTHER, totals::reportTotalsCall { measurement, first: 0, count: 4 });
+        chain.send(OTHER, totals::reportTotalsCall { measurement, first: 4, count: 99 });
+    }
+    chain.send(OTHER, outcomeOfCall { measurement: measured });
+    chain.send(OWNER, IThings::retireCall { thing: fleet });
+}
+
+/// Publishes pseudorandom readings around a period, out of order and with gaps, zeros, spikes and a rollover.
+fn publish_history(chain: &mut Recorder, meter: &Meter, mapping: B256, start: u64) {
+    let (mut time, mut count, mut messages) = (start - 31, 900, Vec::new());
+    while time <= start + 330 {
+        let value = match chain.random.below(12) {
+            0 => 0,
+            1 => chain.random.below(1_100),
+            _ => count % 1_000,
+        };
+        let payload = format!(r#"{{"ts":{time},"n":{value}}}"#);
+        let unsigned = IThings::Message { sequence: time, ..message(chain, meter.device, mapping, &payload) };
+        let message = if meter.key.is_empty() { unsigned } else { signed(chain, KEY, unsigned) };
+        let position = chain.random.below(messages.len() + 1);
+        messages.insert(position, message);
+        let seconds: usize = chain.random.pick(&[1, 10, 10, 20, 30, 31, 60]);
+        time += seconds as u64;
+        count += chain.random.below(seconds + 4);
+    }
+    chain.send(GATEWAY, IThings::publishBatchCall { messages }).gives("Observed");
 }
 
 fn invalid_definitions(chain: &mut Recorder, valid: &Tariff) {

@@ -1,0 +1,128 @@
+//! The records that meters sign, and the signed messages of private devices.
+use super::*;
+use IThings::{KeyType, Trigger};
+use pervade_contracts::{ISemantics::Format, batch};
+
+const PROGRAM: &str = r#"{"signature":{"signed":{"to":"|"}},"sequence":"$.i",
+"time":{"path":"$.ts","format":"unix-s","fallback":false},"observations":[{"property":"urn:n4","value":"$.n"}]}"#;
+
+pub(in crate::replay::script) fn record(chain: &mut Recorder) {
+    chain.send(OWNER, fund(consumer(0))).value(ETHER);
+    let telemetry = Telemetry::define(chain);
+    let [mapping, other] =
+        ["", " "].map(|suffix| define_mapping(chain, telemetry.model, Format::Json, &format!("{PROGRAM}{suffix}")));
+    let mut stream = Stream::register(chain, 120, true, mapping);
+    chain.send(OWNER, reader(stream.name, RETAILER, B256::ZERO));
+    for (kind, gateway) in [(KeyType::P256, GATEWAYS[2]), (KeyType::Secp256k1, GATEWAYS[3])] {
+        let key = Key { kind, seed: 13 };
+        public_meter(chain, key, gateway, [mapping, other]);
+        private_meter(chain, &mut stream, key);
+    }
+    stream.mapping = telemetry.mapping;
+    for kind in KEY_TYPES {
+        private_device(chain, &mut stream, Key { kind, seed: 14 });
+    }
+}
+
+pub(super) fn meter_key(key: Key, mapping: B256) -> Bytes {
+    bytes([&key.public()[..], &mapping[..]].concat())
+}
+
+/// Returns a record. Its signature is `r ‖ s` if the sequence number is even, and otherwise padded DER.
+fn signed_record(key: Key, sequence: u64, time: u64) -> String {
+    let content = format!(r#"{{"i":{sequence},"ts":{time},"n":9}}"#);
+    let signature = hex::encode(key.sign_message(content.as_bytes()));
+    let (r, s) = signature.split_at(64);
+    if sequence.is_multiple_of(2) { format!("{content}|{r}{s}") } else { format!("{content}|3046022100{r}022100{s}") }
+}
+
+fn public_meter(chain: &mut Recorder, key: Key, gateway: Actor, [mapping, other]: [B256; 2]) {
+    let (id, now, successor) = (format!("urn:meter:{}", key.kind as u8), chain.now, Key { seed: 15, ..key });
+    let thing = chain
+        .get(OWNER, IThings::registerCall { keyType: key.kind, key: meter_key(key, mapping), ..registration(&id) });
+    serve(chain, thing);
+    triggers::create(chain, consumer(0), triggers::published(thing));
+    let publish = |chain: &mut Recorder, mapping: B256, payload: String, outcome: &'static str| {
+        let message = message(chain, thing, mapping, &payload);
+        chain.send(OUTSIDER, IThings::publishCall { message }).gives(outcome);
+    };
+    publish(chain, mapping, signed_record(key, 255, now - 60), "Published");
+    publish(chain, mapping, signed_record(key, 256, now + 30), "Published");
+    publish(chain, mapping, signed_record(key, 255, now), "Replayed");
+    publish(chain, mapping, signed_record(key, 1, now + 31), "PayloadRejected");
+    publish(chain, mapping, signed_record(successor, 1, now), "InvalidProof");
+    publish(chain, other, signed_record(key, 1, now), "InvalidProof");
+    let enveloped = signed(chain, key, message(chain, thing, B256::ZERO, "on"));
+    chain.send(OUTSIDER, IThings::publishCall { message: enveloped }).gives("InvalidProof");
+    // Each key has its own sequence numbers.
+    for (key, outcome) in [(successor, "Published"), (key, "Replayed")] {
+        chain.send(OWNER, IThings::rotateKeyCall { thing, keyType: key.kind, key: meter_key(key, mapping) });
+        publish(chain, mapping, signed_record(key, 255, now), outcome);
+    }
+
+    let (gateways, payload) = (addresses(&[gateway]), signed_record(key, 2, now));
+    chain.send(OWNER, IThings::assignGatewaysCall { thing, gateways: gateways.clone() });
+    let entry = batch::Entry {
+        device: batch::Device::Thing(thing),
+        mapping,
+        time_ms: now * 1_000,
+        delay_seconds: 0,
+        possible_duplicate: true,
+        payload: bytes(&payload),
+    };
+    let stream = batch::Stream { owner: OWNER.address(), gateways, is_quorum: false };
+    let encoded = batch::Batch { stream, parent: B256::ZERO, entries: vec![entry; 2] }.encode();
+    chain.send(gateway, IThings::ingestCall { batch: encoded.into(), confirmations: Bytes::new() }).gives("Published");
+    chain.send(OWNER, IThings::rotateKeyCall { thing, keyType: KeyType::None, key: Bytes::new() });
+    let message = message(chain, thing, mapping, &payload);
+    chain.send(gateway, IThings::publishCall { message }).gives("InvalidProof");
+}
+
+/// Opens a trigger that requires the signatures of a key. Returns its ID, the device's tag and the proof of the key.
+fn require_key(chain: &mut Recorder, stream: &Stream, kind: KeyType, key: Bytes) -> (U256, B256, KeyProof) {
+    let tag = hashes::keyed(word(1), kind as u8, &key);
+    let trigger = Trigger {
+        mappingId: stream.mapping,
+        minTrustLevel: IThings::TrustLevel::Device,
+        ..triggers::published(stream.name)
+    };
+    (open(chain, trigger, tag), tag, KeyProof { unkeyed: word(1), keyType: kind as u8, key })
+}
+
+fn private_meter(chain: &mut Recorder, stream: &mut Stream, key: Key) {
+    let (id, tag, proof) = require_key(chain, stream, key.kind, meter_key(key, stream.mapping));
+    for (key, signer, outcome) in [
+        (key, proof.clone(), "Disclosed"),
+        (key, Disclosure::default().signer, "FactFault.NotSigned"),
+        (key, KeyProof { unkeyed: word(2), ..proof.clone() }, "FactFault.WrongKey"),
+        (Key { seed: 15, ..key }, proof, "FactFault.NotSigned"),
+    ] {
+        let payload = signed_record(key, 1, chain.now + 1);
+        let batch = stream.commit(chain, &[(tag, payload.as_str())]);
+        let disclosures = vec![Disclosure { signer, ..stream.disclosure(batch, 0) }];
+        chain.send(OUTSIDER, discloseCall { triggerId: id, disclosures }).gives(outcome);
+    }
+}
+
+fn private_device(chain: &mut Recorder, stream: &mut Stream, key: Key) {
+    let (id, tag, proof) = require_key(chain, stream, key.kind, key.public());
+    let (now_ms, mapping) = (chain.now * 1_000, stream.mapping);
+    for (key, time_ms, outcome) in [
+        (key, now_ms + 1, "Disclosed"),
+        (key, now_ms + 87_000_000, "Disclosed"),
+        (key, now_ms + 87_000_001, "FactFault.NotSigned"),
+        (key, 0, "FactFault.NotSigned"),
+        (Key { seed: 15, ..key }, now_ms, "FactFault.NotSigned"),
+    ] {
+        let unsigned =
+            IThings::Message { sequence: 7, observedAtMs: time_ms, ..message(chain, tag, mapping, r#"{"n":9}"#) };
+        let IThings::Message { sequence, payload, signature, .. } = signed(chain, key, unsigned);
+        let signature =
+            bytes([&tag[..], &sequence.to_be_bytes(), &time_ms.to_be_bytes(), &mapping[..], &signature[..]].concat());
+        let message =
+            PrivateMessage { timeMs: now_ms, mappingId: mapping, possibleDuplicate: false, payload, signature };
+        let batch = stream.commit_messages(chain, vec![(tag, message)]);
+        let disclosures = vec![Disclosure { signer: proof.clone(), ..stream.disclosure(batch, 0) }];
+        chain.send(OUTSIDER, discloseCall { triggerId: id, disclosures }).gives(outcome);
+    }
+}
