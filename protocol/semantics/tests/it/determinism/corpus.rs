@@ -1,5 +1,5 @@
-//! Pins the behavior of the mappings of protocol version 1 with digests over a corpus. Its random part also
-//! pins each later version.
+//! Pins the behavior of the mappings of each protocol version with digests over a corpus. The files of a later
+//! version have what it adds or changes.
 //!
 //! The corpus has random mappings and payloads, a frozen copy of the mappings of real devices with corrupted variants,
 //! and every one-byte edit of a sample of each grammar. The edits find a parser that accepts more than it did.
@@ -13,14 +13,12 @@ use pervade_semantics::{Format, SemanticModel, cefact, senml};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
-const RULES: &Rules = Rules::V1;
-
-fn path(file: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests/determinism/v1", file].iter().collect()
+fn path(rules: &Rules, file: &str) -> PathBuf {
+    [env!("CARGO_MANIFEST_DIR"), "tests/determinism", &format!("v{}", rules.version), file].iter().collect()
 }
 
-fn lines(file: &str) -> Vec<Value> {
-    fs::read_to_string(path(file)).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+fn lines(rules: &Rules, file: &str) -> Vec<Value> {
+    fs::read_to_string(path(rules, file)).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn format_of(line: &Value) -> Format {
@@ -28,15 +26,16 @@ fn format_of(line: &Value) -> Format {
 }
 
 /// Compares digests with a committed file. `REWRITE` creates a missing file, but never overwrites one.
-fn assert_pinned(file: &str, actual: &str) {
-    if std::env::var_os("REWRITE").is_some() && !path(file).exists() {
-        fs::write(path(file), actual).unwrap();
+fn assert_pinned(rules: &Rules, file: &str, actual: &str) {
+    if std::env::var_os("REWRITE").is_some() && !path(rules, file).exists() {
+        fs::write(path(rules, file), actual).unwrap();
     }
-    let pinned = fs::read_to_string(path(file)).unwrap();
+    let pinned = fs::read_to_string(path(rules, file)).unwrap();
     let changed: Vec<_> = pinned.lines().zip(actual.lines()).filter(|(pinned, actual)| pinned != actual).collect();
     assert!(
         pinned == actual,
-        "{file} changed (pinned, actual): {changed:#?}\nSee \"Change a rule\" in CONTRIBUTING.md."
+        "{file} of version {} changed (pinned, actual): {changed:#?}\nSee \"Change a rule\" in CONTRIBUTING.md.",
+        rules.version
     );
 }
 
@@ -62,7 +61,8 @@ fn assert_random_results(rules: &'static Rules) {
     }
     assert!(groups.len() == formats.len() && groups.values().all(|outcomes| outcomes.decoded >= 20));
     assert_pinned(
-        &format!("../v{}/random.digests", rules.version),
+        rules,
+        "random.digests",
         &groups.into_iter().map(|(name, outcomes)| outcomes.line(name)).collect::<String>(),
     );
 }
@@ -82,16 +82,22 @@ fn corrupt(bytes: &[u8], random: &mut Random) -> Vec<u8> {
 
 #[test]
 fn mappings_of_real_devices_keep_their_results_and_their_compiled_form() {
+    for rules in Rules::RELEASED {
+        assert_device_results(rules);
+    }
+}
+
+fn assert_device_results(rules: &'static Rules) {
     let (mut model, mut random) = (model(), Random(2));
     let (mut results, mut compiled) = (String::new(), String::new());
-    for (number, line) in (1..).zip(lines("devices.jsonl")) {
+    for (number, line) in (1..).zip(lines(rules, "devices.jsonl")) {
         // A model applies to the mappings that follow it.
         if let Some(document) = line["model"].as_str() {
             model = SemanticModel::parse(document.as_bytes()).unwrap();
             continue;
         }
         let (format, document) = (format_of(&line), line["mapping"].as_str().unwrap().as_bytes());
-        let mut outcomes = Outcomes::new(RULES);
+        let mut outcomes = Outcomes::new(rules);
         let mapping = outcomes.compile(&model, format, document).unwrap();
         compiled += &format!("line {number}: {}\n", keccak256(format!("{mapping:?}")));
         for payload in line["payloads"].as_array().unwrap() {
@@ -110,8 +116,8 @@ fn mappings_of_real_devices_keep_their_results_and_their_compiled_form() {
         assert!(outcomes.decoded > 0, "line {number}");
         results += &outcomes.line(&format!("line {number}"));
     }
-    assert_pinned("devices.digests", &results);
-    assert_pinned("compiled.digests", &compiled);
+    assert_pinned(rules, "devices.digests", &results);
+    assert_pinned(rules, "compiled.digests", &compiled);
 }
 
 /// Returns the text and its variants, or `None` if it does not mark a part with `«` and `»`.
@@ -140,13 +146,19 @@ fn bytes(text: &str, is_hex: bool) -> Vec<u8> {
 
 #[test]
 fn parsers_accept_and_reject_the_same_input() {
+    for rules in Rules::RELEASED {
+        assert_grammar_results(rules);
+    }
+}
+
+fn assert_grammar_results(rules: &'static Rules) {
     let (model, mut results) = (model(), String::new());
-    for line in lines("grammars.jsonl") {
+    for line in lines(rules, "grammars.jsonl") {
         let (name, format) = (line["name"].as_str().unwrap(), format_of(&line));
         let (document, is_hex) = (line["mapping"].as_str().unwrap(), line["hex"].is_string());
         let payload = line[if is_hex { "hex" } else { "text" }].as_str().unwrap();
         let payloads = edits(payload, is_hex).unwrap_or_else(|| vec![bytes(payload, is_hex)]);
-        let mut outcomes = Outcomes::new(RULES);
+        let mut outcomes = Outcomes::new(rules);
         for document in edits(document, false).unwrap_or_else(|| vec![document.into()]) {
             let mapping = outcomes.compile(&model, format, &document);
             for payload in &payloads {
@@ -161,7 +173,7 @@ fn parsers_accept_and_reject_the_same_input() {
         }
         results += &outcomes.line(name);
     }
-    assert_pinned("grammars.digests", &results);
+    assert_pinned(rules, "grammars.digests", &results);
 }
 
 #[test]
@@ -177,5 +189,5 @@ fn unit_codes_keep_their_meaning() {
         let table: BTreeMap<_, _> = codes.iter().filter_map(|code| Some((code, to_ucum(code)?))).collect();
         results += &format!("{name}: {} codes, {}\n", table.len(), keccak256(format!("{table:?}")));
     }
-    assert_pinned("units.digests", &results);
+    assert_pinned(Rules::V1, "units.digests", &results);
 }

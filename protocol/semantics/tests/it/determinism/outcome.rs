@@ -63,6 +63,9 @@ impl Outcomes {
             self.hash.update(rejected.property);
             self.add(&format!("{} {}", rejected.rule, code(&rejected.reason)));
         }
+        if let Some(signed) = &decoded.signed {
+            self.add(&format!("{} {} {}", hex::encode(&signed.bytes), hex::encode(&signed.signature), signed.sequence));
+        }
         self.add("end");
         decoded.observations
     }
