@@ -18,6 +18,7 @@ mod governance;
 mod ingest;
 mod measurements;
 mod private;
+mod readings;
 mod search;
 mod semantics;
 mod size;
@@ -46,7 +47,8 @@ pub struct GasOptions {
     /// Number of rows in the large table and of entries in the large series
     #[arg(long, default_value_t = 1_000_000)]
     pub rows: u64,
-    /// Measure only the functions whose name contains this string, or `triggers` for the gas of evaluating them
+    /// Measure only the functions whose name contains one of these comma-separated strings, or `triggers` for the gas
+    /// of evaluating them
     #[arg(long, default_value = "")]
     pub only: String,
     /// Approximate time for each of the two searches for worst-case inputs, in seconds
@@ -196,10 +198,11 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
         ingest::cases,
         private::cases,
         totals::cases,
+        private::overdue_cases,
         governance::cases,
     ] {
         for case in cases(&mut bench)? {
-            if case.function.contains(&options.only) {
+            if options.only.split(',').any(|part| case.function.contains(part)) {
                 match run(&mut bench, &reference, &mut search, case) {
                     Ok(row) => rows.push(row),
                     Err(error) => {

@@ -21,6 +21,8 @@ const MEMBER: u32 = 1;
 const PROPERTY: &str = "urn:example:private";
 /// The time at which the triggers start. The batches and the chain's clock are later.
 const START: u64 = 1;
+/// The number of the stream that has the most open triggers.
+const HELD_STREAM: usize = 100;
 
 fn word(number: usize) -> B256 {
     U256::from(number).into()
@@ -41,9 +43,17 @@ fn creation(trigger: Trigger) -> Bytes {
     encoded(&abi::createPrivateTriggerCall { trigger, terms })
 }
 
+fn next_trigger(bench: &GasBench) -> eyre::Result<U256> {
+    Ok(bench.chain.storage.latest_view().storage(&THINGS_ADDRESS, &U256::ONE)? + U256::ONE)
+}
+
+fn silence(stream: B256) -> Trigger {
+    Trigger { thing: stream, startTime: START, duration: 1, ..Trigger::new(TriggerKind::Silence, [1; 4], 1, 1) }
+}
+
 /// Creates and approves triggers, and returns the ID of the first.
 fn open(bench: &mut GasBench, triggers: &[Trigger]) -> eyre::Result<U256> {
-    let first = bench.chain.storage.latest_view().storage(&THINGS_ADDRESS, &U256::ONE)? + U256::ONE;
+    let first = next_trigger(bench)?;
     let approvals = (0..triggers.len()).map(|index| abi::approveTriggerCall { triggerId: first + U256::from(index) });
     let calls: Vec<_> = triggers.iter().cloned().map(creation).chain(approvals.map(|call| encoded(&call))).collect();
     for calls in calls.chunks(128) {
@@ -119,6 +129,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     ]);
     cases.extend(super::measurements::cases(bench, &threshold)?);
     cases.extend(holds(bench, &threshold)?);
+    cases.extend(super::readings::cases(bench, &threshold, PROPERTY)?);
     Ok(cases)
 }
 
@@ -130,9 +141,7 @@ fn reader(stream: B256, device: B256, to_time: u64) -> Bytes {
 fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     let limits = &Rules::LATEST.limits;
     let items = limits.private_items_max.ok_or_eyre("no private streams")? as u64;
-    let silence = Trigger::new(TriggerKind::Silence, [1; 4], 1, 1);
-    let silence = Trigger { thing: threshold.thing, startTime: START, duration: 1, ..silence };
-    let first = open(bench, &[threshold.clone(), silence])?;
+    let first = open(bench, &[threshold.clone(), silence(threshold.thing)])?;
     let [threshold_id, silence_id] = [0, 1].map(|index| first + U256::from(index));
     let marks = |call: u64| {
         let mark = |index: u64| Mark { timeMs: START * 1_000 + ((call * items + index) << 32), beyond: false };
@@ -156,18 +165,69 @@ fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>
 /// Returns the cases that read all open triggers of a stream. Only the first call of a transaction finds them cold.
 fn holds(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     let count = Rules::LATEST.limits.private_triggers_max.ok_or_eyre("no private streams")?;
-    let stream = private::stream_name(bench.caller, word(100));
-    bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, 100)), commitment(stream, 1, word(1))], 1)?;
-    open(bench, &vec![Trigger { thing: stream, ..threshold.clone() }; count])?;
+    let stream = private::stream_name(bench.caller, word(HELD_STREAM));
+    bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, HELD_STREAM)), commitment(stream, 1, word(1))], 1)?;
+    let trigger = open(bench, &vec![Trigger { thing: stream, ..threshold.clone() }; count])?;
     let challenge = encoded(&abi::challengeCall { stream, batch: 1, device: DEVICE });
     let withdrawal = encoded(&abi::withdrawChallengeCall { stream, batch: 1 });
     let erasure = encoded(&abi::eraseCall { stream, device: word(1), firstDay: 0, lastDay: 0 });
     let narrowings = (1..=64).map(|step| reader(stream, DEVICE, u64::MAX - step));
     let input = format!("{count} open triggers");
+    let held = encoded(&abi::eraseCall { stream, device: DEVICE, firstDay: 0, lastDay: 0 });
+    let retention = encoded(&abi::setRetentionCall { stream, retentionDays: 1 });
+    bench.call(THINGS_ADDRESS, &[held, erasure.clone(), retention.clone()], 1)?;
+    let completion = encoded(&abi::completeErasureCall { stream, erasure: 1 });
+    let warm = |function, call: Bytes| case(function, "", StorageLoop::Load).calls(64, vec![call; 256]);
     Ok(vec![
-        case("private.challenge", &input, StorageLoop::Load)
+        warm("private.privateStreamOf", encoded(&abi::privateStreamOfCall { stream })),
+        warm("private.readerOf", encoded(&abi::readerOfCall { stream, member: MEMBER, device: DEVICE })),
+        warm("private.sequenceOf", encoded(&abi::sequenceOfCall { stream, gateway: bench.caller })),
+        warm("private.tombstoneOf", encoded(&abi::tombstoneOfCall { stream, index: 0 })),
+        warm("private.privateTriggerOf", encoded(&abi::privateTriggerOfCall { triggerId: trigger })),
+        warm("private.updateDefinition", encoded(&abi::updateDefinitionCall { stream, definitionHash: word(1) })),
+        warm("private.setRetention", retention),
+        case("private.completeErasure", &input, StorageLoop::Load).calls(16, vec![completion; 64]).reverts(),
+        case("private.challenge+withdrawChallenge", &input, StorageLoop::Load)
             .calls(32, [challenge, withdrawal].into_iter().cycle().take(128)),
         case("private.erase", &input, StorageLoop::Load).calls(16, vec![erasure; 64]),
         case("private.setReader", &input, StorageLoop::Load).calls(16, narrowings),
+    ])
+}
+
+/// Returns the cases that need time to pass. They follow [`cases`], and all others that depend on the clock.
+pub(super) fn overdue_cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
+    let limits = &Rules::LATEST.limits;
+    let (count, seconds) = limits.private_challenges_max.zip(limits.challenge_seconds).ok_or_eyre("no challenges")?;
+    let [held, stream] = [HELD_STREAM, HELD_STREAM + 1].map(|number| private::stream_name(bench.caller, word(number)));
+    bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, HELD_STREAM + 1))], 1)?;
+    let triggers = vec![silence(stream); count];
+    let (claimed, unclaimed, proposed) = (open(bench, &triggers)?, open(bench, &triggers)?, next_trigger(bench)?);
+    let ids = |first: U256| (0..count).map(move |index| first + U256::from(index));
+    let claim = |id| encoded(&abi::claimSilenceCall { triggerId: id, time: START + 1 });
+    let mut setup: Vec<_> = triggers.into_iter().map(creation).chain(ids(claimed).map(claim)).collect();
+    for batch in 1..=count as u64 {
+        setup.extend([
+            commitment(stream, batch, word(1)),
+            encoded(&abi::challengeCall { stream, batch, device: DEVICE }),
+        ]);
+    }
+    bench.call(THINGS_ADDRESS, &setup, 16)?;
+    for _ in 0..=seconds {
+        bench.chain.storage.commit(bench.chain.propose(Vec::new())?)?;
+    }
+    // From the third day on, only the open triggers keep the first one from expiring.
+    let time = bench.chain.storage.head().header().timestamp.max(2 * 86_400);
+    bench.chain.storage.commit(bench.chain.propose_at(time, Vec::new())?.executed)?;
+    let approve = |id| encoded(&abi::approveTriggerCall { triggerId: id });
+    let conclude = |id| encoded(&abi::concludeSilenceCall { triggerId: id, member: MEMBER });
+    let dispute = |batch| encoded(&abi::declareDisputeCall { stream, member: MEMBER, batch });
+    Ok(vec![
+        case("private.approveTrigger", "with its notice", StorageLoop::Fill).calls(16, ids(proposed).map(approve)),
+        case("private.claimSilence", "", StorageLoop::Fill).calls(16, ids(unclaimed).map(claim)),
+        case("private.concludeSilence", "with its firing", StorageLoop::Fill).calls(16, ids(claimed).map(conclude)),
+        case("private.declareDispute", "", StorageLoop::Overwrite).calls(16, (1..=count as u64).map(dispute)),
+        case("private.expire", "most open triggers", StorageLoop::Load)
+            .calls(16, vec![encoded(&abi::expireCall { stream: held }); 64])
+            .reverts(),
     ])
 }

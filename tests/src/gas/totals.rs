@@ -4,7 +4,7 @@ use super::{
     bench_chain::{GasBench, StorageLoop},
     fleets::encoded,
 };
-use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, I256, U256, hex, keccak256};
 use alloy_sol_types::SolValue;
 use eyre::OptionExt;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
@@ -21,6 +21,8 @@ const ID: &str = "urn:example:metered";
 const WINDOWS: u64 = 24;
 /// The number of private totals.
 const STATEMENTS: u64 = 8;
+/// The generator of P-256. Parsing a compressed point takes a square root.
+const COMPRESSED_KEY: [u8; 33] = hex!("036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296");
 
 fn tariff(start: u64, windows: u64, seconds: u64) -> Tariff {
     let (weights, rate) = ((1..).take(windows as usize).collect(), 1 << 40);
@@ -100,6 +102,9 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         encoded(&abi::createTotalCall { terms })
     });
     let many: Vec<_> = many.collect();
+    let with_key =
+        |meter: &Meter| Meter { device: meter.device, keyType: IThings::KeyType::P256, key: COMPRESSED_KEY.into() };
+    let keyed = encoded(&abi::defineMetersCall { meters: many.iter().map(with_key).collect() });
     let private = private_totals(bench, mapping, &short, &many);
     let read_tariff = encoded(&abi::tariffOfCall { id: keccak256(long.abi_encode()) });
     let read_meters = encoded(&abi::metersOfCall { id: keccak256(many.abi_encode()) });
@@ -129,6 +134,10 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let totals = vec![Total { amount: 1, quality: Quality::Measured }; meters];
     let state = |measurement| encoded(&abi::submitTotalsCall { measurement, totals: totals.clone() });
     bench.call(THINGS_ADDRESS, &[state(stated.start)], 1)?;
+    bench.measure_by(bench.voter, THINGS_ADDRESS, &[state(stated.start)], 1)?;
+    let read_stated = encoded(&abi::totalsOfCall { measurement: stated.start, first: 0, count: u32::MAX });
+    let report_stated = encoded(&abi::reportTotalsCall { measurement: stated.start, first: 0, count: 1 });
+    let no_exchanges = encoded(&abi::exchangesOfCall { measurement: stated.start });
     let read_statement = encoded(&abi::statedTotalsOfCall { measurement: stated.start, role: abi::Role::Supplier });
     let declare = |time| {
         let exchange = Exchange { meter: 0, time, successor: Meter::unsigned(thing), last: vec![0], first: vec![0] };
@@ -141,6 +150,10 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     Ok(vec![
         warm("totals.defineTariff", 1, long),
         warm("totals.defineMeters", 1, many),
+        GasCase { input: "250 keys".into(), ..warm("totals.defineMeters", 1, keyed.clone()).before([keyed]) },
+        GasCase { input: "250 stated".into(), ..warm("totals.totalsOf", 8, read_stated) },
+        GasCase { input: "1 of 250 stated".into(), ..warm("totals.reportTotals", 8, report_stated) },
+        GasCase { input: "250 meters".into(), ..warm("totals.exchangesOf", 8, no_exchanges) },
         warm("totals.tariffOf", 8, read_tariff),
         warm("totals.metersOf", 8, read_meters),
         warm("totals.exchangesOf", 8, exchanges),
