@@ -210,7 +210,7 @@ release: deps ## Build the release binary
 maxperf: deps ## Build target/maxperf/pervade and pervade-gateway with whole-program optimization
 	cargo build --package pervade-cli --package pervade-gatewayd --profile maxperf
 
-dist: maxperf ## Build the tarball, Debian package, SBOM and checksums in target/dist
+dist: maxperf ## Build the tarball, Debian packages, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist
 	@scripts/dist.sh
 
@@ -283,4 +283,4 @@ help:
 	@for target in $(COMMON); do $(MAKE) --no-print-directory help-all | grep "^  make $$target "; done
 
 help-all: ## List all targets, including other test suites, benchmarks and generators
-	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
