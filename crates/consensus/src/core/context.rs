@@ -280,3 +280,15 @@ impl core::Context for CoreContext {
         CoreVote { kind: VoteType::Precommit, height, round, value, validator }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Height;
+    use arc_malachitebft_core_types::Height as _;
+
+    #[test]
+    fn height_counts_up_and_down_to_zero() {
+        assert_eq!(Height(5).increment_by(2), Height(7));
+        assert_eq!([5, 6].map(|count| Height(5).decrement_by(count)), [Some(Height(0)), None]);
+    }
+}

@@ -247,6 +247,13 @@ mod tests {
     }
 
     #[test]
+    fn proposal_with_another_polka_round_is_new() {
+        let mut seen = SeenMessages::default();
+        seen.record_proposal(&proposal(3, 0, None));
+        assert_eq!(seen.proposal(&proposal(3, 0, Some(1)), false), Novelty::New);
+    }
+
+    #[test]
     fn accepts_third_proposal_only_with_polka() {
         let mut seen = SeenMessages::default();
         for number in 0..PROPOSALS_PER_ROUND_MAX {
@@ -290,6 +297,7 @@ mod tests {
         for number in 1..FORWARDED_MAX {
             assert!(seen.should_forward(hash(number), 2_000));
         }
+        assert!(seen.should_forward(hash(0), 2_000));
         assert_eq!(seen.forwarded.len(), FORWARDED_MAX);
         assert!(!seen.should_forward(hash(1), 2_000), "nothing should be evicted at the limit");
         assert!(seen.should_forward(hash(FORWARDED_MAX), 2_000));

@@ -84,6 +84,7 @@ mod tests {
         }
         assert_eq!(spam_limiter.0.len(), TRACKED_PEERS_MAX);
         spam_limiter.charge(&peer(0), 1_000, 1);
+        assert_eq!(spam_limiter.0.len(), TRACKED_PEERS_MAX, "a known peer should evict nobody");
         spam_limiter.charge(&peer(TRACKED_PEERS_MAX), 1_000, 1);
         assert_eq!(spam_limiter.0.len(), 2, "idle peers should be evicted");
         for number in 0..TRACKED_PEERS_MAX + 1 {
