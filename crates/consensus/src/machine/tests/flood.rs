@@ -20,10 +20,6 @@ fn hash(number: usize) -> B256 {
 }
 
 impl Harness {
-    fn count(&self, wanted: impl Fn(&Action) -> bool) -> usize {
-        self.actions.iter().filter(|action| wanted(action)).count()
-    }
-
     fn verdicts(&self, wanted: Verdict) -> usize {
         self.count(|action| matches!(action, Action::Verdict { verdict, .. } if *verdict == wanted))
     }

@@ -1,14 +1,22 @@
 //! Tests how a validator votes on fresh proposals, and what it persists before voting.
+mod bodies;
 mod flood;
 mod halt;
+mod messages;
 mod overload;
+mod restart;
+mod rounds;
+mod signing;
 mod stall;
+mod starting;
+mod syncing;
 
 use super::{
     ConsensusSettings, Machine,
     blocks::{late_by, offset_outside_window},
     gossip::REPROPOSED_MAX,
     height::{HeightPhase, HeightState},
+    timers::Timer,
 };
 use crate::{
     Action, BlockVerdict, CommitSignature, Event, Now, PeerId, Secp256k1Verifier, SignedProposal, SignedVote, Signer,
@@ -16,7 +24,7 @@ use crate::{
     files::RecoveredState,
     gossip::{GossipMessage, Polka},
     notice::{Notice, RoundStep, SigningDisabledReason},
-    parts::PartsHeader,
+    parts::{BlockPart, PartsHeader},
     sign_state::{BlockAtRound, SignState, SignedStep},
     signing::digest,
     tests::{CHAIN, address, members, set, signer, vote},
@@ -30,6 +38,9 @@ use std::sync::Arc;
 const NOW_S: u64 = 1_700_000_000;
 const POWERS: [u64; 4] = [1; 4];
 const HEIGHT: u64 = 1;
+const SETTINGS: ConsensusSettings =
+    ConsensusSettings { chain: CHAIN, block_period_ms: 100, empty_block_period_ms: 1_000, seed: 1 };
+const NO_EMPTY_BLOCKS: ConsensusSettings = ConsensusSettings { empty_block_period_ms: 0, ..SETTINGS };
 
 /// A state machine at the start of its first height. It is one of four validators and proposes last.
 struct Harness {
@@ -56,14 +67,27 @@ impl Harness {
 
     /// Creates a harness that resumes from recovered state.
     fn after(recovered: RecoveredState) -> Self {
-        let settings = ConsensusSettings { chain: CHAIN, block_period_ms: 100, empty_block_period_ms: 1_000, seed: 1 };
-        let own = proposer_index(3);
+        Self::with(SETTINGS, recovered)
+    }
+
+    /// Creates a harness whose height waits for work.
+    fn waiting() -> Self {
+        Self::with(NO_EMPTY_BLOCKS, RecoveredState::default())
+    }
+
+    fn with(settings: ConsensusSettings, recovered: RecoveredState) -> Self {
         let verifier = Arc::new(Secp256k1Verifier::default());
-        let machine = Machine::new(settings, Some(Box::new(signer(own))), verifier, recovered);
-        let mut harness = Self { machine, own, actions: Vec::new() };
-        let (height, parent_timestamp_s) = (HEIGHT, NOW_S - 20);
-        harness.step(Event::StartHeight(StartHeight { height, parent_timestamp_s, validators: members(&POWERS) }));
+        Self::around(Machine::new(settings, Some(Box::new(signer(proposer_index(3)))), verifier, recovered))
+    }
+
+    fn around(machine: Machine) -> Self {
+        let mut harness = Self { machine, own: proposer_index(3), actions: Vec::new() };
+        harness.start_height(HEIGHT, NOW_S - 20);
         harness
+    }
+
+    fn start_height(&mut self, height: u64, parent_timestamp_s: u64) {
+        self.step(Event::StartHeight(StartHeight { height, parent_timestamp_s, validators: members(&POWERS) }));
     }
 
     fn step(&mut self, event: Event) {
@@ -96,11 +120,7 @@ impl Harness {
     }
 
     fn propose(&mut self, round: u32, block_hash: B256, polka_round: Option<u32>) {
-        let proposer = proposer_index(round);
-        let signature = signer(proposer).sign(digest(&CHAIN.proposal_bytes(HEIGHT, round, polka_round, block_hash)));
-        let proposer = address(proposer);
-        let proposal = SignedProposal { height: HEIGHT, round, polka_round, block_hash, proposer, signature };
-        self.receive(&GossipMessage::Proposal(proposal));
+        self.receive(&GossipMessage::Proposal(proposal(proposer_index(round), round, block_hash, polka_round)));
     }
 
     fn validated(&mut self, block_hash: B256, timestamp_s: u64, author: Option<Address>) {
@@ -122,6 +142,77 @@ impl Harness {
         assert_eq!(self.machine.status().round, round);
     }
 
+    /// Moves the state machine to `round` with nil precommits, so that all prevotes of that round are still open.
+    fn skip_to(&mut self, round: u32) {
+        for other in self.others() {
+            self.receive(&GossipMessage::Vote(vote(other, VoteKind::Precommit, HEIGHT, round, B256::ZERO)));
+        }
+        assert_eq!(self.machine.status().round, round);
+    }
+
+    /// Delivers a fresh proposal of [`block`], and finds it valid.
+    fn offer(&mut self, round: u32) {
+        self.send_parts(round, &block());
+        self.propose(round, block().0, None);
+        self.validated(block().0, NOW_S, None);
+    }
+
+    fn built(&mut self, round: u32) {
+        let (block_hash, body) = block();
+        self.step(Event::Built { height: HEIGHT, round, block_hash, body });
+    }
+
+    fn receive_quorum(&mut self, kind: VoteKind, round: u32, block_hash: B256) {
+        for vote in quorum(kind, round, block_hash) {
+            self.receive(&GossipMessage::Vote(vote));
+        }
+    }
+
+    fn decide(&mut self) {
+        self.offer(0);
+        self.receive_quorum(VoteKind::Precommit, 0, block().0);
+        assert_eq!(self.machine.status().step, "decided");
+    }
+
+    fn count(&self, wanted: impl Fn(&Action) -> bool) -> usize {
+        self.actions.iter().filter(|action| wanted(action)).count()
+    }
+
+    fn has_notice(&self, notice: Notice) -> bool {
+        self.actions.contains(&Action::Notice(notice))
+    }
+
+    fn published(&self) -> Vec<GossipMessage> {
+        let messages = self.actions.iter().filter_map(|action| match action {
+            Action::Publish { bytes, .. } => Some(GossipMessage::decode(bytes).unwrap()),
+            _ => None,
+        });
+        messages.collect()
+    }
+
+    /// Returns what the actions have written to disk.
+    fn persisted(&self) -> RecoveredState {
+        let mut state = RecoveredState::default();
+        for action in &self.actions {
+            if let Action::Persist(persist) = action {
+                state.wal.height = persist.height;
+                state.wal.records.extend_from_slice(&persist.records);
+                state.signing = persist.signed.or(state.signing);
+            }
+        }
+        state
+    }
+
+    fn deadline_ms(&self, timer: Timer) -> Option<u64> {
+        let mut timers = self.machine.timers.clone();
+        loop {
+            let at_ms = timers.next_ms()?;
+            if timers.take_due(at_ms) == Some(timer) {
+                return Some(at_ms);
+            }
+        }
+    }
+
     /// Returns the round and block hash of each prevote that the state machine broadcast.
     fn prevotes(&self) -> Vec<(u32, B256)> {
         let own = address(self.own);
@@ -141,6 +232,31 @@ fn own_vote(action: &Action) -> Option<SignedVote> {
 fn block() -> (B256, Bytes) {
     let body = Bytes::from_static(b"a block");
     (keccak256(&body), body)
+}
+
+/// Returns the only part of [`block`], signed by a validator.
+fn part(index: u64, round: u32) -> BlockPart {
+    let (block_hash, body) = block();
+    let head = PartsHeader::sign(HEIGHT, round, block_hash, &body, &CHAIN, |digest| signer(index).sign(digest));
+    head.cut(&body).remove(0)
+}
+
+fn proposal(index: u64, round: u32, block_hash: B256, polka_round: Option<u32>) -> SignedProposal {
+    let signature = signer(index).sign(digest(&CHAIN.proposal_bytes(HEIGHT, round, polka_round, block_hash)));
+    SignedProposal { height: HEIGHT, round, polka_round, block_hash, proposer: address(index), signature }
+}
+
+/// Returns a vote from each of the three other validators.
+fn quorum(kind: VoteKind, round: u32, block_hash: B256) -> Vec<SignedVote> {
+    (0..3).map(|slot| vote(proposer_index(slot), kind, HEIGHT, round, block_hash)).collect()
+}
+
+/// Returns a polka of round 0.
+fn polka(block_hash: B256) -> Polka {
+    let signed = |vote: SignedVote| CommitSignature { address: vote.validator, signature: vote.signature };
+    let mut signatures: Vec<_> = quorum(VoteKind::Prevote, 0, block_hash).into_iter().map(signed).collect();
+    signatures.sort_by_key(|signed| signed.address);
+    Polka { height: HEIGHT, round: 0, block_hash, signatures }
 }
 
 #[test]
@@ -252,13 +368,7 @@ fn polka_overrides_timestamp_and_beneficiary_rules() {
     for polka_first in [false, true] {
         let (mut harness, block) = (Harness::new(), block());
         harness.go_to(1);
-        let signed = (0..4).filter(|index| *index != harness.own).map(|index| CommitSignature {
-            address: address(index),
-            signature: vote(index, VoteKind::Prevote, HEIGHT, 0, block.0).signature,
-        });
-        let mut signatures: Vec<_> = signed.collect();
-        signatures.sort_by_key(|signed| signed.address);
-        let polka = GossipMessage::Polka(Polka { height: HEIGHT, round: 0, block_hash: block.0, signatures });
+        let polka = GossipMessage::Polka(polka(block.0));
         if polka_first {
             harness.receive(&polka);
         }

@@ -35,3 +35,15 @@ fn stalled_height_periodically_reports_offline_validators() {
     harness.step_at(due_ms + STALL_REPEAT_MS, Event::Alarm);
     assert_eq!(stall_notices(&mut harness), [(1, offline(&[own]))], "the other validator should now be offline too");
 }
+
+#[test]
+fn validator_is_offline_as_soon_as_its_last_vote_reaches_the_age_limit() {
+    let mut harness = Harness::new();
+    let prevote = GossipMessage::Vote(vote(proposer_index(0), VoteKind::Prevote, HEIGHT, 0, B256::ZERO));
+    harness.receive_at(1_000 + STALL_MS - OFFLINE_MS, &prevote);
+    harness.step_at(1_000 + STALL_MS, Event::Alarm);
+    let is_alone = |action: &Action| {
+        matches!(action, Action::Notice(Notice::Stalled { waited_ms: STALL_MS, online_power: 1, .. }))
+    };
+    assert_eq!(harness.count(is_alone), 1);
+}
