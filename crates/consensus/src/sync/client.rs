@@ -316,3 +316,67 @@ impl SyncClient {
         best.get(chosen).map(|id| (*id).clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::certificate;
+    use alloy_primitives::B256;
+
+    fn peer(index: u8) -> PeerId {
+        PeerId::new(vec![index])
+    }
+
+    fn fetched(from: u8, height: u64, bytes: usize) -> FetchedBlock {
+        let certificate = certificate(&[], height, 0, B256::repeat_byte(1));
+        FetchedBlock { peer: peer(from), block: DecidedBlock { certificate, body: vec![0_u8; bytes].into() } }
+    }
+
+    #[test]
+    fn buffers_later_blocks_up_to_limit_and_current_block_always() {
+        let mut client = SyncClient::default();
+        for (at, bytes, is_kept) in
+            [(4, 1, false), (6, READY_BYTES_MAX - 1, true), (7, 1, true), (8, 1, false), (5, 1, true)]
+        {
+            client.buffer(fetched(0, at, bytes), 5);
+            assert_eq!(client.ready(at).is_some(), is_kept, "block {at}");
+        }
+    }
+
+    #[test]
+    fn counts_each_body_once_until_it_is_dropped() {
+        let mut client = SyncClient::default();
+        for (from, at, bytes) in [(0, 1, 1), (0, 2, 20), (1, 3, 300), (1, 2, 4_000)] {
+            client.buffer(fetched(from, at, bytes), 1);
+        }
+        assert_eq!(client.ready_bytes, 321);
+        client.on_height(2);
+        assert_eq!(client.ready_bytes, 320);
+        client.on_invalid_block(&peer(0), 2);
+        assert_eq!(client.ready_bytes, 300);
+    }
+
+    #[test]
+    fn requests_ahead_only_if_all_responses_will_fit() {
+        for pending in 0..REQUESTS_MAX {
+            for (excess, count) in [(0, 10), (1, 1)] {
+                let ready_bytes = READY_BYTES_MAX - (pending + 1) * SYNC_BATCH_BYTES + excess;
+                let mut client = SyncClient { ready_bytes, ..SyncClient::default() };
+                for index in 0..pending {
+                    client.send_request(
+                        peer(index as u8),
+                        SyncRequest::Blocks { from: 11 + index as u64, count: 1 },
+                        0,
+                    );
+                }
+                assert_eq!(client.gap(1, 10), Some((1, count)), "{pending} pending");
+            }
+        }
+    }
+
+    #[test]
+    fn requests_blocks_larger_than_a_batch_one_by_one() {
+        let client = SyncClient { body_bytes: SYNC_BATCH_BYTES + 1, ..SyncClient::default() };
+        assert_eq!(client.gap(1, 10), Some((1, 1)));
+    }
+}

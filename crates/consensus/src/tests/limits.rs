@@ -5,7 +5,7 @@ use crate::{
     parts::{Assemblies, BlockPart, PartOutcome, PartsHeader},
     sync::{SYNC_BATCH_BYTES, SyncClient, SyncRequest, SyncResponse, SyncServer},
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, keccak256};
 use bytes::Bytes;
 use pervade_chainspec::params;
 
@@ -60,6 +60,18 @@ fn rejects_parts_that_do_not_match_signed_root() {
 }
 
 #[test]
+fn rejects_parts_that_contradict_signed_length_despite_valid_proof() {
+    let only = parts(0, 1, 100).remove(0);
+    for body_bytes in [99, 100, 101] {
+        let part = BlockPart { head: PartsHeader { body_bytes, ..only.head }, ..only.clone() };
+        assert_eq!(part.matches_root(), body_bytes == 100);
+    }
+    // The root of a tree whose only leaf is empty.
+    let head = PartsHeader { root: keccak256([0_u8]), ..only.head };
+    assert!(!BlockPart { head, index: 1, path: Vec::new(), data: Bytes::new() }.matches_root());
+}
+
+#[test]
 fn limits_incomplete_bodies_and_evicts_distant_rounds() {
     let mut assemblies = Assemblies::default();
     let mut add = |round, salt| assemblies.add(parts(round, salt, 200_000).remove(0), 2);
@@ -69,6 +81,8 @@ fn limits_incomplete_bodies_and_evicts_distant_rounds() {
     for (round, salt) in [(1, 1), (1, 2), (2, 1), (2, 2)] {
         assert_eq!(add(round, salt), PartOutcome::Stored);
     }
+    assert_eq!(add(2, 1), PartOutcome::Duplicate, "a known body should need no new slot");
+    assert_eq!(add(4, 1), PartOutcome::NoCapacity, "an equally distant round should not evict round 0");
     // All six slots are in use. Round 3 is closer to the current round (2) than round 0 is.
     assert_eq!(add(3, 1), PartOutcome::Stored);
     assert_eq!(add(9, 1), PartOutcome::NoCapacity, "a more distant round should not evict a closer one");
@@ -233,4 +247,118 @@ fn prefers_paused_good_peer_over_failed_peer() {
     client.on_invalid_block(&peer(1), 1_000);
     assert!(client.drive(21, 1, &mut random).is_empty());
     assert_eq!(block_requests(&client.drive(22, 1, &mut random))[0].1, good);
+}
+
+/// Returns a client whose peers claim these heads. Its next head poll is at 2,000 ms.
+fn client_with(heads: &[u64]) -> SyncClient {
+    let mut client = SyncClient::default();
+    drive(&mut client, 0, 1);
+    for (index, head) in heads.iter().enumerate() {
+        client.on_head(peer(index as u8), *head);
+    }
+    client
+}
+
+fn drive(client: &mut SyncClient, now_ms: u64, height: u64) -> Vec<Action> {
+    client.drive(now_ms, height, &mut SplitMix64::new(1))
+}
+
+/// Drives the client and returns the first height and count of each block request.
+fn ranges(client: &mut SyncClient, now_ms: u64, height: u64) -> Vec<(u64, u64)> {
+    block_requests(&drive(client, now_ms, height)).into_iter().map(|(_, _, from, count)| (from, count)).collect()
+}
+
+#[test]
+fn tracks_at_most_256_peers() {
+    let (mut client, newcomer) = (client_with(&[1; 256]), PeerId::new(vec![1_u8, 0]));
+    client.on_head(newcomer.clone(), 9);
+    client.on_head(peer(255), 5);
+    assert_eq!(client.target(), 5);
+    client.on_disconnected(&peer(0));
+    client.on_head(newcomer, 9);
+    assert_eq!(client.target(), 9);
+}
+
+#[test]
+fn disconnection_cancels_only_that_peers_request() {
+    let mut client = client_with(&[100, 100]);
+    let requests = block_requests(&drive(&mut client, 0, 1));
+    client.on_disconnected(&requests[0].1);
+    for (id, peer, from, count) in requests {
+        client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), 1);
+    }
+    assert!(client.ready(1).is_none() && client.ready(65).is_some());
+    assert_eq!(ranges(&mut client, 22, 1), [(1, 64)]);
+}
+
+#[test]
+fn polls_at_once_when_a_peer_seems_ahead() {
+    let mut client = client_with(&[0]);
+    assert!(drive(&mut client, 1, 1).is_empty());
+    client.poll_soon(1);
+    let actions = drive(&mut client, 1, 1);
+    assert!(matches!(&actions[..], [Action::SendRequest { bytes, .. }] if *bytes == SyncRequest::Head.encoded()));
+}
+
+#[test]
+fn is_catching_up_only_while_later_blocks_are_requested_or_buffered() {
+    let mut client = client_with(&[2]);
+    assert!(!client.is_catching_up(1), "a claim alone should not count");
+    let (id, peer, ..) = block_requests(&drive(&mut client, 0, 1)).remove(0);
+    assert!(client.is_catching_up(1) && !client.is_catching_up(2));
+    client.on_response(id, peer, &SyncResponse::Blocks(blocks(1, 2)).encoded(), 1);
+    assert!(client.is_catching_up(1) && !client.is_catching_up(2));
+    assert_eq!(client.following(1), blocks(2, 1));
+}
+
+#[test]
+fn rejects_more_blocks_than_requested() {
+    let mut client = client_with(&[2]);
+    let (id, peer, from, count) = block_requests(&drive(&mut client, 0, 1)).remove(0);
+    let actions = client.on_response(id, peer.clone(), &SyncResponse::Blocks(blocks(from, count + 1)).encoded(), 1);
+    assert_eq!(actions, [Action::Report { peer, offense: Offense::InvalidResponse }]);
+    assert!(client.ready(1).is_none());
+}
+
+#[test]
+fn failed_request_lowers_head_until_peer_announces_again() {
+    let mut client = client_with(&[9]);
+    let (id, peer, ..) = block_requests(&drive(&mut client, 0, 5)).remove(0);
+    client.on_failed(id, 5);
+    assert_eq!(client.target(), 4);
+    assert!(drive(&mut client, 22, 5).is_empty());
+    assert_eq!(client.next_ms(5), 2_000, "only the head poll should remain");
+    client.on_head(peer, 9);
+    assert_eq!(ranges(&mut client, 22, 5), [(5, 5)]);
+}
+
+#[test]
+fn block_request_expires_after_eight_seconds() {
+    let mut client = client_with(&[9]);
+    assert_eq!(ranges(&mut client, 0, 1), [(1, 9)]);
+    assert!(drive(&mut client, 7_999, 1).is_empty());
+    assert_eq!(drive(&mut client, 8_000, 1), [Action::Report { peer: peer(0), offense: Offense::SlowResponse }]);
+}
+
+#[test]
+fn waits_300_ms_when_one_block_behind() {
+    let mut client = client_with(&[4]);
+    assert!(drive(&mut client, 100, 5).is_empty());
+    client.on_head(peer(0), 5);
+    for now_ms in [1_000, 1_299] {
+        assert!(drive(&mut client, now_ms, 5).is_empty());
+        assert_eq!(client.next_ms(5), 1_300);
+    }
+    assert_eq!(ranges(&mut client, 1_300, 5), [(5, 1)]);
+    assert_eq!(client.next_ms(5), 1_322, "the next deadline should be the end of the peer's pause");
+}
+
+#[test]
+fn asks_a_peer_only_for_blocks_that_it_claims() {
+    for (head, expected) in [(64, vec![]), (65, vec![(65, 1)]), (70, vec![(65, 6)])] {
+        let mut client = client_with(&[100]);
+        assert_eq!(ranges(&mut client, 0, 1), [(1, 64)]);
+        client.on_head(peer(1), head);
+        assert_eq!(ranges(&mut client, 0, 1), expected, "head {head}");
+    }
 }
