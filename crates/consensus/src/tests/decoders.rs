@@ -4,12 +4,14 @@ use crate::{
     CommitCertificate, CommitSignature, DecidedBlock, Equivocation, SignedProposal, Signer, VoteKind,
     gossip::{GossipMessage, Polka, RoundProof, RoundProofKind},
     notice::RoundStep,
-    parts::PartsHeader,
+    parts::{BlockPart, PartsHeader},
     sync::{SyncRequest, SyncResponse},
     wal::{BlockValidity, WalEntry},
 };
 use alloy_primitives::{B256, hex};
+use alloy_rlp::{Decodable, Encodable, Header};
 use bytes::Bytes;
+use pervade_chainspec::params::{BLOCK_BODY_BYTES_MAX, VALIDATORS_MAX};
 use proptest::prelude::*;
 
 const HASH: B256 = B256::repeat_byte(0x22);
@@ -116,6 +118,94 @@ fn sync_messages_round_trip() {
     let greedy = SyncRequest::Blocks { from: 7, count: u64::MAX };
     assert_eq!(SyncRequest::decode(&greedy.encoded()).unwrap(), SyncRequest::Blocks { from: 7, count: 64 });
     assert!(SyncRequest::decode(&SyncRequest::Blocks { from: 0, count: 1 }.encoded()).is_err());
+    assert!(SyncRequest::decode(&SyncRequest::Blocks { from: 1, count: 0 }.encoded()).is_err());
+}
+
+#[test]
+fn size_limits_are_inclusive() {
+    fn check<T, E: ToString>(limit: usize, prefix: &[u8], decode: fn(&[u8]) -> Result<T, E>) {
+        for length in [limit, limit + 1] {
+            let mut bytes = vec![0; length];
+            bytes[..prefix.len()].copy_from_slice(prefix);
+            let is_too_large =
+                decode(&bytes).is_err_and(|error| error.to_string().ends_with("exceeds the maximum size"));
+            assert_eq!(is_too_large, length > limit, "{length} bytes");
+        }
+    }
+    check(crate::CONSENSUS_MESSAGE_BYTES_MAX, &[1, 1], GossipMessage::decode);
+    check(crate::PART_MESSAGE_BYTES_MAX, &[1, 5], GossipMessage::decode);
+    check(crate::SYNC_REQUEST_BYTES_MAX, &[2], SyncRequest::decode);
+    check(crate::SYNC_RESPONSE_BYTES_MAX, &[2], SyncResponse::decode);
+    check(crate::CERTIFICATE_BYTES_MAX, &[], CommitCertificate::decode_exact);
+    check(crate::EVIDENCE_BYTES_MAX, &[], Equivocation::decode_exact);
+}
+
+fn signatures(count: usize) -> Vec<CommitSignature> {
+    vec![CommitSignature { address: address(0), signature: Default::default() }; count]
+}
+
+fn round_proof(count: usize) -> RoundProof {
+    let votes = vec![vote(0, VoteKind::Prevote, 5, 1, HASH); count];
+    RoundProof { kind: RoundProofKind::Skip, height: 5, round: 1, votes }
+}
+
+fn block_part(block_hash: B256, body_bytes: usize, siblings: usize) -> BlockPart {
+    let data = Bytes::from_static(b"x");
+    let head = PartsHeader { body_bytes: body_bytes as u32, ..PartsHeader::unsigned(5, 1, block_hash, &data) };
+    BlockPart { head, index: 0, path: vec![HASH; siblings], data }
+}
+
+fn decided_block(signers: usize, body_bytes: usize) -> DecidedBlock {
+    let certificate = CommitCertificate { height: 5, round: 1, block_hash: HASH, signatures: signatures(signers) };
+    DecidedBlock { certificate, body: vec![0_u8; body_bytes].into() }
+}
+
+#[test]
+fn limits_fields_of_gossip_messages() {
+    let polka = |block_hash, count| {
+        GossipMessage::Polka(Polka { height: 5, round: 1, block_hash, signatures: signatures(count) })
+    };
+    let proof = |count| GossipMessage::RoundProof(round_proof(count));
+    let part = |hash, body_bytes, siblings| GossipMessage::Part(block_part(hash, body_bytes, siblings));
+    for (rule, valid, invalid) in [
+        ("signatures", polka(HASH, VALIDATORS_MAX), polka(HASH, VALIDATORS_MAX + 1)),
+        ("nil polka", polka(HASH, 1), polka(B256::ZERO, 1)),
+        ("votes", proof(2 * VALIDATORS_MAX), proof(2 * VALIDATORS_MAX + 1)),
+        ("empty body", part(HASH, 1, 0), part(HASH, 0, 0)),
+        ("body size", part(HASH, BLOCK_BODY_BYTES_MAX, 0), part(HASH, BLOCK_BODY_BYTES_MAX + 1, 0)),
+        ("nil part", part(HASH, 1, 0), part(B256::ZERO, 1, 0)),
+        ("siblings", part(HASH, 1, 16), part(HASH, 1, 17)),
+    ] {
+        assert!(GossipMessage::decode(&valid.encoded(0)).is_ok(), "{rule}");
+        assert!(GossipMessage::decode(&invalid.encoded(0)).is_err(), "{rule}");
+    }
+}
+
+#[test]
+fn limits_signatures_and_body_of_synced_block() {
+    for excess in [0, 1] {
+        for block in [decided_block(VALIDATORS_MAX + excess, 1), decided_block(1, BLOCK_BODY_BYTES_MAX + excess)] {
+            assert_eq!(SyncResponse::decode(&SyncResponse::Blocks(vec![block]).encoded()).is_ok(), excess == 0);
+        }
+    }
+}
+
+#[test]
+fn rejects_extra_list_fields() {
+    fn check<T: Encodable + Decodable>(value: T) {
+        let encoded = alloy_rlp::encode(value);
+        let fields = Header::decode_bytes(&mut encoded.as_slice(), true).unwrap();
+        for extra in [0, 1] {
+            let mut bytes: Vec<u8> = Vec::new();
+            Header { list: true, payload_length: fields.len() + extra }.encode(&mut bytes);
+            bytes.extend_from_slice(fields);
+            bytes.resize(bytes.len() + extra, 1);
+            assert_eq!(T::decode(&mut bytes.as_slice()).is_ok(), extra == 0, "{}", std::any::type_name::<T>());
+        }
+    }
+    check(round_proof(1));
+    check(block_part(HASH, 1, 0));
+    check(decided_block(1, 1));
 }
 
 fn decode_all(bytes: &[u8]) {
