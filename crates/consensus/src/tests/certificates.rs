@@ -1,7 +1,14 @@
-//! Tests for commit certificates, evidence and light client verification.
-use super::{CHAIN, certificate, members, set, vote};
-use crate::{ChainIdentity, CommitCertificate, Equivocation, Secp256k1Verifier, VoteKind};
+//! Tests for commit certificates, polkas, round proofs, evidence and light client verification.
+use super::{CHAIN, address, certificate, members, set, signer, vote};
+use crate::{
+    ChainIdentity, CommitCertificate, CommitSignature, Equivocation, Secp256k1Verifier, SignedProposal, SignedVote,
+    Signer, VoteKind,
+    gossip::{Polka, RoundProof, RoundProofKind},
+    sign_state::BlockAtRound,
+    wal::{LockedBlock, RecoveredWal, WalEntry},
+};
 use alloy_primitives::{B256, hex};
+use bytes::Bytes;
 use pervade_light::{LightError, LightState, LightStep};
 
 const HASH: B256 = B256::repeat_byte(0x22);
@@ -42,6 +49,26 @@ fn rejects_tampered_certificate() {
         signed.signature = vote(index as u64, VoteKind::Prevote, 5, 1, HASH).signature;
     }
     assert!(check(&prevotes).is_err());
+}
+
+#[test]
+fn nil_precommits_certify_nothing() {
+    assert!(matches!(check(&certificate(&[0, 1, 2, 3], 5, 1, B256::ZERO)), Err(LightError::CertificatePower { .. })));
+}
+
+#[test]
+fn certificate_proves_only_its_own_height_and_block() {
+    let (good, set) = (certificate(&[0], 5, 1, HASH), set(&[1]));
+    let verify = |height, hash| good.verify_block(height, hash, &CHAIN, &set, &Secp256k1Verifier::default());
+    verify(5, HASH).unwrap();
+    for (height, hash) in [(6, HASH), (5, B256::repeat_byte(3))] {
+        assert_eq!(verify(height, hash), Err(LightError::CertificateMismatch { height: 5, block_hash: HASH }));
+    }
+}
+
+#[test]
+fn certificate_names_missing_validators() {
+    assert_eq!(certificate(&[0, 1, 3], 5, 1, HASH).missing(&set(&[1, 1, 1, 1])), [address(2)]);
 }
 
 #[test]
@@ -95,9 +122,28 @@ fn evidence_requires_conflicting_signed_messages() {
         Equivocation::from_votes(a, vote(2, VoteKind::Prevote, 5, 0, B256::ZERO)),
         Equivocation::from_votes(a, vote(1, VoteKind::Precommit, 5, 0, B256::ZERO)),
         Equivocation::from_votes(a, vote(1, VoteKind::Prevote, 5, 1, B256::ZERO)),
-        Equivocation::from_votes(a, crate::SignedVote { block_hash: B256::repeat_byte(9), ..a }),
+        Equivocation::from_votes(a, SignedVote { block_hash: B256::repeat_byte(9), ..a }),
     ] {
         assert!(invalid.verify(&CHAIN, &set, &verifier).is_err(), "{invalid:?}");
+    }
+}
+
+#[test]
+fn evidence_requires_both_signatures() {
+    let (set, verifier, other) = (set(&[1, 1]), Secp256k1Verifier::default(), B256::repeat_byte(3));
+    // Each message names validator 1, whichever key signs it.
+    let prevote = |key, hash| SignedVote { validator: address(1), ..vote(key, VoteKind::Prevote, 5, 0, hash) };
+    let proposal = |key, block_hash| {
+        let signature = signer(key).sign(super::digest(&CHAIN.proposal_bytes(5, 0, None, block_hash)));
+        SignedProposal { height: 5, round: 0, polka_round: None, block_hash, proposer: address(1), signature }
+    };
+    for (a, b, is_valid) in [(1, 1, true), (0, 1, false), (1, 0, false)] {
+        for evidence in [
+            Equivocation::from_votes(prevote(a, HASH), prevote(b, other)),
+            Equivocation::from_proposals(proposal(a, HASH), proposal(b, other)),
+        ] {
+            assert_eq!(evidence.verify(&CHAIN, &set, &verifier).is_ok(), is_valid, "{evidence:?}");
+        }
     }
 }
 
@@ -136,4 +182,62 @@ fn light_client_follows_only_valid_set_changes() {
     assert!(genesis.clone().advance(&other, &CHAIN, &verifier).is_err());
     let mismatched = LightStep { block_hash: B256::repeat_byte(3), ..change };
     assert!(genesis.clone().advance(&mismatched, &CHAIN, &verifier).is_err());
+}
+
+#[test]
+fn round_proof_requires_enough_distinct_valid_votes() {
+    use RoundProofKind::{Precommits, Skip};
+    let (set, verifier) = (set(&[1, 1, 1, 1]), Secp256k1Verifier::default());
+    let [a, b, c] = [0, 1, 2].map(|index| vote(index, VoteKind::Precommit, 5, 1, HASH));
+    let prevote = vote(2, VoteKind::Prevote, 5, 1, HASH);
+    let forged = SignedVote { signature: a.signature, ..c };
+    for (kind, votes, is_valid) in [
+        (Skip, vec![a, prevote], true),
+        (Skip, vec![a], false),
+        (Skip, vec![a, c, prevote], false),
+        (Skip, vec![a, forged], false),
+        (Precommits, vec![a, b, c], true),
+        (Precommits, vec![a, b], false),
+        (Precommits, vec![a, b, prevote], false),
+        (Precommits, vec![a, b, forged], false),
+    ] {
+        let proof = RoundProof { kind, height: 5, round: 1, votes };
+        assert_eq!(proof.is_authentic(&CHAIN, &set, &verifier), is_valid, "{proof:?}");
+    }
+}
+
+fn polka(signers: &[u64], height: u64) -> Polka {
+    let votes = signers.iter().map(|index| vote(*index, VoteKind::Prevote, height, 1, HASH));
+    let signatures = votes.map(|vote| CommitSignature { address: vote.validator, signature: vote.signature }).collect();
+    Polka { height, round: 1, block_hash: HASH, signatures }
+}
+
+#[test]
+fn lock_requires_distinct_prevotes_of_a_quorum_at_its_height() {
+    let set = set(&[1, 1, 1, 1]);
+    for (polka, is_valid) in [
+        (polka(&[0, 1, 2], 5), true),
+        (polka(&[0, 1], 5), false),
+        (polka(&[0, 1, 2, 2], 5), false),
+        (polka(&[0, 1, 2], 6), false),
+        (Polka { round: 2, ..polka(&[0, 1, 2], 5) }, false),
+    ] {
+        let lock = LockedBlock::verify(alloy_rlp::encode(&polka).into(), Bytes::new(), 5, &CHAIN, &set);
+        assert_eq!(lock.is_some(), is_valid, "{polka:?}");
+    }
+}
+
+#[test]
+fn finds_lock_in_wal_despite_votes_of_other_heights() {
+    let body = Bytes::from_static(b"a block");
+    let entries = [
+        WalEntry::Body { block_hash: HASH, body: body.clone() },
+        WalEntry::Polka(polka(&[0, 1, 2], 5)),
+        WalEntry::Polka(polka(&[0, 1, 2], 6)),
+        WalEntry::Vote(vote(3, VoteKind::Prevote, 6, 1, HASH)),
+    ];
+    let records = entries.iter().map(WalEntry::encoded).collect();
+    let wal = RecoveredWal { height: 5, records, ..RecoveredWal::default() };
+    let lock = wal.locked_block(&CHAIN, &set(&[1, 1, 1, 1])).unwrap();
+    assert_eq!((lock.vote, lock.body), (BlockAtRound { round: 1, block_hash: HASH }, body));
 }

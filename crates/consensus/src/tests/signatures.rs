@@ -2,9 +2,13 @@
 use super::{CHAIN, address, signer};
 use crate::{
     Secp256k1Verifier, Signer, Verifier, VoteKind,
-    signing::{Signature, digest},
+    signing::{PublicKey, Signature, digest},
 };
 use alloy_primitives::{B256, U256, hex};
+use secp256k1::{
+    Message, Secp256k1,
+    ecdsa::{RecoverableSignature, RecoveryId},
+};
 
 #[test]
 fn signed_messages_match_specification() {
@@ -55,5 +59,21 @@ fn rejects_malleable_signatures() {
         let mut other = good.0;
         other[64] = v;
         assert!(!verifier.verify(digest, &Signature::from(other), &key), "v = {v}");
+    }
+}
+
+#[test]
+fn largest_valid_s_is_half_the_order() {
+    let digest = digest(b"anything");
+    for excess in [0_u8, 1] {
+        let mut bytes = signer(1).sign(digest).0;
+        bytes[32..64].copy_from_slice(&hex!("7fffffffffffffffffffffffffffffff5d576e7357a4501ddfe92f46681b20a0"));
+        bytes[63] += excess;
+        bytes[64] = 27;
+        // Any `s` makes a signature of some key.
+        let parsed = RecoverableSignature::from_compact(&bytes[..64], RecoveryId::Zero).unwrap();
+        let point = Secp256k1::verification_only().recover_ecdsa(Message::from_digest(digest.0), &parsed).unwrap();
+        let key = PublicKey::from(point.serialize());
+        assert_eq!(Secp256k1Verifier::default().verify(digest, &Signature::from(bytes), &key), excess == 0);
     }
 }
