@@ -1,11 +1,15 @@
 //! Tests for the sign state file and the signing guard.
 use super::{CHAIN, signer, statement_at};
 use crate::{
-    ConsensusError, FileStore, MemoryStore, SignState, SignedStep, Signer, SigningGuard, SplitMix64,
+    ConsensusError, FileStore, MemoryStore, PublicKey, RoundStep, SignState, Signature, SignedStep, Signer,
+    SigningGuard, SplitMix64, Statement, ValidatorSigner,
     sign_state::{BlockAtRound, SIGN_STATE_FILE, SLOT_BYTES, SLOT_SPACING, SignStateFile},
+    wal::{WalBuffer, WalEntry},
 };
 use alloy_primitives::{B256, hex, keccak256};
+use bytes::Bytes;
 use proptest::prelude::*;
+use std::sync::{Arc, Mutex};
 
 fn state(height: u64) -> SignState {
     SignState {
@@ -159,6 +163,72 @@ fn rejects_signing_at_or_below_watermark() {
     let error = guard.sign(&statement_at(10, 0, SignedStep::Prevote, block), &CHAIN).unwrap_err();
     assert!(matches!(error, ConsensusError::BelowWatermark { height: 10, through: 10 }));
     guard.sign(&statement_at(11, 0, SignedStep::Prevote, block), &CHAIN).unwrap();
+}
+
+/// A signer with its own sign state. It collects the WAL records that it is asked to save.
+#[derive(Clone, Default)]
+struct RemoteKey(Arc<Mutex<Vec<Bytes>>>);
+
+impl ValidatorSigner for RemoteKey {
+    fn public_key(&self) -> PublicKey {
+        signer(1).public_key()
+    }
+
+    fn sign(&mut self, _: &Statement, digest: B256, _: B256) -> Result<Signature, ConsensusError> {
+        Ok(signer(1).sign(digest))
+    }
+
+    fn owns_sign_state(&self) -> bool {
+        true
+    }
+
+    fn save(&mut self, _: u64, records: &[Bytes]) -> Result<(), ConsensusError> {
+        self.0.lock().unwrap().extend_from_slice(records);
+        Ok(())
+    }
+}
+
+#[test]
+fn learns_only_later_signatures_and_keeps_lock_within_height() {
+    let (step, block_hash, digest) = (SignedStep::Precommit, B256::repeat_byte(1), B256::repeat_byte(2));
+    let learned = SignState { block_hash, digest, signature: Signature::ZERO, ..state(5) };
+    for (height, round, expected) in [
+        (5, 2, state(5)),
+        (5, 3, state(5)),
+        (5, 4, SignState { round: 4, ..learned }),
+        (6, 3, SignState { height: 6, locked: None, wal_records: 0, ..learned }),
+    ] {
+        let mut guard = guard(state(5));
+        guard.learn(height, round, step, block_hash, digest, Signature::ZERO);
+        assert_eq!(*guard.state(), expected);
+    }
+}
+
+#[test]
+fn learns_lock_from_remote_signers_precommit_for_a_block() {
+    let block_hash = B256::repeat_byte(1);
+    for (step, hash, locked) in [
+        (SignedStep::Precommit, block_hash, Some(BlockAtRound { round: 4, block_hash })),
+        (SignedStep::Precommit, B256::ZERO, state(5).locked),
+        (SignedStep::Prevote, block_hash, state(5).locked),
+    ] {
+        let mut guard = SigningGuard::with_signer(Box::new(RemoteKey::default()), state(5));
+        guard.learn(5, 4, step, hash, B256::repeat_byte(2), Signature::ZERO);
+        assert_eq!(guard.state().locked, locked, "{step:?} for {hash}");
+    }
+}
+
+#[test]
+fn saves_buffered_records_early_only_for_remote_signer() {
+    let (remote, entry) = (RemoteKey::default(), WalEntry::Timeout { step: RoundStep::Propose, round: 0 });
+    let (mut count, mut unsaved) = (9, Vec::new());
+    let mut buffer = WalBuffer { height: 5, may_sign: true, replayed: None, count: &mut count, unsaved: &mut unsaved };
+    buffer.record(&entry);
+    buffer.save_for(&mut guard(state(5))).unwrap();
+    assert_eq!(buffer.unsaved.len(), 1);
+    buffer.save_for(&mut SigningGuard::with_signer(Box::new(remote.clone()), state(5))).unwrap();
+    assert_eq!(*remote.0.lock().unwrap(), [entry.encoded()]);
+    assert_eq!((count, unsaved.len()), (10, 0));
 }
 
 fn requests() -> impl Strategy<Value = Vec<(u64, u32, u8, u8)>> {

@@ -1,11 +1,13 @@
 //! Tests for the WAL file.
+use super::CHAIN;
 use crate::{
-    FileStore, MemoryStore, SplitMix64,
-    wal::{WAL_FILE, WalFile},
+    ConsensusFiles, FileStore, MemoryStore, MissingSignState, SplitMix64,
+    wal::{WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile},
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
 use proptest::prelude::*;
+use std::sync::{Arc, Mutex};
 
 fn payloads(count: usize) -> Vec<Bytes> {
     (0..count).map(|index| Bytes::from(vec![index as u8; 40 * index + 1])).collect()
@@ -47,6 +49,42 @@ fn appends_after_torn_tail() {
     wal.append(&mut store, 1, &[Bytes::from_static(b"next")]).unwrap();
     let (_, recovered) = WalFile::open(&mut store).unwrap();
     assert_eq!((recovered.records.len(), recovered.torn_bytes), (4, 0));
+}
+
+#[test]
+fn recovers_records_up_to_size_limit() {
+    for (bytes, records) in [(WAL_RECORD_BYTES_MAX, 1), (WAL_RECORD_BYTES_MAX + 1, 0)] {
+        let mut store = MemoryStore::new();
+        let (mut wal, _) = WalFile::open(&mut store).unwrap();
+        wal.append(&mut store, 1, &[Bytes::from(vec![0_u8; bytes])]).unwrap();
+        assert_eq!(WalFile::open(&mut store).unwrap().1.records.len(), records);
+    }
+}
+
+#[test]
+fn recovery_stops_at_wrong_sequence_number() {
+    for (number, records) in [("00000000", 1), ("00000001", 0)] {
+        let mut bytes =
+            hex::decode(hex::encode(b"PVCLOG01") + "00000001" + "0000000000000007" + number + "64").unwrap();
+        let checksum = alloy_primitives::keccak256(&bytes);
+        bytes.extend_from_slice(&checksum.0[..16]);
+        let mut store = MemoryStore::new();
+        store.write(WAL_FILE, 0, &bytes).unwrap();
+        assert_eq!(WalFile::open(&mut store).unwrap().1.records.len(), records);
+    }
+}
+
+#[test]
+fn records_saved_for_remote_signer_survive_power_loss() {
+    for seed in 0..8 {
+        let store = Arc::new(Mutex::new(MemoryStore::new()));
+        let (mut files, _) =
+            ConsensusFiles::open(Box::new(store.clone()), &CHAIN, None, MissingSignState::Fail).unwrap();
+        files.save(7, &payloads(3)).unwrap();
+        store.lock().unwrap().lose_power(&mut SplitMix64::new(seed));
+        let recovered = files.read_wal().unwrap();
+        assert_eq!((recovered.height, recovered.records), (7, payloads(3)), "seed {seed}");
+    }
 }
 
 proptest! {

@@ -2,8 +2,8 @@
 use crate::{cluster::key, node::CHAIN};
 use alloy_primitives::B256;
 use pervade_consensus::{
-    ConsensusError, MemoryStore, MissingSignState, ProtectedSigner, PublicKey, Secp256k1Signer, Signature, SignedStep,
-    Signer, SplitMix64, Statement, ValidatorSigner, VoteKind, sign_state::CACHED_SIGNATURES_MAX,
+    ConsensusError, ConsensusFiles, MemoryStore, MissingSignState, ProtectedSigner, PublicKey, Secp256k1Signer,
+    Signature, SignedStep, Signer, SplitMix64, Statement, ValidatorSigner, VoteKind, sign_state::CACHED_SIGNATURES_MAX,
 };
 use proptest::prelude::*;
 use std::{
@@ -72,6 +72,22 @@ fn restarted_signer_rejects_conflict_and_repeats_signature() {
     );
     assert_eq!(node.request(&mut signer, &vote).unwrap(), signature);
     node.request(&mut signer, &statement_at(5, 0, SignedStep::Precommit, A)).unwrap();
+}
+
+#[test]
+fn restarted_signer_repeats_signature_that_client_never_received() {
+    let (store, vote) = (Store::default(), statement_at(5, 0, SignedStep::Prevote, A).message(&CHAIN));
+    let signature = open(&store, CREATE).unwrap().sign(&vote, B256::ZERO).unwrap();
+    assert_eq!(open(&store, MissingSignState::Fail).unwrap().sign(&vote, B256::ZERO).unwrap(), signature);
+}
+
+#[test]
+fn sign_state_moved_to_a_node_requires_wal() {
+    let (store, vote) = (Store::default(), statement_at(5, 0, SignedStep::Prevote, A).message(&CHAIN));
+    open(&store, CREATE).unwrap().sign(&vote, B256::ZERO).unwrap();
+    let key = signer(1).public_key();
+    let (_, recovered) = ConsensusFiles::open(Box::new(store), &CHAIN, Some(&key), MissingSignState::Fail).unwrap();
+    assert!(recovered.wal.is_corrupt);
 }
 
 #[test]
