@@ -45,6 +45,19 @@ fn propose_timeout_doubles_until_it_fits_measured_execution() {
 }
 
 #[test]
+fn allowance_for_slow_blocks_is_capped_and_fades_by_a_quarter_per_height() {
+    for (execution_ms, expected) in
+        [(800, [2_400, 1_800, 1_350, 1_012, 1_000]), (9_000, [3_000, 2_250, 1_687, 1_265, 1_000])]
+    {
+        let mut timeouts = after(2, execution_ms);
+        for propose_ms in expected {
+            timeouts = timeouts.for_next_height();
+            assert_eq!(timeouts.step_ms(RoundStep::Propose, false), propose_ms);
+        }
+    }
+}
+
+#[test]
 fn offline_proposer_shortens_only_propose_timeout() {
     assert_eq!(after(0, 0).step_ms(RoundStep::Propose, true), PROPOSE_OFFLINE_MS);
     for timeouts in (0..10).map(|rounds| after(rounds, 0)) {
