@@ -24,3 +24,16 @@ impl SplitMix64 {
         self.next_u64().checked_rem(bound).unwrap_or(0)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn matches_reference_implementation() {
+        let mut random = SplitMix64::new(1_234_567);
+        for expected in [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423] {
+            assert_eq!(random.next_u64(), expected);
+        }
+    }
+}
