@@ -64,6 +64,13 @@ fn largest_set_and_power_do_not_overflow() {
 }
 
 #[test]
+fn finds_late_slot_without_counting_through_the_cycle() {
+    // Nearly equal powers alternate, starting with the greater one.
+    let set = set(&[1 << 59, (1 << 59) - 1]);
+    assert_eq!([0, 1, 2].map(|round| set.proposer(1 << 59, round).power), [1 << 59, (1 << 59) - 1, 1 << 59]);
+}
+
+#[test]
 fn rejects_invalid_sets() {
     assert!(matches!(ValidatorSet::new(&[]), Err(LightError::ValidatorSet { .. })));
     assert!(ValidatorSet::new(&members(&[1, 0])).is_err());
@@ -83,6 +90,7 @@ fn rejects_invalid_sets() {
 fn thresholds_are_strict() {
     let three = set(&[1, 1, 1]);
     assert!(!three.is_quorum(2) && three.is_quorum(3));
+    assert!(!three.has_honest(1) && three.has_honest(2));
     let four = set(&[1, 1, 1, 1]);
     assert!(!four.is_quorum(2) && four.is_quorum(3));
     assert!(!four.has_honest(1) && four.has_honest(2));
