@@ -95,4 +95,11 @@ mod tests {
             assert!(deposits(Address::repeat_byte(7), &[deposit_log(Some(byte))]).is_err(), "byte {byte}");
         }
     }
+
+    #[test]
+    fn ignores_other_events_of_the_deposit_contract() {
+        let mut receipt = deposit_log(None);
+        receipt.logs[0].data.topics_mut()[0] = B256::ZERO;
+        assert!(deposits(Address::repeat_byte(7), &[receipt]).unwrap().is_empty());
+    }
 }

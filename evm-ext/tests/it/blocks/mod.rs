@@ -1,6 +1,8 @@
 //! Tests of blocks and calls on real storage. They check that validators accept proposed blocks and that calls behave
 //! as in geth.
+mod admission;
 mod calls;
+mod executor;
 mod hostile;
 mod network;
 mod proposals;
