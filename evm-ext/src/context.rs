@@ -93,3 +93,15 @@ impl Control {
         if self.expired { Err("deadline".into()) } else { Ok(()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deadline_is_noticed_at_the_next_clock_check() {
+        let mut control = Control::until(Instant::now());
+        assert_eq!((1..=TICKS_PER_CLOCK_CHECK).find(|_| control.tick().is_err()), Some(TICKS_PER_CLOCK_CHECK));
+        assert!(control.expired() && control.tick().is_err());
+    }
+}

@@ -227,3 +227,78 @@ fn header_template(
         ..Header::default()
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_consensus::{SignableTransaction, TxEip1559, TxLegacy};
+    use alloy_primitives::Signature;
+    use pervade_storage::{Storage, StorageOptions};
+
+    fn transfer(nonce: u64, gas_limit: u64) -> Transaction {
+        let unsigned = TxLegacy { nonce, gas_limit, to: Address::ZERO.into(), ..TxLegacy::default() };
+        unsigned.into_signed(Signature::test_signature()).into()
+    }
+
+    /// Offers the next transfer of one sender until a hundred have been skipped.
+    struct Transfers {
+        gas_limit: u64,
+        included_gas: Vec<u64>,
+        skipped: usize,
+    }
+
+    impl TransactionSource for Transfers {
+        fn next(&mut self) -> Option<ProposalTransaction> {
+            let transaction = Arc::new(transfer(self.included_gas.len() as u64, self.gas_limit));
+            let candidate = ProposalTransaction { transaction, hash: B256::ZERO, sender: Address::repeat_byte(0xaa) };
+            (self.skipped < 100).then_some(candidate)
+        }
+        fn skip_sender(&mut self) {
+            self.skipped += 1;
+        }
+        fn on_included(&mut self, gas: u64) {
+            self.included_gas.push(gas);
+        }
+    }
+
+    /// Returns a header that is so large that it leaves only `room` bytes for user transactions.
+    fn padded_header(gas_limit: u64, room: usize) -> Header {
+        let header =
+            |bytes: usize| Header { number: 1, gas_limit, extra_data: vec![0; bytes].into(), ..Header::default() };
+        let length = BLOCK_RLP_BYTES_MAX - RESERVED_BYTES - room;
+        let overhead = header(length).length() - length;
+        header(length - overhead)
+    }
+
+    #[test]
+    fn selection_ends_at_the_limits_of_gas_size_and_time() {
+        let json = br#"{"config": {"chainId": 1}, "gasLimit": "0x5f5e100", "difficulty": "0x1", "alloc": {}}"#;
+        let (spec, directory) = (ChainSpec::from_json("test.json", json).unwrap(), tempfile::tempdir().unwrap());
+        let options = StorageOptions { open_files_max: 64, ..StorageOptions::default() };
+        let storage = Storage::open(directory.path(), &spec, options).unwrap();
+        let (view, size) = (storage.latest_view(), transfer(0, 21_000).length());
+        for (block_gas, gas_limit, room, time_max, included, skipped) in [
+            (42_000, 21_000, 9 * size, Duration::MAX, 2, 0),
+            (41_999, 21_000, 9 * size, Duration::MAX, 1, 0),
+            (42_000, 21_001, 9 * size, Duration::MAX, 1, OVERSIZED_CANDIDATES_MAX),
+            (99_000, 21_000, 2 * size, Duration::MAX, 2, OVERSIZED_CANDIDATES_MAX),
+            (99_000, 21_000, 2 * size - 1, Duration::MAX, 1, OVERSIZED_CANDIDATES_MAX),
+            (99_000, 21_000, 9 * size, Duration::ZERO, 0, 0),
+        ] {
+            let header = padded_header(block_gas, room);
+            let mut executor = BlockExecutor::new(&spec, &header, false, BlockState::new(&view)).unwrap();
+            let mut source = Transfers { gas_limit, included_gas: Vec::new(), skipped: 0 };
+            let selected = select_transactions(&mut executor, &header, time_max, &mut source).unwrap();
+            assert_eq!((selected.transactions.len(), source.skipped), (included, skipped), "{block_gas} {room}");
+            assert_eq!(source.included_gas, vec![21_000u64; included]);
+        }
+    }
+
+    #[test]
+    fn size_of_a_transaction_is_that_of_its_encoding_in_a_block() {
+        let typed: Transaction = TxEip1559::default().into_signed(Signature::test_signature()).into();
+        for transaction in [transfer(0, 21_000), typed] {
+            assert_eq!(rlp_length(&transaction), alloy_rlp::encode(&transaction).len());
+        }
+    }
+}
