@@ -131,4 +131,11 @@ mod tests {
         assert_eq!(SystemWork::decode(Some(THINGS_ADDRESS), &word), None);
         assert_eq!(SystemWork::decode(Some(Address::ZERO), &word), None);
     }
+
+    #[test]
+    fn each_system_transaction_must_equal_the_computed_one() {
+        let with_gas = |limits: [u64; 2]| limits.map(|gas| SystemWork::Proposal(U256::ONE).sign(77, 3, gas).unwrap());
+        let is_valid = |limits| check_system_transactions(&with_gas(limits), &with_gas([1, 2])).is_ok();
+        assert_eq!([[1, 2], [1, 3], [2, 1]].map(is_valid), [true, false, false]);
+    }
 }

@@ -4,15 +4,16 @@ use alloy_consensus::{
     SignableTransaction, Transaction as _, TxEip1559, TxEip7702, proofs::calculate_transaction_root,
 };
 use alloy_eips::eip7702::Authorization;
-use alloy_primitives::{Address, Bytes, TxKind, U256, hex};
+use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use alloy_sol_types::{SolCall, SolEvent};
+use alloy_sol_types::{SolCall, SolEvent, SolValue};
 use pervade_chainspec::{
-    Activation,
-    params::{SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
+    Activation, ValidatorConfig,
+    params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
 };
 use pervade_contracts::{
+    IGovernance::{self, Action},
     IThings::{self, Trigger, TriggerKind},
     Rules,
 };
@@ -199,6 +200,65 @@ fn transaction_larger_than_unreserved_gas_waits_for_open_block() {
         assert_eq!(senders(number), [SYSTEM_ACCOUNT], "{number}");
     }
     assert_eq!(senders(Rules::LATEST.limits.open_block_interval), [alice().address(), SYSTEM_ACCOUNT]);
+}
+
+/// Creates a network with the least system gas, on which a change to a set of 32 validators waits for the next block.
+/// A trigger first fires five seconds after genesis.
+fn with_deferred_proposal() -> Network {
+    let validator = |byte| {
+        let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(byte)).unwrap();
+        let public_key = key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
+        ValidatorConfig { account: key.address(), public_key, power: 1 }
+    };
+    let network = Network::with(|params| {
+        (params.precompiles.things, params.precompiles.governance) = (Activation::Block(0), Activation::Block(0));
+        params.system_gas_share_percent = 5;
+        (params.validators[0].account, params.validators[0].power) = (alice().address(), 300);
+        params.validators.extend((1..32).map(validator));
+    });
+    // Alice decides alone. Together, two of these changes exceed a third of the power.
+    let raise = |nonce, validator: ValidatorConfig| {
+        let arguments = (validator.account, validator.public_key, 70u64).abi_encode_params().into();
+        let call = IGovernance::proposeCall { action: Action::SetValidator, arguments, expiry: 5_000 };
+        transaction(&alice(), nonce, GOVERNANCE_ADDRESS.into(), U256::ZERO, 10_000_000, call.abi_encode())
+    };
+    let executed = network.produce([
+        raise(0, validator(1)),
+        raise(1, validator(2)),
+        create(0, &contract("00")),
+        create_trigger(1, bob().address().create(0), trigger(1_005)),
+    ]);
+    assert!(executed.receipts.iter().all(|receipt| receipt.success()));
+    network
+}
+
+#[test]
+fn deferred_proposal_runs_only_if_the_block_has_its_gas_left() {
+    let (network, needed) = (with_deferred_proposal(), Rules::LATEST.limits.system_gas_min);
+    let burn = |nonce, gas| transaction(&alice(), nonce, TxKind::Create, U256::ZERO, gas, vec![0xfe]);
+    let runs = |left: u64| {
+        let (proposal, _) = network.propose([burn(2, 15_000_000), burn(3, 15_000_000 - left)]);
+        proposal.executed.block.senders.contains(&SYSTEM_ACCOUNT)
+    };
+    assert_eq!([needed - 1, needed].map(runs), [false, true]);
+}
+
+#[test]
+fn deferred_proposal_takes_its_gas_from_scheduled_calls() {
+    let network = with_deferred_proposal();
+    for (seconds, precompile) in [(5, GOVERNANCE_ADDRESS), (0, THINGS_ADDRESS)] {
+        let executed = network.propose_after(seconds, []).0.executed;
+        let called: Vec<_> = executed.block.block.body.transactions.iter().map(|system| system.to()).collect();
+        assert_eq!(called, [Some(precompile)]);
+        commit(&network, &executed);
+    }
+}
+
+#[test]
+fn deferred_proposal_may_use_more_gas_than_the_bookkeeping_of_a_call() {
+    let executed = with_deferred_proposal().produce([]);
+    assert!(executed.receipts[0].success());
+    assert!(executed.receipts[0].cumulative_gas_used > 2 * Rules::LATEST.limits.callback_overhead_gas);
 }
 
 #[test]

@@ -82,6 +82,16 @@ fn evaluation_gas_counts_against_the_space_left_in_a_block() {
 }
 
 #[test]
+fn last_evaluation_does_not_raise_the_gas_used_above_the_limit() {
+    let network = network_with(Trigger::new(TriggerKind::Published, [1; 4], 100_000, 100 * GWEI));
+    let burn = |nonce| transaction(&bob(), nonce, TxKind::Create, U256::ZERO, 12_500_000, vec![0xfe]);
+    let executed = network.propose([burn(2), burn(3), publish(256)]).0.executed;
+    let (header, receipt) = (executed.block.header(), &executed.receipts[2]);
+    assert!(receipt.cumulative_gas_used + evaluation_gas(&receipt.logs) > header.gas_limit);
+    assert_eq!(header.gas_used, header.gas_limit);
+}
+
+#[test]
 fn timer_check_pays_the_beneficiary_without_a_system_transaction() {
     let silence = Trigger { duration: 10, ..Trigger::new(TriggerKind::Silence, [1; 4], 100_000, 100 * GWEI) };
     let network = network_with(silence);
