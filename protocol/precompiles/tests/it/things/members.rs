@@ -139,6 +139,35 @@ fn delegated_account_without_a_member_cannot_create_contracts_in_the_name_of_its
 }
 
 #[test]
+fn hostile_contract_cannot_create_contracts_in_the_name_of_a_constructor_that_calls_it() {
+    let mut harness = network(PermissionRule::On, BaseFeeRule::Zero);
+    let hostile = deploy(&mut harness, ACME, 0, &FACTORY_CODE).unwrap();
+    let own = harness.deploy(VALIDATOR, &hex::encode(caller_of(hostile)), &[]).unwrap();
+    assert_eq!([own, hostile.create(1)].map(|contract| member_of(&mut harness, contract)), [(1, true), (2, true)]);
+}
+
+#[test]
+fn contract_that_is_destroyed_in_its_transaction_gets_no_creator() {
+    let mut harness = network(PermissionRule::On, BaseFeeRule::Zero);
+    for (constructor, member) in [("3300", (2, true)), ("33ff", (0, false))] {
+        let contract = harness.deploy(ACME, constructor, &[]).unwrap();
+        assert_eq!(member_of(&mut harness, contract), member);
+    }
+}
+
+#[test]
+fn permission_to_deploy_is_checked_once_the_gas_covers_a_creation() {
+    let mut harness = network(PermissionRule::On, BaseFeeRule::Zero);
+    let [short, exact] = [31_999, 32_000].map(|gas: u64| {
+        // The factory runs PUSH0 three times before CREATE.
+        harness.gas_limit = 21_000 + 3 * 2 + gas;
+        harness.transact(OTHER, FACTORY, U256::ZERO, Default::default()).unwrap_err()
+    });
+    assert_eq!(short, Failure::Halt);
+    assert!(exact.is(&IPrecompile::NotAuthorized { caller: OTHER }));
+}
+
+#[test]
 fn colliding_creation_does_not_take_over_a_new_contract() {
     let mut harness = network(PermissionRule::On, BaseFeeRule::Zero);
     let deployer = caller_of(CREATE2_DEPLOYER_ADDRESS);
