@@ -3,6 +3,8 @@ mod difficulty;
 mod governed;
 mod ommers;
 mod rules;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use governed::{GovernedFields, check_governed, governed};
 
