@@ -173,8 +173,63 @@ fn write_refund(prices: &GasPrices, slot: &SStoreResult) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{state::BlockState, test_utils::MemoryState};
     use pervade_contracts::Rules;
     use revm::{context_interface::cfg::GasParams, primitives::hardfork::SpecId};
+
+    const ACCOUNT: Address = Address::repeat_byte(0x71);
+
+    /// Returns a context of version 1 in which slot 0 of [`ACCOUNT`] is set.
+    fn context() -> PervadeContext<MemoryState> {
+        let state = MemoryState::default().with(ACCOUNT, 1, 0, &[]).with_slot(ACCOUNT, 0, 1);
+        PervadeContext::new(BlockState::new(state), SpecId::OSAKA)
+    }
+
+    #[test]
+    fn charges_accounts_by_warmth_and_logs_and_content_by_size() {
+        let (mut context, prices) = (context(), &Rules::V1.gas);
+        let mut host = JournalHost::new(&mut context, 100_000, true);
+        let mut spent = 0;
+        let mut assert_charged =
+            |total: u64, price: u64| assert_eq!(total - std::mem::replace(&mut spent, total), price);
+        for price in [prices.cold_account, prices.warm_access] {
+            assert_eq!(host.balance(ACCOUNT).unwrap(), U256::ZERO);
+            assert_charged(host.gas_spent(), price);
+        }
+        let data = Bytes::from_static(&[1; 65]);
+        host.log(ACCOUNT, vec![B256::ZERO; 3], data.clone()).unwrap();
+        assert_charged(host.gas_spent(), prices.log + 3 * prices.log_topic + 65 * prices.log_byte);
+        let hash = host.keep_content(data.clone()).unwrap();
+        assert_charged(host.gas_spent(), prices.keccak + 3 * (prices.keccak_word + prices.content_write_word));
+        assert_eq!(host.content(hash).unwrap(), data);
+        assert_charged(host.gas_spent(), prices.content_read + 3 * prices.content_read_word);
+    }
+
+    #[test]
+    fn spent_gas_is_net_of_refunds() {
+        let (mut context, prices) = (context(), &Rules::V1.gas);
+        let mut host = JournalHost::new(&mut context, 100_000, true);
+        host.store(ACCOUNT, U256::ZERO, U256::ZERO).unwrap();
+        assert_eq!(host.gas_spent(), prices.cold_slot + prices.slot_reset - prices.slot_clear_refund);
+    }
+
+    #[test]
+    fn write_needs_more_gas_than_the_call_stipend() {
+        let writes = |gas| JournalHost::new(&mut context(), gas, true).store(ACCOUNT, U256::ZERO, U256::ONE).is_ok();
+        assert_eq!([2_300, 2_301].map(writes), [false, true]);
+    }
+
+    #[test]
+    fn detaching_twice_keeps_the_meter_of_the_caller() {
+        let mut context = context();
+        let mut host = JournalHost::new(&mut context, 1_000, true);
+        for gas in [100, 20] {
+            assert!(host.detach_gas());
+            host.charge(gas).unwrap();
+        }
+        host.attach_gas().unwrap();
+        assert_eq!(host.gas_left(), 880);
+    }
 
     #[test]
     fn version_1_prices_a_write_like_sstore_in_osaka() {

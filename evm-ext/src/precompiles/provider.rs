@@ -268,11 +268,14 @@ mod tests {
     use revm::{
         DatabaseCommit, ExecuteEvm,
         context::{BlockEnv, CfgEnv, TxEnv, result::ExecutionResult},
+        interpreter::{CallScheme, CallValue},
     };
 
     const SENDER: Address = Address::repeat_byte(0xaa);
     const CALLER: Address = Address::repeat_byte(0xcc);
     const COUNTER: Address = Address::repeat_byte(0x71);
+    const PROBE: Address = Address::repeat_byte(0x72);
+    const IDENTITY: Address = Address::with_last_byte(4);
 
     alloy_sol_types::sol! {
         event Counted();
@@ -360,6 +363,73 @@ mod tests {
             let (result, slot) = run(CALLER, &code(instruction, value), &[], 200_000);
             let flag = result.output().map(|output| output[31] == 1);
             assert_eq!((flag, slot.is_some()), (Some(succeeds), succeeds), "{instruction:#x}");
+        }
+    }
+
+    /// A precompile that returns whether the transaction itself calls it.
+    struct Probe;
+
+    impl Precompile for Probe {
+        fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
+            Ok(vec![u8::from(frame.is_top_level())].into())
+        }
+    }
+
+    fn with_probe() -> Precompiles {
+        let chain = Arc::new(PervadeConfig::new(Vec::new(), 30_000_000));
+        Precompiles::new(SpecId::OSAKA, PrecompileSet::new(chain, [(PROBE, &Probe as &'static dyn Precompile)]))
+    }
+
+    /// Calls `address` within a transaction from [`SENDER`] to `to`. Returns the output if a precompile answers.
+    fn dispatch(precompiles: &mut Precompiles, to: Address, caller: Address, address: Address) -> Option<Vec<u8>> {
+        let mut context = PervadeContext::<MemoryState>::new(BlockState::new(MemoryState::default()), SpecId::OSAKA);
+        context.tx = TxEnv { caller: SENDER, kind: TxKind::Call(to), ..TxEnv::default() };
+        let inputs = CallInputs {
+            input: CallInput::Bytes(Bytes::new()),
+            return_memory_offset: 0..0,
+            gas_limit: 1_000,
+            reservoir: 0,
+            bytecode_address: address,
+            known_bytecode: Default::default(),
+            target_address: address,
+            caller,
+            value: CallValue::Transfer(U256::ZERO),
+            scheme: CallScheme::Call,
+            is_static: false,
+            charged_new_account_state_gas: false,
+        };
+        let result: Option<InterpreterResult> = precompiles.run(&mut context, &inputs).unwrap();
+        result.map(|result| result.output.to_vec())
+    }
+
+    #[test]
+    fn only_the_call_of_the_transaction_itself_is_top_level() {
+        for (case, to, caller, expected) in [
+            ("transaction", PROBE, SENDER, 1),
+            ("contract", CALLER, CALLER, 0),
+            ("delegated code of the sender", SENDER, SENDER, 0),
+            ("callback of a system transaction", PROBE, CALLER, 0),
+        ] {
+            assert_eq!(dispatch(&mut with_probe(), to, caller, PROBE), Some(vec![expected]), "{case}");
+        }
+    }
+
+    #[test]
+    fn moved_precompile_answers_only_at_its_new_address() {
+        for (from, is_precompile) in [(IDENTITY, true), (PROBE, true), (SENDER, false)] {
+            let mut precompiles = with_probe();
+            assert_eq!(precompiles.relocate(from, CALLER), is_precompile);
+            let answers = [from, CALLER].map(|to| dispatch(&mut precompiles, to, SENDER, to).is_some());
+            assert_eq!(answers, [false, is_precompile], "{from}");
+        }
+    }
+
+    #[test]
+    fn any_override_disables_an_ethereum_precompile_but_only_code_disables_a_pervade_one() {
+        for (to, has_code, answers) in [(IDENTITY, false, false), (PROBE, false, true), (PROBE, true, false)] {
+            let mut precompiles = with_probe();
+            precompiles.disable_if_overridden(to, has_code);
+            assert_eq!(dispatch(&mut precompiles, to, SENDER, to).is_some(), answers, "{to} {has_code}");
         }
     }
 }

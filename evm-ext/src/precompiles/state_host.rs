@@ -147,3 +147,25 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
         Ok(self.state.keep_content(content))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_utils::MemoryState;
+
+    #[test]
+    fn step_reads_a_limited_number_of_slots() {
+        let mut state = BlockState::new(MemoryState::default().with(Address::ZERO, 1, 0, &[]));
+        let mut host = StateHost { loads_left: 2, ..StateHost::new(&mut state) };
+        assert_eq!([U256::ZERO; 3].map(|slot| host.load(Address::ZERO, slot).is_ok()), [true, true, false]);
+    }
+
+    #[test]
+    fn log_is_an_error_unless_logs_are_dropped() {
+        let mut state = BlockState::new(MemoryState::default());
+        let mut host = StateHost::new(&mut state);
+        assert!(host.log(Address::ZERO, Vec::new(), Bytes::new()).is_err());
+        host.drop_logs = true;
+        assert!(host.log(Address::ZERO, Vec::new(), Bytes::new()).is_ok());
+    }
+}
