@@ -273,3 +273,14 @@ fn expensive_mapping_does_not_starve_other_logs() {
     assert_eq!(decode_list(&mut context, max_count), (usize::try_from(max_count).unwrap(), None));
     assert_eq!(decode_list(&mut context, max_count + 1), (0, Some(Error::OutOfWork)));
 }
+
+#[test]
+fn budget_depends_only_on_the_gas_of_its_own_transaction() {
+    let mut context = context();
+    context.bindings.insert((SHOP, Listed::SIGNATURE_HASH), GREEDY);
+    let listed =
+        |gas_used| TestTransaction { gas_used, ..sent(SHOP, [], vec![log(SHOP, &Listed { values: vec![1; 60] })]) };
+    let block = read(&mut context, vec![listed(120_000), listed(21_000)]);
+    let failures: Vec<_> = block.failures.into_iter().map(|failure| (failure.transaction, failure.reason)).collect();
+    assert_eq!(failures, [(1, Error::OutOfWork)]);
+}
