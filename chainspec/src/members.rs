@@ -212,8 +212,13 @@ mod tests {
         assert_eq!(rejected(&|members| members[1].permissions = 16), "[1].permissions");
         assert_eq!(rejected(&|members| members[0].accounts.push(account(5_000))), "[0].accounts");
         assert_eq!(rejected(&|members| members[1].accounts.push(account(0))), "[1].accounts");
-        assert_eq!(rejected(&|members| members[1].admin = params::SYSTEM_ACCOUNT), "[1].admin");
+        for reserved in [Address::ZERO, params::SYSTEM_ACCOUNT, params::THINGS_ADDRESS] {
+            assert_eq!(rejected(&|members| members[1].admin = reserved), "[1].admin");
+        }
         assert_eq!(rejected(&|members| members[0].nodes.push(NodeId(B256::repeat_byte(9)))), "[0].nodes");
         assert_eq!(rejected(&|members| members[1].nodes = vec![NodeId(B256::ZERO); 2]), "[1].nodes");
+        let max = members[0].accounts.len();
+        members[0].accounts.push(account(5_000));
+        assert_eq!(check(&members).unwrap_err().reason, format!("{} entries; at most {max} are allowed", max + 1));
     }
 }

@@ -4,7 +4,7 @@ use crate::network::{network, read};
 use alloy_consensus::Header;
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::U256;
-use pervade_chainspec::{BaseFeeRule, BlockForks, ChainSpec, params};
+use pervade_chainspec::{BaseFeeRule, BlockForks, ChainSpec, ProtocolVersion, params};
 use serde_json::{Value, json};
 
 /// Returns a chain with a fork every three blocks, a merge by total difficulty, and later forks by timestamp.
@@ -178,6 +178,9 @@ fn excess_blob_gas_does_not_fall_while_blobs_are_below_the_reserve_price() {
     assert_eq!(next_excess(&spec, &parent(17), 480), Some(12 * BLOB_GAS));
     assert_eq!(next_excess(&spec, &parent(17), 479), Some(10 * BLOB_GAS));
     assert_eq!(next_excess(&spec, &parent(17), 510), Some(12 * BLOB_GAS));
+    // An excess of 30 blobs doubles the blob fee, and with it the threshold.
+    assert_eq!(next_excess(&spec, &blobs(30 * BLOB_GAS, 6 * BLOB_GAS, 32), 480), Some(30 * BLOB_GAS));
+    assert_eq!(next_excess(&spec, &blobs(30 * BLOB_GAS, 6 * BLOB_GAS, 33), 480), Some(32 * BLOB_GAS));
     // Below the target there is no excess, regardless of the price.
     assert_eq!(next_excess(&spec, &blobs(0, 5 * BLOB_GAS, 1_000), 480), Some(0));
 }
@@ -188,4 +191,13 @@ fn schedule_handles_maximum_block_number_and_timestamp() {
     let forks: BlockForks<'_> = spec.forks_at(u64::MAX, u64::MAX, true);
     assert!(forks.is_active(EthereumHardfork::Osaka));
     assert_eq!(spec.terminal_total_difficulty(), Some(U256::from(4_732_352)));
+}
+
+#[test]
+fn protocol_version_activates_its_fork_and_no_later_one() {
+    let spec = chain();
+    for (version, expected) in [(ProtocolVersion::V1, [false, false]), (ProtocolVersion::TEST, [true, false])] {
+        let forks = spec.forks_at(50, 450, true).with_version(version);
+        assert_eq!([EthereumHardfork::Osaka, EthereumHardfork::Bpo1].map(|fork| forks.is_active(fork)), expected);
+    }
 }

@@ -211,3 +211,25 @@ fn rejects_forks_out_of_order_or_with_gaps() {
     }
     assert_rejected(genesis.to_string().as_bytes(), "config.eip158Block", "differs from config.eip155Block");
 }
+
+#[test]
+fn accepts_harmless_entries_and_blob_counts_at_their_limits() {
+    for (pointer, value) in [
+        ("/config/blobSchedule/amsterdam", json!({})),
+        ("/config/blobSchedule/bpo1", Value::Null),
+        ("/config/enableVerkleAtGenesis", json!(false)),
+        ("/config/blobSchedule/osaka/max", json!(65_536)),
+        ("/config/blobSchedule/osaka/target", json!(9)),
+    ] {
+        ChainSpec::from_json("test.json", &with_field(geth(), pointer, Some(value))).unwrap();
+    }
+}
+
+#[test]
+fn error_quotes_at_most_eighty_characters() {
+    for (length, ellipsis) in [(80, ""), (81, "...")] {
+        let json = format!("\"{}\"", "a".repeat(length - 2));
+        let error = ChainSpec::from_json("test.json", json.as_bytes()).unwrap_err().to_string();
+        assert!(error.ends_with(&format!("found {}{ellipsis}", &json[..80])), "{error}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use crate::network::{KEYS, network, pervade_json};
 use crate::rejection::{assert_rejected, with_field};
-use pervade_chainspec::{Rules, params};
+use pervade_chainspec::{ChainSpec, NetworkParams, Rules, params};
 use serde_json::{Value, json};
 
 #[test]
@@ -340,5 +340,16 @@ fn rejects_genesis_inconsistent_with_pervade_section() {
         (alloc(&system), Some(json!({"balance": "0x0", "code": "0x00"})), format!("alloc.0x{system}"), "without code"),
     ] {
         assert_rejected(&with_field(pervade_json(network()), &pointer, value), &field, reason);
+    }
+}
+
+#[test]
+fn chain_for_upgrade_tests_may_omit_only_osaka_and_may_not_postpone_it() {
+    let mut genesis = pervade_json(NetworkParams { test_version: true, ..network() });
+    genesis["config"].as_object_mut().unwrap().remove("osakaTime").unwrap();
+    ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap();
+    for (field, value) in [("osakaTime", Some(json!(1))), ("pragueTime", None)] {
+        let changed = with_field(genesis.clone(), &format!("/config/{field}"), value);
+        assert_rejected(&changed, &format!("config.{field}"), "starts with Osaka's rules");
     }
 }

@@ -5,7 +5,7 @@ use alloy_consensus::BlockHeader;
 use alloy_primitives::{Address, B256, U256, address, hex, keccak256};
 use pervade_chainspec::{
     Activation, BaseFeeRule, BeneficiaryRule, ChainSpec, MemberConfig, NetworkParams, NodeId, PermissionRule,
-    PervadeConfig, ProtocolVersion, Rules, encode_validator_set, params, validator_set_hash,
+    PervadeConfig, ProtocolVersion, Recovery, RecoveryBlock, Rules, encode_validator_set, params, validator_set_hash,
 };
 use serde_json::json;
 
@@ -305,4 +305,47 @@ fn the_genesis_hash_covers_every_setting() {
     genesis["mixHash"] = json!(B256::repeat_byte(1));
     let error = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap_err();
     assert!(error.to_string().contains("mixHash: is computed"), "{error}");
+}
+
+#[test]
+fn settings_hash_has_the_documented_encoding() {
+    for (permissions, flag, version, suffix) in
+        [(PermissionRule::Off, 0, 1, vec![]), (PermissionRule::On, 1, 2, vec![2, 2])]
+    {
+        let mut network = NetworkParams { permissions, protocol_version: ProtocolVersion::new(version), ..network() };
+        network.precompiles.semantics = Activation::Time(7);
+        network.precompiles.governance = Activation::Block(0);
+        let words: [Vec<u64>; 5] = [
+            vec![4242, 500, 10_000, 200_000_000, 16_777_216],
+            vec![0, 1_000_000, 20, flag], // base fee, system share, permissions
+            vec![2, 0, 2, 0, 1, 7, 0, 0], // precompiles
+            vec![0, 0],                   // beneficiary, members
+            suffix,
+        ];
+        let bytes: Vec<u8> =
+            words.into_iter().flatten().flat_map(|word| U256::from(word).to_be_bytes::<32>()).collect();
+        assert_eq!(read(network).genesis_header().mix_hash, keccak256(bytes), "version {version}");
+    }
+}
+
+#[test]
+fn code_of_precompile_accounts_has_a_message_after_version_1() {
+    let code = |protocol_version| {
+        let spec = read(NetworkParams { protocol_version, ..network() });
+        spec.genesis().alloc[&params::THINGS_ADDRESS].code.clone().unwrap()
+    };
+    assert_eq!(hex::encode(code(ProtocolVersion::V1)), "5f5ffd");
+    assert!(String::from_utf8_lossy(&code(ProtocolVersion::LATEST)).contains("precompile is inactive"));
+}
+
+#[test]
+fn recovery_prescribes_two_blocks_that_no_other_recovery_may_share() {
+    let blocks = [1, 2].map(|byte| RecoveryBlock { hash: B256::repeat_byte(byte), ..RecoveryBlock::default() });
+    let validators = [validator(1)];
+    let recovery = |number| Recovery { number, validators: validators.to_vec(), blocks: blocks.clone() };
+    let spec = read(network()).with_recovery(recovery(10)).unwrap();
+    assert_eq!([8, 9, 10, 11].map(|number| spec.recovery_block(number)), [None, blocks.first(), blocks.last(), None]);
+    assert_eq!([9, 10, 11].map(|number| spec.recovered_validators(number)), [None, Some(&validators[..]), None]);
+    let accepted = [8, 9, 10, 11, 12].map(|number| spec.clone().with_recovery(recovery(number)).is_ok());
+    assert_eq!(accepted, [true, false, false, false, true]);
 }
