@@ -68,7 +68,11 @@ fn version_two_wraps_version_one() {
     let size = inner.len() as u64;
     assert_eq!(read(&wrap(51, size)), read(&inner));
     assert_eq!(CarReader::new(&wrap(51, size), &mut CountingMeter::default()).unwrap().version(), CarVersion::Two);
-    for (offset, size) in [(50, size), (51, size + 6), (u64::MAX, 1), (51, u64::MAX), (51, size - 1)] {
+    assert_eq!(
+        read(&wrap(50, size)),
+        Err(AttestationError::Car { reason: "data offset points into the CARv2 header" })
+    );
+    for (offset, size) in [(51, size + 6), (u64::MAX, 1), (51, u64::MAX), (51, size - 1)] {
         assert!(read(&wrap(offset, size)).is_err(), "{offset} {size}");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests for content identifiers and for verifying file ranges.
 use crate::{
-    AttestationError, Codec, ContentId, CountingMeter, HashFunction, limits::CONTENT_ID_BYTES_MAX, read_file,
-    verify_file,
+    AttestationError, Codec, ContentId, CountingMeter, DagPbNode, HashFunction, limits::CONTENT_ID_BYTES_MAX,
+    read_file, verify_file,
 };
 use cid::multibase::{self, Base};
 use pervade_rules::Rules;
@@ -219,6 +219,7 @@ fn parses_text_and_binary_cids() {
     let sha = |code: &[u8], length: u8, digest: usize| [&[1, 0x55], code, &[length], &vec![7; digest]].concat();
     assert!(ContentId::parse(&sha(&[0x12], 32, 32)).is_ok());
     assert_rejected(&sha(&[0x12], 20, 20));
+    assert!(ContentId::parse(&sha(&[0x00], 20, 20)).is_ok(), "an identity hash is as long as its block");
     assert_rejected(&sha(&[0x92, 0x00], 32, 32));
     assert_eq!(ContentId::parse(&sha(&[0x13], 64, 64)), Err(AttestationError::UnsupportedHash { code: 0x13 }));
     let long = vec![b'b'; CONTENT_ID_BYTES_MAX + 1];
@@ -307,4 +308,18 @@ fn enforces_block_size_depth_and_count_limits() {
     };
     assert_eq!(wide(Rules::LATEST.attestation.blocks_max - 3), Ok(Rules::LATEST.attestation.blocks_max - 3));
     assert!(matches!(wide(Rules::LATEST.attestation.blocks_max - 2), Err(AttestationError::Limit { .. })));
+}
+
+#[test]
+fn block_sizes_may_be_packed() {
+    let block = field(1, &[number(1, 2), field(4, &[7, 0x80, 0x01])].concat());
+    assert_eq!(DagPbNode::parse(&block, &mut CountingMeter::default()).unwrap().part_bytes, [7, 128]);
+}
+
+#[test]
+fn range_may_start_at_the_end_of_the_file_but_not_after_it() {
+    let blocks = [b"content".to_vec()];
+    let id = add(&mut Store::new(), Codec::Raw, HashFunction::Sha2_256, blocks[0].clone());
+    assert_eq!(verify(&id, 7, 0, &blocks), Ok(Vec::new()));
+    assert_eq!(verify(&id, 8, 0, &blocks), Err(AttestationError::Range { size_bytes: 7 }));
 }

@@ -55,6 +55,21 @@ fn rejects_weak_and_non_canonical_keys() {
 }
 
 #[test]
+fn ed25519_coordinate_must_be_below_the_field_prime_whatever_the_sign() {
+    let too_large = Some(AttestationError::Key { reason: "coordinate is not canonically encoded" });
+    // All four are on the curve. The first is the prime itself.
+    for (low, second, high, error) in
+        [(0xed, 0xff, 0x7f, too_large), (0xea, 0xff, 0x7f, None), (0xed, 0xfe, 0x7f, None), (0xef, 0xff, 0x7e, None)]
+    {
+        for sign in [0, 0x80_u8] {
+            let mut bytes = [0xff_u8; 32];
+            (bytes[0], bytes[1], bytes[31]) = (low, second, high | sign);
+            assert_eq!(PublicKey::from_raw(KeyType::Ed25519, &bytes).err(), error, "{bytes:?}");
+        }
+    }
+}
+
+#[test]
 fn digests_require_low_s_and_messages_accept_both() {
     let signer = Signer::new(KeyType::Secp256k1, 9);
     let digest = [0x42; 32];

@@ -281,3 +281,18 @@ fn ignores_invalid_key_id() {
         assert_eq!(message.verify(&signer.key(), &[], &mut CountingMeter::default()), Ok(()));
     }
 }
+
+#[test]
+fn token_has_the_type_of_its_tag_or_else_of_its_shape() {
+    let issuer = Signer::new(KeyType::Ed25519, 3);
+    let policy =
+        Policy::parse(&map(&[(1, Value::Array(vec![issuer.cose_key()]))]), &mut CountingMeter::default()).unwrap();
+    let claims = map(&[(10, Value::Bytes(NONCE.to_vec()))]);
+    let messages = [issuer.message(&claims).to_vec().unwrap(), signed(&claims, &[issuer]).to_vec().unwrap()];
+    // No tag, tag 18 and tag 98.
+    for (tag, expected) in [(vec![], [true, true]), (vec![0xd2], [true, false]), (vec![0xd8, 98], [false, true])] {
+        let tokens = messages.clone().map(|message| [tag.clone(), message].concat());
+        let valid = tokens.map(|token| policy.verify(&token, &NONCE, 0, &mut CountingMeter::default()).is_ok());
+        assert_eq!(valid, expected, "{tag:?}");
+    }
+}

@@ -52,6 +52,7 @@ fn enforces_not_before_and_expiry() {
     assert_eq!(verify(&[], &[(4, Value::from(NOW_S))]), Err(AttestationError::Age { reason: "expired" }));
     assert!(verify(&[], &[(5, Value::from(NOW_S))]).is_ok());
     let late = NOW_S + TOKEN_AHEAD_S_MAX + 1;
+    assert!(verify(&[], &[(5, Value::from(late - 1))]).is_ok());
     assert_eq!(verify(&[], &[(5, Value::from(late))]), Err(AttestationError::Age { reason: "not yet valid" }));
 }
 
@@ -133,6 +134,9 @@ fn key_id_selects_issuer() {
     assert_eq!(checks(&token(b"a")), Ok(1), "only the key with that ID is tried");
     assert_eq!(checks(&token(b"b")), Err(AttestationError::Issuer), "wrong key ID");
     assert_eq!(checks(&signer.token(&[(10, bytes(&NONCE))])), Ok(2), "all keys are tried without a key ID");
+    let unnamed = Policy::parse(&self::policy(&signer, &[]), &mut CountingMeter::default()).unwrap();
+    let claims = unnamed.verify(&token(b"b"), &NONCE, NOW_S, &mut CountingMeter::default());
+    assert!(claims.is_ok(), "a key without an ID is tried for any key ID");
 }
 
 #[test]
@@ -180,4 +184,16 @@ fn enforces_policy_and_token_limits() {
     assert!(matches!(claims(2399, component, TOKEN_MEASUREMENTS_MAX + 1), Err(AttestationError::Limit { .. })));
     assert!(claims(10, bytes(&NONCE), TOKEN_NONCES_MAX).is_ok());
     assert!(matches!(claims(10, bytes(&NONCE), TOKEN_NONCES_MAX + 1), Err(AttestationError::Limit { .. })));
+}
+
+#[test]
+fn known_claims_must_have_their_type() {
+    for (label, value, reason) in [
+        (262, Value::Bool(false), "expected a boolean"),
+        (266, Value::Map(vec![(Value::from("radio"), Value::Map(vec![]))]), "expected a map"),
+        (272, Value::Array(vec![Value::Array(vec![Value::from(258), bytes(&[1])])]), "expected an array"),
+    ] {
+        assert!(verify(&[], &[(label, value)]).is_ok(), "{label}");
+        assert_eq!(verify(&[], &[(label, Value::from(1))]), Err(AttestationError::Claim { label, reason }));
+    }
 }
