@@ -37,6 +37,8 @@
 )]
 
 mod blobs;
+#[cfg(test)]
+mod counting_host;
 pub mod database;
 mod error;
 mod frame;

@@ -39,3 +39,21 @@ pub fn verified<T>(checked: Result<T, AttestationError>) -> Result<Option<T>, Pr
         Err(_) => Ok(None),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::counting_host::CountingHost;
+    use pervade_contracts::Rules;
+
+    #[test]
+    fn hashing_and_decoding_have_a_base_price_and_a_price_per_word() {
+        let (mut host, gas) = (CountingHost::new(), &Rules::LATEST.gas);
+        for (work, price) in [
+            (Work::Hash { bytes: 65 }, gas.proof_hash + 3 * gas.proof_hash_word),
+            (Work::Decode { bytes: 65 }, gas.proof_decode + 3 * gas.proof_decode_word),
+        ] {
+            assert_eq!(host.measure(|frame| Ok(GasMeter(frame).spend(work))).gas, price, "{work:?}");
+        }
+    }
+}

@@ -183,3 +183,23 @@ fn stored_head(bytes: &[u8]) -> U256 {
     let twice = U256::from(bytes.len()).wrapping_shl(1);
     if bytes.len() <= INLINE_BYTES_MAX { left_aligned(bytes) | twice } else { twice | U256::ONE }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::counting_host::CountingHost;
+
+    #[test]
+    fn offsets_count_upward_and_wrap() {
+        assert_eq!(offset(U256::MAX, 2), U256::ONE);
+    }
+
+    #[test]
+    fn storing_bytes_writes_each_old_or_new_word_once() {
+        let mut host = CountingHost::new();
+        for (length, stores) in [(31, 1), (32, 2), (65, 4), (31, 4), (1, 1)] {
+            let usage = host.measure(|frame| frame.store_bytes(Address::ZERO, U256::ZERO, &vec![1; length]));
+            assert_eq!(usage.stores, stores, "{length}");
+        }
+    }
+}

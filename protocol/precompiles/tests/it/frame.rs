@@ -132,6 +132,13 @@ fn only_payable_functions_accept_value() {
 }
 
 #[test]
+fn delegated_read_ignores_the_value_that_its_caller_received() {
+    let mut harness = harness(&forwarder(PROBE, 0xf4));
+    let read = getCall { slot: U256::ONE, length: U256::ZERO };
+    assert_eq!(harness.send(ALICE, CONTRACT, U256::ONE, &read), Ok(Bytes::new()));
+}
+
+#[test]
 fn short_values_are_inline_and_long_values_are_blobs() {
     let mut harness = harness(&[]);
     for length in [0usize, 1, 31, 32, 33, 1_024, 24_576] {

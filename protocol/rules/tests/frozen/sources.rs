@@ -18,7 +18,7 @@ const CONSENSUS: [&str; 11] = [
     "protocol/semantics/src",
 ];
 /// The parts of [`CONSENSUS`] that do not affect the validity of a block.
-const EXEMPT: [&str; 13] = [
+const EXEMPT: [&str; 14] = [
     "contracts/src/errors.rs",
     "evm-ext/src/call",
     "evm-ext/src/canonical",
@@ -30,6 +30,7 @@ const EXEMPT: [&str; 13] = [
     "evm-ext/src/simulate",
     "evm-ext/src/test_utils",
     "evm-ext/src/trace",
+    "protocol/precompiles/src/counting_host.rs",
     "protocol/precompiles/src/memory_host.rs",
     "protocol/semantics/src/mapping/explain.rs",
 ];
