@@ -39,6 +39,8 @@ mod series;
 mod series_functions;
 mod table_functions;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod units;
 mod values;
 

@@ -66,6 +66,26 @@ fn writer_is_listed_and_limited_to_its_table() {
 }
 
 #[test]
+fn writers_are_stored_as_a_solidity_array() {
+    let (mut harness, database) = opened();
+    for account in [Address::repeat_byte(1), BOB] {
+        send(&mut harness, ALICE, &set_writer(database, TABLE, account, true)).unwrap();
+    }
+    let head = U256::from_be_bytes(keccak256((database, U256::ZERO).abi_encode()).0);
+    let list = keccak256((U256::ZERO, head + U256::from(2)).abi_encode());
+    let second = U256::from_be_bytes(keccak256(list).0) + U256::from(2);
+    let stored = harness.as_protocol(DATABASE, |frame| frame.load(DATABASE, second)).unwrap();
+    assert_eq!(B256::from(stored), BOB.into_word());
+}
+
+#[test]
+fn zero_address_cannot_accept_a_database_that_is_not_offered() {
+    let (mut harness, database) = opened();
+    let failure = expect_revert(&mut harness, Address::ZERO, &abi::acceptCall { database });
+    assert!(failure.is(&IPrecompile::NotAuthorized { caller: Address::ZERO }));
+}
+
+#[test]
 fn ownership_transfer_needs_offer_and_accept_and_clears_writers() {
     let (mut harness, database) = opened();
     let auditor = Address::repeat_byte(0xad);

@@ -337,6 +337,8 @@ fn enforces_content_size_limits() {
     let (cid, _) = file(&[vec![3; 9]]);
     let too_long = content(&IThings::Request { maxResultBytes: max_bytes + 1, ..params.clone() }, &cid, 0, 0);
     assert!(harness.send(OWNER, FETCHER, U256::ZERO, &too_long).is_err());
+    let exact = content(&IThings::Request { maxResultBytes: 9, ..params.clone() }, &cid, 0, 9);
+    harness.send(OWNER, FETCHER, U256::ZERO, &exact).unwrap();
     let beyond = content(&IThings::Request { maxResultBytes: 8, ..params }, &cid, 0, 9);
     assert!(harness.send(OWNER, FETCHER, U256::ZERO, &beyond).is_err());
 }
