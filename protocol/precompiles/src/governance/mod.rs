@@ -42,6 +42,8 @@ mod invitations;
 mod members;
 mod parameters;
 mod proposals;
+#[cfg(test)]
+mod tests;
 mod timeline;
 mod upgrades;
 mod validators;

@@ -251,6 +251,17 @@ fn only_the_admin_manages_keys_and_a_revoked_account_loses_its_permissions() {
 }
 
 #[test]
+fn new_admin_takes_over_two_blocks_later() {
+    let (mut harness, admin) = (harness(PermissionRule::On), key(0).address());
+    send(&mut harness, ACME, &add(&key(0), "acme")).unwrap();
+    send(&mut harness, ACME, &IGovernance::setAdminCall { admin }).unwrap();
+    for expected in [ACME, admin] {
+        harness.next_block(0);
+        assert_eq!(member(&mut harness, 2).admin, expected);
+    }
+}
+
+#[test]
 fn admin_cannot_undo_a_vote_before_it_takes_effect() {
     let replacement = admission("acme", key(1).address(), 1, &[]);
     for (action, arguments) in [(Action::ExpelMember, expulsion("acme")), (Action::AdmitMember, replacement)] {

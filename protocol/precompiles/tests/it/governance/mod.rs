@@ -1,4 +1,6 @@
 //! Tests of the Governance precompile.
+mod limits;
+
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
@@ -164,6 +166,8 @@ fn only_validators_propose_and_vote_once() {
     let id = propose(&mut harness, 0, Action::SetValidator, set_validator(7, 1)).unwrap();
     assert!(vote(&mut harness, 0, id, true).unwrap_err().is(&IGovernance::AlreadyVoted { account: account(0) }));
     assert!(vote(&mut harness, 8, id, true).unwrap_err().is(&IPrecompile::NotAuthorized { caller: account(8) }));
+    let uninvited = vote(&mut harness, 8, U256::ZERO, true).unwrap_err();
+    assert!(uninvited.is(&IPrecompile::NotAuthorized { caller: account(8) }), "no key is invited to proposal 0");
     let unknown = U256::from(2);
     let failure = vote(&mut harness, 1, unknown, true).unwrap_err();
     assert!(failure.is(&IGovernance::UnknownProposal { proposalId: unknown }));
@@ -228,6 +232,23 @@ fn enact_deferred(harness: &mut Harness, id: U256) {
 }
 
 #[test]
+fn only_validator_changes_queue_and_one_that_has_become_too_large_is_rejected() {
+    use ProposalStatus::{Enacted, Rejected, Waiting};
+    let mut harness = harness(&[60, 15, 1, 1]);
+    let ids = [(0, 40), (0, 25), (1, 0), (2, 2)]
+        .map(|(number, power)| propose(&mut harness, 0, Action::SetValidator, set_validator(number, power)).unwrap());
+    assert_eq!(ids.map(|id| status(&mut harness, id)), [Enacted, Waiting, Waiting, Waiting]);
+    let gateway = propose(&mut harness, 0, Action::SetGateway, (account(9), true).abi_encode_params()).unwrap();
+    assert_eq!(status(&mut harness, gateway), Enacted);
+    harness.next_block(0);
+    for id in &ids[1..] {
+        assert_eq!(harness.as_protocol(GOVERNANCE_ADDRESS, waiting_that_fits).unwrap(), Some(*id));
+        enact_deferred(&mut harness, *id);
+    }
+    assert_eq!(ids.map(|id| status(&mut harness, id)), [Enacted, Enacted, Rejected, Enacted], "15 of 42 is too much");
+}
+
+#[test]
 fn small_sets_change_at_once_and_set_of_four_can_rotate_key() {
     let mut small = harness(&[1, 1, 1]);
     let id = propose(&mut small, 0, Action::SetValidator, set_validator(9, 100)).unwrap();
@@ -260,6 +281,7 @@ fn invalid_proposals_report_reason() {
         (Action::SetValidator, set_validator(9, 1 << 60), "power"),
         (Action::SetGateway, (account(9), false).abi_encode_params(), "is not a gateway"),
         (Action::SetGateway, (Address::ZERO, true).abi_encode_params(), "reserved for the protocol"),
+        (Action::SetGateway, (GOVERNANCE_ADDRESS, true).abi_encode_params(), "reserved for the protocol"),
         (Action::SetParameter, parameter("gasLimits", 1), "unknown parameter"),
         (Action::SetParameter, parameter("gasLimit", Rules::LATEST.limits.gas_limit_min - 1), "gasLimit must be"),
         (Action::SetParameter, parameter("gasLimit", Rules::LATEST.limits.gas_limit_max + 1), "gasLimit must be"),
@@ -293,6 +315,15 @@ fn invalid_proposals_report_reason() {
 }
 
 #[test]
+fn exactly_a_third_against_rejects_a_proposal_which_then_never_expires() {
+    let mut harness = harness(&[1, 1, 1]);
+    let id = propose(&mut harness, 0, Action::SetValidator, set_validator(9, 1)).unwrap();
+    vote(&mut harness, 1, id, false).unwrap();
+    harness.next_block(DAY + 1);
+    assert_eq!(status(&mut harness, id), ProposalStatus::Rejected);
+}
+
+#[test]
 fn rejects_votes_after_expiry() {
     let mut harness = harness(&[1, 1, 1, 1]);
     let id = propose(&mut harness, 0, Action::SetValidator, set_validator(9, 1)).unwrap();
@@ -319,18 +350,6 @@ fn parameter_changes_apply_two_blocks_later() {
         seen.push(read(&mut harness));
     }
     assert_eq!(seen, [before, before, value]);
-}
-
-#[test]
-fn block_gas_limit_cannot_drop_below_transaction_gas_limit() {
-    let mut harness = harness(&[1]);
-    let parameter =
-        |name: &str, value: u64| (B256::right_padding_from(name.as_bytes()), U256::from(value)).abi_encode_params();
-    let large = Rules::LATEST.limits.gas_limit_min + 1;
-    propose(&mut harness, 0, Action::SetParameter, parameter("transactionGasLimit", large)).unwrap();
-    let reason = invalid(propose(&mut harness, 0, Action::SetParameter, parameter("gasLimit", large - 1)), &harness);
-    assert!(reason.ends_with("transactionGasLimit must not be above gasLimit."), "{reason}");
-    propose(&mut harness, 0, Action::SetParameter, parameter("gasLimit", large)).unwrap();
 }
 
 #[test]
@@ -371,31 +390,6 @@ fn proposals_are_listed_in_pages() {
     assert_eq!(page(3, 2), (vec![3, 4], 5));
     assert_eq!(page(6, 2), (vec![], 0));
     assert_eq!(page(1, u64::MAX), (vec![1, 2, 3, 4, 5], 0));
-}
-
-#[test]
-fn number_of_gateways_is_limited() {
-    let mut harness = harness(&[1]);
-    let gateway = |number: usize, serves| (account(number as u64), serves).abi_encode_params();
-    for number in 0..Rules::LATEST.limits.gateways_max {
-        propose(&mut harness, 0, Action::SetGateway, gateway(number, true)).unwrap();
-    }
-    let reason = invalid(
-        propose(&mut harness, 0, Action::SetGateway, gateway(Rules::LATEST.limits.gateways_max, true)),
-        &harness,
-    );
-    assert!(reason.contains("has 64 gateways"), "{reason}");
-    propose(&mut harness, 0, Action::SetGateway, gateway(3, false)).unwrap();
-    harness.next_block(1);
-    harness.next_block(1);
-    propose(&mut harness, 0, Action::SetGateway, gateway(Rules::LATEST.limits.gateways_max, true)).unwrap();
-    harness.next_block(1);
-    harness.next_block(1);
-    let gateways = harness.send(account(0), GOVERNANCE_ADDRESS, U256::ZERO, &IGovernance::gatewaysCall {}).unwrap();
-    let expected: Vec<_> =
-        (0..=Rules::LATEST.limits.gateways_max as u64).filter(|number| *number != 3).map(account).collect();
-    assert_eq!(gateways.len(), Rules::LATEST.limits.gateways_max);
-    assert!(expected.iter().all(|account| gateways.contains(account)));
 }
 
 #[test]
