@@ -29,6 +29,8 @@ mod observations;
 mod page;
 mod queries;
 mod responses;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use observations::Provenance;
 pub use queries::{StoredMapping, binding, mapping, mapping_documents};

@@ -186,6 +186,15 @@ mod tests {
     }
 
     #[test]
+    fn varints_have_the_shortest_form() {
+        for (number, expected) in [(127u64, vec![0x7fu8]), (128, vec![0x80, 1])] {
+            let mut bytes = Vec::new();
+            write_varint(&mut bytes, U256::from(number));
+            assert_eq!(bytes, expected);
+        }
+    }
+
+    #[test]
     fn extreme_values_round_trip_within_the_reserved_slots() {
         let halves = I256::from_raw((U256::ONE << 255) | (U256::ONE << 127));
         for kind in [ValueKind::Number, ValueKind::Position] {

@@ -271,6 +271,8 @@ fn only_contract_or_its_deployer_can_bind() {
     let by_salt = bind(salted, (salt, SUBJECT).abi_encode());
     for call in [&by_nonce, &by_salt] {
         chain.send(AUTHOR, SEMANTICS, U256::ZERO, call).unwrap();
+        let event = abi::EventBound { emitter: call.emitter, topic0, mappingId: id };
+        assert_eq!(chain.logs[0].data, event.encode_log_data());
         let bound = abi::bindingOfCall { contract_: call.emitter, topicOrSelector: topic0 };
         assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);
     }
@@ -302,6 +304,7 @@ fn calls_are_bound_by_selector() {
     let selector = FixedBytes::<4>::from_slice(&keccak256("seal(bytes32,int32)")[..4]);
     let call = abi::bindCallCall { target: DEVICE, selector, mappingId: id, deployment: Bytes::new() };
     chain.send(DEVICE, SEMANTICS, U256::ZERO, &call).unwrap();
+    assert_eq!(chain.logs[0].data, abi::CallBound { target: DEVICE, selector, mappingId: id }.encode_log_data());
     let key = B256::right_padding_from(selector.as_slice());
     let bound = abi::bindingOfCall { contract_: DEVICE, topicOrSelector: key };
     assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);
