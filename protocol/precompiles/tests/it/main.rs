@@ -4,6 +4,7 @@ mod database;
 mod frame;
 mod governance;
 mod members;
+mod readings;
 mod semantics;
 mod settlement_model;
 mod things;
