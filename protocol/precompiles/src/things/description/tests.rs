@@ -73,6 +73,15 @@ fn errors_name_the_path_of_the_invalid_member() {
         (r#", "actions": {"a": "b"}"#, "actions.a is not an object"),
         (r#", "actions": {"a": {"input": {"type": "odd"}, "forms": [{"href": "x"}]}}"#, "actions.a.input.type"),
         (r#", "events": {"e": {"forms": [{"href": "x", "op": "readproperty"}]}}"#, "readproperty is not one of"),
+        (r#", "profile": ["urn:p", 1]"#, "profile"),
+        (r#", "links": [{"href": "x", "sizes": "ax16", "rel": "icon"}]"#, "links[0].sizes"),
+        (r#", "links": [{"href": "x", "sizes": "16xa", "rel": "icon"}]"#, "links[0].sizes"),
+        (r#", "links": [{"href": "x", "sizes": "16x16", "rel": "item"}]"#, "links[0].sizes"),
+        (r#", "uriVariables": {"v": {"multipleOf": -1}}"#, "uriVariables.v.multipleOf"),
+        (r#", "uriVariables": {"v": {"required": ["a", 1]}}"#, "uriVariables.v.required"),
+        (r#", "uriVariables": {"v": {"required": ["a"]}}"#, ""),
+        (r#", "actions": {"a": {"safe": 1, "forms": [{"href": "x"}]}}"#, "actions.a.safe"),
+        (r#", "events": {"e": {"safe": 1, "forms": [{"href": "x"}]}}"#, ""),
         (r#", "title": "again""#, "not JSON"),
         (r#", "id2": 1"#, ""),
     ] {
@@ -124,4 +133,59 @@ fn rejects_truncated_and_deeply_nested_documents() {
     }
     let deep = format!("{}{}", "[".repeat(5_000), "]".repeat(5_000));
     assert!(error_for(&deep).contains("not JSON"));
+}
+
+#[test]
+fn a_security_scheme_is_checked_for_its_own_members_only() {
+    for (scheme, is_valid) in [
+        (r#""digest", "qop": "auth-int""#, true),
+        (r#""digest", "qop": "none""#, false),
+        (r#""oauth2", "flow": "client", "scopes": ["a"]"#, true),
+        (r#""oauth2", "flow": "client", "scopes": [1]"#, false),
+        (r#""basic", "qop": "none", "scopes": [1]"#, true),
+        (r#""iot:Custom""#, true),
+        (r#"":Custom""#, false),
+    ] {
+        assert_eq!(check(ID, lamp("").replace(r#""nosec""#, scheme).as_bytes()).is_ok(), is_valid, "{scheme}");
+    }
+}
+
+#[track_caller]
+fn assert_grammar(accepts: fn(&str) -> bool, valid: &[&str], invalid: &[&str]) {
+    for text in valid.iter().chain(invalid) {
+        assert_eq!(accepts(text), valid.contains(text), "{text}");
+    }
+}
+
+#[test]
+fn a_language_tag_starts_with_letters_and_has_subtags_of_one_to_eight_characters() {
+    assert_grammar(is_language_tag, &["de", "de-1996", "x-abcdefgh"], &["", "de-", "x-abcdefghi", "de-A_T", "d1-AT"]);
+}
+
+#[test]
+fn a_uri_has_a_scheme_a_remainder_and_no_excluded_character() {
+    assert_grammar(is_uri, &["a:!", "coap+tcp://a", "a1-b.c:d"], &["a", ":b", "1a:b", "a_b:c", "a:"]);
+    for excluded in " \n<>\"{}|\\^`".chars() {
+        assert!(!is_uri(&format!("urn:a{excluded}b")), "{excluded:?}");
+    }
+}
+
+#[test]
+fn a_date_and_time_has_its_separators_and_a_possible_day_hour_and_minute() {
+    let invalid = [
+        "2018/01/01T00:00:00Z",
+        "2018-01-00T00:00:00Z",
+        "2018-01-32T00:00:00Z",
+        "2018-01-01T24:00:00Z",
+        "2018-01-01T00:60:00Z",
+    ];
+    assert_grammar(is_date_time, &["2018-01-01T00:00:00Z", "2018-12-31T23:59:59Z"], &invalid);
+}
+
+#[test]
+fn an_affordance_may_list_several_mappings() {
+    let mappings = [1, 2, 3].map(B256::repeat_byte);
+    let document = format!(r#"{{"actions": {{"a": {{"{MAPPING_TERM}": ["{}", "{}"]}}}}}}"#, mappings[0], mappings[1]);
+    let listed = mappings.map(|mapping| affordance(document.as_bytes(), "actions", "a", mapping, Rules::LATEST));
+    assert_eq!(listed, [Some(true), Some(true), Some(false)]);
 }
