@@ -208,6 +208,16 @@ mod tests {
         }
     }
 
+    /// The last bits are part of the protocol.
+    #[test]
+    fn angles_above_45_degrees_mirror_those_below() {
+        assert_eq!(sine_cosine(DEGREES_180 / 4), (3_184_525_836_262_887, 3_184_525_836_262_888));
+        for angle in [0, DEGREES_180 / 6, DEGREES_180 / 4 - 1] {
+            let (sine, cosine) = sine_cosine(angle);
+            assert_eq!(sine_cosine(DEGREES_180 / 2 - angle), (cosine, sine), "{angle}");
+        }
+    }
+
     #[test]
     fn date_line_and_poles_have_no_discontinuity() {
         let line = |longitude| Position { latitude: 123_456_789, longitude };
