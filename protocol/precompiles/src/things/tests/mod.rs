@@ -1,9 +1,12 @@
 //! Tests of the queue, timer wheel, prices, quotas and access rules against simple models. The ABI is tested on revm in
 //! `protocol/precompiles/tests`.
+mod balances;
+mod names;
 mod prices;
 mod quotas;
 mod scheduler;
 mod sessions;
+mod uptime;
 
 use crate::memory_host::MemoryHost;
 use pervade_chainspec::PervadeConfig;

@@ -3,9 +3,9 @@ use super::host;
 use crate::{
     Frame, PrecompileCall,
     memory_host::MemoryHost,
-    things::{Result, price},
+    things::{DUE_PRICE, Result, price},
 };
-use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_chainspec::{Rules, params::THINGS_ADDRESS};
 
 const BASE_FEE: u64 = 1_000;
 
@@ -23,4 +23,37 @@ fn price_decays_to_the_base_fee_after_congestion() {
     at(&mut host, 3, |frame| price::note(frame, true));
     let prices: Vec<_> = (3..7).map(|number| at(&mut host, number, price::of_block)).collect();
     assert_eq!(prices, [1_125, 1_265, 1_107, 1_000]);
+}
+
+/// Returns a chain whose block 1 was congested.
+fn congested(base_fee: u64) -> MemoryHost {
+    let mut host = host();
+    host.run_in(THINGS_ADDRESS, |call| PrecompileCall { base_fee, ..call }, |frame| price::note(frame, true)).unwrap();
+    host
+}
+
+/// Returns the stored price of a block, the price of the next one, and the block's number.
+fn stored(host: &mut MemoryHost) -> [u64; 3] {
+    let [now, next, number, _] = at(host, 1, |frame| frame.load(THINGS_ADDRESS, DUE_PRICE)).into_limbs();
+    [now, next, number]
+}
+
+#[test]
+fn congestion_raises_the_price_by_at_least_one_wei_unless_gas_is_free() {
+    assert_eq!(stored(&mut congested(7)), [7, 8, 1]);
+    assert!(congested(0).is_empty());
+}
+
+#[test]
+fn a_price_above_the_base_fee_is_stored_even_without_congestion() {
+    let mut host = congested(BASE_FEE);
+    at(&mut host, 2, |frame| price::note(frame, false));
+    assert_eq!(stored(&mut host), [1_125, 985, 2]);
+}
+
+#[test]
+fn any_congestion_is_forgotten_after_a_bounded_number_of_blocks() {
+    let (mut host, last) = (congested(1 << 60), 2 + Rules::V1.limits.scheduled_price_blocks_max);
+    assert!(at(&mut host, last, price::of_block) > BASE_FEE);
+    assert_eq!(at(&mut host, last + 1, price::of_block), BASE_FEE);
 }

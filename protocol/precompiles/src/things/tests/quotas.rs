@@ -2,7 +2,10 @@
 use super::host;
 use crate::{memory_host::MemoryHost, things::quotas};
 use alloy_primitives::Address;
-use pervade_chainspec::{BaseFeeRule, PervadeConfig, Rules, params::THINGS_ADDRESS};
+use pervade_chainspec::{
+    BaseFeeRule, MemberConfig, PermissionRule, PervadeConfig, Rules,
+    params::{PERMISSION_QUOTA, THINGS_ADDRESS},
+};
 
 const OTHER: Address = Address::repeat_byte(0xa2);
 const RELAYER: Address = Address::repeat_byte(0xa3);
@@ -29,4 +32,29 @@ fn quota_is_exact_and_applies_only_with_free_gas() {
     assert_eq!(steps.unwrap(), [true, false, false, true, false, true]);
     let mut priced = host();
     assert!(priced.run(THINGS_ADDRESS, |frame| quotas::allows(frame, OTHER, u64::MAX)).unwrap());
+}
+
+/// Returns a permissioned chain on which [`OTHER`] and [`RELAYER`] belong to one member.
+fn permissioned(base_fee: BaseFeeRule, permissions: u8) -> MemoryHost {
+    let member = MemberConfig { permissions, accounts: vec![RELAYER], ..MemberConfig::new("acme", OTHER) };
+    let mut chain = PervadeConfig::new(Vec::new(), 200_000_000);
+    (chain.base_fee, chain.permissions, chain.members) = (base_fee, PermissionRule::On, vec![member].into());
+    MemoryHost::new(chain)
+}
+
+#[test]
+fn only_the_payer_or_a_permitted_account_of_its_member_spends_its_quota() {
+    for (permissions, expected) in [(PERMISSION_QUOTA, [true, true, false]), (0, [true, false, false])] {
+        let mut host = permissioned(BaseFeeRule::Zero, permissions);
+        let may_spend = |caller| host.run(THINGS_ADDRESS, |frame| quotas::may_spend(frame, caller, OTHER)).unwrap();
+        assert_eq!([OTHER, RELAYER, Address::repeat_byte(9)].map(may_spend), expected);
+    }
+}
+
+#[test]
+fn evaluation_needs_a_permission_only_with_free_gas() {
+    for (base_fee, expected) in [(BaseFeeRule::Zero, 0), (BaseFeeRule::default(), u64::MAX)] {
+        let left = permissioned(base_fee, 0).run(THINGS_ADDRESS, |frame| quotas::evaluation_left(frame, OTHER));
+        assert_eq!(left.unwrap(), expected);
+    }
 }

@@ -2,14 +2,17 @@
 use super::host;
 use crate::{
     memory_host::NOW,
+    slots::word,
     things::{
-        ScheduledCall, plan, promote,
+        MEASUREMENTS, ScheduledCall, plan, promote,
         queue::{self, QueueEntry},
         wheel,
     },
 };
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, B256, I256, U256};
+use alloy_sol_types::SolValue;
 use pervade_chainspec::{Rules, params::THINGS_ADDRESS};
+use pervade_contracts::IMeasurements::MeasurementTerms;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -71,6 +74,38 @@ fn a_block_checks_a_bounded_number_of_timers() {
         });
         assert_eq!(left.unwrap(), is_left, "{count}");
     }
+}
+
+#[test]
+fn sweeps_and_deadlines_count_as_timer_checks() {
+    for entry in [QueueEntry::Sweep(U256::ONE), QueueEntry::Deadline(1)] {
+        let left = host().run(THINGS_ADDRESS, |frame| {
+            // This measurement has no timer, so checking it changes nothing.
+            let terms = (payer(1), MeasurementTerms::at_most(B256::ZERO, I256::ZERO)).abi_encode_params();
+            let (slot, hash) = (frame.mapping_of(MEASUREMENTS, U256::ONE)?, frame.keep_content(terms)?);
+            frame.store(THINGS_ADDRESS, slot, word(hash))?;
+            for _ in 0..frame.rules().limits.timer_checks_max {
+                queue::push(frame, payer(1), entry)?;
+            }
+            queue::push(frame, payer(1), QueueEntry::Timer(U256::ONE))?;
+            plan(frame, 1 << 40)?;
+            queue::front(frame)
+        });
+        assert_eq!(left.unwrap(), Some((payer(1), QueueEntry::Timer(U256::ONE))), "{entry:?}");
+    }
+}
+
+#[test]
+fn a_call_that_replaces_a_timer_keeps_its_turn() {
+    let call = QueueEntry::Call(ScheduledCall::Trigger(U256::ONE));
+    let front = host().run(THINGS_ADDRESS, |frame| {
+        for account in [1, 1, 2] {
+            queue::push(frame, payer(account), QueueEntry::Timer(U256::ONE))?;
+        }
+        queue::replace_front(frame, payer(1), call)?;
+        queue::front(frame)
+    });
+    assert_eq!(front.unwrap(), Some((payer(1), call)));
 }
 
 /// Calls that are due in the same second are served round-robin, even if the first payer has most of them.
