@@ -1,6 +1,6 @@
 //! Tests that permissions and quotas follow the member behind a contract, with the attacks that would escape them.
 use super::{
-    Device, OTHER, OWNER,
+    Device, OTHER, OWNER, names,
     requests::{gateway, read, report, response, status},
     send, trigger,
     triggers::run_scheduled,
@@ -11,8 +11,8 @@ use alloy_sol_types::{SolEvent, SolValue};
 use pervade_chainspec::{
     BaseFeeRule, PermissionRule,
     params::{
-        CREATE2_DEPLOYER_ADDRESS, CREATE2_DEPLOYER_CODE, PERMISSION_DEPLOY, PERMISSION_QUOTA, PERMISSIONS_ALL,
-        THINGS_ADDRESS,
+        CREATE2_DEPLOYER_ADDRESS, CREATE2_DEPLOYER_CODE, PERMISSION_DEPLOY, PERMISSION_QUOTA, PERMISSION_REGISTER,
+        PERMISSIONS_ALL, THINGS_ADDRESS,
     },
 };
 use pervade_contracts::{
@@ -90,6 +90,34 @@ fn factories_and_scheduled_calls_do_not_bypass_the_permission_to_deploy() {
 /// Returns code that calls `target` with its own calldata, and ignores the result.
 fn caller_of(target: Address) -> Vec<u8> {
     [&hex!("365f5f37" "5f5f365f5f73")[..], target.as_slice(), &hex!("5af150")].concat()
+}
+
+#[test]
+fn creating_a_trigger_needs_a_permission_only_on_a_permissioned_chain_with_free_gas() {
+    for (rule, base_fee, is_created) in [
+        (PermissionRule::On, BaseFeeRule::Zero, false),
+        (PermissionRule::On, BaseFeeRule::default(), true),
+        (PermissionRule::Off, BaseFeeRule::Zero, true),
+    ] {
+        let mut harness = network(rule, base_fee);
+        let contract = deploy(&mut harness, ACME, 0, &forwarder(THINGS_ADDRESS, 0xf1)).unwrap();
+        govern(&mut harness, Action::ExpelMember, expulsion("acme"));
+        let call = IThings::createTriggerCall { trigger: every_second() };
+        assert_eq!(harness.send(ACME, contract, U256::ZERO, &call).is_ok(), is_created);
+    }
+}
+
+#[test]
+fn no_one_enrolls_for_an_owner_that_may_no_longer_register() {
+    let mut harness = network(PermissionRule::On, BaseFeeRule::Zero);
+    let fleet = send(&mut harness, ACME, &names::fleet("urn:x:{{N}}")).unwrap();
+    send(&mut harness, ACME, &IThings::assignGatewaysCall { thing: fleet, gateways: vec![VALIDATOR] }).unwrap();
+    send(&mut harness, ACME, &IThings::setEnrollmentQuotaCall { fleet, quota: 9, prefix: String::new() }).unwrap();
+    assert_ne!(send(&mut harness, VALIDATOR, &names::enrollment(fleet, "1")).unwrap(), [B256::ZERO]);
+    govern(&mut harness, Action::AdmitMember, admission("acme", ACME, PERMISSIONS_ALL & !PERMISSION_REGISTER, &[]));
+    let second = names::enrollment(fleet, "2");
+    assert!(send(&mut harness, ACME, &second).unwrap_err().is(&IPrecompile::NotAuthorized { caller: ACME }));
+    assert_eq!(send(&mut harness, VALIDATOR, &second).unwrap(), [B256::ZERO]);
 }
 
 #[test]

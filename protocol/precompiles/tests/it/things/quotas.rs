@@ -1,5 +1,9 @@
 //! Tests of the quotas that isolate payers on a chain with free gas.
-use super::{CONTRACT, OTHER, OWNER, RELAYER, revert_of, send, trigger};
+use super::{
+    CONTRACT, Device, OTHER, OWNER, RELAYER,
+    requests::{read, submit},
+    revert_of, send, trigger,
+};
 use alloy_primitives::{Address, B256, U256, hex};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::{
@@ -81,6 +85,21 @@ fn calls_over_quota_wait_for_next_period_without_blocking_others() {
     );
     harness.next_block(Rules::LATEST.limits.quota_period_seconds);
     assert_eq!(run_scheduled(&mut harness, 0), [CONTRACT]);
+}
+
+#[test]
+fn the_expiry_of_a_request_needs_no_quota() {
+    let (mut harness, device, quota) = (free(PermissionRule::Off), Device::new(7), Rules::LATEST.limits.quota_gas_min);
+    let name = B256::right_padding_from(b"quotaGas");
+    govern(&mut harness, IGovernance::Action::SetParameter, (name, U256::from(quota)).abi_encode_params());
+    send(&mut harness, CONTRACT, &create_trigger()).unwrap();
+    assert_eq!(run_scheduled(&mut harness, quota), [CONTRACT]);
+    device.register(&mut harness);
+    let grant = IThings::grantCall { thing: device.thing(), consumer: CONTRACT, operations: 1, expiry: u64::MAX };
+    send(&mut harness, OWNER, &grant).unwrap();
+    submit(&mut harness, read(&device, IThings::Aggregation::Device)).unwrap();
+    harness.start_block(101);
+    assert_eq!(harness.as_protocol(THINGS_ADDRESS, |frame| plan(frame, 1 << 40)).unwrap().len(), 1);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod fleets;
 mod kinds;
 mod large_fleets;
 mod limits;
+mod planning;
 mod private;
 mod quotas;
 

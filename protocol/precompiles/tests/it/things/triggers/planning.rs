@@ -1,0 +1,51 @@
+//! The limits on the calls that one block runs or skips.
+use super::*;
+use pervade_contracts::Rules;
+use pervade_precompiles::things::plan;
+
+/// Returns a world with one due trigger for each gas limit.
+fn with_due(action_gas: impl IntoIterator<Item = u32>) -> World {
+    let mut world = World::new();
+    let hourly = Trigger { startTime: START, interval: 3_600, ..trigger(TriggerKind::Every) };
+    for gas in action_gas {
+        let trigger = Trigger { actionGas: gas, maxFeePerGas: BASE_FEE.into(), ..hourly.clone() };
+        world.harness.call_free(CONTRACT, THINGS_ADDRESS, &IThings::createTriggerCall { trigger });
+    }
+    world
+}
+
+/// Starts a block in the same second, and returns the number of calls that it plans with ample gas.
+fn planned(world: &mut World, base_fee: u64) -> usize {
+    world.harness.evm.ctx.block.basefee = base_fee;
+    world.harness.start_block(0);
+    world.harness.as_protocol(THINGS_ADDRESS, |frame| plan(frame, 1 << 40)).unwrap().len()
+}
+
+#[test]
+fn a_block_postpones_a_bounded_number_of_calls() {
+    let mut world = with_due(vec![100_000; Rules::V1.limits.skipped_calls_max + 1]);
+    assert_eq!([BASE_FEE + 1, BASE_FEE].map(|base_fee| planned(&mut world, base_fee)), [0, 1]);
+}
+
+#[test]
+fn a_call_whose_funds_are_promised_to_another_counts_as_skipped() {
+    let most = Rules::V1.limits.skipped_calls_max;
+    for (skipped, calls) in [(most - 1, 2), (most, 1)] {
+        // The funds cover the first call and the cheaper last one.
+        let mut world = with_due(std::iter::repeat_n(100_000, 1 + skipped).chain([90_000]));
+        world.leave_funds(2 * CALL_WEI - 1);
+        assert_eq!(planned(&mut world, BASE_FEE), calls, "{skipped}");
+    }
+}
+
+#[test]
+fn a_block_runs_a_bounded_number_of_calls() {
+    let limits = &Rules::V1.limits;
+    let mut world = with_due(vec![100_000; limits.system_transactions_max + 1]);
+    // Postponed calls need no timer check, which has a limit of its own.
+    for _ in 0..=limits.system_transactions_max / limits.skipped_calls_max {
+        assert_eq!(planned(&mut world, BASE_FEE + 1), 0);
+    }
+    world.harness.next_block(limits.postponed_seconds);
+    assert_eq!([(); 2].map(|()| planned(&mut world, BASE_FEE)), [limits.system_transactions_max, 1]);
+}
