@@ -6,6 +6,7 @@ mod escrow;
 mod limits;
 pub(crate) mod metering;
 mod moves;
+mod readers;
 
 use super::{CONTRACT, Device, OTHER as CUSTOMER, OWNER as SUPPLIER, RELAYER, send};
 use alloy_primitives::{Address, B256, I256, U256, keccak256};

@@ -1,5 +1,6 @@
 //! Challenges and disputes.
 use super::*;
+use pervade_precompiles::things::advance_uptime;
 
 fn challenge(stream: B256, batch: u64) -> abi::challengeCall {
     abi::challengeCall { stream, batch, device: B256::ZERO }
@@ -47,6 +48,17 @@ fn a_challenge_becomes_a_dispute_once_and_notifies_no_trigger() {
         assert_eq!(events::<abi::DisputeDeclared>(&fleet.harness.logs).len(), logs);
         assert!(fleet.query(|frame, _| queries::is_disputed(frame, stream, RETAILER, 1)) && fleet.deliver().is_empty());
     }
+}
+
+#[test]
+fn a_halt_postpones_the_deadline_of_a_challenge() {
+    let mut fleet = Fleet::new();
+    let call = challenge(fleet.stream, fleet.commit_readings(&[]).header.number);
+    fleet.query(|frame, _| advance_uptime(frame));
+    fleet.send(OTHER, &call);
+    fleet.harness.next_block(100);
+    fleet.query(|frame, _| advance_uptime(frame));
+    assert_eq!(fleet.query(queries::challenges)[0].deadline, START + 600 + 100);
 }
 
 #[test]

@@ -74,6 +74,29 @@ fn an_erasure_waits_for_the_triggers_that_cover_it() {
 }
 
 #[test]
+fn a_trigger_that_expires_at_midnight_does_not_hold_the_next_day() {
+    let day = TODAY + 2;
+    for (second, is_complete) in [(0, true), (1, false)] {
+        let mut fleet = Fleet::new();
+        let call = erasure(fleet.stream, TRUCK, day, day);
+        fleet.open_with(fleet.threshold(), Terms { expiry: u64::from(day) * DAY_SECONDS + second, ..TERMS });
+        assert_eq!(fleet.send(OWNER, &call).isComplete, is_complete);
+    }
+}
+
+#[test]
+fn expiring_pays_for_no_holds_while_no_day_is_old_enough() {
+    let mut fleet = Fleet::new();
+    let retention = abi::setRetentionCall { stream: fleet.stream, retentionDays: 2 };
+    fleet.send(OWNER, &retention);
+    commit_days_ago(&mut fleet, 0);
+    assert_eq!(expire(&mut fleet), None);
+    let gas = fleet.harness.gas_used;
+    fleet.open(Fleet::threshold);
+    assert_eq!((expire(&mut fleet), fleet.harness.gas_used), (None, gas));
+}
+
+#[test]
 fn limits_the_pending_erasures() {
     let mut fleet = Fleet::new();
     let (stream, most) = (fleet.stream, Rules::V2.limits.private_erasures_max.unwrap());

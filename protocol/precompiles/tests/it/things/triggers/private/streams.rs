@@ -244,6 +244,18 @@ fn readers_get_the_batches_that_overlap_their_spans() {
 }
 
 #[test]
+fn a_trigger_is_not_checked_against_the_spans_of_other_members_or_devices() {
+    let mut fleet = Fleet::new();
+    fleet.open(Fleet::threshold);
+    let gas = [(RIVAL, VAN), (RIVAL, TRUCK), (RETAILER, VAN)].map(|(member, device)| {
+        fleet.set_reader(member, device, 0, u64::MAX).unwrap();
+        fleet.set_reader(member, device, 0, 1).unwrap();
+        fleet.harness.gas_used
+    });
+    assert_eq!(gas, [gas[0]; 3]);
+}
+
+#[test]
 fn the_device_of_a_single_thing_is_its_stream() {
     let mut fleet = Fleet::new();
     let stream = fleet.send(OWNER, &registration(2, false));
