@@ -3,13 +3,14 @@ use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER,
     bundled_mappings::{bundled, define},
     gateway_attestation::{attest, message, sensor},
-    harness_of, send, trigger,
+    harness_of, revert_of, send, trigger,
 };
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolEvent;
 use p256::ecdsa::{Signature, SigningKey, signature::Signer};
 use pervade_contracts::{
     IMeasurements::{self, MeasurementTerms},
+    IPrecompile::{Limit, LimitExceeded},
     ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
     ProtocolVersion,
@@ -137,7 +138,39 @@ fn submitter_cannot_change_what_a_record_means() {
     let trigger = IThings::Trigger { thing, minTrustLevel: TrustLevel::Device, ..trigger(TriggerKind::Published) };
     send(harness, CONTRACT, &IThings::createTriggerCall { trigger }).unwrap();
     assert_eq!(attest(harness, OTHER, &at(END)).0, 0, "a customer can submit a record that the gateway withholds");
-    assert!(harness.run_scheduled_calls().iter().any(|log| IThings::Triggered::decode_log(log).is_ok()));
+    let triggered = harness.run_scheduled_calls().iter().find_map(|log| IThings::Triggered::decode_log(log).ok());
+    assert_eq!(triggered.unwrap().firing.timeMs, END * 1_000, "a record has the time of its last reading");
+}
+
+#[test]
+fn a_gateway_still_attests_the_messages_of_a_meter_that_have_no_mapping() {
+    let mut station = Station::new();
+    station.install(1);
+    let alive = IThings::Message { observedAtMs: END * 1_000, ..message(station.thing, B256::ZERO, "") };
+    assert_eq!(attest(&mut station.harness, RELAYER, &alive), (0, Some(TrustLevel::Gateway)));
+}
+
+#[test]
+fn an_unsigned_message_pays_for_loading_the_key_only_since_version_2() {
+    for (version, pays) in [(ProtocolVersion::V1, false), (ProtocolVersion::V2, true)] {
+        let mut harness = harness_of(version);
+        let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+        let gas = [(KeyType::None, Bytes::new()), (KeyType::Secp256k1, Device::new(1).key())].map(|(kind, key)| {
+            send(&mut harness, OWNER, &IThings::rotateKeyCall { thing, keyType: kind, key }).unwrap();
+            assert_eq!(attest(&mut harness, RELAYER, &message(thing, B256::repeat_byte(1), "")).0, PAYLOAD);
+            harness.gas_used
+        });
+        assert_eq!(gas[0] < gas[1], pays, "{gas:?}");
+    }
+}
+
+#[test]
+fn only_a_meter_key_since_version_2_may_exceed_the_limit_on_keys() {
+    let exceeded = LimitExceeded { limit: Limit::KeyBytes, maximum: U256::from(65) };
+    for (version, length) in [(ProtocolVersion::V1, 97), (ProtocolVersion::V2, 96), (ProtocolVersion::V2, 98)] {
+        let call = IThings::registerCall { key: vec![4; length].into(), ..Device::new(1).registration(OWNER) };
+        assert!(revert_of(&mut harness_of(version), OWNER, &call).is(&exceeded), "{length}");
+    }
 }
 
 #[test]
