@@ -18,6 +18,7 @@ use pervade_contracts::{
     IThings::{self, Aggregation, Operation, ReportFault, Status, TrustLevel},
 };
 use pervade_evm_ext::test_utils::{Harness, forwarder};
+use pervade_precompiles::things;
 
 /// Returns a chain, a fleet that the contract may write to, and its instances.
 fn prepared(version: ProtocolVersion, count: usize) -> (Harness, B256, Vec<B256>) {
@@ -51,6 +52,10 @@ fn update(id: U256, updates: impl IntoIterator<Item = (u16, DeviceStatus)>) -> a
 
 fn statuses(harness: &mut Harness, id: U256) -> Vec<DeviceStatus> {
     send(harness, OTHER, &abi::devicesOfCall { requestId: id }).unwrap().statuses
+}
+
+fn is_private(harness: &mut Harness, id: U256) -> bool {
+    harness.as_protocol(THINGS_ADDRESS, |frame| things::request(frame, id)).unwrap().is_private
 }
 
 fn invalid(fault: Fault) -> abi::InvalidFleetCommand {
@@ -94,6 +99,7 @@ fn one_claim_wins_and_open_devices_are_unknown_after_the_deadline() {
 fn needs_a_grant_for_each_device_and_a_gateway_for_each_outcome() {
     let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 2);
     let (id, stranger) = (send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap(), Device::new(7));
+    assert!(!is_private(&mut harness, id));
     stranger.register(&mut harness);
     for device in [stranger.thing(), fleet, B256::ZERO] {
         assert!(
@@ -131,6 +137,7 @@ fn private_stream_takes_tags_up_to_the_limit() {
         grant(&mut harness, stream, 0b10);
         let id = send(&mut harness, CONTRACT, &command(stream, &own)).unwrap();
         assert_eq!(send(&mut harness, OTHER, &abi::devicesOfCall { requestId: id }).unwrap().devices, own);
+        assert!(is_private(&mut harness, id));
         assert!(revert_of(&mut harness, CONTRACT, &command(stream, &[device])).is(&abi::ForeignDevice { device }));
         let exceeded = LimitExceeded { limit: Limit::CommandDevices, maximum: U256::from(1_024) };
         assert!(revert_of(&mut harness, CONTRACT, &command(stream, &tags)).is(&exceeded));

@@ -1,19 +1,20 @@
 //! Tests of fleets, whose instances share a Thing Model, an owner, gateways and grants.
 use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER,
-    gateway_attestation::{GATEWAYS, attest, message},
-    harness, revert_of, send, trigger,
+    gateway_attestation::{GATEWAYS, attest, message, sensor},
+    harness, harness_of, revert_of, send, trigger,
     triggers::run_scheduled,
 };
 use alloy_primitives::{Address, B256, Bytes};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, TriggerKind, TrustLevel},
-    Rules,
+    OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion, Rules,
     fleet::instance_name,
 };
 use pervade_evm_ext::test_utils::Harness;
-use pervade_precompiles::things::check_description;
+use pervade_precompiles::things::{self, check_description};
 
 const ID: &str = "urn:example:sensor:{{EUI}}";
 
@@ -115,6 +116,50 @@ fn quorum_trust_level_requires_quorum_to_enroll() {
     assert!(
         revert_of(&mut harness, GATEWAYS[0], &enrollment(fleet, "1")).is(&IThings::QuorumRequired { thing: fleet })
     );
+}
+
+#[test]
+fn a_gateway_enrolls_alone_if_it_is_the_only_one_or_is_trusted_alone() {
+    for (gateways, minimum) in [(1, TrustLevel::Quorum), (2, TrustLevel::Gateway)] {
+        let mut harness = harness();
+        let fleet = fleet(&mut harness, &GATEWAYS[..gateways], minimum);
+        send(&mut harness, OWNER, &IThings::setEnrollmentQuotaCall { fleet, quota: 1, prefix: String::new() }).unwrap();
+        assert!(enroll(&mut harness, GATEWAYS[0], fleet, "1").is_some(), "{gateways}");
+    }
+}
+
+#[test]
+fn queries_tell_fleets_instances_and_single_things_apart() {
+    let mut harness = harness();
+    let fleet = fleet(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    let instance = enroll(&mut harness, OWNER, fleet, "1").unwrap();
+    let single = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    for (thing, is_fleet, values) in [(fleet, true, 0), (instance, false, 1), (single, false, 0)] {
+        let record = harness.as_protocol(THINGS_ADDRESS, |frame| things::thing(frame, thing)).unwrap();
+        let found = send(&mut harness, OTHER, &IThings::instancesOfCall { things: vec![thing] }).unwrap();
+        assert_eq!((record.is_fleet, found[0].values.len()), (is_fleet, values));
+    }
+}
+
+#[test]
+fn a_retired_fleet_is_not_urgent() {
+    let mut harness = harness_of(ProtocolVersion::V2);
+    let thing = fleet(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    send(&mut harness, OWNER, &IThings::setOptionsCall { thing, options: OPTION_URGENT }).unwrap();
+    assert!(harness.as_protocol(THINGS_ADDRESS, |frame| things::any_urgent(frame, [thing])).unwrap());
+    send(&mut harness, OWNER, &IThings::retireCall { thing }).unwrap();
+    assert!(!harness.as_protocol(THINGS_ADDRESS, |frame| things::any_urgent(frame, [thing])).unwrap());
+}
+
+#[test]
+fn a_bound_fleet_without_latest_values_can_still_become_urgent() {
+    let mut harness = harness_of(ProtocolVersion::V2);
+    let (thing, options) = (fleet(&mut harness, &[RELAYER], TrustLevel::Gateway), OPTION_NO_LATEST | OPTION_URGENT);
+    send(&mut harness, OWNER, &IThings::setOptionsCall { thing, options: OPTION_NO_LATEST }).unwrap();
+    let binding = IThings::grantBindingCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX };
+    send(&mut harness, OWNER, &binding).unwrap();
+    send(&mut harness, OWNER, &IThings::setOptionsCall { thing, options }).unwrap();
+    assert_eq!(send(&mut harness, OTHER, &IThings::optionsOfCall { thing }), Ok(options));
 }
 
 #[test]

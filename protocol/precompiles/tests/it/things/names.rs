@@ -110,10 +110,31 @@ fn only_the_last_owner_registers_a_transferred_thing_again() {
 }
 
 #[test]
+fn an_id_is_not_empty_and_resolves_up_to_its_limit() {
+    let (mut harness, most) = (harness(), Rules::LATEST.limits.thing_id_bytes_max);
+    let longest = format!("{:x<most$}", "urn:");
+    let thing = send(&mut harness, OWNER, &keyless(&longest)).unwrap();
+    assert_eq!(resolve(&mut harness, OWNER, &longest), Ok(thing));
+    let exceeded = LimitExceeded { limit: Limit::IdBytes, maximum: U256::from(most) };
+    for id in [String::new(), longest + "x"] {
+        assert!(revert_of(&mut harness, OWNER, &keyless(&id)).is(&exceeded), "{id}");
+    }
+}
+
+#[test]
+fn a_thing_that_its_owner_receives_does_not_collide_with_itself() {
+    let mut harness = harness();
+    let thing = send(&mut harness, OWNER, &keyless("urn:x:1")).unwrap();
+    transfer(&mut harness, thing, OWNER, OWNER);
+    assert_eq!(resolve(&mut harness, OWNER, "urn:x:1"), Ok(thing));
+}
+
+#[test]
 fn thing_without_a_key_has_no_proof_of_possession() {
     let mut harness = harness();
     for wrong in [
         IThings::registerCall { key: Device::new(1).key(), ..keyless("urn:x:1") },
+        IThings::registerCall { keyType: KeyType::Secp256k1, ..keyless("urn:x:1") },
         IThings::registerCall { possession: vec![1; 32].into(), ..keyless("urn:x:1") },
     ] {
         assert!(revert_of(&mut harness, OWNER, &wrong).is(&IThings::InvalidProof {}));

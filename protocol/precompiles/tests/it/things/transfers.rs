@@ -175,3 +175,11 @@ fn binding_grant_blocks_an_earlier_offer() {
     harness.next_block(11);
     send(&mut harness, OTHER, &call).unwrap();
 }
+
+#[test]
+fn a_thing_without_an_offer_is_not_offered_to_the_zero_address() {
+    let mut harness = harness();
+    let thing = send(&mut harness, OWNER, &keyless("urn:x:1")).unwrap();
+    let call = accept(&mut harness, thing, 0);
+    assert!(revert_of(&mut harness, Address::ZERO, &call).is(&IThings::UnknownOffer { offer: 0 }));
+}

@@ -168,3 +168,13 @@ fn only_the_owner_can_bind_and_only_to_a_future_watch_grant() {
     world.assert_reverts(OWNER, &without_watch, &IThings::InvalidBindingGrant {});
     world.send(OWNER, &binding(thing, CONTRACT, START + 1));
 }
+
+#[test]
+fn a_bound_owner_may_grant_more_with_the_same_expiry() {
+    let mut world = World::new();
+    let thing = world.thing;
+    world.send(OWNER, &binding(thing, CONTRACT, EXPIRY));
+    let until = |expiry| IThings::grantCall { thing, consumer: CONTRACT, operations: 0b1111, expiry };
+    world.assert_reverts(OWNER, &until(EXPIRY - 1), &Bound { until: EXPIRY });
+    world.send(OWNER, &until(EXPIRY));
+}

@@ -38,6 +38,16 @@ fn counting_starts_after_its_block_or_at_the_first_enrollment_and_never_stops() 
 }
 
 #[test]
+fn an_instance_can_be_counted_without_its_fleet() {
+    let mut world = World::on(harness_at(ProtocolVersion::V2));
+    let ((_, instances), block) = (world.fleet(), world.harness.block().0);
+    world.send(OWNER, &countReadingsCall { thing: instances[0] });
+    world.wait(1);
+    instances.into_iter().for_each(|thing| world.report_of(thing, &[(0, 4)]));
+    assert_eq!(instances.map(|thing| counts(&mut world, thing)), [Some((block, vec![1])), None]);
+}
+
+#[test]
 fn a_full_count_neither_wraps_nor_spills_into_the_next_bucket() {
     let full = with_added(U256::ZERO, 3, u32::MAX.into());
     assert_eq!((with_added(full, 3, 1), count_in(full, 3)), (full, u32::MAX.into()));
