@@ -165,3 +165,73 @@ impl<C: Cells> Tally<'_, C> {
 fn bit_of(sequence: u64) -> usize {
     sequence.to_le_bytes()[0].into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ValueKind::{Number, Position};
+    use alloy_primitives::I256;
+    use std::collections::BTreeMap;
+
+    const MEASURED: B256 = B256::repeat_byte(1);
+    const OTHER: B256 = B256::repeat_byte(2);
+
+    fn reading(property: B256, kind: ValueKind, value: u64, second: u64) -> Observation {
+        Observation {
+            subject: B256::ZERO,
+            property,
+            kind,
+            number: I256::unchecked_from(value),
+            exponent: 0,
+            data: Vec::new(),
+            unit: String::new(),
+            time_ms: second * 1_000,
+            time_source: TimeSource::Message,
+        }
+    }
+
+    /// Returns the outcome of signed messages with these sequence numbers, for three slots from second 100 to 130.
+    fn outcome(messages: impl IntoIterator<Item = (u64, Observation)>) -> Outcome {
+        let terms = MeasurementTerms {
+            key: vec![1_u8].into(),
+            destination: vec![I256::ZERO],
+            radiusMeters: 100,
+            startTime: 100,
+            endTime: 130,
+            interval: 10,
+            ..MeasurementTerms::at_most(MEASURED, I256::unchecked_from(8))
+        };
+        let mut cells = BTreeMap::<u64, U256>::new();
+        let mut tally = Tally { terms: &terms, rules: Rules::V2, cells: &mut cells };
+        for (sequence, observation) in messages {
+            let (sequence, time) = (Some(sequence), EventTime::message(observation.time_ms));
+            tally.add(Report { sequence, time, mapping: B256::ZERO, observations: &[observation] }).unwrap();
+        }
+        tally.outcome(u64::MAX).unwrap()
+    }
+
+    #[test]
+    fn the_arrival_is_the_earliest_position_at_the_destination_within_the_period() {
+        for (seconds, arrival) in [([99, 130], 0), ([100, 129], 100), ([129, 100], 100), ([99, 129], 129)] {
+            let messages = seconds.map(|second| (second, reading(OTHER, Position, 0, second)));
+            assert_eq!(outcome(messages).arrivalTime, arrival, "{seconds:?}");
+        }
+    }
+
+    #[test]
+    fn a_number_of_another_property_counts_for_nothing() {
+        assert_eq!(outcome([(1, reading(OTHER, Number, 9, 110))]), Outcome { gapSeconds: 30, ..Outcome::default() });
+    }
+
+    #[test]
+    fn a_missing_message_is_a_gap_in_the_slots_that_it_could_belong_to() {
+        let seconds = [95, 105, 111, 115, 119, 125, 135];
+        for first in [0_u64, 1 << 40] {
+            for (missing, gap) in [(None, 0), (Some(115), 10), (Some(111), 20), (Some(119), 20)] {
+                let received = (first..).zip(seconds).filter(|(_, second)| Some(*second) != missing);
+                let messages = received.map(|(sequence, second)| (sequence, reading(MEASURED, Number, 4, second)));
+                assert_eq!(outcome(messages).gapSeconds, gap, "from {first} without {missing:?}");
+            }
+        }
+    }
+}
