@@ -1,4 +1,4 @@
-//! The limits of the tally and of the clock. The replay chain has those of the terms.
+//! The limits of the tally and of the clock.
 use super::*;
 use pervade_chainspec::BeneficiaryRule;
 use pervade_contracts::{Rules, limits::TRANSACTION_GAS_MAX};

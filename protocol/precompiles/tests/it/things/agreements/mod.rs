@@ -7,6 +7,8 @@ mod limits;
 pub(crate) mod metering;
 mod moves;
 mod readers;
+mod stages;
+mod terms;
 
 use super::{CONTRACT, Device, OTHER as CUSTOMER, OWNER as SUPPLIER, RELAYER, send};
 use alloy_primitives::{Address, B256, I256, U256, keccak256};
@@ -144,6 +146,13 @@ impl Trip {
             batches: Vec::new(),
             gifts: U256::ZERO,
         }
+    }
+
+    /// Defines a model and a mapping for it, which replaces that of the terms.
+    fn use_mapping(&mut self, model: &ISemantics::defineModelCall, program: &'static str) {
+        let model = self.harness.send(SUPPLIER, SEMANTICS_ADDRESS, U256::ZERO, model).unwrap();
+        let define = ISemantics::defineMappingCall { model, format: ISemantics::Format::Json, program: program.into() };
+        self.terms.mappingId = self.harness.send(SUPPLIER, SEMANTICS_ADDRESS, U256::ZERO, &define).unwrap();
     }
 
     fn offer(&mut self, deployer: Address) -> Result<(), Failure> {
@@ -296,4 +305,8 @@ impl Trip {
 
 fn statement(exposed: u64) -> abi::submitStatementCall {
     abi::submitStatementCall { measurement: 1, statement: Outcome { exposedSeconds: exposed, ..Outcome::default() } }
+}
+
+fn reverted(error: impl alloy_sol_types::SolError) -> Result<(), Failure> {
+    Err(Failure::Revert(error.abi_encode().into()))
 }
