@@ -3,6 +3,7 @@ mod adversary;
 mod escrow;
 pub(crate) mod model;
 mod month;
+mod totals;
 
 use super::*;
 use crate::things::fleets;
