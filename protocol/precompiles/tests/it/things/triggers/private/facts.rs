@@ -160,3 +160,63 @@ fn one_reading_proves_the_first_breach_of_a_threshold() {
     let source = Some(queries::Source { batch: 1, index: 1, time_ms: ms(2) });
     assert_eq!(fleet.unproven(&judge), [queries::Unproven { mark: mark(2, true), source }]);
 }
+
+#[test]
+fn a_trigger_is_raised_for_its_device_and_subject_while_the_last_mark_is_beyond() {
+    let mut fleet = Fleet::new();
+    let id = fleet.open_with(fleet.threshold(), Terms { counterparty: CARRIER, ..TERMS });
+    for (second, beyond) in [(1, true), (2, false), (3, true)] {
+        fleet.endorse(OWNER, id, &[mark(second, beyond)]);
+        let raised = [(TRUCK, TRUCK), (TRUCK, VAN), (VAN, TRUCK)]
+            .map(|(tag, subject)| fleet.query(|frame, _| is_trigger_raised(frame, id, tag, subject)));
+        assert_eq!(raised, [beyond, false, false]);
+    }
+    for (seconds, is_raised) in [(EXPIRY - START - 1, true), (1, false)] {
+        fleet.harness.start_block(seconds);
+        assert_eq!(fleet.query(|frame, _| is_trigger_raised(frame, id, TRUCK, TRUCK)), is_raised);
+    }
+}
+
+#[test]
+fn a_trigger_without_a_model_or_an_end_counts_the_messages_before_its_expiry() {
+    let (mut fleet, expiry) = (Fleet::new(), START + 2);
+    let config = Trigger { kind: TriggerKind::Published, model: B256::ZERO, property: B256::ZERO, ..fleet.threshold() };
+    let id = fleet.open_with(config, Terms { expiry, ..TERMS });
+    let at = |time_ms| (TRUCK, PrivateMessage { timeMs: time_ms, ..fleet.readings(TRUCK, &[(1, 9)]) });
+    let messages = vec![at(expiry * 1_000 - 1), at(expiry * 1_000)];
+    let batch = fleet.commit(messages);
+    assert_eq!([0, 1].map(|index| fleet.disclose(id, vec![batch.disclosure(TRUCK, index)]).len()), [1, 0]);
+}
+
+#[test]
+fn counts_only_the_property_of_the_trigger() {
+    let mut fleet = Fleet::new();
+    let batch = fleet.commit_readings(&[(1, 9)]);
+    for (property, firings) in [(TEMPERATURE, 1), (POSITION, 0)] {
+        let config = Trigger { kind: TriggerKind::Published, property: keccak256(property), ..fleet.threshold() };
+        let id = fleet.open_with(config, TERMS);
+        assert_eq!(fleet.disclose(id, vec![batch.disclosure(TRUCK, 0)]).len(), firings, "{property}");
+    }
+}
+
+#[test]
+fn a_false_disclosure_pays_for_each_word_that_is_hashed() {
+    let mut fleet = Fleet::new();
+    let (id, valid) = (fleet.open(Fleet::threshold), fleet.commit_readings(&[(1, 9)]).disclosure(TRUCK, 0));
+    let additions: [fn(&mut Disclosure); 4] = [
+        |it| it.signer.key = B256::ZERO.to_vec().into(),
+        |it| it.message.payload = B256::ZERO.to_vec().into(),
+        |it| it.message.signature = B256::ZERO.to_vec().into(),
+        |it| it.leaves.push(B256::ZERO),
+    ];
+    let [unhashed, hashed @ ..] = additions.map(|add_word| {
+        let mut forged =
+            Disclosure { message: PrivateMessage { payload: Bytes::new(), ..valid.message.clone() }, ..valid.clone() };
+        add_word(&mut forged);
+        // The valid disclosure lifts the gas above the floor of EIP-7623.
+        let call = abi::discloseCall { triggerId: id, disclosures: vec![valid.clone(), forged] };
+        fleet.assert_reverts(OTHER, &call, &invalid(FactFault::NotCommitted));
+        fleet.harness.gas_used - call.abi_encode().iter().map(|byte| if *byte == 0 { 4 } else { 16 }).sum::<u64>()
+    });
+    assert_eq!(hashed, [unhashed + Rules::V2.gas.keccak_word; 3]);
+}

@@ -2,6 +2,7 @@
 mod disputes;
 mod erasure;
 mod facts;
+mod judge;
 mod model;
 mod parity;
 mod signatures;
