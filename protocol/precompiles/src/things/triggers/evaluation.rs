@@ -288,3 +288,41 @@ impl<'a> Job<'a> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::tests::{THING, create, inbox_of, run},
+        *,
+    };
+
+    #[test]
+    fn list_is_loaded_if_it_fits_half_of_the_budget_and_sets_gas_aside() {
+        run(|frame| {
+            create(frame, 1)?;
+            create(frame, 2)?;
+            let inbox = inbox_of(frame, &[THING.name])?;
+            let (limits, gas) = (&frame.rules().limits, &frame.rules().gas);
+            let most = limits.evaluation_gas_max / 2 - 2 * limits.trigger_load_gas_max;
+            let aside = 2 * (gas.trigger_list + gas.trigger_skip) + gas.trigger_settlement;
+            for (reserved, expected) in [(most, (2, aside)), (most + 1, (0, 0))] {
+                let mut evaluation = Evaluation { reserved, ..Evaluation::start(frame, &inbox)? };
+                assert_eq!((evaluation.load(frame, &inbox)?.len(), evaluation.reserved - reserved), expected);
+            }
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn quota_must_cover_the_bill_and_the_minimum_balance() {
+        run(|frame| {
+            let mut evaluation = Evaluation::start(frame, &Inbox::default())?;
+            let quota = Some(frame.rules().limits.evaluation_balance_gas + 7);
+            for (gas, can_pay) in [(7, true), (8, false)] {
+                evaluation.bills.insert(Address::ZERO, Bill { balance: U256::MAX, quota, gas });
+                assert_eq!(evaluation.can_pay(frame, Address::ZERO)?, can_pay);
+            }
+            Ok(())
+        });
+    }
+}

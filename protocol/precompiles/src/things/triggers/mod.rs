@@ -33,6 +33,8 @@ pub(super) mod private;
 mod record;
 mod status;
 mod step;
+#[cfg(test)]
+mod tests;
 mod timers;
 
 pub(super) use delivery::{Delivery, Funding};

@@ -111,3 +111,52 @@ fn is_within(from: Offset, to: Offset, distance: i128) -> bool {
         from.cross(to).abs() <= distance * along.dot(along).isqrt()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::things::IThings::TriggerKind;
+    use alloy_primitives::{I256, U256};
+
+    fn geofence() -> Trigger {
+        Trigger::new(TriggerKind::Geofence, [1; 4], 1, 0)
+    }
+
+    /// Packs whole degrees. A longitude above 180 continues beyond the date line.
+    fn packed(latitude: i128, longitude: i128) -> I256 {
+        let degrees = [latitude, if longitude > 180 { longitude - 360 } else { longitude }];
+        I256::from_raw(U256::from_be_slice(&degrees.map(|it| (it * 10_000_000).to_be_bytes()).concat()))
+    }
+
+    #[test]
+    fn wide_polygon_contains_its_inside_and_vertices_at_any_longitude() {
+        for west in [-170, -85, 0, 45, 100] {
+            let at = |(north, east): (i128, i128)| packed(north, west + east);
+            let vertices = [(0, 0), (0, 170), (2, 170), (2, 0)].map(at);
+            let config = Trigger { area: vertices.to_vec(), ..geofence() };
+            let area = Area::of(&config).unwrap();
+            let side = |point| area.side_of(&config, Position::unpack(point).unwrap());
+            assert_eq!(vertices.map(side), [Side::Beyond; 4], "{west}");
+            assert_eq!([(1, 1), (1, 169)].map(at).map(side), [Side::Beyond; 2], "{west}");
+            assert_eq!([(1, -1), (1, 171), (1, 265), (3, 85)].map(at).map(side), [Side::Back; 4], "{west}");
+        }
+    }
+
+    #[test]
+    fn edge_is_within_the_distance_of_its_nearest_point() {
+        // That point is an end, lies between the ends, or is an end at a right angle.
+        for (ends, distance) in [([(3, 4), (9, 4)], 5), ([(-2, 5), (7, 5)], 5), ([(7, 7), (8, 6)], 10)] {
+            let [first, second] = ends.map(|(x, y)| Offset { x, y });
+            for (from, to) in [(first, second), (second, first)] {
+                assert!(is_within(from, to, distance) && !is_within(from, to, distance - 1), "{from:?}, {to:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn circle_and_its_margin_include_their_last_millimeter() {
+        let config = Trigger { radiusMeters: 5, hysteresis: U256::from(2), ..geofence() };
+        let sides = [5_000, 5_001, 7_000, 7_001].map(|distance_mm| Side::of_distance(&config, distance_mm));
+        assert_eq!(sides, [Side::Beyond, Side::Margin, Side::Margin, Side::Back]);
+    }
+}

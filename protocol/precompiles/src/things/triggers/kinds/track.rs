@@ -135,3 +135,36 @@ impl Run {
             || (config.duration != 0 && self.first_ms.abs_diff(self.previous_ms) >= to_ms(config.duration))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::B256;
+
+    fn at(time_ms: u64) -> Reading {
+        Reading::of_message(B256::ZERO, time_ms)
+    }
+
+    #[test]
+    fn only_an_armed_subject_rests_and_only_after_its_watermark() {
+        for (has_fired, time_ms, rests) in [(false, 11, true), (false, 10, false), (true, 11, false)] {
+            let track = Track { mark_ms: 10, has_fired, ..Track::default() };
+            assert_eq!(track.rest(0, &at(time_ms)).is_some(), rests, "{has_fired}, {time_ms}");
+        }
+    }
+
+    #[test]
+    fn new_backlog_starts_after_the_watermark_of_the_last_one() {
+        let [late, live] = [10, 20].map(|mark_ms| Track { mark_ms, has_fired: true, ..Track::default() });
+        assert_eq!([10, 11].map(|time_ms| late.for_late(live, &at(time_ms)).has_fired()), [true, false]);
+    }
+
+    #[test]
+    fn repeated_time_is_a_duplicate_only_if_it_comes_from_the_payload() {
+        let config = Trigger { minReadings: 2, duration: 1, ..Trigger::new(TriggerKind::Sustained, [1; 4], 1, 0) };
+        for (has_own_time, second) in [(true, None), (false, Some(FiringKind::Triggered))] {
+            let (mut track, reading) = (Track::from_word(U256::ZERO), Reading { has_own_time, ..at(5_000) });
+            assert_eq!([(); 2].map(|()| track.step(&config, &reading, Side::Beyond)), [None, second]);
+        }
+    }
+}

@@ -214,3 +214,59 @@ fn caller_that_advances_the_gas_fails_instead_of_skipping() {
     };
     assert_eq!([relay(20), relay(100)], [true, false]);
 }
+
+#[test]
+fn check_that_the_sender_pays_for_still_decides_who_gets_the_separate_budget() {
+    let run = |sender, more_triggers: usize| {
+        let (mut world, batch) = signed_batch(true);
+        world.thing = batch.messages[0].thing;
+        let gateways = (1..=62).map(Address::with_last_byte).chain([OTHER, RELAYER]).collect();
+        world.send(OWNER, &IThings::assignGatewaysCall { thing: world.thing, gateways });
+        for _ in 0..more_triggers {
+            world.create(world.on_thing(TriggerKind::Published));
+        }
+        // Later messages are cheaper than the first ones, so that they do not cover the check.
+        world.send(sender, &batch);
+        let messages = [7, 8].map(|number| Device::new(number).message(1, 2, ms(2), b"4")).to_vec();
+        assert_eq!(world.send(sender, &IThings::publishBatchCall { messages }), [0, 0]);
+        (evaluation_gas(&world.harness.logs) > 0, world.harness.gas_used)
+    };
+    assert_eq!(run(RELAYER, 1), (true, run(RELAYER, 0).1));
+    assert!(!run(OTHER, 0).0);
+}
+
+#[test]
+fn gateways_of_a_thing_are_read_once_for_all_of_its_messages() {
+    let [one, two] = [vec![OTHER], vec![OTHER, RELAYER]].map(|gateways| {
+        let ((mut world, mut batch), device) = (signed_batch(true), Device::new(7));
+        world.send(OWNER, &IThings::assignGatewaysCall { thing: device.thing(), gateways });
+        batch.messages.insert(1, device.message(1, 2, ms(2), b"4"));
+        assert_eq!(world.send(OTHER, &batch), [0, 0, 0]);
+        world.harness.gas_used
+    });
+    assert_eq!(two - one, Rules::LATEST.gas.cold_slot);
+}
+
+#[test]
+fn grant_on_the_watched_thing_or_fleet_is_not_checked_for_each_message() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    world.grant(a, CONTRACT, WATCH);
+    for (thing, source) in [(world.thing, world.thing), (a, a), (fleet, b)] {
+        world.create(Trigger { thing, ..world.on_temperature(TriggerKind::Threshold) });
+        let [_, one, two] = [1, 1, 2].map(|count| {
+            world.publish(vec![world.temperatures(source, source, &[]); count]);
+            evaluation_gas(&world.harness.logs)
+        });
+        assert_eq!(two - one, Rules::LATEST.gas.trigger_step);
+    }
+}
+
+#[test]
+fn only_the_precompiles_own_event_counts_as_evaluation_gas() {
+    let event = IThings::TriggersEvaluated::SIGNATURE_HASH;
+    for (address, topic, gas) in [(THINGS_ADDRESS, event, 7), (CONTRACT, event, 0), (THINGS_ADDRESS, B256::ZERO, 0)] {
+        let log = Log::new_unchecked(address, vec![topic], B256::with_last_byte(7).into());
+        assert_eq!(evaluation_gas(&[log]), gas);
+    }
+}

@@ -246,3 +246,67 @@ fn triggers_do_not_carry_over_to_the_next_generation() {
     world.report(&[(1, 1)]);
     assert_eq!(run_scheduled(&mut world.harness), [33]);
 }
+
+#[test]
+fn higher_fee_cap_does_not_raise_the_price() {
+    let [low, high] = [BASE_FEE, 2 * BASE_FEE].map(|cap| {
+        let mut world = World::new();
+        world.create(Trigger { maxFeePerGas: cap.into(), ..world.on_thing(TriggerKind::Published) });
+        world.report(&[(1, 1)]);
+        let funds = world.balance(CONTRACT).0;
+        assert_eq!(kinds(&world.deliver()), [Triggered]);
+        funds - world.balance(CONTRACT).0
+    });
+    assert_eq!(low, high);
+}
+
+#[test]
+fn discarded_queue_gets_no_system_transaction() {
+    let (mut world, id) = published(0);
+    world.report(&[(1, 1)]);
+    world.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    let planned = world.harness.as_protocol(THINGS_ADDRESS, |frame| pervade_precompiles::things::plan(frame, 1 << 40));
+    assert!(planned.unwrap().is_empty());
+}
+
+#[test]
+fn notice_does_not_start_another_period() {
+    let mut world = World::new();
+    let id = world.create(Trigger { startTime: START + 10, interval: 10, ..world.on_thing(TriggerKind::Every) });
+    world.leave_funds(0);
+    assert_eq!(kinds(&world.wait(10)), [Suspended]);
+    world.fund(CONTRACT, FUNDS);
+    world.resume(id);
+    assert_eq!(kinds(&world.deliver()), [Triggered, Resumed]);
+    assert_eq!(summary(&[world.wait(10), world.wait(1)].concat()), [(Triggered, 2, 0)]);
+}
+
+#[test]
+fn suspension_reports_dropped_firings_only_after_the_whole_queue() {
+    for (wei, calls) in [(9 * CALL_WEI, vec![(Triggered, 1, 0), (Suspended, 0, 2)]), (0, vec![(Suspended, 0, 0)])] {
+        let (mut world, _) = published(1);
+        world.report(&[(1, 1); 3]);
+        world.grant(world.thing, CONTRACT, 0);
+        world.leave_funds(wei);
+        assert_eq!(summary(&world.deliver()), calls);
+    }
+}
+
+#[test]
+fn expired_grant_is_the_reason_even_if_the_funds_are_gone_too() {
+    let (mut world, id) = published(0);
+    world.send(OWNER, &IThings::grantCall { thing: world.thing, consumer: CONTRACT, operations: WATCH, expiry: START });
+    world.leave_funds(0);
+    world.wait(1);
+    world.report(&[(1, 1)]);
+    let logged = events::<IThings::TriggerSuspended>(&world.harness.logs);
+    assert_eq!(logged, [IThings::TriggerSuspended { triggerId: id, reason: SuspensionReason::NotAuthorized }]);
+}
+
+#[test]
+fn ended_trigger_keeps_its_deposit_until_its_last_call() {
+    let (mut world, id) = published(0);
+    world.send(OWNER, &IThings::deleteTriggerCall { triggerId: id });
+    assert_eq!(world.balance(CONTRACT).1, 2 * CALL_WEI);
+    assert_eq!((kinds(&world.deliver()), world.balance(CONTRACT).1), (vec![Ended], 0));
+}

@@ -2,6 +2,7 @@
 use super::*;
 use FiringKind::{Cleared, Dropped, Triggered};
 use pervade_contracts::{IThings::Comparison, OFFLINE_MAPPING};
+use pervade_precompiles::things::is_trigger_raised;
 
 #[test]
 fn time_triggers_fire_on_schedule() {
@@ -252,6 +253,8 @@ fn colocation_fires_once_until_the_things_separate() {
         assert_eq!(at(container, second, meters), [], "{meters} m");
     }
     assert_eq!(at(container, 121, 49.0).len(), 1);
+    assert_eq!(at(container, 121, 71.0), []);
+    assert_eq!(at(container, 121, 49.0).len(), 1, "a position replaces one with the same time");
 }
 
 #[test]
@@ -270,4 +273,56 @@ fn encounter_needs_a_new_report_from_each_thing() {
     assert_eq!(meet(b, a, 71), None, "the other report has been used");
     assert_eq!(meet(a, b, 100), None, "a repeated report is not a new one");
     assert_eq!(meet(a, b, 101), Some(ms(101)), "each thing is compared with its own clock");
+}
+
+#[test]
+fn reading_of_another_property_is_ignored() {
+    let mut world = World::new();
+    world.create(world.on_temperature(TriggerKind::Published));
+    assert_eq!(world.move_to(world.thing, 1, 63.4, 10.4), []);
+}
+
+#[test]
+fn offline_report_counts_as_published() {
+    let mut world = World::new();
+    world.create(world.on_thing(TriggerKind::Published));
+    world.publish(vec![IThings::Message { mappingId: OFFLINE_MAPPING, ..world.message(world.thing, String::new()) }]);
+    assert_eq!(kinds(&world.deliver()), [Triggered]);
+}
+
+#[test]
+fn trigger_is_raised_from_its_firing_for_as_long_as_its_condition_holds() {
+    for (kind, duration, expected) in [
+        (TriggerKind::Threshold, 0, [(1, true), (0, true), (0, true), (0, false)]),
+        (TriggerKind::Exposure, 20, [(0, false), (1, true), (0, true), (0, true)]),
+        (TriggerKind::Exposure, 0, [(0, false); 4]),
+    ] {
+        let mut world = World::new();
+        let period = Trigger { startTime: EPOCH, endTime: EPOCH + 40, interval: 10, ..world.on_temperature(kind) };
+        let (id, thing) = (world.create(Trigger { duration, ..period }), world.thing);
+        let found = [(0, 9), (10, 9), (20, 9), (30, 4)].map(|reading| {
+            world.report(&[reading]);
+            let raised = world.harness.as_protocol(THINGS_ADDRESS, |frame| is_trigger_raised(frame, id, thing, thing));
+            (world.deliver().len(), raised.unwrap())
+        });
+        assert_eq!(found, expected, "{kind:?}, {duration}");
+    }
+}
+
+#[test]
+fn silence_fires_only_for_a_deadline_before_its_end_time() {
+    for (end, firings) in [(60, 0), (61, 1)] {
+        let mut world = World::new();
+        world.create(Trigger { duration: 60, endTime: START + end, ..world.on_thing(TriggerKind::Silence) });
+        assert_eq!(world.wait(60).len(), firings);
+    }
+}
+
+#[test]
+fn silence_keeps_monitoring_a_thing_that_was_the_first_subject() {
+    let mut world = World::new();
+    world.create(Trigger { duration: 60, ..world.on_temperature(TriggerKind::Silence) });
+    let subjects = [world.thing, B256::repeat_byte(7)];
+    world.publish(subjects.map(|subject| world.temperatures(world.thing, subject, &[(1, 4)])).to_vec());
+    assert_eq!(kinds(&world.wait(60)), [Triggered; 2]);
 }

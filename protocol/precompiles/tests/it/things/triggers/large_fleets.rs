@@ -1,12 +1,19 @@
 //! Tests of the rules with which most readings of a fleet write no slot.
-use super::{super::harness_of, *};
+use super::{
+    super::{Device, harness_of},
+    *,
+};
+use alloy_sol_types::SolValue;
 use pervade_contracts::{
+    DeviceMessage,
     IMeasurements::countReadingsCall,
     IPrecompile::NotAuthorized,
     IThings::{InvalidOptions, setOptionsCall},
     OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in},
+    digest,
 };
+use pervade_evm_ext::test_utils::DOMAIN;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeSet;
 
@@ -133,6 +140,34 @@ fn silence_from_before_the_upgrade_stays_exact() {
     site.world.send(OWNER, &site.options(OPTION_URGENT));
     site.writes(1);
     assert_eq!(site.world.wait(3_600).len(), 12);
+}
+
+#[test]
+fn only_a_threshold_on_a_fleet_shares_a_watermark_and_only_for_times_from_the_gateway() {
+    let mut site = Site::new(ProtocolVersion::V2, 1);
+    let (thing, device) = (site.devices[0], Device::new(7));
+    site.world.send(OWNER, &IThings::rotateKeyCall { thing, keyType: IThings::KeyType::Secp256k1, key: device.key() });
+    site.watch(TriggerKind::Threshold, 0, 0);
+    site.watch(TriggerKind::Sustained, 60, 0);
+    site.world.create(Trigger { thing, ..site.world.on_temperature(TriggerKind::Threshold) });
+    site.report(&[(0, 1, 4)]);
+
+    let world = &mut site.world;
+    let generation = world.send(OTHER, &IThings::thingOfCall { thing }).generation;
+    let (mapping, hash) = (world.mapping, keccak256("4"));
+    let signed =
+        DeviceMessage { thing, generation, sequence: 1, observedAtMs: ms(2), mappingId: mapping, payloadHash: hash };
+    let signature = device.sign(digest(&signed, DOMAIN));
+    let message = IThings::Message { sequence: 1, observedAtMs: ms(2), signature, ..world.message(thing, "4".into()) };
+    world.publish(vec![message]);
+    world.mapping = world.define_mapping(PROGRAM);
+    world.report_of(thing, &[(3, 4)]);
+
+    let watermarks = [1u64, 2, 3].map(|id| {
+        let slot = U256::from_be_bytes(keccak256((id, 2u64).abi_encode_params()).0) + U256::from(6);
+        world.harness.as_protocol(THINGS_ADDRESS, |frame| frame.load(THINGS_ADDRESS, slot)).unwrap().to::<u64>()
+    });
+    assert_eq!(watermarks, [ms(1), 0, 0]);
 }
 
 #[test]

@@ -50,6 +50,7 @@ fn invalid_configuration_names_its_fault() {
     let on = |kind| world.on_temperature(kind);
     let polygon = |east| vec![position(0.0, -90.0), position(1.0, 0.0), position(0.0, east)];
     let valid = [
+        Trigger { startTime: 1, endTime: 4, interval: 3, ..on(Exposure) },
         Trigger { startTime: Rules::LATEST.limits.trigger_seconds_max, ..on(AtTime) },
         Trigger { hysteresis: U256::MAX >> 1, ..on(Threshold) },
         Trigger { area: polygon(89.999_999_9), ..on(Geofence) },
@@ -145,4 +146,21 @@ fn default_queue_holds_1024_firings() {
     }
     let found = world.send(OTHER, &IThings::triggerOfCall { triggerId: id });
     assert_eq!((found.firings, found.pending_), (1_024, Rules::LATEST.limits.pending_firings_default));
+}
+
+#[test]
+fn public_trigger_on_a_private_stream_may_name_neither_a_property_nor_a_mapping() {
+    use pervade_contracts::{
+        IPrivateStreams::{IsPrivate, registerPrivateCall},
+        ProtocolVersion,
+    };
+    let (mut world, id) = (World::on(super::private::harness_at(ProtocolVersion::V2)), B256::repeat_byte(1));
+    let register = registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways: vec![RELAYER] };
+    world.thing = world.send(OWNER, &register);
+    world.grant(world.thing, CONTRACT, WATCH);
+    for trigger in [world.on_temperature(Published), Trigger { mappingId: world.mapping, ..world.on_thing(Published) }]
+    {
+        world.assert_reverts(CONTRACT, &createTriggerCall { trigger }, &IsPrivate { thing: world.thing });
+    }
+    world.create(world.on_thing(Published));
 }

@@ -58,6 +58,7 @@ fn disclosures_prove_an_exposure_but_neither_coverage_nor_an_unbroken_run() {
     assert_eq!(Vec::from_iter(fleet.unproven(&judge).iter().map(|it| it.source.unwrap().index)), [0, 3]);
     let firings = fleet.disclose(id, disclosures.clone());
     assert_eq!((firings.len(), firings[0].value, exposure(&mut fleet, id, TRUCK)), (1, int(40), [40, 40]));
+    assert!(fleet.query(|frame, _| pervade_precompiles::things::is_trigger_raised(frame, id, TRUCK, TRUCK)));
     fleet.assert_reverts(
         OTHER,
         &abi::discloseCall { triggerId: sustained, disclosures },
