@@ -1,7 +1,7 @@
 //! Tests that the Contract Database verifies fetched data before it reaches the callback.
 use super::{
     Device, OTHER, OWNER, RELAYER,
-    mapped_responses::{PROGRAM, define_listed, latest},
+    mapped_responses::{PROGRAM, define_listed, encoded, latest, observation},
     requests::{gateway, invalid_proof, read, report, response, run_scheduled, status},
     revert_of, send,
 };
@@ -317,6 +317,38 @@ fn reporting_missing_content_needs_gateway_signature() {
     let none = IThings::Request { minGateways: 2, ..read(&device, Aggregation::Identical) };
     let none = harness.send(OWNER, FETCHER, U256::ZERO, &content(&none, &cid, 0, 0)).unwrap_err();
     assert!(none.is(&IThings::TooFewGateways { gateways: U256::ONE }));
+}
+
+#[test]
+fn content_request_is_a_plain_read_that_only_its_host_can_sign() {
+    use IThings::RequestFault::{ContentAggregation, ContentOperation};
+    let (mut harness, device) = prepared();
+    let hosted = read(&device, Aggregation::Device);
+    let call = content(&hosted, &file(&[vec![1]]).0, 0, 0);
+    let mut ask = |request| {
+        harness.send(OWNER, FETCHER, U256::ZERO, &IContractDatabase::fetchContentCall { request, ..call.clone() })
+    };
+    for (fault, request) in [
+        (ContentOperation, IThings::Request { operation: IThings::Operation::WriteProperty, ..hosted.clone() }),
+        (ContentOperation, IThings::Request { input: b"{}".into(), ..hosted.clone() }),
+        (ContentAggregation, IThings::Request { thing: B256::ZERO, ..hosted.clone() }),
+    ] {
+        assert!(ask(request).unwrap_err().is(&IThings::InvalidRequest { fault }), "{fault:?}");
+    }
+    ask(hosted).unwrap();
+}
+
+#[test]
+fn content_without_a_timestamp_has_the_time_of_the_block() {
+    let (mut harness, device) = prepared();
+    let (_, mapping) = define_listed(&mut harness, &device, PROGRAM);
+    let (cid, blocks) = file(&[br#"{"t": 212}"#.to_vec()]);
+    let request = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
+    let call = IContractDatabase::fetchContentCall { cid: cid.to_bytes().into(), offset: 0, length: 0, request };
+    let id = harness.send(OWNER, FETCHER, U256::ZERO, &call).unwrap();
+    deliver_blocks(&mut harness, id, &blocks).unwrap();
+    let expected = encoded(&[observation(device.thing(), 1_000, START * 1_000)]);
+    assert_eq!(run_scheduled(&mut harness, true), [callback(id, &expected)]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use alloy_primitives::{U256, hex};
 use ed25519_dalek::Signer as _;
 use pervade_contracts::{
     IThings::{self, Aggregation, Status},
-    Register, SignedResponse, digest,
+    Register, Rules, SignedResponse, digest,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Harness, START};
 
@@ -58,4 +58,22 @@ fn accepts_attested_response_until_token_expires() {
     assert_eq!(report_signed(&mut harness, id, 0, b"off", vec![good.clone()]), Err(invalid_proof()), "another result");
     report_signed(&mut harness, id, 0, b"on", vec![good]).unwrap();
     assert_eq!(status(&mut harness, id), (Status::Settled, 0));
+}
+
+#[test]
+fn token_may_be_as_long_as_any_signature() {
+    let (mut harness, key) = (harness(), Provider::new(3));
+    let device = registered(&mut harness, &key);
+    let id = submit(&mut harness, read(&device, Aggregation::Attested)).unwrap();
+    let base = device_response(&device.signer, id, 0, b"on");
+    let (nonce, maximum) = (base.digest(harness.request_hash(id)), Rules::LATEST.limits.signature_bytes_max);
+    for (bytes, expected) in [(maximum + 1, Err(invalid_proof())), (maximum, Ok(()))] {
+        // {10: nonce, 100: padding}
+        let padding = vec![0u8; bytes - 117];
+        let length = (padding.len() as u16).to_be_bytes();
+        let claims = [&hex!("a20a5820")[..], nonce.as_slice(), &hex!("186459"), &length, &padding].concat();
+        let signed = SignedResponse { signature: key.sign(&claims).into(), ..base.fields.clone() };
+        assert_eq!(signed.signature.len(), bytes);
+        assert_eq!(report_signed(&mut harness, id, 0, b"on", vec![signed]), expected);
+    }
 }

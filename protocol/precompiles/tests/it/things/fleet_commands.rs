@@ -16,6 +16,7 @@ use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
     IPrivateStreams,
     IThings::{self, Aggregation, Operation, ReportFault, Status, TrustLevel},
+    Rules,
 };
 use pervade_evm_ext::test_utils::{Harness, forwarder};
 use pervade_precompiles::things;
@@ -87,6 +88,7 @@ fn one_claim_wins_and_open_devices_are_unknown_after_the_deadline() {
     let won = <abi::DevicesUpdated as alloy_sol_types::SolEvent>::decode_log(harness.logs.last().unwrap()).unwrap();
     assert_eq!(won.updates.iter().map(|update| update.index).collect::<Vec<_>>(), [30]);
     assert_eq!(statuses(&mut harness, id)[29..], [Pending, Claimed, Claimed, Confirmed, Refused]);
+    assert_eq!(send(&mut harness, OTHER, &abi::summaryOfCall { requestId: id }).unwrap().open, 32);
     harness.next_block(101);
     let late = revert_of(&mut harness, RELAYER, &update(id, [(0, Confirmed)]));
     assert!(late.is(&IThings::WrongStatus { status: Status::Expired }));
@@ -153,6 +155,58 @@ fn since_version_2_no_other_account_can_submit_the_claim_of_a_command() {
         let wins = |sender: &Address| send(&mut harness, *sender, &claim).is_ok();
         assert_eq!([OTHER, RELAYER, gateway(0).address()].into_iter().find(wins), Some(winner));
     }
+}
+
+#[test]
+fn any_account_can_still_submit_the_claim_of_a_read() {
+    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+    grant(&mut harness, fleet, 0b1);
+    let id =
+        submit(&mut harness, IThings::Request { operation: Operation::ReadProperty, ..write(devices[0]) }).unwrap();
+    let claim = custody(&gateway(0), id, harness.request_hash(id));
+    send(&mut harness, OTHER, &claim).unwrap();
+    assert_eq!(status(&mut harness, id), (Status::Queued, 0));
+}
+
+#[test]
+fn command_changes_a_known_affordance_through_one_gateway_without_a_mapping() {
+    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+    let mut failure =
+        |command| revert_of(&mut harness, CONTRACT, &abi::commandFleetCall { command, devices: devices.clone() });
+    for unsupported in [
+        IThings::Request { operation: Operation::ReadProperty, ..write(fleet) },
+        IThings::Request { aggregation: Aggregation::Device, ..write(fleet) },
+        IThings::Request { mappingId: B256::repeat_byte(1), ..write(fleet) },
+    ] {
+        assert!(failure(unsupported).is(&invalid(Fault::UnsupportedRequest)));
+    }
+    let unknown = failure(IThings::Request { affordance: "pressure".into(), ..write(fleet) });
+    assert!(unknown.is(&IThings::InvalidRequest { fault: IThings::RequestFault::UnknownProperty }));
+}
+
+#[test]
+fn retired_fleet_takes_no_updates() {
+    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+    let id = send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap();
+    send(&mut harness, OWNER, &IThings::retireCall { thing: fleet }).unwrap();
+    let superseded = IThings::InvalidReport { fault: ReportFault::Superseded };
+    assert!(revert_of(&mut harness, RELAYER, &update(id, [(0, Confirmed)])).is(&superseded));
+}
+
+#[test]
+fn each_device_and_update_is_charged() {
+    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 2);
+    let [one, two] = [1, 2].map(|count: usize| {
+        let id = send(&mut harness, CONTRACT, &command(fleet, &devices[..count])).unwrap();
+        assert_eq!(send(&mut harness, OTHER, &abi::devicesOfCall { requestId: id }).unwrap().devices, devices[..count]);
+        send(&mut harness, OTHER, &abi::summaryOfCall { requestId: id }).unwrap();
+        let summary = harness.gas_used;
+        revert_of(&mut harness, OWNER, &update(id, vec![(0, Claimed); count]));
+        (summary, harness.gas_used)
+    });
+    // An update is two words of calldata with one nonzero byte.
+    let (device, input) = (Rules::LATEST.gas.command_device.unwrap(), 63 * 4 + 16 + 2 * Rules::LATEST.gas.abi_word);
+    assert_eq!((two.0 - one.0, two.1 - one.1), (device, device + input));
 }
 
 /// The single command is that of version 1, and its callback is not even counted.

@@ -351,6 +351,50 @@ fn result_from_former_gateways_reaches_only_the_requester() {
 }
 
 #[test]
+fn result_that_the_device_signed_is_recorded_despite_new_gateways() {
+    let (mut harness, device) = prepared(1);
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
+    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Device) };
+    let (id, payload) = (submit(&mut harness, params).unwrap(), br#"{"t": 32}"#);
+    send(&mut harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![gateway(1).address()] }).unwrap();
+    report(&mut harness, id, 0, payload, vec![device_response(&device.signer, id, 0, payload)]).unwrap();
+    assert_eq!(latest(&mut harness, thing, model), Some((I256::ZERO, NOW_MS)));
+}
+
+#[test]
+fn time_of_a_report_is_the_lower_median_of_its_responses() {
+    let (mut harness, device) = prepared(4);
+    let (thing, (model, mapping)) = (device.thing(), define_listed(&mut harness, &device, PROGRAM));
+    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Identical) };
+    let (id, result) = (submit(&mut harness, params).unwrap(), encoded(&[observation(thing, 0, 0)]));
+    let responses = (0u8..).zip([3u64, 1, 4, 2]).map(|(number, age_ms)| {
+        let mut answer = response(&gateway(number), id, 0, &result);
+        answer.fields.observedAtMs -= age_ms;
+        answer
+    });
+    report(&mut harness, id, 0, &result, responses.collect()).unwrap();
+    assert_eq!(latest(&mut harness, thing, model), Some((I256::ZERO, NOW_MS - 3)));
+}
+
+#[test]
+fn mapping_fails_only_if_it_rejects_observations_and_keeps_none() {
+    let (mut harness, device) = prepared(1);
+    let program = PROGRAM.replace(r#""optional": true"#, r#""tolerance": {"past": 60}, "fallback": false"#);
+    let (_, mapping) = define(&mut harness, &program);
+    let params = IThings::Request { mappingId: mapping, maxResultBytes: 4_096, ..read(&device, Aggregation::Gateway) };
+    let aged = |age_ms: u64| timed(device.thing(), NOW_MS - age_ms, ISemantics::TimeSource::Payload);
+    for (reported, code, result) in [
+        (vec![], 0, encoded(&[])),
+        (vec![aged(60_001)], 8, Bytes::new()),
+        (vec![aged(60_001), aged(60_000)], 0, encoded(&[aged(60_000)])),
+    ] {
+        let id = submit(&mut harness, params.clone()).unwrap();
+        assert_eq!(settle(&mut harness, id, &[0], &encoded(&reported)), result);
+        assert_eq!(status(&mut harness, id), (Status::Settled, code));
+    }
+}
+
+#[test]
 fn rejects_request_with_unknown_mapping() {
     let (mut harness, device) = prepared(1);
     let unknown = IThings::Request { mappingId: B256::repeat_byte(1), ..read(&device, Aggregation::Gateway) };

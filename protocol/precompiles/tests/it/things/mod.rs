@@ -18,6 +18,8 @@ mod prices;
 mod publishing;
 mod quotas;
 mod registry;
+mod reports;
+mod request_lists;
 mod request_state_machine;
 mod requests;
 mod response_binding;

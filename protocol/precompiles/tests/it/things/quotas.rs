@@ -103,6 +103,24 @@ fn the_expiry_of_a_request_needs_no_quota() {
 }
 
 #[test]
+fn gas_that_a_callback_has_used_counts_against_the_quota() {
+    use super::requests::{device_response, read, report, submit};
+    let (mut harness, device) = (free(PermissionRule::Off), super::Device::new(7));
+    let quota = (B256::right_padding_from(b"quotaGas"), U256::from(3_000_000));
+    govern(&mut harness, IGovernance::Action::SetParameter, quota.abi_encode_params());
+    device.register(&mut harness);
+    let grant = IThings::grantCall { thing: device.thing(), consumer: CONTRACT, operations: 1, expiry: u64::MAX };
+    send(&mut harness, OWNER, &grant).unwrap();
+    let params = IThings::Request { callbackGas: 1_000_000, ..read(&device, IThings::Aggregation::Device) };
+    let calls = [(); 3].map(|()| {
+        let id = submit(&mut harness, params.clone()).unwrap();
+        report(&mut harness, id, 0, b"7", vec![device_response(&device.signer, id, 0, b"7")]).unwrap();
+        run_scheduled(&mut harness, 800_000).len()
+    });
+    assert_eq!(calls, [1, 1, 0], "a call needs 1,524,000 gas of the quota to start");
+}
+
+#[test]
 fn permissioned_chain_requires_quota_permission_of_contract_or_origin() {
     let mut harness = free(PermissionRule::On);
     let from_other = |harness: &mut Harness| harness.send(OTHER, CONTRACT, U256::ZERO, &create_trigger()).map(|_| ());

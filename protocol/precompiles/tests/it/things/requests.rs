@@ -413,6 +413,7 @@ fn rejects_requests_that_exceed_limits_or_are_inconsistent() {
         IThings::Request { maxResultBytes: Rules::LATEST.limits.request_result_bytes_max as u32 + 1, ..edge.clone() },
         IThings::Request { input: vec![b' '; Rules::LATEST.limits.request_input_bytes_max + 1].into(), ..edge },
         IThings::Request { deadline: START, ..good.clone() },
+        IThings::Request { callbackGas: 0, ..good.clone() },
         IThings::Request { onResult: FixedBytes::ZERO, ..good.clone() },
         IThings::Request { affordance: "pressure".into(), ..good.clone() },
         IThings::Request { affordance: "open".into(), ..good.clone() },
@@ -427,6 +428,26 @@ fn rejects_requests_that_exceed_limits_or_are_inconsistent() {
     let few =
         submit(&mut harness, IThings::Request { aggregation: Aggregation::Identical, ..good.clone() }).unwrap_err();
     assert!(few.is(&IThings::TooFewGateways { gateways: U256::from(3) }));
+    let nameless = IThings::Request { thing: B256::ZERO, ..read(&device, Aggregation::Device) };
+    assert!(submit(&mut harness, nameless).unwrap_err().is(&IThings::UnknownThing { thing: B256::ZERO }));
     let call = IThings::requestCall { request_: good };
     assert!(revert_of(&mut harness, OTHER, &call).is(&IThings::CallerIsNotContract {}));
+}
+
+#[test]
+fn quorum_needs_a_gateway_even_without_a_minimum() {
+    let (mut harness, device) = prepared(0);
+    let params = IThings::Request { minGateways: 0, ..read(&device, Aggregation::Identical) };
+    assert!(submit(&mut harness, params).unwrap_err().is(&IThings::TooFewGateways { gateways: U256::ZERO }));
+}
+
+#[test]
+fn requester_may_retry_with_the_same_gas_from_its_balance() {
+    let (mut harness, device) = prepared(1);
+    let params = IThings::Request { maxFeePerGas: 5, ..read(&device, Aggregation::Gateway) };
+    let id = pay(&mut harness, CONTRACT, U256::from(1 << 30), &IThings::requestCall { request_: params }).unwrap();
+    report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
+    run_scheduled(&mut harness, false);
+    send(&mut harness, CONTRACT, &IThings::retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 }).unwrap();
+    assert_eq!(status(&mut harness, id), (Status::Settled, 0));
 }

@@ -64,3 +64,15 @@ fn device_cannot_sign_a_time_before_the_request() {
     assert!(failure.is(&IThings::InvalidReport { fault: ReportFault::StaleResponse }));
     report(&mut harness, id, 0, b"on", at(earliest_ms)).unwrap();
 }
+
+#[test]
+fn request_hash_is_charged_per_word_of_the_affordance_and_input_together() {
+    let (mut harness, device) = prepared(0);
+    let [one_word, two_words] = [32, 33].map(|bytes: usize| {
+        let input = vec![b' '; bytes - "temp".len()].into();
+        let id = submit(&mut harness, IThings::Request { input, ..read(&device, Aggregation::Device) }).unwrap();
+        send(&mut harness, RELAYER, &IThings::challengeOfCall { requestId: id }).unwrap();
+        harness.gas_used
+    });
+    assert_eq!(two_words - one_word, Rules::LATEST.gas.keccak_word);
+}
