@@ -184,3 +184,70 @@ fn without_crcs<'p>(blocks: impl IntoIterator<Item = &'p [u8]>) -> Option<Vec<u8
     *length = u8::try_from(rest.len()).ok()?;
     Some(bare)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::hex;
+
+    fn with_crc(block: &[u8]) -> Vec<u8> {
+        [block, MBUS_CRC.checksum(block).to_be_bytes().as_slice()].concat()
+    }
+
+    #[test]
+    fn only_whitespace_and_nul_may_surround_a_dsmr_telegram() {
+        let crc = DSMR_CRC.checksum(b"/X\r\n!");
+        for (padding, is_intact) in [("\r\n", true), ("\0", true), ("x", false)] {
+            assert_eq!(dsmr(format!("{padding}/X\r\n!{crc:04X}{padding}").as_bytes()), is_intact, "{padding:?}");
+        }
+    }
+
+    #[test]
+    fn hdlc_frame_has_type_3_and_ends_at_a_flag_or_with_the_payload() {
+        for (digits, is_frame) in
+            [("7ea00400007e", true), ("7ea0040000", true), ("7eb00400007e", false), ("7ea00400007f", false)]
+        {
+            assert_eq!(hdlc_frame(&hex::decode(digits).unwrap()).is_some(), is_frame, "{digits}");
+        }
+    }
+
+    #[test]
+    fn damaged_mbus_frames_are_told_from_bare_records() {
+        for (digits, passes, case) in [
+            ("68010168 05 0516", true, "wired"),
+            ("68010169 05 0516", false, "wired, with a damaged second start byte"),
+            ("04010168 05 0516", false, "wired, with a damaged first start byte"),
+            ("68444468 05", false, "wired and truncated, with a length that looks wireless"),
+            ("04010169 05 0516", true, "no start byte"),
+            ("04010168 05 0517", true, "no stop byte"),
+            ("04020268 05 0516", true, "a stop byte in another place"),
+            ("2044 0000000000000000 7a00 000000", false, "wireless and truncated"),
+            ("2044 0000000000000000 0000 7a0000", false, "wireless, with damaged CRCs"),
+            ("2044 0000000000000000 0000 000000", true, "no application layer"),
+            ("2013 0000000000000000 7a00 7a0000", true, "no control field"),
+            ("7a44 0000000000000000 7a00 7a0000", true, "an application layer with the access number 0x44"),
+        ] {
+            let payload = hex::decode(digits.replace(' ', "")).unwrap();
+            assert_eq!(mbus(&payload, false).as_deref(), passes.then_some(payload.as_slice()), "{case}");
+        }
+    }
+
+    #[test]
+    fn format_a_needs_its_control_field_and_all_blocks() {
+        let head = |length: u8, control: u8| vec![length, control, 0, 0, 0, 0, 0, 0, 0, 0];
+        let frame = |length, control, layer: u8| [with_crc(&head(length, control)), with_crc(&[layer; 16])].concat();
+        let verified = |payload: Vec<u8>| mbus(&payload, false).map(Cow::into_owned);
+        assert_eq!(verified(frame(25, 0x44, 0x7a)), Some([head(25, 0x44), vec![0x7a; 16]].concat()));
+        assert_eq!(verified(frame(26, 0x44, 0x7a)), None);
+        assert_eq!(verified(frame(25, 0x13, 0x7a)), None);
+        assert_eq!(verified(frame(25, 0x13, 0)), Some(frame(25, 0x13, 0)), "CRCs alone do not make a frame");
+    }
+
+    #[test]
+    fn format_b_needs_its_control_field_and_may_start_like_a_wired_frame() {
+        for (length, control, expected) in [(0x20u8, 0x44, Some(0x1f)), (0x68, 0x44, Some(0x67)), (0x20, 0x13, None)] {
+            let frame = with_crc(&[vec![length, control], vec![0; usize::from(length) - 3]].concat());
+            assert_eq!(mbus(&frame, true).map(|bare| bare.len()), expected, "{length} {control}");
+        }
+    }
+}
