@@ -243,6 +243,26 @@ mod tests {
     use crate::{Format, Mapping, SemanticModel, WorkCounter};
 
     #[test]
+    fn canonical_values_reach_the_limits_of_their_kind() {
+        let model = br#"{"iri":"urn:m","properties":[
+            {"iri":"urn:s","kind":"Text"}, {"iri":"urn:b","kind":"Bool"}, {"iri":"urn:p","kind":"Position"}]}"#;
+        let model = SemanticModel::parse(model).unwrap();
+        let [text, flag, position] = [0, 1, 2].map(|index: usize| &model.properties()[index]);
+        let of_length = |bytes| observe(text, &RawValue::Text("x".repeat(bytes)), false);
+        assert_eq!(of_length(TEXT_BYTES_MAX + 1), Err(Error::limit("bytes of a value", TEXT_BYTES_MAX)));
+        let mut longest = of_length(TEXT_BYTES_MAX).unwrap();
+        assert!(longest.is_canonical(text));
+        longest.data.push(b'x');
+        assert!(!longest.is_canonical(text));
+        assert!(observe(flag, &RawValue::Bool(false), false).unwrap().is_canonical(flag));
+        let mut place = observe_position(position, [&Rational::zero(); 2]).unwrap();
+        for (longitude, is_canonical) in [(1_800_000_000, true), (1_800_000_001, false), (-1_800_000_001, false)] {
+            place.number = pack(0, longitude);
+            assert_eq!(place.is_canonical(position), is_canonical, "{longitude}");
+        }
+    }
+
+    #[test]
     fn decoded_observations_are_canonical_and_altered_ones_are_not() {
         let model = br#"{"iri":"urn:m","properties":[
             {"iri":"urn:t","unit":"Cel","exponent":-1,"minimum":-40,"maximum":85},

@@ -26,3 +26,16 @@ pub(super) fn count_nodes(tree: &DocumentValue) -> usize {
         _ => 1,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::json;
+
+    #[test]
+    fn values_and_member_names_count_as_nodes() {
+        for (text, count) in [("1", 1), ("[1,2]", 3), (r#"[{"n":"a","v":1}]"#, 6)] {
+            assert_eq!(count_nodes(&json::parse(text.as_bytes(), 4).unwrap()), count, "{text}");
+        }
+    }
+}

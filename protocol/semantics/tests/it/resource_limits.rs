@@ -1,7 +1,7 @@
 //! Checks that mappings and payloads cannot cause more work than they are charged for.
 use alloy_primitives::B256;
 use pervade_rules::Rules;
-use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter};
+use pervade_semantics::{Error, Format, Mapping, Meter, SemanticModel, WorkCounter};
 
 const NOW: u64 = 1_700_000_000_000;
 
@@ -53,6 +53,7 @@ fn enforces_constant_size_limit() {
     for members in [
         r#""value":"$","scale":1e-383"#,
         r#""value":"$","scale":"1/1e462""#,
+        r#""value":"$","scale":15e383,"add":"2e462""#,
         r#""compute":"x * 1e462""#,
         // The binary64 values with the smallest and the largest magnitude.
         r#""value":"$","absent":[4.9406564584124654e-324,-1.7976931348623157e308]"#,
@@ -63,6 +64,8 @@ fn enforces_constant_size_limit() {
         (r#""value":"$","scale":1e-384"#, "/observations/0/scale"),
         (r#""value":"$","scale":"1/1e463""#, "/observations/0/scale"),
         (r#""value":"$","table":[[1,2],[3,1e4000]]"#, "/observations/0/table/1/1"),
+        (r#""value":"$","scale":16e383"#, "/observations/0/scale"),
+        (r#""value":"$","add":"4e462""#, "/observations/0/add"),
         (r#""compute":"x * 1e463""#, "/observations/0/compute"),
     ] {
         match rule(members) {
@@ -70,6 +73,118 @@ fn enforces_constant_size_limit() {
             other => panic!("{members}: {other:?}"),
         }
     }
+}
+
+#[test]
+fn enforces_limits_on_the_size_depth_patterns_and_fields_of_a_document() {
+    fn document(members: &str) -> String {
+        format!(r#"{{{members}"observations":[{{"property":"urn:t","constant":1}}]}}"#)
+    }
+    fn selecting(selectors: impl Iterator<Item = String>) -> String {
+        let tests = Vec::from_iter(selectors.map(|selector| format!(r#"{{"path":{selector},"exists":true}}"#)));
+        document(&format!(r#""when":{{"all":[{}]}},"#, tests.join(",")))
+    }
+    fn check(format: Format, max: usize, reason: &str, program: impl Fn(usize) -> String) {
+        assert_eq!(compile(format, &program(max)).err(), None);
+        let error = compile(format, &program(max + 1)).unwrap_err().to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+    check(Format::Json, 24 * 1024, "bytes of a mapping", |bytes| format!("{:bytes$}", document("")));
+    check(Format::Json, 16, "levels deep", |depth| {
+        document(&format!(r#""when":{}"a"{},"#, r#"{"not":"#.repeat(depth - 1), "}".repeat(depth - 1)))
+    });
+    let max = Rules::LATEST.mapping.rules_max;
+    check(Format::Text, max, "patterns of a mapping", |count| {
+        document(&format!(r#""lines":{:?},"#, vec!["{a}"; count]))
+    });
+    check(Format::Text, max, "patterns in rules", |count| selecting((0..count).map(|at| format!(r#""{at}={{}}""#))));
+    check(Format::Binary, max, "fields in rules", |count| {
+        selecting((0..count).map(|at| format!(r#"{{"offset":{at},"bits":8}}"#)))
+    });
+}
+
+#[test]
+fn payload_size_limit_also_applies_to_content_with_its_port() {
+    let read = |port: bool, bytes: usize| {
+        let inner =
+            format!(r#"{{"format":"Binary","port":{port},"observations":[{{"property":"urn:t","constant":1}}]}}"#);
+        let program = format!(
+            r#"{{"layout":[{{"name":"all","bytes":"rest","type":"bytes"}}],
+            "content":{{"value":"all","port":{{"offset":0,"bits":8}},"mapping":{inner}}}}}"#
+        );
+        let mapping = compile(Format::Binary, &program).unwrap();
+        mapping.normalize(B256::ZERO, &vec![1; bytes], NOW, &mut WorkCounter::default()).map(|found| found.len())
+    };
+    for (port, max) in [(false, 24_576), (true, 24_575)] {
+        assert_eq!(read(port, max), Ok(1));
+        assert_eq!(read(port, max + 1), Err(Error::LimitExceeded { what: "bytes of a payload", limit: 24_576 }));
+    }
+}
+
+#[test]
+fn neither_a_fallback_time_nor_optional_content_absorbs_a_refused_charge() {
+    /// Counts the charges down, and refuses only the one that reaches zero.
+    struct Countdown(i32);
+    impl Meter for Countdown {
+        fn spend(&mut self, _: u64) -> Result<(), Error> {
+            self.0 -= 1;
+            if self.0 == 0 { Err(Error::OutOfWork) } else { Ok(()) }
+        }
+    }
+    let program = r#"{"time":{"path":"$","format":"unix-s","fallback":true},"observations":[{"property":"urn:t","value":"$"}],
+        "content":{"value":"$","mapping":{"format":"Json","observations":[{"property":"urn:t","value":"$"}]}}}"#;
+    let (mapping, mut all) = (compile(Format::Json, program).unwrap(), Countdown(0));
+    assert_eq!(mapping.normalize(B256::ZERO, br#""5""#, NOW, &mut all).unwrap().len(), 2);
+    for charge in 1..=-all.0 {
+        assert_eq!(mapping.read(B256::ZERO, br#""5""#, NOW, &mut Countdown(charge)), Err(Error::OutOfWork), "{charge}");
+    }
+}
+
+/// Returns how much more an operation costs on numbers of this many 64-bit words than on those of one.
+fn surcharge(words: u64) -> u64 {
+    (words * words - 1) * Rules::LATEST.work.number_words
+}
+
+#[test]
+fn values_codes_and_aggregates_are_charged_by_the_size_of_their_numbers() {
+    // 1e300 has 16 words. In a string, it is estimated at 19.
+    for (members, payload, expected) in [
+        ("", "N", surcharge(16)),
+        (r#","enum":{},"otherwise":"x""#, r#""N""#, surcharge(19)),
+        // Each element is transformed, read, and combined with the result so far.
+        (r#","aggregate":"max""#, "[N,N]", 5 * surcharge(16) + surcharge(32)),
+    ] {
+        let program = format!(r#"{{"observations":[{{"property":"urn:s","value":"$"{members}}}]}}"#);
+        let [small, large] = ["1e001", "1e300"].map(|number| {
+            let (mapping, mut counter) = (compile(Format::Json, &program).unwrap(), WorkCounter::default());
+            mapping.read(B256::ZERO, payload.replace('N', number).as_bytes(), NOW, &mut counter).unwrap();
+            counter.work
+        });
+        assert_eq!(large - small, expected, "{program}");
+    }
+}
+
+#[test]
+fn conversions_are_charged_by_size_and_fixed_ones_are_reduced_up_to_512_bits() {
+    // Returns the work of decoding and of encoding. The two units are equal, but are written differently.
+    let work = |factor: &str, unit: &str| {
+        let model = format!(r#"{{"iri":"urn:m","properties":[{{"iri":"urn:t","unit":"{factor}.m"}}]}}"#);
+        let (model, payload) =
+            (SemanticModel::parse(model.as_bytes()).unwrap(), format!(r#"{{"v":1,"u":"m.{factor}"}}"#));
+        let program = format!(r#"{{"observations":[{{"property":"urn:t","value":"$.v","unit":{unit}}}]}}"#);
+        let mapping = Mapping::compile(&model, Format::Json, program.as_bytes()).unwrap();
+        let [mut decoding, mut encoding] = [WorkCounter::default(); 2];
+        let found = mapping.normalize(B256::ZERO, payload.as_bytes(), NOW, &mut decoding).unwrap();
+        mapping.write(&found, &mut encoding).unwrap();
+        (decoding.work, encoding.work)
+    };
+    // The factors have 34, 512 and 513 bits.
+    let factors = ["1.10*05.10*05", "1.10*77.10*77", "2.10*77.10*77"];
+    let [small, reduced, large] = factors.map(|factor| work(factor, &format!(r#""m.{factor}""#)));
+    assert_eq!(reduced, small);
+    assert_eq!(large, (small.0 + surcharge(9), small.1 + 2 * surcharge(9)));
+    let [small, unreduced, _] = factors.map(|factor| work(factor, r#"{"path":"$.u"}"#).0);
+    assert_eq!(unreduced - small, surcharge(9));
 }
 
 #[test]
