@@ -151,6 +151,8 @@ fn block_time_replaces_the_time_of_a_message_from_a_reset_clock() {
     let time = |mapping: Mapping, ts: Value| time_in(&mapping, &json!({"ts": ts, "t": 1}), replaced);
     assert_eq!(time(timed(json!({"optional": true})), Value::Null), Ok((NOW, Fallback)));
     assert_eq!(time(timed(json!({"format": "s-ago"})), json!(5)), Ok((NOW - 5, Fallback)));
+    assert_eq!(time(timed(json!({"compute": "min(ts, now)"})), json!(NOW + 5)), Ok((NOW, Fallback)));
+    assert_eq!(time(timed(json!({"compute": "min(ts, now)"})), json!(NOW - 5)), Ok((NOW - 5, Payload)));
     assert_eq!(time(timed(json!({})), json!(NOW - 5)), Ok((NOW - 5, Payload)));
 }
 
@@ -161,6 +163,54 @@ fn conversion_keeps_any_timestamp_and_can_be_checked_afterward() {
     assert_eq!((found[0].time_ms, found[0].time_source), (4_000, Payload));
     let check = |age_ms: u64| mapping.check_time(keccak256("urn:t"), MESSAGE.ms - age_ms, MESSAGE).unwrap().source;
     assert_eq!([60_000, 60_001].map(check), [Payload, Fallback]);
+}
+
+#[test]
+fn conversion_rejects_a_time_before_the_epoch() {
+    let mapping = timed(json!({}));
+    let is_converted = |ts: i64| {
+        let payload = json!({"ts": ts, "t": 1}).to_string();
+        mapping.read(B256::ZERO, payload.as_bytes(), MESSAGE.ms, &mut WorkCounter::default()).is_ok()
+    };
+    assert_eq!([0, -1].map(is_converted), [true, false]);
+}
+
+#[test]
+fn no_more_values_are_listed_as_rejected_than_could_be_observed() {
+    let mut list = document(json!({"path": "@"}));
+    list["observations"] = json!([{"property": "urn:t", "each": "$", "constant": 1}]);
+    let mapping = compile(Format::Json, &list).unwrap();
+    let max = mapping.limits().observations_max;
+    let times = [vec![NOW + 31; max + 1], vec![NOW]].concat();
+    let payload = json!(times).to_string();
+    let decoded = mapping.read_message(B256::ZERO, payload.as_bytes(), MESSAGE, &mut WorkCounter::default()).unwrap();
+    assert_eq!((decoded.observations.len(), decoded.rejected.len()), (1, max));
+}
+
+#[test]
+fn timestamps_come_from_the_format_a_rule_or_a_nested_payload() {
+    let plain = json!({"observations": [{"property": "urn:t", "constant": 1}]});
+    for (format, program, expected) in [
+        (Format::Json, plain.clone(), false),
+        (Format::SenmlJson, plain.clone(), true),
+        (Format::Epcis, plain, true),
+        (Format::Json, document(json!({})), true),
+        (Format::Json, json!({"content": {"value": "$", "mapping": document(json!({}))}}), true),
+    ] {
+        assert_eq!(compile(format, &program).unwrap().reads_timestamps(), expected, "{format:?} {program}");
+    }
+}
+
+#[test]
+fn block_time_does_not_resolve_the_repeated_hour() {
+    let mapping = timed(json!({"format": "iso8601", "zone": "CET-1CEST,M3.5.0,M10.5.0/3"}));
+    let payload = json!({"ts": "2026-10-25T02:30:00", "t": 1});
+    let (first, second) = (1_792_888_200u64, 1_792_891_800u64);
+    assert_eq!(time_in(&mapping, &payload, EventTime::message(second * 1_000)), Ok((second, Payload)));
+    assert_eq!(time_in(&mapping, &payload, EventTime::of_message(0, second * 1_000)), Ok((first, Fallback)));
+    let found =
+        mapping.normalize(B256::ZERO, payload.to_string().as_bytes(), second * 1_000, &mut WorkCounter::default());
+    assert_eq!(found.map(|found| (found[0].time_ms / 1_000, found[0].time_source)), Ok((first, Fallback)));
 }
 
 #[test]

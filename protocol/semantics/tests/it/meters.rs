@@ -138,6 +138,32 @@ fn junk_in_the_envelope_cannot_hide_that_a_reading_was_dropped() {
 }
 
 #[test]
+fn a_signed_record_with_too_many_readings_is_rejected_as_a_whole() {
+    let mut record = binary();
+    record["layout"][2] = json!({"repeat": "rest", "layout": [{"name": "v", "bits": 8}]});
+    let mapping = compile(&record).unwrap();
+    let readings = |count: usize| {
+        let payload = [vec![7u8, 0x6b, 0, 0, 0], vec![9; count], vec![0xff, 0xfe]].concat();
+        read(&mapping, &payload).map(|decoded| decoded.observations.len())
+    };
+    assert_eq!(readings(256), Ok(256));
+    assert_eq!(readings(257), Err(Error::LimitExceeded { what: "observations", limit: 256 }));
+}
+
+#[test]
+fn the_time_of_a_signed_record_cannot_depend_on_its_message() {
+    for (expression, zone, is_absolute) in
+        [("t", "+01:00", true), ("t", "CET-1CEST,M3.5.0,M10.5.0/3", false), ("now - t", "UTC", false)]
+    {
+        let mut record = binary();
+        record["time"] = json!({"compute": expression, "format": "unix-s", "zone": zone, "fallback": false});
+        let error = compile(&record).err().map(|error| error.to_string());
+        assert_eq!(error.is_none(), is_absolute, "{record}");
+        assert!(error.is_none_or(|error| error.contains("/time: must be a timestamp")), "{record}");
+    }
+}
+
+#[test]
 fn nothing_unsigned_may_shape_a_signed_reading() {
     let marked = |bytes| json!({"signed": {"to": "x".repeat(bytes)}});
     let with = |mut document: Value, name: &str, value| {
