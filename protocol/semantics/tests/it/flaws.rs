@@ -176,6 +176,42 @@ fn a_message_with_too_many_values_keeps_those_up_to_the_limit() {
 }
 
 #[test]
+fn a_message_over_the_limit_fails_if_its_content_is_required_or_yields_nothing() {
+    let read = |content: &str, rule: &str, payload: &str| {
+        let rule = format!(r#"{{{rule}"property":"urn:h","each":"$","value":"@"}}"#);
+        let members =
+            format!(r#""content":{{{content}"value":"$","mapping":{{"format":"Json","observations":[{rule}]}}}}"#);
+        let (mapping, time) = (compile(Format::Json, &members).unwrap(), EventTime::message(1));
+        let decoded = mapping.read_message(B256::ZERO, payload.as_bytes(), time, &mut WorkCounter::default());
+        decoded.map(|decoded| decoded.observations.len())
+    };
+    let (many, required) = (format!("{:?}", [1; 257]), r#""required":true,"#);
+    assert_eq!(read("", "", &many), Ok(256));
+    for (content, rule) in [(required, ""), ("", required)] {
+        assert_eq!(read(content, rule, &many), Err(Error::LimitExceeded { what: "observations", limit: 256 }));
+    }
+    let useless = format!(r#"["x"{}]"#, ",null".repeat(2_048));
+    assert_eq!(read("", "", &useless), Err(Error::LimitExceeded { what: "steps", limit: 4_096 }));
+}
+
+#[test]
+fn unreadable_content_costs_the_values_of_its_envelope_only_if_required() {
+    for (required, values) in [(false, "4"), (true, "")] {
+        let inner = format!(r#"{{"format":"Json",{SENSOR}}}"#);
+        let members =
+            format!(r#"{SENSOR},"content":{{"value":"$.d","encoding":"hex","required":{required},"mapping":{inner}}}"#);
+        check(Format::Json, &members, br#"{"t":4,"d":"zz"}"#, values, "hexadecimal digits");
+    }
+}
+
+#[test]
+fn a_flaw_is_reported_once_and_does_not_hide_another_rejection() {
+    let reasons = |payload: &str| decode(Format::Json, SENSOR, payload.as_bytes()).1.len();
+    assert_eq!([r#"{"h":60,"t":4"#, r#"{"h":60,"t":"warm","x":4"#].map(reasons), [1, 2]);
+    check(Format::Json, SENSOR, br#"{"x":ovf,"t":"warm"}"#, "", "warm");
+}
+
+#[test]
 fn compressed_payloads_are_named_in_the_error() {
     for (payload, name) in [("1f8b0800000000000203ab56", "gzip"), ("789cab562a", "zlib"), ("28b52ffd2005", "Zstandard")]
     {
@@ -200,6 +236,7 @@ fn aggregates_combine_arrays_objects_and_records() {
         (r#""value":"$.gap","aggregate":"mean","absent":[65535]"#, "2", ""),
         (r#""value":"$.gap","aggregate":"sum","absent":[65535]"#, "", "found 1 of 3"),
         (r#""value":"$.gap","aggregate":"sum","absent":[65535],"default":0"#, "2", ""),
+        (r#""value":"$.gap","aggregate":"sum","absent":[2,65535]"#, "", ""),
         (r#""value":"$.none","aggregate":"sum""#, "", ""),
         (r#""value":"$.missing","aggregate":"count""#, "", ""),
         (r#""over":"$.phases","compute":"u * i","aggregate":"sum""#, "570", ""),
@@ -210,12 +247,17 @@ fn aggregates_combine_arrays_objects_and_records() {
     let phases = rule(r#""value":"L*","aggregate":"sum""#);
     let pack =
         br#"[{"n":"L1","v":1},{"n":"x","v":9},{"n":"L2","v":2},{"n":"L1","v":4,"t":-60},{"n":"L2","v":8,"t":-60}]"#;
+    check(Format::SenmlJson, &phases, br#"[{"n":"L1","v":1},{"n":"L2","v":2},{"n":"L3","v":4}]"#, "7", "");
+    let rest = rule(r#""compute":"all - known","with":{"all":"x","known":{"value":"L*","aggregate":"sum"}}"#);
+    check(Format::SenmlJson, &rest, pack, "6", "");
     check(Format::SenmlJson, &phases, pack, "3 12", "");
     check(Format::SenmlJson, &phases, br#"[{"n":"L1","v":1,"u":"W"},{"n":"L2","v":2,"u":"kW"}]"#, "", "same unit");
     for (format, members) in [
         (Format::Json, r#""value":"$.p","aggregate":"median""#),
         (Format::Json, r#""value":"@.u","over":"$.p""#),
         (Format::Json, r#""compute":"p","aggregate":"sum""#),
+        (Format::Json, r#""value":"$.p","time":{"path":"$.t","format":"unix-s","aggregate":"max"}"#),
+        (Format::Json, r#""value":"$.p","time":{"path":"$.t","format":"unix-s","over":"$.p"}"#),
         (Format::Text, r#""value":"{}","aggregate":"sum""#),
     ] {
         assert!(matches!(compile(format, &rule(members)), Err(Error::InvalidMapping { .. })), "{members}");

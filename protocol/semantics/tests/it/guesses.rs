@@ -99,11 +99,20 @@ fn units_separators_and_variables_are_not_guessed() {
         (Format::Json, &unit, Guess::Unit, r#"{"v":309,"u":"kWh"}"#, "309000", Some("309000")),
         (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309}]"#, "309", Some("309")),
         (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309,"u":"kWh"}]"#, "309", Some("309000")),
+        (
+            Format::SenmlJson,
+            &stated,
+            Guess::Unit,
+            r#"[{"n":"e","v":3,"u":"Wh"},{"n":"unit","vs":"kWh"}]"#,
+            "3000",
+            Some("3000"),
+        ),
         (Format::Json, &comma, Guess::Separator, r#"{"v":"21.5"}"#, "215", None),
         (Format::Json, &comma, Guess::Separator, r#"{"v":"1234.567"}"#, "1234567", None),
         (Format::Json, &comma, Guess::Separator, r#"{"v":"1,234.5"}"#, "1", None),
         (Format::Json, &comma, Guess::Separator, r#"{"v":"-1.234.567,0"}"#, "-1234567", Some("-1234567")),
         (Format::Json, &sum, Guess::Variable, r#"{"a":5,"b":"ERR"}"#, "5", None),
+        (Format::Json, &sum, Guess::Variable, r#"{"a":5,"b":""}"#, "5", Some("5")),
         (Format::Json, &sum, Guess::Variable, r#"{"a":5}"#, "5", Some("5")),
     ] {
         let [old, new] = versions(format, rule.clone(), guess)
