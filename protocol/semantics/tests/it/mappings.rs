@@ -1,5 +1,5 @@
 //! End-to-end tests for mappings in each format.
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::{B256, U256, keccak256};
 use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter, abi, json};
 
 const NOW: u64 = 1_700_000_000_000;
@@ -38,6 +38,17 @@ fn binary(program: &str, payload: &str) -> Vec<String> {
     summarize(&compile(Format::Binary, program), &payload).unwrap_or_else(|error| vec![error.to_string()])
 }
 
+/// Compiles a mapping with one rule.
+fn one_rule(format: Format, property: &str, members: &str) -> Mapping {
+    compile(format, &format!(r#"{{"observations":[{{"property":"urn:{property}",{members}}}]}}"#))
+}
+
+/// Returns the temperatures that one rule finds, separated by spaces, or the error message.
+fn temperatures(format: Format, members: &str, payload: &str) -> String {
+    let found = summarize(&one_rule(format, "t", members), payload.as_bytes());
+    found.map_or_else(|error| error.to_string(), |found| found.join(" ").replace("t=", "").replace(" Cel", ""))
+}
+
 #[test]
 fn converts_fahrenheit_to_celsius() {
     let mapping = compile(
@@ -69,6 +80,76 @@ fn each_element_of_an_array_is_observed() {
 }
 
 #[test]
+fn each_transformation_applies_on_its_own() {
+    for (members, payload, expected) in [
+        (r#""value":"$","add":-40"#, "61", "21"),
+        (r#""value":"$","table":[[0,10],[4,30]]"#, "0", "10"),
+        (r#""value":"$","table":[[0,10],[4,30]]"#, "1", "15"),
+        (r#""value":"$","table":[[0,10],[4,30]]"#, "4", "30"),
+        (r#""value":"$","enum":{"0x000000000000000a":1},"otherwise":2"#, "10", "1"),
+        (r#""value":"$","enum":{"0x0000000000000000a":1},"otherwise":2"#, "10", "2"),
+        (r#""value":"$""#, r#""300 K""#, "26.85"),
+    ] {
+        assert_eq!(temperatures(Format::Json, members, payload), expected, "{members}");
+    }
+}
+
+#[test]
+fn rules_run_once_per_line_or_element_that_they_read_and_otherwise_once() {
+    for (format, members, payload, expected) in [
+        (Format::Text, r#""value":"T={}","required":true"#, "T=1\nT=2", "1 2"),
+        (Format::Text, r#""value":"T={}","required":true"#, "H=1", "no value"),
+        (Format::Text, r#""constant":7,"when":{"path":"T={}","minimum":2}"#, "T=1\nT=2\nT=3", "7 7"),
+        (Format::Text, r#""constant":7,"subject":"T={}","required":true"#, "T=1\nT=2\nT=3", "7"),
+        (Format::Xml, r#""each":"$.r.t","value":"@""#, "<r><t>1</t></r>", "1"),
+        (Format::Xml, r#""each":"$.r.t","value":"@""#, "<r><t>1</t><t>2</t></r>", "1 2"),
+        (
+            Format::SenmlJson,
+            r#""compute":"default(a, 7)","with":{"a":"a"}"#,
+            r#"[{"n":"b","v":1},{"n":"c","v":2}]"#,
+            "7",
+        ),
+    ] {
+        assert_eq!(temperatures(format, members, payload), expected, "{members}");
+    }
+}
+
+#[test]
+fn a_number_becomes_a_subject_of_256_bits() {
+    let mapping = one_rule(Format::Json, "t", r#""constant":1,"subject":"$""#);
+    let subject = |number: String| {
+        let found = mapping.normalize(B256::ZERO, number.as_bytes(), NOW, &mut WorkCounter::default());
+        found.ok().map(|found| found[0].subject)
+    };
+    for number in [U256::MAX.wrapping_shr(1), U256::MAX.wrapping_shl(255), U256::MAX] {
+        assert_eq!(subject(number.to_string()), Some(B256::from(number)));
+    }
+    assert_eq!(subject("12e76".to_owned()), None);
+}
+
+#[test]
+fn positions_are_converted_to_degrees_and_plain_numbers_are_not() {
+    let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:p","kind":"Position"},{"iri":"urn:n"}]}"#;
+    let model = SemanticModel::parse(model).unwrap();
+    let read = |format, members: &str, payload: &str| {
+        let program = format!(r#"{{"observations":[{{{members}}}]}}"#);
+        Mapping::compile(&model, format, program.as_bytes()).and_then(|mapping| summarize(&mapping, payload.as_bytes()))
+    };
+    for (format, members, payload) in [
+        (Format::Json, r#""property":"urn:p","position":{"latitude":"$","longitude":"$"},"unit":"gon""#, "50"),
+        (
+            Format::SenmlJson,
+            r#""property":"urn:p","position":{"latitude":"a","longitude":"a"}"#,
+            r#"[{"n":"a","vs":"50 gon"}]"#,
+        ),
+    ] {
+        assert_eq!(read(format, members, payload).unwrap(), [r#"p={"latitude":45,"longitude":45}"#]);
+    }
+    let angle = read(Format::Json, r#""property":"urn:n","value":"$","unit":"gon""#, "50");
+    assert!(matches!(angle, Err(Error::InvalidMapping { .. })), "{angle:?}");
+}
+
+#[test]
 fn different_formats_decode_to_same_property() {
     let json = compile(Format::Json, r#"{"observations":[{"property":"urn:t","value":"$.tempF","unit":"[degF]"}]}"#);
     let senml = compile(Format::SenmlCbor, r#"{"observations":[{"property":"urn:t","value":"*spindle"}]}"#);
@@ -93,6 +174,9 @@ fn positions_are_packed() {
         [r#"p={"latitude":-33.8688,"longitude":151.2093} deg"#]
     );
     assert!(matches!(summarize(&mapping, br#"{"lat":90.0000001,"lon":0}"#), Err(Error::OutOfRange { .. })));
+    for (payload, range) in [(r#"{"lat":91,"lon":0}"#, "±90"), (r#"{"lat":0,"lon":181}"#, "±180")] {
+        assert!(summarize(&mapping, payload.as_bytes()).unwrap_err().to_string().contains(range), "{payload}");
+    }
     assert_eq!(summarize(&mapping, br#"{"lat":1}"#).unwrap(), Vec::<String>::new());
 }
 
@@ -191,6 +275,53 @@ fn repeat_index_counts_iterations() {
         {"name":"v","compute":"10 * outside + repeat.index"},{"name":"ok","compute":"bit(valid, repeat.index)"}]}],
         "observations":[{"property":"urn:t","value":"v","when":"ok"}]}"#;
     assert_eq!(binary(program, "05 01020304"), ["t=70 Cel", "t=72 Cel"]);
+}
+
+#[test]
+fn a_required_field_must_occur_in_some_entry() {
+    let program = r#"{"layout":[{"repeat":"rest","layout":[{"name":"tag","bits":8},{"when":"tag","then":[{"name":"t","bits":8}]}]}],
+        "observations":[{"property":"urn:t","value":"t","required":true}]}"#;
+    assert_eq!(binary(program, "00 0107 00"), ["t=7 Cel"]);
+    assert_eq!(binary(program, "00 00"), ["no value"]);
+}
+
+#[test]
+fn a_field_named_now_hides_the_time_of_the_message() {
+    let program = r#"{"layout":[{"name":"now","bits":8}],"observations":[{"property":"urn:t","compute":"now + 1"}]}"#;
+    assert_eq!(binary(program, "07"), ["t=8 Cel"]);
+}
+
+#[test]
+fn explanations_list_each_rule_as_applied_or_unused() {
+    let explain =
+        |mapping: Mapping, payload: &[u8]| mapping.explain(B256::ZERO, payload, NOW, &mut WorkCounter::default());
+    let program = r#"{"layout":[{"name":"t","bits":8},{"when":"t","then":[{"name":"h","bits":8}]}],
+        "observations":[{"property":"urn:t","value":"t"},{"property":"urn:h","value":"h"}]}"#;
+    assert_eq!(explain(compile(Format::Binary, program), &[0]).unused, ["/observations/1"]);
+    for (members, expected) in [(r#""value":"a""#, "1"), (r#""value":"b""#, "no matching record; available records: a")]
+    {
+        let applied = explain(one_rule(Format::SenmlJson, "t", members), br#"[{"n":"a","v":1}]"#).applied;
+        assert_eq!(Vec::from_iter(applied.iter().map(|step| step.found[0].1.as_str())), [expected]);
+    }
+}
+
+#[test]
+fn a_second_record_is_the_first_with_the_most_similar_name_and_of_no_other_instance() {
+    for (name, selector, first, second, expected) in [
+        ("v.b", "u*", "u.a", "u.b", "2"),
+        ("v.c", "u*", "u.a", "u.b", "1"),
+        ("/3303/1/5700", "/3303/*/5701", "/3303/0/5701", "/3303/1/5701", "2"),
+        ("/3303/1/5700", "/3303/*/5701", "/3303/0/5701", "/3303/11/5701", ""),
+        // These are not instances of one LwM2M object.
+        ("/3304/1/5700", "/3303/*/5701", "/3303/0/5701", "x", "1"),
+        ("/1/v", "/*/u", "/0/u", "x", "1"),
+        ("d/1/v", "d/*/u", "d/0/u", "x", "1"),
+        ("/d/1v", "/d/*u", "/d/0u", "x", "1"),
+    ] {
+        let members = format!(r#""compute":"a + b","with":{{"a":"{name}","b":"{selector}"}}"#);
+        let pack = format!(r#"[{{"n":"{name}","v":0}},{{"n":"{first}","v":1}},{{"n":"{second}","v":2}}]"#);
+        assert_eq!(temperatures(Format::SenmlJson, &members, &pack), expected, "{pack}");
+    }
 }
 
 #[test]
@@ -301,6 +432,58 @@ fn translates_payloads_between_mappings() {
     assert_eq!(bytes.unwrap(), br#"{"t":7.2}"#);
 }
 
+/// Encodes one JSON value of a property, and returns the payload in hexadecimal.
+fn encoded(to: &Mapping, property: &str, value: &str) -> Result<String, Error> {
+    let (from, mut meter) = (one_rule(Format::Json, property, r#""value":"$""#), WorkCounter::default());
+    let observations = from.normalize(B256::ZERO, value.as_bytes(), NOW, &mut meter).unwrap();
+    to.write(&observations, &mut meter).map(hex::encode)
+}
+
+#[test]
+fn numeric_fields_encode_exactly_their_range() {
+    for (field, minimum, lowest, maximum, highest) in [
+        (r#""bits":8"#, 0i32, "00", 255i32, "ff"),
+        (r#""bytes":"1 + 1""#, 0, "0000", 65535, "ffff"),
+        (r#""bits":8,"shift":2"#, 0, "00", 63, "fc"),
+        (r#""bits":8,"mask":15"#, 0, "00", 15, "0f"),
+        (r#""bits":4,"bit":2"#, 0, "00", 15, "3c"),
+        (r#""bits":8,"type":"int""#, -128, "80", 127, "7f"),
+        (r#""bits":8,"type":"int","mask":15"#, -8, "08", 7, "07"),
+        (r#""bits":8,"type":"sign-magnitude""#, -127, "ff", 127, "7f"),
+        (r#""bits":8,"type":"bcd""#, -9, "f9", 99, "99"),
+        (r#""bits":8,"type":"bcd","signed":true"#, -79, "f9", 79, "79"),
+    ] {
+        let to = one_rule(Format::Binary, "h", &format!(r#""value":{{"offset":0,{field}}}"#));
+        for (inside, expected, outside) in [(minimum, lowest, minimum - 1), (maximum, highest, maximum + 1)] {
+            assert_eq!(encoded(&to, "h", &inside.to_string()).unwrap(), expected, "{field}");
+            let outcome = encoded(&to, "h", &outside.to_string());
+            assert!(matches!(outcome, Err(Error::LimitExceeded { what: "bits of a field", .. })), "{field}: {outside}");
+        }
+    }
+}
+
+#[test]
+fn encoded_offsets_start_after_the_port() {
+    let program = r#"{"port":true,"when":{"path":"port","equals":5},
+        "observations":[{"property":"urn:h","value":{"offset":1,"bits":8,"signed":true}}]}"#;
+    assert_eq!(encoded(&compile(Format::Binary, program), "h", "-2").unwrap(), "0500fe");
+}
+
+#[test]
+fn encoded_text_is_padded_to_its_field_and_never_cut() {
+    let to = one_rule(Format::Binary, "s", r#""value":{"offset":0,"bytes":2,"type":"text"}"#);
+    assert_eq!([r#""a""#, r#""ab""#].map(|text| encoded(&to, "s", text).unwrap()), ["6100", "6162"]);
+    assert_eq!(encoded(&to, "s", r#""abc""#), Err(Error::LimitExceeded { what: "bytes of a field", limit: 2 }));
+}
+
+#[test]
+fn values_with_match_or_point_cannot_be_encoded() {
+    for members in [r#""value":"$.h","match":"{} %""#, r#""value":"$.h","point":",""#] {
+        let outcome = encoded(&one_rule(Format::Json, "h", members), "h", "1");
+        assert!(matches!(outcome, Err(Error::InvalidMapping { .. })), "{members}");
+    }
+}
+
 #[test]
 fn encoding_percent_sets_senml_version() {
     let from = compile(Format::Json, r#"{"observations":[{"property":"urn:h","value":"$.h"}]}"#);
@@ -339,6 +522,19 @@ fn errors_include_json_pointer() {
             r#"{"observations":[{"property":"urn:t","value":"$.a","time":{"path":"$.t","format":"unix"}}]}"#,
             "/observations/0/time/format",
         ),
+        (Format::Json, r#"{"observations":[{"property":"urn:s","value":"@~"}]}"#, "/observations/0/value"),
+        (
+            Format::Json,
+            r#"{"time":{"fallback":true},"observations":[{"property":"urn:t","value":"$"}]}"#,
+            "/time/value",
+        ),
+        (
+            Format::Json,
+            r#"{"observations":[{"property":"urn:t","value":"$","table":[[1,2],[1,3]]}]}"#,
+            "/observations/0/table/1",
+        ),
+        (Format::Text, r#"{"observations":[{"property":"urn:t","each":"$","value":"{}"}]}"#, "/observations/0/each"),
+        (Format::MBus, r#"{"observations":[{"property":"urn:t","each":"$","value":"t"}]}"#, "/observations/0/each"),
         (Format::Json, r#"{"format":"Cbor","observations":[{"property":"urn:t","value":"$.a"}]}"#, "/format"),
         (Format::Binary, r#"{"observations":[{"property":"urn:t","value":"x"}]}"#, "/observations/0/value"),
         (
