@@ -335,4 +335,35 @@ mod tests {
         let error = decode_call(&signature, &payload, &mut WorkCounter::default()).unwrap_err();
         assert!(matches!(error, Error::LimitExceeded { what: "steps", .. }), "{error}");
     }
+
+    fn decoded_arguments(signature: &str, arguments: &str) -> String {
+        let mut payload = Signature::parse(signature).unwrap().hash()[..4].to_vec();
+        payload.extend(words(arguments));
+        decoded(signature, &payload)
+    }
+
+    #[test]
+    fn words_offsets_and_lengths_stay_within_their_bounds() {
+        for (signature, arguments, expected) in [
+            ("f(int8 a)", "7f", r#"{"a":127}"#),
+            ("f(int8 a)", "80", "byte 4: invalid padding"),
+            ("f(int8 a)", "00000000", "byte 4: unexpected end of payload"),
+            ("f(bytes a)", "20", "byte 36: unexpected end of payload"),
+            ("f(bytes a)", "21", "byte 4: offset is out of bounds"),
+            ("f(bytes a)", "24", "byte 4: offset is out of bounds"),
+            ("f(bytes a)", "25", "byte 4: length or offset exceeds the payload size"),
+            ("f(bytes a)", "20 20 0", r#"{"a":"AAAA"#),
+            ("f(bytes a)", "20 21 0", "byte 36: length is out of bounds"),
+        ] {
+            let found = decoded_arguments(signature, arguments);
+            assert!(found.contains(expected), "{signature}, {arguments}: {found}");
+        }
+    }
+
+    #[test]
+    fn arrays_inside_and_around_a_tuple_share_the_depth_limit() {
+        let nested = |depth: usize| format!("f((uint[1] a){} b)", "[1]".repeat(depth - 2));
+        assert!(decoded_arguments(&nested(DEPTH_MAX), "7").contains(r#"{"a":[7]}"#));
+        assert_eq!(decoded_arguments(&nested(DEPTH_MAX + 1), "7"), "nested values exceed the limit of 16");
+    }
 }

@@ -138,4 +138,11 @@ mod tests {
         assert!(encode("uint8", 255) && !encode("uint8", 256) && !encode("uint8", -1));
         assert!(encode("int8", 127) && !encode("int8", 128) && encode("int8", -128) && !encode("int8", -129));
     }
+
+    #[test]
+    fn fixed_bytes_need_their_exact_length() {
+        let encoded = |length: usize| encode(&Type::FixedBytes(2), &DocumentValue::Bytes(vec![7; length]));
+        assert_eq!(encoded(2), Ok([vec![7u8; 2], vec![0; 30]].concat()));
+        assert_eq!((encoded(1), encoded(3)), (Err(Error::NoValue), Err(Error::NoValue)));
+    }
 }

@@ -306,6 +306,11 @@ mod tests {
             "f(uint[100][100] a)",
             "1f()",
             "f(uint08 a)",
+            "f(uint12 a)",
+            "()",
+            "error f()",
+            "f(map(uint) a)",
+            "f((uint[768] a, bool b) c)",
         ] {
             assert!(Signature::parse(text).is_err() || text == "f(uint)x", "{text}");
         }
@@ -313,5 +318,22 @@ mod tests {
         assert!(Signature::parse(&nested(16)).is_ok());
         assert!(Signature::parse(&nested(17)).is_err());
         assert!(Signature::parse(&format!("f(uint{} a)", "[]".repeat(16))).is_err());
+    }
+
+    #[test]
+    fn keywords_depend_on_what_follows_them() {
+        let canonical = |text: &str| Signature::parse(text).map(|signature| signature.canonical());
+        assert_eq!(canonical("event(bool a)").unwrap(), "event(bool)");
+        assert_eq!(canonical("event_log(bool _a)").unwrap(), "event_log(bool)");
+        assert_eq!(canonical("f(tuple(bool a) b)").unwrap(), "f((bool))");
+        assert!(canonical("f(tuple b)").unwrap_err().ends_with("expected an ABI type"));
+    }
+
+    #[test]
+    fn signatures_may_reach_their_limits() {
+        assert!(Signature::parse("f(uint[768] a)").is_ok());
+        assert!(Signature::parse(&format!("f(uint{} a)", "[]".repeat(15))).is_ok());
+        let long = |bytes: usize| Signature::parse(&format!("{}()", "f".repeat(bytes - 2)));
+        assert!(long(SELECTOR_BYTES_MAX).is_ok() && long(SELECTOR_BYTES_MAX + 1).is_err());
     }
 }
