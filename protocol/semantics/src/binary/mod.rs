@@ -132,3 +132,6 @@ pub(crate) enum FieldKind {
     Hex,
     Bytes,
 }
+
+#[cfg(test)]
+mod tests;
