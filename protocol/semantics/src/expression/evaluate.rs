@@ -282,6 +282,7 @@ pub(crate) fn signed(value: BigInt, bits: u64) -> BigInt {
 mod tests {
     use super::*;
     use crate::meter::WorkCounter;
+    use pervade_rules::Rules;
 
     fn result(text: &str) -> String {
         let expression = match Expression::parse(text) {
@@ -312,6 +313,9 @@ mod tests {
             ("x % 3 - -7 % 3", "-1"),
             ("175.72 * 26000 / 65536 - 46.85 > 22.8 && x < 11", "1"),
             ("1e-2 + 0x1f", "31.01"),
+            ("x <= 10", "1"),
+            ("x <= 9", "0"),
+            ("2 ^ 128 == shl(1, 128)", "1"),
             ("!(x == 10) || half == 0.5", "1"),
         ] {
             assert_eq!(result(text), expected, "{text}");
@@ -330,6 +334,10 @@ mod tests {
             ("shl(1, 8) + shr(x, 1)", "261"),
             ("bit(x, 1) + bits(0xabcd, 4, 8)", "189"),
             ("signed(0xfff, 12)", "-1"),
+            ("signed(127, 8)", "127"),
+            ("signed(128, 8)", "-128"),
+            ("signed(1, 0)", "0"),
+            ("bits(x, 0, 256)", "10"),
             ("date(2000, 1, 1, 0, 0, 0.5)", "946684800.5"),
             ("degrees(5230.75) + degrees(-4.5)", "52.4375"),
             ("log10(0.001) + round(1e6 * log10(2))", "301027"),
@@ -354,6 +362,9 @@ mod tests {
     #[test]
     fn reports_missing_values_and_invalid_operands() {
         assert_eq!(result("missing + 1"), "none");
+        assert_eq!(result("_missing"), "none");
+        assert!(result("bits(x, 0, 257)").contains("limit"));
+        assert!(result("0 ^ -half").contains("above 0"));
         assert!(result("1 / (x - 10)").contains("a nonzero divisor"));
         assert!(result("and(half, 1)").contains("an integer for a bitwise function"));
         assert!(result("shl(1, -1)").contains("limit"));
@@ -366,12 +377,66 @@ mod tests {
 
     #[test]
     fn syntax_errors_include_byte_offset() {
-        for (text, at) in
-            [("1 +", 3), ("(1", 2), ("nope(1)", 5), ("min(1)", 5), ("x ^ 129", 3), ("1 2", 2), ("", 0), ("0x", 0)]
-        {
+        for (text, at) in [
+            ("1 +", 3),
+            ("(1", 2),
+            ("nope(1)", 5),
+            ("min(1)", 5),
+            ("x ^ 129", 3),
+            ("1 2", 2),
+            ("1e*2", 2),
+            ("", 0),
+            ("0x", 0),
+        ] {
             assert!(result(text).starts_with(&format!("byte {at} ")), "{text}: {}", result(text));
         }
         assert!(result(&"-".repeat(17)).contains("16 levels"));
         assert!(result(&vec!["1"; 65].join("+")).contains("nodes"));
+    }
+
+    #[test]
+    fn operators_of_other_languages_get_a_hint() {
+        assert!(result("x ** 2").ends_with("instead of **, use x^y"));
+        assert!(result("x & 2").ends_with("instead of &, use and(x, y)"));
+    }
+
+    #[test]
+    fn length_depth_nodes_and_constants_are_bounded() {
+        let sum = ["1"; 64].join("+");
+        let power = BigInt::from(2).pow(1_536);
+        for (largest, too_large, reason) in [
+            (format!("{:1024}", 1), format!("{:1025}", 1), "1024 bytes"),
+            (format!("{}1", "-".repeat(15)), format!("{}1", "-".repeat(16)), "16 levels"),
+            (format!("-{sum}"), format!("--{sum}"), "128 nodes"),
+            (format!("0x{}", "f".repeat(64)), format!("0x{}", "f".repeat(65)), "64 hexadecimal digits"),
+            ((&power - 1u32).to_string(), power.to_string(), "1536 bits"),
+        ] {
+            assert!(Expression::parse(&largest).is_ok(), "{reason}");
+            assert!(result(&too_large).contains(reason), "{reason}");
+        }
+    }
+
+    #[test]
+    fn work_follows_the_size_of_both_operands() {
+        let prices = &Rules::LATEST.work;
+        let number = |words: u64| prices.number + words * words * prices.number_words;
+        // The variable fills one word.
+        let values = [Some(Rational::from(BigInt::from(u64::MAX)))];
+        for (text, steps, arithmetic) in [
+            ("x + 1", 3u64, number(2)),
+            ("x ^ 1", 3, 8 * number(2)),
+            ("x ^ 0", 3, 8 * number(2)),
+            ("0 ^ 0.5", 3, number(1) + 2 * prices.curve),
+            // Only an exponent of several words costs work before it is rejected.
+            ("1 ^ x", 3, 0),
+            ("1 ^ (x + 1)", 5, 2 * number(2)),
+            // Fractions are not reduced, and a tie selects the first argument.
+            ("min(1, x / x) + 1", 7, 3 * number(1) + number(2)),
+            ("max(1, x / x) + 1", 7, 3 * number(1) + number(2)),
+        ] {
+            let mut counter = WorkCounter::default();
+            let _ = Expression::parse(text).unwrap().evaluate(&values, &mut Work::new(&mut counter));
+            assert_eq!(counter.work, steps * prices.step + arithmetic, "{text}");
+        }
     }
 }
