@@ -168,4 +168,20 @@ mod tests {
             assert!(name(&hex::decode(tag).unwrap()).is_none(), "{tag}");
         }
     }
+
+    #[test]
+    fn a_serial_number_is_not_empty_and_has_padding_only_at_its_end() {
+        for (start, is_valid) in
+            [("36164433400D1ED9B2", true), ("36164433400D1EC000", false), ("36164433400D1EC032", false)]
+        {
+            assert_eq!(name(&bits(&format!("{start:0<50}")).unwrap()).is_some(), is_valid, "{start}");
+        }
+    }
+
+    #[test]
+    fn a_reference_without_digits_must_be_zero() {
+        for (number, digits, expected) in [(0, 0, Some("")), (1, 0, None), (0, 2, Some("00"))] {
+            assert_eq!(padded(number, digits).as_deref(), expected, "{number} in {digits} digits");
+        }
+    }
 }

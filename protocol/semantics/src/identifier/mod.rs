@@ -65,6 +65,7 @@ mod tests {
                     "https://id.gs1.org/gtin/9506000134352/ser/123",
                     "(01)09506000134352(21)123",
                     "(01)09506000134352(10)L7(21)123",
+                    "(21)123(01)09506000134352",
                     "]d20109506000134352172612311021\u{1d}21123",
                     "]C1010950600013435221123",
                     // A 208-bit tag with an alphanumeric serial number and padding from the reader.
@@ -76,6 +77,7 @@ mod tests {
                 &["urn:epc:id:sgtin:9506000.013435.a%2fb", "(01)09506000134352(21)a/b"],
             ),
             ("https://id.gs1.org/01/09506000134352/21/a.b", &["urn:epc:id:sgtin:9506000.013435.a.b"]),
+            ("https://id.gs1.org/01/09506000134352/21/0", &["urn:epc:id:sgtin:9506000.013435.0"]),
             (
                 "https://id.gs1.org/01/09506000134352/10/L7",
                 &["urn:epc:class:lgtin:9506000.013435.L7", "(01)09506000134352(10)L7"],
@@ -102,7 +104,10 @@ mod tests {
                 &["urn:epc:id:itip:4012345.012345.01.02.987", "(8006)040123451234560102(21)987"],
             ),
             ("https://id.gs1.org/8003/0952132165432790", &["urn:epc:id:grai:9521321.65432.90"]),
-            ("https://id.gs1.org/8004/95213216543219", &["urn:epc:id:giai:9521321.6543219"]),
+            (
+                "https://id.gs1.org/8004/95213216543219",
+                &["urn:epc:id:giai:9521321.6543219", "http://id.gs1.org/giai/95213216543219"],
+            ),
             (
                 "urn:dev:mac:0024befffe804ff1",
                 &[
@@ -189,8 +194,21 @@ mod tests {
             "010950600013435221123",
             "]C101095060001343",
             "]d2é",
+            // GTINs of 11 and 15 digits.
+            "(01)00096385074",
+            "(01)095060001343521",
+            // Groups that no address or UUID has.
+            "0024be:804ff1",
+            "00:2:4be:80:4f:f1",
+            "G81D4FAE-7DEC-11D0-A765-00A0C91E6BF6",
         ] {
             assert_eq!(canonical(text), text);
         }
+    }
+
+    #[test]
+    fn an_eui_in_base64_has_eight_bytes_and_padding() {
+        assert_eq!(parse_server_eui("AAECAwQFBgc=").as_deref(), Some("urn:dev:mac:0001020304050607"));
+        assert_eq!((parse_server_eui("AAECAwQFBgc"), parse_server_eui("AAECAwQF=")), (None, None));
     }
 }
