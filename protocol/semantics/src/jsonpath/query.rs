@@ -277,3 +277,18 @@ fn index_or_slice(cursor: &mut Cursor<'_>) -> Result<Option<PathStep>, Error> {
     }
     Ok(None)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_counts_the_elements_up_to_its_first_match() {
+        let list = json::parse(b"[5,6,6]", 1).unwrap();
+        for (query, expected) in [("$[2]", 0usize), ("$[?@ == 6]", 2), ("$[?@ == 7]", 3)] {
+            let mut visited = 0;
+            Path::parse_with_filters(query).unwrap().search(&list, &list, &mut visited);
+            assert_eq!(visited, expected, "{query}");
+        }
+    }
+}
