@@ -10,6 +10,7 @@ fn read(digits: &str) -> Result<Vec<String>, Error> {
         let value = match record.value.as_ref().unwrap() {
             Measurement::Number(number) => number.to_string(),
             Measurement::Text(text) => text.clone(),
+            Measurement::Data(bytes) => hex::encode(bytes),
             other => panic!("{other:?}"),
         };
         format!("{}={value}{}", record.name, record.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default())
@@ -27,6 +28,7 @@ fn decodes_record_names_values_and_units() {
         ("8410 13 39300000", "volume tariff 1=12.345 m3"),
         ("8440 13 39300000", "volume part 1=12.345 m3"),
         ("c401 13 39300000", "volume storage 3=12.345 m3"),
+        ("848001 13 39300000", "volume storage 32=12.345 m3"),
         ("142b 10270000", "power max=10000 W"),
         ("02fd48 0009", "voltage=230.4 V"),
         ("02fb1a c201", "relative humidity=45 %"),
@@ -50,7 +52,15 @@ fn decodes_record_names_values_and_units() {
         ("02bb 52 0500", "volume flow exceed duration=5 h"),
         ("02bb 41 0300", "volume flow exceeds=3"),
         ("0dfd 3a d2 3412", "number=-1234"),
+        ("0dfd 3a c2 3412", "number=1234"),
+        ("0dfd 3a e2 3930", "number=12345"),
+        ("0dfd 3a f0 000102030405060708090a0b0c0d0e0f", "number=000102030405060708090a0b0c0d0e0f"),
         ("07 79 82253269 a5114004", "identification=69322582"),
+        // Records that have all but one of the marks of a frame.
+        ("0213 1368", "volume=26.643 m3"),
+        ("6813 1313 010000", "volume max=0.001 m3"),
+        ("6813 0168 05", "pressure=0.005 bar"),
+        ("0144 05", "volume flow=0.005 m3/min"),
     ] {
         assert_eq!(read(bytes).unwrap_or_else(|error| panic!("{bytes}: {error}")), [expected], "{bytes}");
     }
@@ -74,6 +84,8 @@ fn parses_frame_headers_and_meter_identity() {
         format!("1c 44 2d2c 78563412 35 04 90 02 0f01 7a 01 00 0000 {records}"),
         format!("1b 44 2d2c 78563412 35 04 7a 01 00 2007 10 2f2f {records}"),
         format!("18 44 2d2c 78563412 35 04 7a 01 00 107d {records}"),
+        // The meter's identity replaces that of its radio adapter.
+        format!("20 44 a511 11111111 01 37 72 {header} {records}"),
     ] {
         let mut found = read(&telegram).unwrap_or_else(|error| panic!("{telegram}: {error}"));
         found.sort_by_key(|record| expected.iter().position(|known| known == record));
@@ -105,4 +117,28 @@ fn truncates_long_names_at_character_boundary() {
     // A reversed plain-text unit: one ASCII letter followed by characters that take two bytes in UTF-8.
     let telegram = format!("017c 29 {}61 05", "b0".repeat(40));
     assert_eq!(read(&telegram), Ok(vec![format!("a{}=5", "°".repeat(31))]));
+}
+
+#[test]
+fn a_date_needs_a_valid_year_month_and_day() {
+    assert_eq!(read("026c 0101 026c 7fcc").unwrap(), ["date=2000-01-01", "date=2099-12-31"]);
+    // The year 100, the months 0 and 13, and the day 0.
+    assert_eq!(read("026c 9fcc 026c 0100 026c 010d 026c 0001"), Ok(Vec::new()));
+}
+
+#[test]
+fn encryption_modes_end_at_16() {
+    assert!(read("7a 01 00 0010 0116 05").unwrap_err().to_string().contains("encrypted"));
+    assert_eq!(read("7a 01 00 0011 0116 05").unwrap(), ["volume=5 m3"]);
+}
+
+#[test]
+fn an_unsupported_ci_field_is_reported_at_its_byte() {
+    assert!(matches!(read("68 03 03 68 08 01 51 5a 16"), Err(Error::MalformedPayload { offset: 6, .. })));
+}
+
+#[test]
+fn the_escape_to_manufacturer_codes_is_one_of_the_ten_extensions() {
+    let extended = |count: usize| read(&format!("0193 ff {} 00 05", "80".repeat(count - 2)));
+    assert!(extended(10).is_ok() && extended(11).is_err());
 }

@@ -245,3 +245,71 @@ fn number(value: &DocumentValue, name: &str) -> Option<u64> {
     let number = value.get(name)?.as_number().filter(|number| number.exponent() == 0)?;
     u64::try_from(number.number()).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meter::WorkCounter;
+    use pervade_rules::Rules;
+
+    /// Decodes a metric `m` with more fields. Returns its records and their work, without that of Protocol Buffers.
+    fn read(fields: &str) -> (String, u64) {
+        let metric = hex::decode(format!("0a016d{}", fields.replace(' ', ""))).unwrap();
+        let payload = [vec![0x12, u8::try_from(metric.len()).unwrap()], metric].concat();
+        let (mut all, mut wire) = (WorkCounter::default(), WorkCounter::default());
+        protobuf::parse(SCHEMA.as_ref().unwrap(), &payload, &mut Work::new(&mut wire)).unwrap();
+        let records = parse(&payload, 0, &mut Work::new(&mut all)).unwrap();
+        let describe = |record: &Record| match record.value.as_ref().unwrap() {
+            Measurement::Number(number) => format!("{}={number}", record.name),
+            other => format!("{}={other:?}", record.name),
+        };
+        (records.iter().map(describe).collect::<Vec<_>>().join(" "), all.work - wire.work)
+    }
+
+    fn number_price(words: u64) -> u64 {
+        Rules::LATEST.work.number + words * words * Rules::LATEST.work.number_words
+    }
+
+    #[test]
+    fn the_data_type_sets_the_sign_and_width() {
+        for (fields, expected) in [
+            // Int8, UInt8 and UInt16 in 32 bits.
+            ("2001 50fbffffff0f", "m=-5"),
+            ("2005 50fbffffff0f", "m=251"),
+            ("2006 50fbffffff0f", "m=65531"),
+            // An Int16Array, and bytes that are not one.
+            ("2017 820104 0100feff", "m=1 m=-2"),
+            ("2017 820103 010002", "m=Data([1, 0, 2])"),
+        ] {
+            assert_eq!(read(fields).0, expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn null_and_flawed_metrics_are_skipped() {
+        // `is_null` is false, it is true, and the timestamp is a string.
+        for (fields, expected) in [("3800 5007", "m=7"), ("3801 5007", ""), ("1a00 5007", "")] {
+            assert_eq!(read(fields).0, expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn an_array_element_pays_for_its_number_name_and_properties() {
+        let prices = &Rules::LATEST.work;
+        let unit = "4a0d 0a04 756e6974 1205 4203 43656c";
+        let copy = 2 * prices.message + ["m", "unit", "Cel"].concat().len() as u64 * prices.parse_byte;
+        // An Int64Array and a DoubleArray.
+        for (kind, words) in [("19", 1), ("1f", 16)] {
+            let found = read(&format!("20{kind} {unit} 820110 {}", "00".repeat(16)));
+            assert_eq!(found, ("m=0 m=0".to_owned(), 2 * number_price(1) + 2 * (number_price(words) + copy)));
+        }
+    }
+
+    #[test]
+    fn each_cell_of_a_data_set_is_a_record_that_pays_for_its_name() {
+        // The Int32 column `ab` with two rows.
+        let found = read("8a0112 12026162 1803 2204 0a020807 2204 0a020808");
+        let cell = number_price(1) + 3 * Rules::LATEST.work.parse_byte;
+        assert_eq!(found, ("m/ab=7 m/ab=8".to_owned(), number_price(1) + 2 * cell));
+    }
+}
