@@ -322,6 +322,7 @@ mod tests {
             ("f93e00", "1.5"),
             ("fb3ff199999999999a", "1.100000000000000088817841970012523233890533447265625"),
             ("f97c00", "null"),
+            ("f4", "false"),
             ("f7", "null"),
             ("c48221196ab3", "273.15"),
             ("c5822003", "1.5"),
@@ -394,5 +395,18 @@ mod tests {
         }
         let paths = nested("a1820000", DEPTH_MAX / 2);
         assert!(!to_json(&paths).contains("nested") && to_json(&format!("81{paths}")).contains("nested"));
+    }
+
+    #[test]
+    fn bigfloats_have_exponents_up_to_1100() {
+        assert_eq!(to_json("c5820203"), "12");
+        assert_eq!(fraction(5, 1_100, BigInt::from(1)), Decimal::new(BigInt::from(2).pow(1_100), 0));
+        assert_eq!(fraction(5, 1_101, BigInt::from(1)), Err(Error::limit("binary exponents", 1_100)));
+    }
+
+    #[test]
+    fn only_major_type_7_has_a_break_code() {
+        assert_eq!(parse(&[0xff], DEPTH_MAX), Err(Error::payload(0, "unexpected break code")));
+        assert_eq!(parse(&[0x1f], DEPTH_MAX), Err(Error::payload(0, "reserved additional information value")));
     }
 }

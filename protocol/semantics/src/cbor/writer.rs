@@ -112,4 +112,11 @@ mod tests {
         let value = json::parse(br#"{"b":1,"1":24,"a":0.1}"#, 16).unwrap();
         assert_eq!(hex::encode(write(&value)), "a30118186161c48220016162 01".replace(' ', ""));
     }
+
+    #[test]
+    fn integers_of_more_than_256_bits_are_decimal_fractions() {
+        let encoded = |number: BigInt| hex::encode(write(&DocumentValue::Number(Decimal::new(number, 0).unwrap())));
+        assert_eq!(encoded(BigInt::from(2).pow(256) - 1u32), format!("c25820{}", "ff".repeat(32)));
+        assert_eq!(encoded(BigInt::from(2).pow(257) - 1u32), format!("c48200c2582101{}", "ff".repeat(32)));
+    }
 }

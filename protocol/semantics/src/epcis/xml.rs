@@ -115,6 +115,7 @@ mod tests {
               <baseExtension><eventID>urn:uuid:1</eventID></baseExtension>
               <epcList><epc>urn:epc:id:sgtin:9506000.013435.123</epc></epcList><action>OBSERVE</action>
               <bizStep>urn:epcglobal:cbv:bizstep:shipping</bizStep>
+              <persistentDisposition><set>in_transit</set><unset>active</unset></persistentDisposition>
               <readPoint><id>urn:epc:id:sgln:9521321.00001.0</id></readPoint>
               <bizTransactionList><bizTransaction type="urn:epcglobal:cbv:btt:po">urn:po:1</bizTransaction></bizTransactionList>
               <extension>
@@ -127,10 +128,12 @@ mod tests {
         let json = r#"{"type":"ObjectEvent","eventTime":"2026-12-01T12:30:00Z","eventTimeZoneOffset":"+01:00","eventID":"urn:uuid:1",
             "epcList":["urn:epc:id:sgtin:9506000.013435.123"],"action":"OBSERVE","bizStep":"shipping","readPoint":{"id":"urn:epc:id:sgln:9521321.00001.0"},
             "bizTransactionList":[{"type":"po","bizTransaction":"urn:po:1"}],
+            "persistentDisposition":{"set":["in_transit"],"unset":["active"]},
             "quantityList":[{"epcClass":"urn:epc:class:lgtin:9506000.013435.L7","quantity":2.5,"uom":"KGM"}],
             "sourceList":[{"type":"owning_party","source":"urn:party:1"}],
             "sensorElementList":[{"sensorMetadata":{"time":"2026-12-01T12:29:00Z"},"sensorReport":[{"type":"gs1:Temperature","value":4.5,"uom":"CEL"}]}]}"#;
         assert_eq!(parse(xml.as_bytes()), parse(json.as_bytes()));
+        assert_eq!(parse(format!("\u{feff}{xml}").as_bytes()), parse(json.as_bytes()));
         assert_eq!(parse(xml.as_bytes()).map(|events| events.len()), Ok(1));
     }
 

@@ -261,3 +261,30 @@ fn scalar(word: &str) -> Result<DocumentValue, Error> {
     }
     Decimal::parse(&format!("{sign}{zero}{digits}")).map(DocumentValue::Number)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::json::write;
+
+    /// Unreadable values and the lost rest of an object are written as `null`.
+    #[test]
+    fn keeps_exactly_the_readable_values() {
+        for (text, expected) in [
+            ("[True,FALSE]", "[true,false]"),
+            ("[.5,.,e5]", "[0.5,null,null]"),
+            (r"['a\',b\u00e9']", r#"["a',bé"]"#),
+            ("{a:1,234.5,b:2}", r#"{"a":null,"b":2}"#),
+            ("{a:1,2:3}", r#"{"2":3,"a":1}"#),
+            ("{a:[1]?", "{\"a\":[1],\"\u{ffff}\":null}"),
+            // The third level exceeds the depth limit.
+            ("[[1],[[2]],3]", "[[1],[null],3]"),
+        ] {
+            assert_eq!(
+                write(&parse_tolerant(text.as_bytes(), 2, &mut Recovery::enabled()).unwrap()),
+                expected,
+                "{text}"
+            );
+        }
+    }
+}

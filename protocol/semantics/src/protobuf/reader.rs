@@ -345,6 +345,8 @@ mod tests {
     fn rejects_malformed_messages() {
         for (hex, reason) in [
             ("08", "byte 1: unexpected end of payload"),
+            ("08 80", "byte 2: unexpected end of payload"),
+            ("4a01 10 0801", "byte 3: unexpected end of payload"),
             ("0a05 01", "byte 1: length exceeds the enclosing message"),
             ("00", "byte 0: invalid field number"),
             ("0b", "byte 1: groups"),
@@ -385,5 +387,23 @@ mod tests {
         };
         assert!(to_json(schema, &hex::encode(nested(DEPTH_MAX - 1))).starts_with('{'));
         assert!(to_json(schema, &hex::encode(nested(DEPTH_MAX))).contains("nested"));
+    }
+
+    #[test]
+    fn schemas_may_have_comments_enums_and_well_known_types() {
+        for (schema, hex, expected) in [
+            ("message A { /* int32 b = 2; */ int32 a = 1; }", "08 8001", r#"{"a":128}"#),
+            ("enum E { X = 0; } enum F { Y = 0; } message A { E e = 1; F f = 2; }", "", r#"{"e":"X","f":"Y"}"#),
+            ("message A { .google.protobuf.Timestamp t = 1; }", "0a02 0807", r#"{"t":{"nanos":0,"seconds":7}}"#),
+        ] {
+            assert_eq!(to_json(schema, hex), expected, "{schema}");
+        }
+    }
+
+    #[test]
+    fn bounds_nested_definitions() {
+        let nested = |depth: usize| format!("{}{}", "message A {".repeat(depth), "}".repeat(depth));
+        assert_eq!(to_json(&nested(DEPTH_MAX), ""), "{}");
+        assert_eq!(to_json(&nested(DEPTH_MAX + 1), ""), "messages may be nested at most 16 levels deep");
     }
 }

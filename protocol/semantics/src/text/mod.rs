@@ -87,3 +87,19 @@ pub(crate) fn from_utf16(bytes: &[u8]) -> Option<String> {
     let characters = char::decode_utf16(pairs.iter().copied().map(unit));
     Some(characters.map(|character| character.unwrap_or(char::REPLACEMENT_CHARACTER)).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meter::WorkCounter;
+    use pervade_rules::Rules;
+
+    #[test]
+    fn each_pattern_pays_for_each_line_that_is_not_blank() {
+        let patterns = vec![Pattern::parse("T={t}").unwrap(), Pattern::parse("{h}").unwrap()];
+        let lines = LinePatterns { patterns, inline: Vec::new() };
+        let (prices, mut counter) = (&Rules::LATEST.work, WorkCounter::default());
+        assert_eq!(lines.read(b"21.5\n \0 \n", &mut Work::new(&mut counter)).unwrap().len(), 1);
+        assert_eq!(counter.work, 2 * (prices.step + 4 * prices.scan_byte));
+    }
+}

@@ -217,6 +217,7 @@ mod tests {
     fn converts_elements_attributes_and_text() {
         for (text, expected) in [
             ("<t>21.5</t>", r#"{"t":"21.5"}"#),
+            ("<t>a&#10;b&#1;</t>", r#"{"t":"a\nb&#1;"}"#),
             (
                 "\u{feff}<?xml version=\"1.0\"?>\n<!-- a --><a:t x:u='C'> 21.5 </a:t>\n",
                 r##"{"t":{"#text":"21.5","@u":"C"}}"##,
@@ -243,6 +244,9 @@ mod tests {
             ("<t a=1/>", 5),
             ("<!DOCTYPE t><t/>", 0),
             ("<1/>", 1),
+            ("</>", 1),
+            ("<-t/>", 1),
+            ("<.t/>", 1),
         ] {
             match read(text) {
                 Err(Error::MalformedPayload { offset, .. }) => assert_eq!(offset, at, "{text}"),
