@@ -200,6 +200,11 @@ mod tests {
             "2026-12-01T12:30:00Z/PT1H",
             "2026-13-01T00:00:00Z",
             "2026-12-01T24:00:01Z",
+            "2026-12-01T12:60:00Z",
+            "2026-12-01T12:30:61Z",
+            "202612-01",
+            "2026-12.01",
+            "202612001",
             "2026-12-01T12:30:00+1",
             "12/01/2026 12:30:00",
             "2026-1201T12:30:00Z",
@@ -208,6 +213,13 @@ mod tests {
             "now",
         ] {
             assert_eq!(parse(text, Some(&Zone::UTC)), Err(TimeParseError::Malformed), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_leap_second_and_hour_24_are_the_start_of_the_next_day() {
+        for text in ["1970-01-01T23:59:60Z", "1970-01-01T24:00:00Z"] {
+            assert_eq!(parse(text, None), Ok(86_400_000), "{text}");
         }
     }
 }

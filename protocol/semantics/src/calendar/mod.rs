@@ -128,6 +128,7 @@ mod tests {
             ("2020-02-29T23:59:60Z", 1_583_020_800_000),
             ("2019-10-07t15:00:00.0005z", 1_570_460_400_000),
             ("1969-12-31T23:00:00-01:00", 0),
+            ("1970-01-01T23:59:00+23:59", 0),
         ] {
             assert_eq!(parse_rfc3339(text), Some(expected), "{text}");
         }
@@ -144,6 +145,12 @@ mod tests {
             "2020-13-01T00:00:00Z",
             "2021-02-29T00:00:00Z",
             "2020-01-01T24:00:00Z",
+            "2020-01-01T00:60:00Z",
+            "2020-01-01T00:00:61Z",
+            "2020-01-00T00:00:00Z",
+            "2100-02-29T00:00:00Z",
+            "2020-01-01T00:00:00+-1:00",
+            "2020-01-01T00:00:00+00:60",
             "2020-01-01T00:00:00",
             "2020-01-01T00:00:00.Z",
             "2020-01-01T00:00:00+1:00",
@@ -153,5 +160,26 @@ mod tests {
         ] {
             assert_eq!(parse_rfc3339(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn years_have_four_digits() {
+        let days = [-1, 0, 9_999, 10_000].map(|year| days_from_civil(year, 1, 1));
+        assert_eq!(days, [None, Some(-719_528), Some(2_932_532), None]);
+    }
+
+    #[test]
+    fn each_day_of_400_years_converts_to_a_date_and_back() {
+        for days in 0..146_097u64 {
+            let (year, month, day) = civil_from_days(days);
+            let back = days_from_civil(year.cast_signed(), month.cast_signed(), day.cast_signed());
+            assert_eq!(back, Some(days.cast_signed()));
+        }
+    }
+
+    #[test]
+    fn a_fraction_has_at_most_32_digits() {
+        let time = |digits: usize| parse_rfc3339(&format!("1970-01-01T00:00:00.{}Z", "1".repeat(digits)));
+        assert_eq!([32, 33].map(time), [Some(111), None]);
     }
 }

@@ -236,8 +236,30 @@ mod tests {
         }
         let long = format!("{}%Y%m%d", "x".repeat(BYTES_MAX - 6));
         assert!(TimePattern::parse(&long).is_some() && TimePattern::parse(&format!("x{long}")).is_none());
-        for pattern in ["", "%H:%M", "%Y-%m", "%Y-%m-%d %", "%Y-%m-%d %q"] {
+        for pattern in ["", "%H:%M", "%Y-%m", "%Y-%d", "%m-%d", "%Y-%m-%d %", "%Y-%m-%d %q"] {
             assert_eq!(TimePattern::parse(pattern), None, "{pattern}");
         }
+    }
+
+    fn utc(pattern: &str, text: &str) -> Option<i64> {
+        TimePattern::parse(pattern).unwrap().read(text, Some(&Zone::UTC)).ok()
+    }
+
+    #[test]
+    fn enforces_timestamp_length_limit() {
+        let time = |bytes: usize| utc("%F %S", &format!("1970-01-01{}7", " ".repeat(bytes - 11)));
+        assert_eq!([BYTES_MAX, BYTES_MAX + 1].map(time), [Some(7_000), None]);
+    }
+
+    #[test]
+    fn a_number_without_its_leading_zeros_needs_one_digit() {
+        assert_eq!(["1970-01-01 0", "1970-01-01"].map(|text| utc("%F %H%M%S", text)), [Some(0), None]);
+    }
+
+    #[test]
+    fn a_fraction_follows_the_seconds_or_has_its_own_field() {
+        assert_eq!(utc("%F %S", "1970-01-01 07,25"), Some(7_250));
+        assert_eq!(utc("%F %f %S", "1970-01-01 25 07"), Some(7_250));
+        assert_eq!(utc("%F %M", "1970-01-01 07,25"), None);
     }
 }

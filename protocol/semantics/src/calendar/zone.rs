@@ -198,4 +198,27 @@ mod tests {
             assert_eq!(Zone::parse(zone), None, "{zone}");
         }
     }
+
+    #[test]
+    fn enforces_the_ranges_of_a_transition() {
+        for (valid, invalid) in [
+            ("M3.1.0", "M3.0.0"),
+            ("M3.5.0", "M3.6.0"),
+            ("M3.5.6", "M3.5.7"),
+            ("M3.5.0/1", "M3.5.0.1"),
+            ("M3.5.0/167", "M3.5.0/168"),
+            ("M3.5.0/002", "M3.5.0/0002"),
+            ("M3.5.0/2:59:59", "M3.5.0/2:60"),
+        ] {
+            assert!(Transition::parse(valid).is_some(), "{valid}");
+            assert_eq!(Transition::parse(invalid), None, "{invalid}");
+        }
+    }
+
+    #[test]
+    fn daylight_saving_time_that_starts_when_it_ends_lasts_all_year() {
+        let zone = "CET-1CEST,M3.5.0,M3.5.0/3";
+        assert_eq!((at(zone, 1, 1, 0, 0), at(zone, 7, 1, 0, 0)), (120, 120));
+        assert_eq!(Zone::parse(zone).unwrap().is_daylight_at(0), Some(true));
+    }
 }
