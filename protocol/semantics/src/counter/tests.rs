@@ -1,4 +1,5 @@
 use super::{Quality::*, *};
+use alloy_primitives::{B256, I256};
 
 const START: u64 = 36_000;
 const METER: Counter = Counter { max_per_hour: 100, resolution: 0, modulus: 0 };
@@ -27,7 +28,7 @@ fn total(tariff: &Tariff, series: Series) -> (i128, Quality) {
 #[test]
 fn queries_and_totals_apply_the_same_rules() {
     let wraps = Counter { modulus: 10_000, ..METER };
-    let cases: [(&str, Counter, &[u64], u64, Quality); 25] = [
+    let cases: [(&str, Counter, &[u64], u64, Quality); 27] = [
         ("spurious zero", METER, &[100, 101, 0, 102], 2, Measured),
         ("zero, no limit", Counter::UNLIMITED, &[100, 101, 0, 102], 2, Measured),
         ("many zeros", METER, &[100, 101, 0, 0, 0, 0, 0, 0, 102], 2, Measured),
@@ -47,11 +48,13 @@ fn queries_and_totals_apply_the_same_rules() {
         ("rollover", wraps, &[9_980, 9_990, 5, 15], 35, Measured),
         ("rollover to zero", wraps, &[9_990, 0, 15], 25, Measured),
         ("zero before a rollover", wraps, &[9_990, 0, 9_995], 5, Measured),
+        ("many zeros before a rollover", wraps, &[9_990, 0, 0, 0, 0, 9_995], 5, Measured),
         ("undeclared rollover", METER, &[9_980, 9_990, 5, 15], 20, Doubtful),
         ("dip is no rollover", wraps, &[5_000, 4_999, 5_001], 1, Measured),
         ("possible full turn", Counter { modulus: 200, ..METER }, &[10, X, 20], 0, Doubtful),
         ("reset", wraps, &[500, 510, 0, 10, 20], 30, Doubtful),
         ("jump", METER, &[10, 11, 12, 200, 201, 202], 4, Doubtful),
+        ("jump, then rest", METER, &[10, 200, 200], 0, Doubtful),
         ("gap", METER, &[10, X, X, 250], 240, Measured),
     ];
     for (name, counter, values, quantity, quality) in cases {
@@ -85,8 +88,16 @@ fn the_curve_of_a_tariff_adds_up_to_its_total_whatever_the_readings() {
 
 #[test]
 fn lists_the_rejected_readings() {
-    let curve = METER.curve(&hourly(&[100, 101, 0, 102, 9_000, 105, 104, 106]));
-    assert_eq!(curve.rejected().iter().map(|reading| reading.value).collect::<Vec<_>>(), [0, 9_000, 104]);
+    let cases: [(&str, Counter, &[u64], &[u64]); 4] = [
+        ("zero, spike and dip", METER, &[100, 101, 0, 102, 9_000, 105, 104, 106], &[0, 9_000, 104]),
+        ("one spike rather than two dips", METER, &[10, 90, 12, 13, 95], &[90]),
+        ("spike last", METER, &[10, 20, 5_000], &[5_000]),
+        ("rollover to zero", Counter { modulus: 10_000, ..METER }, &[9_990, 0, 15], &[]),
+    ];
+    for (name, counter, values, rejected) in cases {
+        let curve = counter.curve(&hourly(values));
+        assert_eq!(curve.rejected().iter().map(|reading| reading.value).collect::<Vec<_>>(), rejected, "{name}");
+    }
 }
 
 #[test]
@@ -221,4 +232,91 @@ fn each_end_of_the_period_follows_the_meter_that_serves_there() {
 #[test]
 fn a_total_that_does_not_fit_is_doubtful() {
     assert_eq!(total(&tariff(Counter::UNLIMITED, &[i64::MIN; 3]), Series::default()), (i128::MIN, Doubtful));
+}
+
+#[test]
+fn only_a_number_is_a_reading() {
+    let observation = |kind| Observation {
+        subject: B256::ZERO,
+        property: B256::ZERO,
+        kind,
+        number: I256::ONE,
+        exponent: 0,
+        data: Vec::new(),
+        unit: String::new(),
+        time_ms: 7_999,
+        time_source: TimeSource::Payload,
+    };
+    let readings = [ValueKind::Number, ValueKind::Bool].map(|kind| Reading::of(&observation(kind)));
+    assert_eq!(readings, [Some(Reading { time: 7, value: 1 }), None]);
+}
+
+#[test]
+fn limits_and_values_are_below_the_modulus() {
+    assert_eq!([102, 101].map(|modulus| Counter { modulus, ..METER }.limit(3_600)), [Some(101), None]);
+    let counter = Counter { modulus: 200, ..METER };
+    for (from, to, distance) in [(190, 199, Some(9)), (190, 200, None), (199, 5, Some(6)), (200, 5, None)] {
+        assert_eq!(counter.distance(from, to), distance, "{from} {to}");
+    }
+}
+
+#[test]
+fn a_window_owns_the_readings_at_its_end() {
+    let windows = [hour(0), hour(0) + 1, hour(1), hour(1) + 1].map(|time| tariff(METER, &[1]).window_of(time));
+    assert_eq!(windows, [0, 1, 1, 2].map(Some));
+}
+
+#[test]
+fn a_period_owns_an_increase_within_its_last_second_but_not_the_gap_after_it() {
+    let mut series = hourly(&[0, 10, X, 20]);
+    series.readings.push(Reading { time: hour(1), value: 11 });
+    let parts = [hour(0)..hour(1), hour(1)..hour(3)].map(|period| METER.curve(&series).consumption(period, 3_600));
+    assert_eq!(parts.map(|part| (part.quantity, part.quality)), [(11, Measured), (9, Measured)]);
+}
+
+#[test]
+fn a_span_across_a_boundary_is_an_estimate_only_if_it_is_a_gap_with_an_increase() {
+    for (max_gap, last, amount, quality) in
+        [(7_200, 55, 500, Measured), (7_199, 55, 500, Estimated), (7_199, 5, 0, Measured)]
+    {
+        let series = hourly(&[5, X, last]);
+        assert_eq!(METER.curve(&series).consumption(hour(0)..hour(1), max_gap).quality, quality, "{max_gap} {last}");
+        assert_eq!(total(&Tariff { max_gap, ..tariff(METER, &[30, 10]) }, series), (amount, quality));
+    }
+}
+
+#[test]
+fn a_step_beyond_the_rate_stays_in_its_window() {
+    assert_eq!(total(&tariff(METER, &[1, 30, 1]), hourly(&[1, 1, 102, 102])), (30 * 101, Measured));
+}
+
+#[test]
+fn an_exchange_replaces_the_reading_at_its_time() {
+    let exchanges = vec![Exchange { time: hour(2), last: 514, first: 67, is_pinned: false }];
+    assert!(METER.curve(&Series { exchanges, ..hourly(&[500, 510, 9_000, 80]) }).rejected().is_empty());
+}
+
+#[test]
+fn only_readings_between_the_ends_of_a_billed_span_divide_it() {
+    let tariff = Tariff { boundaries: vec![hour(0), hour(2)], ..tariff(METER, &[1]) };
+    let at_ends = [Reading { time: hour(0), value: 101 }, Reading { time: hour(2), value: 149 }];
+    let mut readings = hourly(&[100, 110, 150]).readings;
+    readings.extend(at_ends);
+    let curve = tariff.curve(&tariff.registers[0], &hourly(&[100, X, 150]), &readings);
+    assert_eq!([0, 1].map(|index| curve.consumption(hour(index)..hour(index + 1), 3_600).quantity), [10, 40]);
+    assert_eq!(curve.rejected(), at_ends);
+}
+
+#[test]
+fn a_span_of_a_pinned_meter_that_starts_at_the_end_of_the_period_is_not_cut() {
+    let series = Series { is_pinned: true, ..hourly(&[0, 10, 21]) };
+    assert_eq!(total(&Tariff { max_gap: 7_200, ..tariff(METER, &[1]) }, series), (10, Measured));
+}
+
+#[test]
+fn only_negative_weights_raise_the_share_of_a_span_that_is_cut() {
+    for (weights, share) in [([0, 0], 150 - 101), ([0, -1], 100), ([-1, -1], 150)] {
+        let tariff = tariff(METER, &weights);
+        assert_eq!(tariff.least_share(&tariff.registers[0], &(hour(0)..hour(3)), 150), share, "{weights:?}");
+    }
 }
