@@ -128,4 +128,19 @@ mod tests {
         }
         assert_eq!(to_float64(&Decimal::parse("0.1").unwrap()), None);
     }
+
+    #[test]
+    fn writes_binary64_for_denominators_up_to_that_of_the_least_normal_number() {
+        let bits = |power: u32| to_float64(&divided_by_power_of_two(BigInt::from(3), power).unwrap().unwrap());
+        assert_eq!([1_022, 1_023].map(bits), [Some(0x0028_0000_0000_0000), None]);
+    }
+
+    #[test]
+    fn writes_binary64_for_decimals_of_up_to_8192_bits() {
+        // 2^(twos - 1200), written with trailing zeros.
+        for (twos, size, bits) in [(605u32, 8_192, Some((1_023u64 - 595) << 52)), (606, 8_193, None)] {
+            let number = Decimal::new(BigInt::from(5).pow(1_200) << twos, -1_200).unwrap();
+            assert_eq!((number.bits(), to_float64(&number)), (size, bits));
+        }
+    }
 }

@@ -295,6 +295,8 @@ mod tests {
         let one = |places: u16| Decimal::new(BigInt::from(10).pow(places.into()), -i32::from(places)).unwrap();
         assert!(one(69).bits() <= SMALL_BITS_MAX && one(70).bits() > SMALL_BITS_MAX);
         assert_eq!((one(69).to_i32(), one(70).to_i32()), (Some(1), None));
+        let largest = Decimal::new(power_of_ten(69) * 64u32, -69).unwrap();
+        assert_eq!((largest.bits(), largest.to_i32()), (SMALL_BITS_MAX, Some(64)));
         let to_i32 = |text| Decimal::parse(text).unwrap().to_i32();
         assert_eq!(["-7e2", "0e4096", "1e4096", "1.5", "3e9"].map(to_i32), [Some(-700), Some(0), None, None, None]);
     }
@@ -334,6 +336,7 @@ mod tests {
             }
         }
         assert_eq!(Decimal::parse("0e5"), Decimal::parse("-0"));
+        assert_eq!(Decimal::new(0, 5), Decimal::new(0, -5));
     }
 
     #[test]
@@ -374,5 +377,34 @@ mod tests {
         for text in ["1e4097", "1e-4097", "1e999999999999999999999", "1e-999999999999999999999"] {
             assert!(matches!(Decimal::parse(text), Err(Error::LimitExceeded { what: "exponents", .. })), "{text}");
         }
+    }
+
+    #[test]
+    fn reports_the_offset_of_an_invalid_exponent() {
+        assert_eq!(Decimal::parse("-1.5ex"), Err(Error::payload(5, "expected digits in the exponent")));
+    }
+
+    #[test]
+    fn a_sum_is_limited_by_its_digits_and_zero_adds_none() {
+        let sum = |left: &str, right: &str| Decimal::parse(left).unwrap().add(&Decimal::parse(right).unwrap());
+        assert_eq!(sum("1e1024", "-1").unwrap(), Decimal::parse(&"9".repeat(DIGITS_MAX)).unwrap());
+        assert_eq!(sum("1e1025", "-1"), Err(Error::limit("digits", DIGITS_MAX)));
+        for text in ["1e4096", "1e-4096"] {
+            assert_eq!(sum(text, "0").unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn magnitude_encloses_the_number_closely() {
+        for (text, powers) in [("1", (0, 1)), ("8", (0, 2)), ("1024", (3, 4)), ("-0.001024", (-3, -2))] {
+            assert_eq!(Decimal::parse(text).unwrap().magnitude(), powers, "{text}");
+        }
+    }
+
+    #[test]
+    fn integers_of_up_to_78_digits_use_plain_notation() {
+        let digits = "7".repeat(78);
+        assert_eq!(reformat(&digits), digits);
+        assert_eq!(reformat(&format!("{digits}7")), format!("{digits}7e0"));
     }
 }

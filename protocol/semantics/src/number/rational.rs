@@ -317,4 +317,12 @@ mod tests {
         assert!(product.multiply(&large).is_err() || product.multiply(&product).is_err());
         assert_eq!(large.divide(&Rational::zero()), Err(Error::Inexact));
     }
+
+    #[test]
+    fn the_sizes_of_two_operands_add_up_to_at_most_the_limit() {
+        let large = Rational::from(BigInt::one() << (RATIONAL_BITS_MAX - 3));
+        let error = |text: &str| large.multiply(&Rational::parse(text).unwrap()).err();
+        let limit = Some(Error::LimitExceeded { what: "bits of a number", limit: RATIONAL_BITS_MAX });
+        assert_eq!(["3", "1/3", "4", "1/4"].map(error), [None, None, limit.clone(), limit]);
+    }
 }

@@ -316,6 +316,7 @@ mod tests {
             ("0.001", "1000", "0.00000099999999999966666666666686666666666652380952"),
             ("5", "-0.1", "1.59079366076804715229207488854134793004781789837406"),
             ("0", "3", "0"),
+            ("0", "0.5", "0"),
         ] {
             assert_eq!(places(atan2(&number(y), &number(x))), expected, "atan2 {y}, {x}");
         }
@@ -328,6 +329,7 @@ mod tests {
     fn handles_exact_cases_and_rejects_invalid_arguments() {
         assert_eq!(ln(&number("1")), Ok(Rational::zero()));
         assert_eq!(exp(&number("0")), Ok(Rational::one()));
+        assert_eq!(sin(&number("0")), Ok(Rational::zero()));
         for (x, root) in [("0", "0"), ("0.01", "0.1"), ("2.25", "1.5"), ("4/9", "2/3"), ("1e100", "1e50")] {
             assert_eq!(sqrt(&number(x)), Ok(number(root)), "{x}");
         }
@@ -338,5 +340,24 @@ mod tests {
         assert!(ln(&number("0")).is_err() && ln(&number("-1")).is_err() && sqrt(&number("-1")).is_err());
         assert!(exp(&number("2047")).is_ok() && exp(&number("-2047")).is_ok());
         assert!(matches!(exp(&number("4096")), Err(Error::LimitExceeded { .. })));
+    }
+
+    #[test]
+    fn equal_fractions_have_exactly_the_same_logarithm() {
+        for (lowest, other) in [("3/2", "9/6"), ("5/4", "35/28")] {
+            assert_eq!(ln(&number(lowest)).unwrap(), ln(&number(other)).unwrap(), "{lowest}");
+        }
+    }
+
+    #[test]
+    fn ln_inverts_an_exponential_that_has_no_fractional_bits() {
+        assert_eq!(places(ln(&exp(&number("200")).unwrap())), "200");
+    }
+
+    /// Measuring from the other axis would change the last bits.
+    #[test]
+    fn a_diagonal_is_measured_from_the_horizontal_axis() {
+        let slope = number("-1");
+        assert_eq!(atan2(&slope, &Rational::one()), Ok(to_rational(atan(fixed(&slope, 0)), 0)));
     }
 }
