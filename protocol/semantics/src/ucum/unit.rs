@@ -250,3 +250,44 @@ impl UnitDefinition {
 fn in_range(exponent: i32) -> Result<i32, CombineError> {
     if exponent.abs() > UNIT_EXPONENT_MAX { Err(CombineError::TooLarge) } else { Ok(exponent) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn conversion(from: &str, to: &str) -> Result<Conversion, Error> {
+        Conversion::new(&Unit::parse(from).unwrap(), &Unit::parse(to).unwrap())
+    }
+
+    #[test]
+    fn an_annotation_ends_with_a_closing_brace() {
+        assert_eq!(["m{a}", "m{a{", "m{a"].map(|text| Unit::parse(text).is_ok()), [true, false, false]);
+    }
+
+    #[test]
+    fn a_special_unit_can_only_be_multiplied_by_a_number() {
+        assert_eq!(["2.Cel", "m.Cel", "[iU].Cel"].map(|text| Unit::parse(text).is_ok()), [true, false, false]);
+    }
+
+    #[test]
+    fn an_arbitrary_unit_converts_only_to_the_same_power_of_itself() {
+        for (from, to, converts) in [
+            ("[IU]", "[iU]", true),
+            ("[iU]2", "[iU].[iU]", true),
+            ("[iU]0", "1", true),
+            ("[iU]/[iU]", "1", true),
+            ("[iU]2", "1", false),
+            ("[iU]/L", "/L", false),
+        ] {
+            assert_eq!(conversion(from, to).is_ok(), converts, "{from} {to}");
+        }
+    }
+
+    #[test]
+    fn a_conversion_has_the_size_of_its_larger_part() {
+        // The factor 1000, and the offset 5463/20.
+        for (from, to, bits) in [("km", "m", 10), ("Cel", "K", 13)] {
+            assert_eq!(conversion(from, to).unwrap().reduced().bits(), bits, "{from}");
+        }
+    }
+}
