@@ -160,4 +160,9 @@ mod tests {
         let error = Error::Incommensurable { from: "m".to_owned(), to: "°".to_owned() };
         assert_eq!(error.to_string(), "cannot convert \"m\" to \"°\"");
     }
+
+    #[test]
+    fn gives_a_tolerance_in_days_if_it_is_several_whole_days() {
+        assert_eq!([30, 86_400, 172_800, 172_801].map(span), ["30 s", "86400 s", "2 days", "172801 s"]);
+    }
 }

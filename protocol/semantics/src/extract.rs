@@ -113,6 +113,7 @@ mod tests {
     use super::*;
     use crate::meter::WorkCounter;
     use alloy_primitives::I256;
+    use pervade_rules::Rules;
 
     fn extract_json(document: &str, path: &str) -> Result<Extracted, Error> {
         extract(Format::Json, document.as_bytes(), path, &mut WorkCounter::default())
@@ -133,5 +134,22 @@ mod tests {
         }
         assert!(matches!(extract_json(document, "$.a[*]"), Err(Error::InvalidQuery { .. })));
         assert_eq!(extract_json("[1e200]", "$[0]"), Err(Error::Inexact));
+    }
+
+    #[test]
+    fn charges_for_the_document_the_query_and_stripping_zeros() {
+        let (mut meter, prices) = (WorkCounter::default(), &Rules::LATEST.work);
+        // [null, 1200]
+        let found = extract(Format::MessagePack, &[0x92, 0xc0, 0xcd, 0x04, 0xb0], "$[1]", &mut meter);
+        assert_eq!(found, Ok(Extracted::Number { number: I256::try_from(12).unwrap(), exponent: 2 }));
+        assert_eq!(meter.work, 5 * prices.parse_cbor_byte + 4 * prices.parse_byte + 8 * prices.number);
+    }
+
+    #[test]
+    fn enforces_payload_limit() {
+        let limit = Rules::LATEST.mapping.payload_bytes_max;
+        let padded = |bytes: usize| extract_json(&format!("[true{}]", " ".repeat(bytes - 6)), "$[0]");
+        assert_eq!(padded(limit), Ok(Extracted::Bool(true)));
+        assert_eq!(padded(limit + 1), Err(Error::limit("bytes of a payload", limit)));
     }
 }

@@ -93,3 +93,32 @@ fn size_price(prices: &WorkPrices, bits: u64) -> u64 {
     let words = bits.div_ceil(64);
     words.saturating_mul(words).saturating_mul(prices.number_words)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn enforces_step_limit() {
+        let (mut meter, limit) = (WorkCounter::default(), Rules::LATEST.mapping.steps_max);
+        let mut work = Work::new(&mut meter);
+        assert_eq!((0..limit).try_for_each(|_| work.step()), Ok(()));
+        assert_eq!(work.step(), Err(Error::LimitExceeded { what: STEPS, limit }));
+    }
+
+    #[test]
+    fn charges_the_price_for_each_operation() {
+        let mut meter = WorkCounter::default();
+        Work::new(&mut meter).spend(7, 3).unwrap();
+        assert_eq!(meter.work, 21);
+    }
+
+    #[test]
+    fn charges_for_the_square_of_the_words_of_a_number() {
+        for (bits, square) in [(64, 1), (65, 4), (192, 9)] {
+            let mut meter = WorkCounter::default();
+            Work::new(&mut meter).number_size(bits).unwrap();
+            assert_eq!(meter.work, square * Rules::LATEST.work.number_words, "{bits}");
+        }
+    }
+}

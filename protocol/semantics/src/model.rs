@@ -312,4 +312,38 @@ mod tests {
         assert!(model(PROPERTIES_MAX).is_ok());
         assert!(matches!(model(PROPERTIES_MAX + 1), Err(Error::LimitExceeded { .. })));
     }
+
+    #[test]
+    fn a_range_may_have_a_single_value() {
+        let text = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","minimum":5,"maximum":5}]}"#;
+        assert!(SemanticModel::parse(text).is_ok());
+    }
+
+    #[test]
+    fn a_counter_is_a_number_that_accumulates() {
+        let text = br#"{"iri":"urn:m","properties":[{"iri":"urn:c","kind":"Counter"},{"iri":"urn:n"}]}"#;
+        let model = SemanticModel::parse(text).unwrap();
+        let kinds: Vec<_> = model.properties().iter().map(|property| (property.kind, property.is_counter)).collect();
+        assert_eq!(kinds, [(ValueKind::Number, true), (ValueKind::Number, false)]);
+    }
+
+    #[test]
+    fn an_iri_is_absolute_printable_and_limited() {
+        for iri in [":a", "1:a", "urn:", "urn:a b", "urn:a\u{7f}"] {
+            assert_eq!(check_iri(iri, "iri"), Err(invalid("iri", "must be an absolute IRI")), "{iri}");
+        }
+        let check = |bytes: usize| check_iri(&format!("urn:{}", "a".repeat(bytes - 4)), "iri");
+        assert_eq!(check(IRI_BYTES_MAX), Ok(()));
+        assert_eq!(check(IRI_BYTES_MAX + 1), Err(Error::limit("bytes of an IRI", IRI_BYTES_MAX)));
+    }
+
+    #[test]
+    fn enforces_document_limit() {
+        let limit = Rules::LATEST.mapping.program_bytes_max;
+        let mut document = br#"{"iri":"urn:m","properties":[{"iri":"urn:t"}]}"#.to_vec();
+        document.resize(limit, b' ');
+        assert!(SemanticModel::parse(&document).is_ok());
+        document.push(b' ');
+        assert_eq!(SemanticModel::parse(&document), Err(Error::limit("bytes of a model", limit)));
+    }
 }

@@ -303,6 +303,9 @@ fn not_a_scalar(found: String) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::meter::WorkCounter;
+    use num_bigint::BigInt;
+    use pervade_rules::Rules;
 
     #[test]
     fn parses_coordinates_and_rejects_other_strings() {
@@ -322,6 +325,65 @@ mod tests {
             ["N", "", "52.52", "52.52 13.4", "52.52 -13.4", "52 -13", "52 60.1 N", "52 30 61 N", "1 2 3 4", "1e1 N"]
         {
             assert_eq!(degrees(text), None, "{text}");
+        }
+    }
+
+    fn power_of_two(exponent: u64) -> RawValue {
+        RawValue::Number(Rational::from(BigInt::from(1) << exponent))
+    }
+
+    #[test]
+    fn enforces_length_limits_of_coordinates_and_booleans() {
+        let degrees = |bytes: usize| RawValue::Text(format!("52{}N", " ".repeat(bytes - 3))).degrees();
+        assert_eq!([COORDINATE_BYTES_MAX, COORDINATE_BYTES_MAX + 1].map(degrees), [Some(Rational::from(52)), None]);
+        let flag = |bytes: usize| parse_bool(&format!("on{}", " ".repeat(bytes - 2)));
+        assert_eq!([NUMBER_BYTES_MAX, NUMBER_BYTES_MAX + 1].map(flag), [Some(true), None]);
+    }
+
+    #[test]
+    fn a_unit_starts_with_neither_a_digit_nor_a_separator() {
+        assert_eq!(RawValue::Text("21 °C".into()).quantity(), Some((Rational::from(21), "°C")));
+        for text in ["21 500", "21,5", "21:05", "21/5", "21-5"] {
+            assert_eq!(RawValue::Text(text.into()).quantity(), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn suggests_a_decimal_comma_only_for_a_number_within_the_length_limit() {
+        let suggests = |text: String| RawValue::Text(text).expected_number().contains("decimal comma");
+        let padded = |bytes: usize| format!("1,5{}", " ".repeat(bytes - 3));
+        let texts = [padded(NUMBER_BYTES_MAX), padded(NUMBER_BYTES_MAX + 1), "t=1,5".to_owned()];
+        assert_eq!(texts.map(suggests), [true, false, false]);
+    }
+
+    #[test]
+    fn describes_a_large_number_by_its_size() {
+        assert!(power_of_two(511).describe().starts_with("6703903964"));
+        assert_eq!(power_of_two(512).describe(), "a number of 513 bits");
+    }
+
+    #[test]
+    fn a_comparison_costs_the_words_of_the_number_but_at_least_one_parsed_byte() {
+        let (prices, values) = (&Rules::LATEST.work, [1, 2, 3].map(power_of_two));
+        for (exponent, each) in [(0, prices.parse_byte), (639, 10 * prices.number_words)] {
+            let mut meter = WorkCounter::default();
+            assert_eq!(power_of_two(exponent).is_one_of(&values, &mut Work::new(&mut meter)), Ok(false));
+            assert_eq!(meter.work, 3 * each, "{exponent}");
+        }
+    }
+
+    #[test]
+    fn booleans_equal_zero_and_one() {
+        for (number, expected) in [(0i64, [true, false]), (1, [false, true]), (2, [false, false])] {
+            let value = RawValue::Number(Rational::from(number));
+            assert_eq!([false, true].map(|flag| value.loosely_equals(&RawValue::Bool(flag))), expected, "{number}");
+        }
+    }
+
+    #[test]
+    fn separators_must_group_thousands_unless_there_are_no_digits() {
+        for (text, expected) in [("1.500", true), ("0.500", false), ("21.5", false), ("--.-", true)] {
+            assert_eq!(groups_thousands(text, ','), expected, "{text}");
         }
     }
 }

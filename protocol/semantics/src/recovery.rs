@@ -167,3 +167,22 @@ pub(crate) fn name_compression(payload: &[u8], error: Error) -> Error {
     };
     Error::payload(0, reason)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{limits::DEPTH_MAX, message_pack};
+
+    #[test]
+    fn running_out_of_work_is_not_a_flaw() {
+        assert_eq!(Recovery::enabled().skip(Error::payload(0, "flaw")), Ok(()));
+        assert_eq!(Recovery::enabled().skip(Error::OutOfWork), Err(Error::OutOfWork));
+    }
+
+    #[test]
+    fn a_stop_inside_a_value_also_ends_its_container() {
+        // [[a reserved byte], 1]
+        let root = message_pack::parse(&[0x92, 0x91, 0xc1, 0x01], DEPTH_MAX, &mut Recovery::enabled()).unwrap();
+        assert!(matches!(lost_rest(&root), Some(DocumentValue::Invalid(Flaw { offset: 2, .. }))));
+    }
+}
