@@ -2,7 +2,7 @@
 use super::{MemoryNodes, build};
 use crate::{
     StorageError,
-    trie::{Nibbles, prove, update_trie, visit_leaves},
+    trie::{Nibbles, node::TrieNode, prove, update_trie, visit_leaves},
 };
 use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_rlp::Header;
@@ -59,6 +59,42 @@ fn rejects_stale_node_by_hash() {
     assert!(reason.contains("has hash") && reason.contains("its parent references"), "{reason}");
 }
 
+fn rlp_list(payload: &[u8]) -> Vec<u8> {
+    let mut rlp = Vec::new();
+    Header { list: true, payload_length: payload.len() }.encode(&mut rlp);
+    rlp.extend_from_slice(payload);
+    rlp
+}
+
+#[test]
+fn decoding_checks_partial_keys_values_children_and_depth() {
+    // A leaf or an extension, whose partial key is a flag byte and pairs of nibbles.
+    let short = |flag: u8, pairs: usize, content: &[u8]| {
+        let key = [vec![flag], vec![0x77; pairs]].concat();
+        rlp_list(&[alloy_rlp::encode(key.as_slice()), content.to_vec()].concat())
+    };
+    let child = |bytes: usize| rlp_list(&vec![1; bytes - 1]);
+    let (bad_key, no_value) = (Some("has a malformed partial key"), Some("is a leaf without a value"));
+    let bad_extension = Some("is an extension whose partial key is empty or too long");
+    for (rlp, depth, expected) in [
+        (short(0x20, 32, &[1]), 0, None),
+        (short(0x20, 33, &[1]), 0, bad_key),
+        (short(0x21, 32, &[1]), 0, bad_key),
+        (short(0x31, 31, &[1]), 1, None),
+        (short(0x31, 32, &[1]), 0, bad_key),
+        (short(0x20, 32, &[0x80]), 0, no_value),
+        (short(0x20, 32, &child(2)), 0, no_value),
+        (short(0x11, 0, &child(31)), 62, None),
+        (short(0x11, 0, &child(31)), 63, bad_extension),
+        (short(0x00, 0, &child(31)), 62, bad_extension),
+        (short(0x11, 0, &child(32)), 62, Some("has a child that is neither a hash nor a short node")),
+        (rlp_list(&[0x80; 17]), 63, None),
+        (rlp_list(&[0x80; 17]), 64, Some("is a branch below the maximum depth")),
+    ] {
+        assert_eq!(TrieNode::decode(&rlp, depth).err(), expected, "{rlp:02x?} at depth {depth}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
@@ -93,14 +129,6 @@ fn malformed() -> impl Strategy<Value = Vec<u8>> {
         Just(vec![0xc2, 0x20, 0x01]),
         Just(vec![0xc2, 0x11, 0xc0]),
     ];
-    let list = |count| {
-        proptest::collection::vec(item.clone(), count).prop_map(|items| {
-            let payload = items.concat();
-            let mut rlp = Vec::new();
-            Header { list: true, payload_length: payload.len() }.encode(&mut rlp);
-            rlp.extend(payload);
-            rlp
-        })
-    };
+    let list = |count| proptest::collection::vec(item.clone(), count).prop_map(|items| rlp_list(&items.concat()));
     prop_oneof![proptest::collection::vec(any::<u8>(), 0..60), list(2), list(17), list(3)]
 }

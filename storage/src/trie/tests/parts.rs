@@ -95,3 +95,32 @@ fn empty_trie_is_one_empty_part() {
     assert_eq!(check_part(root, &Nibbles::new(), &[], &[]).unwrap().nodes, []);
     assert!(is_rejected(root, &Nibbles::new(), &[], &[(B256::ZERO, vec![1])]));
 }
+
+fn leaf(prefix: [u8; 2]) -> (B256, Vec<u8>) {
+    (B256::right_padding_from(&prefix), vec![1; 40])
+}
+
+#[test]
+fn proof_passes_an_extension_only_toward_a_child_of_its_branch() {
+    let (root, nodes) = build(&Leaves::from([[0x12, 0x30], [0x12, 0x40]].map(leaf)));
+    let cases: [(&[u8], usize, usize); 5] =
+        [(&[], 0, 0), (&[1], 0, 1), (&[1, 2], 0, 1), (&[1, 2, 3], 2, 2), (&[1, 3, 3], 0, 1)];
+    for (path, length, reads) in cases {
+        let proof = prove_part(&nodes, None, root, &Nibbles::from_nibbles(path)).unwrap();
+        assert_eq!((proof.len(), nodes.take_reads()), (length, reads), "{path:?}");
+    }
+}
+
+#[test]
+fn rejects_leaves_that_are_unsorted_or_outside_the_part() {
+    let (root, nodes) = build(&Leaves::from([[0x11, 0], [0x12, 0], [0x20, 0]].map(leaf)));
+    let path = Nibbles::from_nibbles([1u8]);
+    let proof = prove_part(&nodes, None, root, &path).unwrap();
+    let check = |firsts: [u8; 2]| check_part(root, &path, &proof, &firsts.map(|first| leaf([first, 0])));
+    assert!(check([0x11, 0x12]).is_ok());
+    // The hash of a subtrie does not cover its path, so that of the last pair is correct.
+    for firsts in [[0x12, 0x11], [0x11, 0x11], [0x31, 0x32]] {
+        let error = check(firsts).unwrap_err().to_string();
+        assert!(error.contains("the leaves are unsorted or outside the part"), "{firsts:02x?}: {error}");
+    }
+}

@@ -193,3 +193,17 @@ fn parallel_batch_matches_sequential_updates() {
         assert_eq!(nodes.records.get(path), node, "{path:?}");
     }
 }
+
+#[test]
+fn one_batch_moves_a_known_value_to_another_key_without_reading_it() {
+    let (from, to, value) = (B256::repeat_byte(1), B256::repeat_byte(2), vec![7u8; 40]);
+    let (root, mut nodes) = build(&BTreeMap::from([(from, value.clone())]));
+    let changes = [
+        LeafChange { key: from, before: Some(value.clone()), after: None },
+        LeafChange { key: to, before: None, after: Some(value.clone()) },
+    ];
+    let (root, records) = update_leaves(&nodes, None, root, &changes).unwrap();
+    assert_eq!(nodes.take_reads(), 0);
+    nodes.apply(records);
+    check_against_build(root, &nodes, &BTreeMap::from([(to, value)]));
+}
