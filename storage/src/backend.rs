@@ -31,13 +31,21 @@ enum Engine {
     Memory(MemoryDisk),
 }
 
-/// The access pattern of an iterator, which determines whether it fills the block cache.
+/// The access pattern of a read, which determines whether it fills the block cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReadPattern {
     /// Reads a few records that may be read again soon.
     Lookup,
     /// Reads many records once, without filling the cache.
     Scan,
+}
+
+impl ReadPattern {
+    fn options(self) -> ReadOptions {
+        let mut options = ReadOptions::default();
+        options.fill_cache(self == Self::Lookup);
+        options
+    }
 }
 
 #[derive(Default)]
@@ -78,10 +86,20 @@ impl Database {
 
     /// Reads one record.
     pub(crate) fn get(&self, column: Column, key: &[u8]) -> Result<Option<Record<'_>>, StorageError> {
+        self.get_as(column, key, ReadPattern::Lookup)
+    }
+
+    /// Reads one record, which may be part of a scan.
+    pub(crate) fn get_as(
+        &self,
+        column: Column,
+        key: &[u8],
+        pattern: ReadPattern,
+    ) -> Result<Option<Record<'_>>, StorageError> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         match &self.engine {
             Engine::Rocks(rocks) => {
-                let record = rocks.get_pinned_cf(handle(rocks, column)?, key);
+                let record = rocks.get_pinned_cf_opt(handle(rocks, column)?, key, &pattern.options());
                 Ok(record.map_err(StorageError::database("read"))?.map(Record::Rocks))
             }
             Engine::Memory(disk) => Ok(disk.get(column, key).map(Record::Memory)),
@@ -100,8 +118,7 @@ impl Database {
         let end = after_prefix(prefix);
         match &self.engine {
             Engine::Rocks(rocks) => {
-                let mut options = ReadOptions::default();
-                options.fill_cache(pattern == ReadPattern::Lookup);
+                let mut options = pattern.options();
                 if let Some(end) = end {
                     options.set_iterate_upper_bound(end);
                 }

@@ -1,7 +1,7 @@
 //! Reads blocks, transactions and receipts.
 use crate::{
     Block, Receipt, RecoveredBlock, Storage, StorageError, Transaction, TransactionLocation,
-    backend::Database,
+    backend::{Database, ReadPattern},
     codec::{
         block::{decode_body, decode_header, decode_header_prefix, decode_location, decode_transaction_count},
         chunk::{CHUNK_ENTRIES, ChunkReader, decode_receipt, decode_transaction},
@@ -237,7 +237,8 @@ fn for_each_entry(
 ) -> Result<(), StorageError> {
     let mut found = 0u32;
     for chunk in 0..count.div_ceil(CHUNK_ENTRIES) {
-        let Some(record) = database.get(column, &chunk_key(number, chunk))? else {
+        // A client that reads old blocks or logs must not evict the state from the cache.
+        let Some(record) = database.get_as(column, &chunk_key(number, chunk), ReadPattern::Scan)? else {
             return Err(missing(column, number));
         };
         let entries = match column {
@@ -254,4 +255,30 @@ fn for_each_entry(
 
 fn missing(column: Column, number: u64) -> StorageError {
     StorageError::Corrupt { column: column.name(), reason: format!("records of block {number} are missing") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{StorageOptions, codec::chunk::ChunkWriter, columns};
+
+    #[test]
+    fn reading_a_whole_block_leaves_it_out_of_the_cache() {
+        const BYTES: usize = 1 << 20;
+        let (directory, cache, column) =
+            (tempfile::tempdir().unwrap(), columns::block_cache(8 * BYTES), Column::Transactions);
+        let options = columns::database_options(&StorageOptions::default());
+        let rocks =
+            rocksdb::DB::open_cf_with_opts(&options, &directory, [(column.name(), column.options(&cache))]).unwrap();
+        let mut chunk = ChunkWriter::default();
+        chunk.add(|entry| entry.resize(BYTES, 7)).unwrap();
+        rocks.put_cf(&rocks.cf_handle(column.name()).unwrap(), chunk_key(1, 0), chunk.finish(&[])).unwrap();
+        rocks.flush_cf(&rocks.cf_handle(column.name()).unwrap()).unwrap();
+        let database = Database::new(rocks, false);
+
+        for_each_entry(&database, column, 1, 1, |_| Ok(())).unwrap();
+        assert!(cache.get_usage() < BYTES);
+        database.get(column, &chunk_key(1, 0)).unwrap();
+        assert!(cache.get_usage() > BYTES);
+    }
 }
