@@ -22,7 +22,8 @@ pub(crate) fn check(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSche
 }
 
 fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), FieldError> {
-    validators::check(&pervade.validators, "config.pervade.validators")?;
+    // No chain can start with a key that only version 1 accepts.
+    validators::check(&pervade.validators, "config.pervade.validators", ProtocolVersion::V2)?;
     members::check(&pervade.members)?;
     let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
     if !(ProtocolVersion::V1..=ProtocolVersion::LATEST).contains(&pervade.protocol_version) {

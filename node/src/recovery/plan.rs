@@ -5,7 +5,7 @@ use crate::{
     ledger::{Ledger, decode_block},
 };
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::{ChainSpec, Recovery, ValidatorConfig, check_validator_set};
+use pervade_chainspec::{ChainSpec, ProtocolVersion, Recovery, ValidatorConfig, check_validator_set};
 use pervade_consensus::{Validator, ValidatorSet, wal::LockedBlock};
 use pervade_evm_ext::{
     ProposalAttributes, ProposalTransaction, TransactionSource, governance::validator_set, propose_block, upgrades,
@@ -74,7 +74,7 @@ impl Plan {
             return Err(rejected("no validator has reported; name the new ones with --validator"));
         }
         validators.sort_by_key(|validator| validator.account);
-        check_validator_set(&validators).map_err(rejected)?;
+        check_validator_set(&validators, ProtocolVersion::V2).map_err(rejected)?;
         Self::build(ledger, lock.as_ref(), validators)
     }
 

@@ -72,6 +72,8 @@ mod portable {
     pub(super) struct Context;
 
     pub(super) fn uncompressed(key: &PublicKey) -> Option<[u8; 65]> {
+        // k256 also decodes the compact form, which libsecp256k1 rejects.
+        let [2 | 3, ..] = key.0 else { return None };
         let key = k256::PublicKey::from_sec1_bytes(key.as_slice()).ok()?;
         key.to_encoded_point(false).as_bytes().try_into().ok()
     }
@@ -89,6 +91,16 @@ mod tests {
     use super::*;
     use alloc::vec::Vec;
     use proptest::prelude::*;
+
+    #[test]
+    fn both_libraries_agree_on_every_prefix() {
+        for prefix in 0..=u8::MAX {
+            let mut key = PublicKey::repeat_byte(2);
+            key.0[0] = prefix;
+            assert_eq!(native::uncompressed(&key).is_some(), matches!(prefix, 2 | 3), "{prefix}");
+            assert_eq!(native::uncompressed(&key), portable::uncompressed(&key), "{prefix}");
+        }
+    }
 
     proptest! {
         /// The inputs are arbitrary, so they include invalid keys and signatures.

@@ -124,6 +124,16 @@ pub(super) fn key_account(public_key: &Bytes) -> Option<Address> {
     FixedBytes::<33>::try_from(&public_key[..]).ok().and_then(|key| consensus_address(&key))
 }
 
+/// Rejects a change to a key that consensus cannot use. Protocol version 1 would enact a compact key, and then halt.
+pub(super) fn ensure_usable_key(change: &GovernanceChange) -> Result<(), String> {
+    match change.key() {
+        Some(key) if key_account(key).is_none() => {
+            Err(format!("{key} is not a compressed secp256k1 key; propose the key that `pervade keys show` prints"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Reads the balance of a proposed key's account and checks whether it covers the vote.
 pub(super) async fn proposed_key(node: &Remote, account: Address) -> Result<ProposedKey, NodeError> {
     let balance: U256 = node.call("eth_getBalance", json!([account, "latest"])).await?;
@@ -367,5 +377,15 @@ mod tests {
         assert!(text.contains("state approved; waiting for the new key's vote"), "{text}");
         assert!(text.contains(&format!("start the node that has the new key: it votes with {account}")), "{text}");
         assert!(text.contains(&format!("send about one ether to {account}: its balance of 0 ether")), "{text}");
+    }
+
+    #[test]
+    fn rejects_a_compact_key_unless_the_validator_is_removed() {
+        for (prefix, power, is_usable) in [(2, 1, true), (3, 1, true), (5, 1, false), (5, 0, true)] {
+            let mut key = vec![2u8; 33];
+            key[0] = prefix;
+            let change = GovernanceChange::Validator { account: Address::ZERO, public_key: key.into(), power };
+            assert_eq!(ensure_usable_key(&change).is_ok(), is_usable, "{change:?}");
+        }
     }
 }

@@ -83,6 +83,7 @@ async fn voter(args: &AccountArgs) -> Result<Account, NodeError> {
 /// Submits a proposal, which counts as a vote in favor, and prints the next steps. If needed, it first funds the
 /// account of a proposed key.
 async fn propose(voter: &Account, change: &GovernanceChange, fund: U256, args: &ProposalArgs) -> Result<(), NodeError> {
+    ballot::ensure_usable_key(change).map_err(|reason| voter.node.error(reason))?;
     if !args.force {
         quorum::ensure_quorum(&voter.node, change).await?;
     }
@@ -106,9 +107,12 @@ async fn propose(voter: &Account, change: &GovernanceChange, fund: U256, args: &
 
 async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
     let voter = voter(&args.account).await?;
-    if !args.against && !args.force {
+    if !args.against {
         let ballot = ballot::load_summary(&voter.node, args.proposal, Vec::new(), now_s()).await?;
-        quorum::ensure_quorum(&voter.node, &ballot.change).await?;
+        ballot::ensure_usable_key(&ballot.change).map_err(|reason| voter.node.error(reason))?;
+        if !args.force {
+            quorum::ensure_quorum(&voter.node, &ballot.change).await?;
+        }
     }
     let call = IGovernance::voteCall { proposalId: args.proposal, support: !args.against };
     let receipt = voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
