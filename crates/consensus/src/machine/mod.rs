@@ -332,6 +332,10 @@ impl Machine {
     fn signed_state(&mut self) -> Option<crate::SignState> {
         // A signer that maintains its own sign state has already persisted it.
         let (height, guard) = (self.height.as_ref()?, self.guard.as_mut().filter(|guard| !guard.owns_sign_state())?);
+        // The core has no lock before the replay. Nothing is signed or sent until the step that ends this phase.
+        if height.phase == HeightPhase::Replaying {
+            return None;
+        }
         let recorded = (guard.state().position(), guard.state().digest);
         if recorded == self.recorded || guard.state().height != height.number {
             return None;
@@ -340,8 +344,9 @@ impl Machine {
         let block = |(round, block_hash)| crate::sign_state::BlockAtRound { round, block_hash };
         let (locked, valid) = (height.core.locked().map(block), height.core.valid().map(block));
         let state = guard.state_mut();
-        state.locked = locked;
-        state.valid = valid;
+        // A replay that falls short of the recorded blocks must not replace them. On a tie, the last one is kept.
+        state.locked = locked.into_iter().chain(state.locked).max_by_key(|held| held.round);
+        state.valid = valid.into_iter().chain(state.valid).max_by_key(|held| held.round);
         state.wal_records = height.records;
         Some(*state)
     }

@@ -107,3 +107,23 @@ fn proposer_resumes_with_its_own_block_of_the_round_or_builds_one() {
         assert_eq!(harness.published().contains(&message), proposes, "{entries:?}");
     }
 }
+
+#[test]
+fn wal_ahead_of_the_sign_state_does_not_erase_the_lock() {
+    let mut before = Harness::new();
+    before.offer(0);
+    before.receive_quorum(VoteKind::Prevote, 0, block().0);
+    for (block_hash, is_voting) in [(block().0, true), (B256::repeat_byte(1), false)] {
+        let (mut recovered, locked) = (before.persisted(), Some(BlockAtRound { round: 0, block_hash }));
+        recovered.signing.as_mut().unwrap().locked = locked;
+        recovered.wal.records.push(prevoted_nil(before.own, 1).encoded());
+        let mut harness = Harness::after(recovered);
+        assert!(harness.persisted().signing.is_none());
+        assert!(harness.published().is_empty());
+        harness.validated(block().0, NOW_S, None);
+        assert_eq!(harness.machine.status().is_voting, is_voting);
+        harness.actions.truncate(harness.actions.iter().take_while(|action| own_vote(action).is_none()).count());
+        let state = harness.persisted().signing.expect("the state should be written before any vote is sent");
+        assert_eq!((state.position(), state.locked), ((HEIGHT, 1, SignedStep::Prevote), locked));
+    }
+}
