@@ -318,7 +318,8 @@ impl Machine {
         }
         actions.append(&mut self.messages);
         actions.append(&mut self.actions);
-        self.timers.set(Timer::Sync, self.sync.next_ms(self.current()).max(self.now.monotonic_ms.saturating_add(1)));
+        let now_ms = self.now.monotonic_ms;
+        self.timers.set(Timer::Sync, self.sync.next_ms(now_ms, self.current()).max(now_ms.saturating_add(1)));
         if let Some(next_ms) = self.timers.next_ms()
             && self.alarm_ms != Some(next_ms)
         {

@@ -220,11 +220,11 @@ impl SyncClient {
         actions
     }
 
-    /// Returns the time by which [`Self::drive`] must be called again.
-    pub(crate) fn next_ms(&self, height: u64) -> u64 {
+    /// Returns the time by which [`Self::drive`] must be called again after a call at `now_ms`, if no event comes first.
+    pub(crate) fn next_ms(&self, now_ms: u64, height: u64) -> u64 {
         let late = self.requests.values().map(|pending| pending.deadline_ms).min();
         let grace = self.behind_since_ms.filter(|_| self.target() >= height && self.requests.is_empty());
-        let grace = grace.map(|since| since.saturating_add(SYNC_GRACE_MS));
+        let grace = grace.map(|since| since.saturating_add(SYNC_GRACE_MS)).filter(|end_ms| *end_ms > now_ms);
         let pause = self.peers.values().filter_map(|peer| peer.paused_until_ms).min();
         [late, grace, pause].into_iter().flatten().fold(self.next_poll_ms, u64::min)
     }

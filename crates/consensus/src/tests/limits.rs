@@ -231,7 +231,7 @@ fn paces_requests_to_each_peer() {
     client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), 1);
     client.poll_soon(1);
     assert!(client.drive(21, 1, &mut random).is_empty());
-    assert_eq!(client.next_ms(1), 22);
+    assert_eq!(client.next_ms(21, 1), 22);
     assert_eq!(block_requests(&client.drive(22, 1, &mut random)).len(), 1);
 }
 
@@ -327,7 +327,7 @@ fn failed_request_lowers_head_until_peer_announces_again() {
     client.on_failed(id, 5);
     assert_eq!(client.target(), 4);
     assert!(drive(&mut client, 22, 5).is_empty());
-    assert_eq!(client.next_ms(5), 2_000, "only the head poll should remain");
+    assert_eq!(client.next_ms(22, 5), 2_000, "only the head poll should remain");
     client.on_head(peer, 9);
     assert_eq!(ranges(&mut client, 22, 5), [(5, 5)]);
 }
@@ -341,16 +341,27 @@ fn block_request_expires_after_eight_seconds() {
 }
 
 #[test]
+fn expired_grace_period_is_not_a_deadline() {
+    let mut client = client_with(&[9]);
+    let (id, peer, from, count) = block_requests(&drive(&mut client, 0, 5)).remove(0);
+    assert!(client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), 5).is_empty());
+    for (now_ms, next_ms) in [(299, 300), (300, 2_000), (301, 2_000)] {
+        assert!(drive(&mut client, now_ms, 5).is_empty());
+        assert_eq!(client.next_ms(now_ms, 5), next_ms);
+    }
+}
+
+#[test]
 fn waits_300_ms_when_one_block_behind() {
     let mut client = client_with(&[4]);
     assert!(drive(&mut client, 100, 5).is_empty());
     client.on_head(peer(0), 5);
     for now_ms in [1_000, 1_299] {
         assert!(drive(&mut client, now_ms, 5).is_empty());
-        assert_eq!(client.next_ms(5), 1_300);
+        assert_eq!(client.next_ms(now_ms, 5), 1_300);
     }
     assert_eq!(ranges(&mut client, 1_300, 5), [(5, 1)]);
-    assert_eq!(client.next_ms(5), 1_322, "the next deadline should be the end of the peer's pause");
+    assert_eq!(client.next_ms(1_300, 5), 1_322, "the next deadline should be the end of the peer's pause");
 }
 
 #[test]
