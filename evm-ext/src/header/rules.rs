@@ -97,8 +97,11 @@ fn check_pervade(parent: &Header, header: &Header) -> Result<(), BlockError> {
     if header.parent_beacon_block_root.is_some_and(|root| root != B256::ZERO) {
         return invalid("parentBeaconBlockRoot", "must be zero: there is no beacon chain".into());
     }
-    if header.blob_gas_used.is_some_and(|gas| gas != 0) || header.excess_blob_gas.is_some_and(|gas| gas != 0) {
+    if header.blob_gas_used.is_some_and(|gas| gas != 0) {
         return invalid("blobGasUsed", "must be zero: the chain has no blobs".into());
+    }
+    if header.excess_blob_gas.is_some_and(|gas| gas != 0) {
+        return invalid("excessBlobGas", "must be zero: the chain has no blobs".into());
     }
     // A withdrawal creates funds, and only a beacon chain could authorize it.
     if header.withdrawals_root.is_some_and(|root| root != EMPTY_ROOT_HASH) {

@@ -172,7 +172,7 @@ fn pervade_header_may_repeat_the_timestamp_but_has_no_blob_gas() {
             (|header| header.timestamp -= 1, None),
             (|header| header.timestamp -= 2, Some("timestamp")),
             (|header| header.blob_gas_used = Some(DATA_GAS_PER_BLOB), Some("blobGasUsed")),
-            (|header| header.excess_blob_gas = Some(DATA_GAS_PER_BLOB), Some("blobGasUsed")),
+            (|header| header.excess_blob_gas = Some(DATA_GAS_PER_BLOB), Some("excessBlobGas")),
         ],
     );
 }
