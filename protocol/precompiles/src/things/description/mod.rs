@@ -222,6 +222,7 @@ fn is_uri(text: &str) -> bool {
 }
 
 /// Returns whether a string is a date and time such as `2018-11-13T20:20:39+00:00` (RFC 3339, 5.6).
+/// It checks neither the ranges of the seconds and the offset nor the length of the month.
 fn is_date_time(text: &str) -> bool {
     let bytes = text.as_bytes();
     let digit_at = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_digit);
