@@ -52,6 +52,12 @@ fn rejects_malformed_pervade_sections() {
         ),
         (
             "validators",
+            single(validator(account, &format!("05{}", &KEYS[0][2..]))),
+            at("[0].publicKey"),
+            "must start with 0x02 or 0x03",
+        ),
+        (
+            "validators",
             single(validator(account, &format!("02{}", "ff".repeat(32)))),
             at("[0].publicKey"),
             "not a point on secp256k1",
