@@ -113,8 +113,8 @@ impl Aggregate {
     }
 }
 
-/// Returns the records that match `selector` and have the time of `current`. A rule runs for each matching record, so
-/// this returns `None` for all of them but the first.
+/// Returns the records that match `selector` and have the time of `current`. In protocol version 1, a rule runs for
+/// each aggregated record, so this returns `None` for all of them but the first.
 fn simultaneous<'r>(
     selector: &RecordSelector,
     pack: &'r [Record],
@@ -125,7 +125,7 @@ fn simultaneous<'r>(
     let records: Vec<_> =
         pack.iter().filter(|record| record.time_ms == current.time_ms && selector.matches(record)).collect();
     let Some(first) = records.first().copied() else { return Ok(None) };
-    if selector.matches(current) && !std::ptr::eq(first, current) {
+    if work.may_guess && selector.matches(current) && !std::ptr::eq(first, current) {
         return Ok(None);
     }
     match records.iter().find(|record| record.unit != first.unit) {

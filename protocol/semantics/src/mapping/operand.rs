@@ -2,7 +2,7 @@
 use super::{
     aggregate::Aggregate,
     document::Members,
-    selector::{CompileContext, Scope, Selector, part},
+    selector::{CompileContext, RecordSelector, Scope, Selector, part},
     table::Table,
 };
 use crate::{
@@ -297,6 +297,15 @@ impl Operand {
             OperandSource::Select(selector) => vec![selector],
             OperandSource::Compute { inputs, .. } => inputs.iter().flat_map(Self::selectors).collect(),
             OperandSource::Constant(_) | OperandSource::Now => Vec::new(),
+        }
+    }
+
+    /// Returns whether `selector`, which is compared by identity, belongs to an aggregate within the operand.
+    pub(super) fn aggregates(&self, selector: &RecordSelector) -> bool {
+        match &self.source {
+            OperandSource::Select(Selector::Record(own)) => self.aggregate.is_some() && std::ptr::eq(own, selector),
+            OperandSource::Compute { inputs, .. } => inputs.iter().any(|input| input.aggregates(selector)),
+            OperandSource::Select(_) | OperandSource::Constant(_) | OperandSource::Now => false,
         }
     }
 

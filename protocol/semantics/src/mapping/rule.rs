@@ -43,11 +43,15 @@ pub(crate) enum RuleValue {
 impl RuleValue {
     /// Returns the selectors that the value reads.
     pub(crate) fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        self.operands().flat_map(Operand::selectors)
+    }
+
+    pub(super) fn operands(&self) -> impl Iterator<Item = &Operand> {
         let parts = match self {
             Self::One(operand) => [Some(operand), None],
             Self::Position { latitude, longitude } => [Some(latitude), Some(longitude)],
         };
-        parts.into_iter().flatten().flat_map(Operand::selectors)
+        parts.into_iter().flatten()
     }
 }
 

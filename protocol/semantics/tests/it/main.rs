@@ -16,4 +16,5 @@ mod no_floats;
 mod octofhir;
 mod resource_limits;
 mod ucum_functional;
+mod versions;
 mod worst_inputs;

@@ -30,6 +30,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use signed::SignedRecord;
+use std::collections::BTreeSet;
 
 /// The subject and time that a rule uses unless it specifies its own.
 #[derive(Clone)]
@@ -256,10 +257,16 @@ impl MappingRun<'_> {
             // An expression may run with some variables missing, so use the first selector that matches any record.
             let first = wanted.first().copied().filter(|_| !rule.value.is_computed());
             let main = wanted.iter().copied().find(has_match).or(first);
+            // An aggregate covers all records of one time, so a rule that it leads runs once for each time.
+            let is_aggregated = !work.may_guess
+                && main.is_some_and(|main| rule.value.operands().any(|operand| operand.aggregates(main)));
+            let mut times = BTreeSet::new();
             let mut found = false;
             for current in pack {
                 work.step()?;
-                if main.is_some_and(|selector| !selector.matches(current)) {
+                if main.is_some_and(|selector| !selector.matches(current))
+                    || (is_aggregated && !times.insert(current.time_ms))
+                {
                     continue;
                 }
                 found = true;

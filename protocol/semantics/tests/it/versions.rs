@@ -1,0 +1,43 @@
+//! Faults of protocol version 1 that version 2 corrects.
+use alloy_primitives::B256;
+use pervade_rules::Rules;
+use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter};
+use serde_json::{Value, json};
+
+fn compile(format: Format, document: &Value) -> [Result<Mapping, Error>; 2] {
+    let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:n"},
+        {"iri":"urn:deg","kind":"Position","unit":"deg"}, {"iri":"urn:rad","kind":"Position","unit":"rad"}]}"#;
+    let model = SemanticModel::parse(model).unwrap();
+    [Rules::V1, Rules::V2].map(|rules| Mapping::compile_with(&model, format, document.to_string().as_bytes(), rules))
+}
+
+/// Returns the numbers or the error of each version.
+fn read(format: Format, document: &Value, payload: &str) -> [String; 2] {
+    compile(format, document).map(|mapping| {
+        match mapping.unwrap().normalize(B256::ZERO, payload.as_bytes(), 1_700_000_000_000, &mut WorkCounter::default())
+        {
+            Ok(found) => found.iter().map(|value| value.number.to_string()).collect::<Vec<_>>().join(" "),
+            Err(Error::NoValue) => "no value".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    })
+}
+
+fn number_rule(mut rule: Value) -> Value {
+    rule["property"] = "urn:n".into();
+    json!({"observations": [rule]})
+}
+
+#[test]
+fn an_aggregate_has_a_value_at_each_of_its_records() {
+    let pack = r#"[{"n":"L1","v":1},{"n":"L2","v":2},{"n":"L1","v":10,"t":-1},{"n":"L2","v":20,"t":-1}]"#;
+    let sum = json!({"value": "L*", "aggregate": "sum"});
+    for (rule, expected) in [
+        (json!({"compute": "a - b", "with": {"a": "L2", "b": sum}}), ["", "-1 -10"]),
+        (json!({"compute": "a - b", "with": {"a": "L*", "b": sum}}), ["-2 -20", "-2 -1 -20 -10"]),
+        (json!({"compute": "a - b", "with": {"a": sum, "b": "L2"}}), ["1 10", "1 10"]),
+        (json!({"value": "L*", "aggregate": "sum", "required": true}), ["no value", "3 30"]),
+    ] {
+        assert_eq!(read(Format::SenmlJson, &number_rule(rule), pack), expected);
+    }
+}
