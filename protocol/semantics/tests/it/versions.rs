@@ -41,3 +41,27 @@ fn an_aggregate_has_a_value_at_each_of_its_records() {
         assert_eq!(read(Format::SenmlJson, &number_rule(rule), pack), expected);
     }
 }
+
+#[test]
+fn required_fails_a_payload_in_which_nothing_matches() {
+    let inner = json!({"format": "Json", "observations": [{"property": "urn:n", "value": "$"}]});
+    for required in [true, false] {
+        let content = |value: &str| json!({"content": {"value": value, "required": required, "mapping": inner}});
+        let (mut list, mut packet) = (content("@"), content("a"));
+        list["content"]["each"] = "$.a".into();
+        packet["layout"] = json!([{"name": "n", "bits": 8},
+            {"repeat": "n", "layout": [{"name": "a", "type": "text", "bytes": 1}]}]);
+        let each = number_rule(json!({"each": "$.a", "value": "@", "required": required}));
+        for (format, document, present, missing) in [
+            (Format::SenmlJson, content("a"), r#"[{"n":"a","vs":"7"}]"#, r#"[{"n":"b","vs":"7"}]"#),
+            (Format::Text, content("a={}"), "a=7", "b=7"),
+            (Format::Binary, packet, "\u{1}7", "\0"),
+            (Format::Json, list, r#"{"a":["7"]}"#, "{}"),
+            (Format::Json, each.clone(), r#"{"a":[7]}"#, "{}"),
+            (Format::Json, each, r#"{"a":[7]}"#, r#"{"a":[]}"#),
+        ] {
+            assert_eq!(read(format, &document, present), ["7", "7"], "{document}");
+            assert_eq!(read(format, &document, missing), ["", if required { "no value" } else { "" }], "{document}");
+        }
+    }
+}

@@ -98,6 +98,11 @@ fn has_requirements(mapping: &Mapping) -> bool {
         || nested.is_some_and(|content| content.required || has_requirements(&content.mapping))
 }
 
+/// Fails if a required rule or nested payload had nothing to apply to. Protocol version 1 ignores that.
+fn check_required(is_required: bool, found: bool, work: &Work<'_>) -> Result<(), Error> {
+    if is_required && !found && !work.may_guess { Err(Error::NoValue) } else { Ok(()) }
+}
+
 struct MappingRun<'a> {
     mapping: &'a Mapping,
     /// The JSON pointer of the mapping within the top-level document.
@@ -175,7 +180,10 @@ impl MappingRun<'_> {
             Format::Sparkplug => self.records(&sparkplug::parse(payload, now_ms, work)?, defaults, work),
             Format::Binary => {
                 let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
-                let mut on_scope = |scopes: &binary::Scopes, work: &mut Work<'_>| self.binary(scopes, defaults, work);
+                let mut found_content = false;
+                let mut on_scope = |scopes: &binary::Scopes, work: &mut Work<'_>| {
+                    self.binary(scopes, &mut found_content, defaults, work)
+                };
                 let truncation = binary::run(layout, &mapping.inline, payload, &mut on_scope, work)?;
                 let to_rejection =
                     |reason| ValueRejected { rule: format!("{}/layout", self.at), property: B256::ZERO, reason };
@@ -198,24 +206,35 @@ impl MappingRun<'_> {
                 continue;
             };
             let list = whole.tree(each, work)?;
+            let mut found = false;
             for (key, current) in elements(list, mapping.format).filter(|(_, current)| parse::is_readable(current)) {
                 work.step()?;
+                found = true;
                 self.apply(position, rule, Scope::Tree { root, current, key }, defaults, work)?;
             }
+            check_required(rule.required, found, work)?;
         }
         let Some(content) = &mapping.content else { return Ok(()) };
         let Some(each) = &content.each else {
             return self.apply_content(content, whole, defaults, work);
         };
         let list = whole.tree(each, work)?;
+        let mut found = false;
         for (key, current) in elements(list, mapping.format).filter(|(_, current)| parse::is_readable(current)) {
             work.step()?;
+            found = true;
             self.apply_content(content, Scope::Tree { root, current, key }, defaults, work)?;
         }
-        Ok(())
+        check_required(content.required, found, work)
     }
 
-    fn binary(&mut self, scopes: &binary::Scopes, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+    fn binary(
+        &mut self,
+        scopes: &binary::Scopes,
+        found_content: &mut bool,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
         let mapping = self.mapping;
         self.read_sequence(Scope::Binary(scopes), work)?;
         let is_triggered = |fields: &[String]| match fields.is_empty() {
@@ -232,7 +251,9 @@ impl MappingRun<'_> {
         }
         let Some(content) = &mapping.content else { return Ok(()) };
         work.spend(work.prices.parse_byte, content.fields.len())?;
-        if is_triggered(&content.fields) {
+        let is_missing = content.required && scopes.is_outermost() && !*found_content && !work.may_guess;
+        if is_triggered(&content.fields) || is_missing {
+            *found_content = true;
             self.apply_content(content, Scope::Binary(scopes), defaults, work)
         } else {
             Ok(())
@@ -290,12 +311,14 @@ impl MappingRun<'_> {
             }
         }
         let Some(content) = &mapping.content else { return Ok(()) };
-        let Selector::Record(selector) = &content.value else { return Ok(()) };
+        let Selector::Record(selector) = &content.value else { return check_required(content.required, false, work) };
+        let mut found = false;
         for current in pack.iter().filter(|record| selector.matches(record)) {
             work.step()?;
+            found = true;
             self.apply_content(content, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
         }
-        Ok(())
+        check_required(content.required, found, work)
     }
 
     /// Applies each rule to every line that contains the first of the rule's fields that occurs in the payload.
@@ -332,12 +355,14 @@ impl MappingRun<'_> {
             }
         }
         let Some(content) = &mapping.content else { return Ok(()) };
-        let Some(name) = content.value.field() else { return Ok(()) };
+        let Some(name) = content.value.field() else { return check_required(content.required, false, work) };
+        let mut found = false;
         for current in lines.iter().enumerate().filter(|(_, line)| line.contains_key(&name)).map(|(current, _)| current)
         {
+            found = true;
             self.apply_content(content, Scope::Text { lines, current }, defaults, work)?;
         }
-        Ok(())
+        check_required(content.required, found, work)
     }
 
     /// Applies a rule. An invalid value is recorded as rejected and does not fail the payload, unless the rule is
