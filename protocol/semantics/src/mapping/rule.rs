@@ -14,6 +14,7 @@ use crate::{
     mapping::Format,
     model::{SemanticModel, ValueKind},
 };
+use pervade_rules::ProtocolVersion;
 
 /// A compiled entry of `observations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +86,10 @@ impl Rule {
         context.in_each = each.is_some();
         let value = match members.get("position") {
             Some(position) if property.kind == ValueKind::Position => {
+                if context.protocol.version != ProtocolVersion::V1 && !matches!(property.unit.as_str(), "" | "deg") {
+                    let reason = "positions are stored in degrees; give the property the unit deg in the model";
+                    return Err(members.invalid("property", reason));
+                }
                 let at = members.at("position");
                 let parts = Members::new(position, &at, &["latitude", "longitude"])?;
                 let mut part = |name: &str| {

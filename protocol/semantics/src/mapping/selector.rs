@@ -294,27 +294,31 @@ impl<'a> Scope<'a> {
             (Self::Senml { current, .. }, Selector::Property(name)) => {
                 current.other.get(name).map_or(Ok(None), RawValue::from_value)
             }
-            (Self::Senml { pack, current }, Selector::Record(selector)) => {
-                if selector.matches(current) {
-                    return Ok(record_value(current));
-                }
-                // Prefer a record with the same time, and then the one with the most similar name. This pairs a
-                // latitude with its own longitude, and a value with the unit of its own instance.
-                let mut nearest: Option<((bool, usize), &Record)> = None;
-                work.spend(work.prices.scan_entry, pack.len())?;
-                let mut visited = 0usize;
-                for record in pack.iter().filter(|record| selector.matches(record)) {
-                    visited = visited.saturating_add(record.name.len());
-                    let rank = (record.time_ms == current.time_ms, similarity(&record.name, &current.name));
-                    if nearest.is_none_or(|(best, _)| rank > best) && !selector.is_other_instance(current, record) {
-                        nearest = Some((rank, record));
-                    }
-                }
-                work.spend(work.prices.scan_byte, visited)?;
-                Ok(nearest.and_then(|(_, record)| record_value(record)))
-            }
+            (Self::Senml { .. }, Selector::Record(selector)) => Ok(self.record(selector, work)?.and_then(record_value)),
             _ => Ok(None),
         }
+    }
+
+    /// Returns the record that a selector selects.
+    pub(super) fn record(&self, selector: &RecordSelector, work: &mut Work<'_>) -> Result<Option<&'a Record>, Error> {
+        let Self::Senml { pack, current } = *self else { return Ok(None) };
+        if selector.matches(current) {
+            return Ok(Some(current));
+        }
+        // Prefer a record with the same time, and then the one with the most similar name. This pairs a
+        // latitude with its own longitude, and a value with the unit of its own instance.
+        let mut nearest: Option<((bool, usize), &Record)> = None;
+        work.spend(work.prices.scan_entry, pack.len())?;
+        let mut visited = 0usize;
+        for record in pack.iter().filter(|record| selector.matches(record)) {
+            visited = visited.saturating_add(record.name.len());
+            let rank = (record.time_ms == current.time_ms, similarity(&record.name, &current.name));
+            if nearest.is_none_or(|(best, _)| rank > best) && !selector.is_other_instance(current, record) {
+                nearest = Some((rank, record));
+            }
+        }
+        work.spend(work.prices.scan_byte, visited)?;
+        Ok(nearest.map(|(_, record)| record))
     }
 
     /// Returns the subtree that a path selects.

@@ -2,7 +2,7 @@
 use super::{
     document::Members,
     operand::Operand,
-    selector::{CompileContext, Scope},
+    selector::{CompileContext, Scope, Selector},
 };
 use crate::{
     cefact,
@@ -19,7 +19,7 @@ use crate::{
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RuleUnit {
-    /// The value is already in the property's unit.
+    /// The value is already in the property's unit, unless it is a coordinate whose record has a unit.
     Same,
     /// The mapping specifies the unit.
     Fixed { text: String, conversion: Conversion },
@@ -41,6 +41,15 @@ pub(crate) enum UnitVocabulary {
     Senml,
 }
 
+impl UnitVocabulary {
+    fn of_records(format: Format) -> Self {
+        match format {
+            Format::Sparkplug | Format::MBus => Self::Ucum,
+            _ => Self::Senml,
+        }
+    }
+}
+
 /// The size above which a conversion is not reduced, in bits. For larger numbers the GCD costs more than it saves.
 const REDUCED_BITS_MAX: u64 = 512;
 
@@ -52,11 +61,8 @@ impl RuleUnit {
         to: &str,
         context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
-        let record_codes =
-            (context.format.has_records() && kind == ValueKind::Number).then_some(match context.format {
-                Format::Sparkplug | Format::MBus => UnitVocabulary::Ucum,
-                _ => UnitVocabulary::Senml,
-            });
+        let record_codes = (context.format.has_records() && kind == ValueKind::Number)
+            .then_some(UnitVocabulary::of_records(context.format));
         match members.get("unit") {
             Some(_) if !matches!(kind, ValueKind::Number | ValueKind::Position) => {
                 Err(members.invalid("unit", "is only allowed for numbers and positions"))
@@ -107,6 +113,48 @@ impl RuleUnit {
         scope: Scope<'_>,
         work: &mut Work<'_>,
     ) -> Result<Rational, Error> {
+        let record_unit = match (self, scope) {
+            (
+                Self::Record(codes) | Self::FromPayload { record_codes: Some(codes), .. },
+                Scope::Senml { current, .. },
+            ) => current.unit.clone().map(|unit| (unit, *codes)),
+            _ => None,
+        };
+        self.convert_with(record_unit, to, raw_value, scope, work)
+    }
+
+    /// Converts the value of the operand `coordinate` to degrees. Each coordinate has a record, and so a unit, of its own.
+    pub(super) fn degrees(
+        &self,
+        coordinate: &Operand,
+        raw_value: &RawValue,
+        format: Format,
+        scope: Scope<'_>,
+        work: &mut Work<'_>,
+    ) -> Result<Rational, Error> {
+        if let Some(degrees) = raw_value.degrees() {
+            return Ok(degrees);
+        }
+        let mut record_unit = None;
+        if !work.may_guess && !matches!(self, Self::Fixed { .. }) {
+            for selector in coordinate.selectors().into_iter().filter_map(Selector::record) {
+                if let Some(Record { unit, .. }) = scope.record(selector, work)? {
+                    record_unit = unit.clone().map(|unit| (unit, UnitVocabulary::of_records(format)));
+                    break;
+                }
+            }
+        }
+        self.convert_with(record_unit, "deg", raw_value, scope, work)
+    }
+
+    fn convert_with(
+        &self,
+        record_unit: Option<(String, UnitVocabulary)>,
+        to: &str,
+        raw_value: &RawValue,
+        scope: Scope<'_>,
+        work: &mut Work<'_>,
+    ) -> Result<Rational, Error> {
         let not_a_number = || Error::InvalidValue { needed: raw_value.expected_number(), found: raw_value.describe() };
         // A string may include its unit, as in `21.5 °C`.
         if let (Self::Same, Some((number, unit))) = (self, raw_value.quantity()) {
@@ -123,30 +171,25 @@ impl RuleUnit {
             }
             _ => raw_value.metered_number(work)?.ok_or_else(not_a_number)?,
         };
-        let record_unit = |codes: UnitVocabulary| match scope {
-            Scope::Senml { current: Record { unit: Some(unit), .. }, .. } => Some((unit.clone(), codes)),
-            _ => None,
-        };
         let unit = match self {
-            Self::Same => None,
+            Self::Same | Self::Record(_) => record_unit,
             Self::Fixed { text, .. } if text == to => None,
             Self::Fixed { conversion, .. } => {
                 work.number(number.bits().saturating_add(conversion.bits()))?;
                 return conversion.apply(&number);
             }
-            Self::Record(codes) => record_unit(*codes),
             // The operand's default must not replace a unit that the record states.
-            Self::FromPayload { operand, record_codes: Some(codes), .. }
-                if !work.may_guess && record_unit(*codes).is_some() && operand.selects_nothing(scope, work)? =>
+            Self::FromPayload { operand, .. }
+                if !work.may_guess && record_unit.is_some() && operand.selects_nothing(scope, work)? =>
             {
-                record_unit(*codes)
+                record_unit
             }
-            Self::FromPayload { operand, codes, record_codes } => match operand.evaluate(scope, work)? {
+            Self::FromPayload { operand, codes, .. } => match operand.evaluate(scope, work)? {
                 Some(RawValue::Number(number)) if *codes == UnitVocabulary::Cefact => {
                     Some((cefact_code(&number)?, *codes))
                 }
                 Some(raw_value) => Some((raw_value.text()?, *codes)),
-                None => record_codes.and_then(record_unit),
+                None => record_unit,
             },
         };
         if unit.is_none() && matches!(self, Self::FromPayload { .. }) && !work.may_guess {

@@ -65,3 +65,22 @@ fn required_fails_a_payload_in_which_nothing_matches() {
         }
     }
 }
+
+#[test]
+fn positions_are_stored_in_degrees() {
+    let rule =
+        |iri: &str| json!({"observations": [{"property": iri, "position": {"latitude": "y", "longitude": "x"}}]});
+    let [old, new] = compile(Format::SenmlJson, &rule("urn:rad"));
+    old.unwrap();
+    assert!(new.unwrap_err().to_string().contains("stored in degrees"));
+
+    let position = |north: &str, east: &str| {
+        read(Format::SenmlJson, &rule("urn:deg"), &format!(r#"[{{"n":"y","v":{north}}},{{"n":"x","v":{east}}}]"#))
+    };
+    let degrees = |north: &str, east: &str| position(north, east)[0].clone();
+    assert_eq!(position(r#"1,"u":"rad""#, "2"), [degrees("1", "2"), degrees("57.2957795", "2")]);
+    assert_eq!(position(r#"2,"u":"lat""#, r#"1,"u":"rad""#), [degrees("2", "1"), degrees("2", "57.2957795")]);
+    let [old, new] = position("1", r#"2,"u":"Cel""#);
+    assert_eq!(old, degrees("1", "2"));
+    assert!(new.contains("Cel"), "{new}");
+}

@@ -429,13 +429,10 @@ impl MappingRun<'_> {
                 }
             },
             RuleValue::Position { latitude, longitude } => {
-                let (latitude, longitude) = (latitude.evaluate(scope, work)?, longitude.evaluate(scope, work)?);
-                let (Some(latitude), Some(longitude)) = (latitude, longitude) else { return Ok(RuleOutcome::NoValue) };
-                let mut degrees = |raw_value: &RawValue| match raw_value.degrees() {
-                    Some(degrees) => Ok(degrees),
-                    None => rule.unit.convert("deg", raw_value, scope, work),
-                };
-                let (latitude, longitude) = (degrees(&latitude)?, degrees(&longitude)?);
+                let values = (latitude.evaluate(scope, work)?, longitude.evaluate(scope, work)?);
+                let (Some(north), Some(east)) = values else { return Ok(RuleOutcome::NoValue) };
+                let latitude = rule.unit.degrees(latitude, &north, self.mapping.format, scope, work)?;
+                let longitude = rule.unit.degrees(longitude, &east, self.mapping.format, scope, work)?;
                 observe_position(property, [&latitude, &longitude])?
             }
         };
