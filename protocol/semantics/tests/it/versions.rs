@@ -84,3 +84,21 @@ fn positions_are_stored_in_degrees() {
     assert_eq!(old, degrees("1", "2"));
     assert!(new.contains("Cel"), "{new}");
 }
+
+#[test]
+fn bits_outside_a_mask_are_not_encoded() {
+    let [source, _] = compile(Format::Json, &number_rule(json!({"value": "$"}))).map(Result::unwrap);
+    for (shift, mask, number, expected) in [
+        (0, 240, "15", [Some(vec![0x0f]), None]),
+        (0, 240, "16", [Some(vec![0x10]), Some(vec![0x10])]),
+        (4, 5, "2", [Some(vec![0x20]), None]),
+        (4, 5, "5", [Some(vec![0x50]), Some(vec![0x50])]),
+    ] {
+        let mut document = number_rule(json!({"value": "a"}));
+        document["layout"] = json!([{"name": "a", "bits": 8, "shift": shift, "mask": mask}]);
+        let mut meter = WorkCounter::default();
+        let values = source.normalize(B256::ZERO, number.as_bytes(), 0, &mut meter).unwrap();
+        let written = compile(Format::Binary, &document).map(|target| target.unwrap().write(&values, &mut meter).ok());
+        assert_eq!(written, expected);
+    }
+}

@@ -19,7 +19,14 @@ pub(super) fn write(
     let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
     let start = usize::from(layout.port).saturating_mul(8);
     let bytes_max = work.limits.payload_bytes_max;
-    let mut writer = PacketWriter { layout, bytes_max, start, at: start, payload: vec![0; usize::from(layout.port)] };
+    let mut writer = PacketWriter {
+        layout,
+        checks_masks: mapping.guesses.is_none(),
+        bytes_max,
+        start,
+        at: start,
+        payload: vec![0; usize::from(layout.port)],
+    };
     if let (true, Some(RawValue::Number(port))) = (layout.port, values.get("port")) {
         put(&mut writer.payload, 0, 8, layout.order, Endian::Big, &port.to_scaled(0, Rounding::Exact)?);
     }
@@ -42,6 +49,8 @@ pub(super) fn write(
 
 struct PacketWriter<'a> {
     layout: &'a Layout,
+    /// Whether bits outside a field's mask are an error. Protocol version 1 checks only the mask's width.
+    checks_masks: bool,
     bytes_max: usize,
     start: usize,
     at: usize,
@@ -67,7 +76,7 @@ impl PacketWriter<'_> {
             return Err(Error::limit("bytes of a payload", self.bytes_max));
         }
         let raw = match field.name.as_ref().and_then(|name| values.get(name)) {
-            Some(raw_value) => encode(field, raw_value, size, at)?,
+            Some(raw_value) => encode(field, raw_value, size, self.checks_masks, at)?,
             None => BigInt::ZERO,
         };
         let order: BitOrder = self.layout.order;
@@ -80,7 +89,7 @@ impl PacketWriter<'_> {
 }
 
 /// Returns the bits of a field as an unsigned integer.
-fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<BigInt, Error> {
+fn encode(field: &Field, raw_value: &RawValue, size: usize, checks_masks: bool, at: &str) -> Result<BigInt, Error> {
     if matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes) {
         let mut bytes = match (field.kind, raw_value) {
             (FieldKind::Hex, RawValue::Text(text)) => {
@@ -129,7 +138,7 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<
         FieldKind::Float => return Err(Error::mapping(at, "cannot encode a float field")),
         FieldKind::Text | FieldKind::Hex | FieldKind::Bytes => (false, magnitude),
     };
-    if !fits {
+    if !fits || (checks_masks && field.mask.as_ref().is_some_and(|mask| (&raw & mask) != raw)) {
         return Err(Error::limit("bits of a field", size));
     }
     Ok(raw << field.shift)
