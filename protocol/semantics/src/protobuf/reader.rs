@@ -32,7 +32,8 @@ struct ProtobufReader<'a> {
 
 /// An undecoded value on the wire.
 enum WireValue {
-    Number(u64),
+    /// A number and its wire type.
+    Number(u64, u64),
     /// A length-delimited value that ends at the given offset.
     Length(usize),
 }
@@ -142,7 +143,7 @@ impl ProtobufReader<'_> {
                 (1, wire) => name = Some(self.value(key_kind, wire, depth, work)?),
                 (2, wire) => value = Some(self.value(value_kind, wire, depth, work)?),
                 (_, WireValue::Length(end)) => self.at = end,
-                (_, WireValue::Number(_)) => {}
+                (_, WireValue::Number(..)) => {}
             }
         }
         self.end = outer;
@@ -170,24 +171,29 @@ impl ProtobufReader<'_> {
         let zigzag = |number: u64| signed(number >> 1) ^ signed(number & 1).wrapping_neg();
         let float = |number: Option<Decimal>| number.map_or(DocumentValue::Null, DocumentValue::Number);
         Ok(match (kind, wire) {
-            (ProtoType::Int32 | ProtoType::Sfixed32, WireValue::Number(number)) => {
+            (_, WireValue::Number(_, found)) if !work.may_guess && found != wire_type(kind) => {
+                return Err(Error::NoValue);
+            }
+            (ProtoType::Int32 | ProtoType::Sfixed32, WireValue::Number(number, _)) => {
                 DocumentValue::Number(low_signed(number).into())
             }
-            (ProtoType::Int64 | ProtoType::Sfixed64, WireValue::Number(number)) => {
+            (ProtoType::Int64 | ProtoType::Sfixed64, WireValue::Number(number, _)) => {
                 DocumentValue::Number(signed(number).into())
             }
-            (ProtoType::Uint32 | ProtoType::Fixed32, WireValue::Number(number)) => {
+            (ProtoType::Uint32 | ProtoType::Fixed32, WireValue::Number(number, _)) => {
                 DocumentValue::Number(u64::from(low(number)).into())
             }
-            (ProtoType::Uint64 | ProtoType::Fixed64, WireValue::Number(number)) => DocumentValue::Number(number.into()),
-            (ProtoType::Sint32, WireValue::Number(number)) => {
+            (ProtoType::Uint64 | ProtoType::Fixed64, WireValue::Number(number, _)) => {
+                DocumentValue::Number(number.into())
+            }
+            (ProtoType::Sint32, WireValue::Number(number, _)) => {
                 DocumentValue::Number(zigzag(u64::from(low(number))).into())
             }
-            (ProtoType::Sint64, WireValue::Number(number)) => DocumentValue::Number(zigzag(number).into()),
-            (ProtoType::Bool, WireValue::Number(number)) => DocumentValue::Bool(number != 0),
-            (ProtoType::Float, WireValue::Number(number)) => float(float32(low(number))?),
-            (ProtoType::Double, WireValue::Number(number)) => float(float64(number)?),
-            (ProtoType::Enum(position), WireValue::Number(number)) => {
+            (ProtoType::Sint64, WireValue::Number(number, _)) => DocumentValue::Number(zigzag(number).into()),
+            (ProtoType::Bool, WireValue::Number(number, _)) => DocumentValue::Bool(number != 0),
+            (ProtoType::Float, WireValue::Number(number, _)) => float(float32(low(number))?),
+            (ProtoType::Double, WireValue::Number(number, _)) => float(float64(number)?),
+            (ProtoType::Enum(position), WireValue::Number(number, _)) => {
                 let number = i32::from_ne_bytes(low(number).to_ne_bytes());
                 let name = self.schema.enums.get(position).and_then(|names| names.get(&number));
                 name.map_or_else(|| DocumentValue::Number(number.into()), |name| DocumentValue::Text(name.clone()))
@@ -245,10 +251,10 @@ impl ProtobufReader<'_> {
             let bytes = self.bytes.get(self.at..end).filter(|_| end <= self.end);
             let bytes = bytes.ok_or(Error::payload(at, "unexpected end of payload"))?;
             self.at = end;
-            Ok(WireValue::Number(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))))
+            Ok(WireValue::Number(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)), wire_type))
         };
         match wire_type {
-            0 => self.varint().map(WireValue::Number),
+            0 => self.varint().map(|number| WireValue::Number(number, wire_type)),
             1 => fixed(8),
             5 => fixed(4),
             2 => {

@@ -93,6 +93,10 @@ fn collect(
         if is_flawed || metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
             continue;
         }
+        // An unreadable property may be the quality or the unit.
+        if !work.may_guess && metric.get("properties").is_some_and(has_flaw) {
+            continue;
+        }
         let name = match (metric.get("name").and_then(DocumentValue::as_text), number(metric, "alias")) {
             (Some(name), _) => format!("{prefix}{name}"),
             (None, Some(alias)) => format!("{prefix}@{alias}"),
@@ -121,6 +125,15 @@ fn collect(
         }
     }
     Ok(())
+}
+
+fn has_flaw(value: &DocumentValue) -> bool {
+    match value {
+        DocumentValue::Invalid(_) => true,
+        DocumentValue::Array(list) => list.iter().any(has_flaw),
+        DocumentValue::Object(members) => members.values().any(has_flaw),
+        _ => false,
+    }
 }
 
 /// Appends a record, expanding an array into one record per element. `size` is the length of the properties in bytes,
@@ -291,6 +304,13 @@ mod tests {
         for (fields, expected) in [("3800 5007", "m=7"), ("3801 5007", ""), ("1a00 5007", "")] {
             assert_eq!(read(fields).0, expected, "{fields}");
         }
+    }
+
+    #[test]
+    fn a_metric_with_an_unreadable_quality_is_skipped() {
+        // The quality is good, and then bad with the wire type of a float.
+        assert_eq!(read("4a0e 0a07 5175616c697479 1203 18c001 5007").0, "m=7");
+        assert_eq!(read("4a10 0a07 5175616c697479 1205 1d00000000 5007").0, "");
     }
 
     #[test]

@@ -26,6 +26,37 @@ fn values(mapping: &Mapping, payload: &[u8]) -> Option<Vec<String>> {
     Some(found.iter().map(|observation| observation.number.to_string()).collect())
 }
 
+/// Returns the values that versions 1 and 2 read, joined with spaces.
+fn values_by_version(format: Format, document: &Value, payload: &[u8]) -> [String; 2] {
+    [Rules::V1, Rules::V2].map(|rules| values(&compile(format, document, rules), payload).unwrap_or_default().join(" "))
+}
+
+fn protobuf_values(field: &str, path: &str, digits: &str) -> [String; 2] {
+    let schema = format!("message A {{ {field} = 1; }} message N {{ int32 t = 1; repeated int32 r = 2; N n = 3; }}");
+    let document = json!({"schema": schema, "message": "A", "observations": [{"property": "urn:e", "value": path}]});
+    values_by_version(Format::Protobuf, &document, &hex::decode(digits.replace(' ', "")).unwrap())
+}
+
+/// Reads a metric with these fields besides its name.
+fn sparkplug_values(fields: &[u8]) -> [String; 2] {
+    let payload = [&[0x12, u8::try_from(fields.len() + 3).unwrap(), 0x0a, 1, b'm'][..], fields].concat();
+    values_by_version(Format::Sparkplug, &json!({"observations": [{"property": "urn:e", "value": "m"}]}), &payload)
+}
+
+#[test]
+fn a_number_needs_its_wire_type() {
+    for (field, path, digits, expected) in [
+        ("float t", "$.t", "0d0000a841", ["21", "21"]),
+        ("double t", "$.t", "0d0000ac41", ["0", ""]),
+        ("int32 t", "$.t", "0d0000ac41", ["1101791232", ""]),
+        ("repeated fixed32 t", "$.t[0]", "0807", ["7", ""]),
+        ("map<string, fixed64> t", "$.t.a", "0a05 0a0161 1007", ["7", ""]),
+    ] {
+        assert_eq!(protobuf_values(field, path, digits), expected, "{field}");
+    }
+    assert_eq!(sparkplug_values(&[0x55, 7, 0, 0, 0]), ["7", ""]);
+}
+
 /// Counts the flipped bits and dropped bytes that lead to a value that the meter has not sent.
 fn wrong_values(mapping: &Mapping, frame: &[u8]) -> usize {
     let sent = values(mapping, frame).unwrap();
