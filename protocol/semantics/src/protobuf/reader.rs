@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// is one step.
 pub(crate) fn parse(schema: &Schema, bytes: &[u8], work: &mut Work<'_>) -> Result<DocumentValue, Error> {
     let mut reader = ProtobufReader { schema, bytes, at: 0, end: bytes.len() };
-    reader.message(schema.root, 0, work)
+    reader.message(schema.root, None, 0, work)
 }
 
 struct ProtobufReader<'a> {
@@ -39,7 +39,14 @@ enum WireValue {
 }
 
 impl ProtobufReader<'_> {
-    fn message(&mut self, message: usize, depth: usize, work: &mut Work<'_>) -> Result<DocumentValue, Error> {
+    /// Decodes a message, and merges it into its `earlier` occurrence.
+    fn message(
+        &mut self,
+        message: usize,
+        earlier: Option<DocumentValue>,
+        depth: usize,
+        work: &mut Work<'_>,
+    ) -> Result<DocumentValue, Error> {
         if depth >= DEPTH_MAX {
             return Err(Error::limit("nested values", DEPTH_MAX));
         }
@@ -48,7 +55,11 @@ impl ProtobufReader<'_> {
         let message = schema.messages.get(message).ok_or(Error::NoValue)?;
         work.spend(work.prices.message, 1)?;
         work.spend(work.prices.scan_entry, message.fields.len())?;
-        let mut members = BTreeMap::new();
+        let (mut members, has_defaults) = match earlier {
+            None => (BTreeMap::new(), false),
+            Some(DocumentValue::Object(members)) => (members, true),
+            Some(_) => return Err(Error::NoValue),
+        };
         while self.at < self.end {
             let (number, wire_type) = self.tag()?;
             let field = message.fields.get(&number);
@@ -71,6 +82,9 @@ impl ProtobufReader<'_> {
                 outcome => outcome?,
             }
         }
+        if has_defaults {
+            return Ok(DocumentValue::Object(members));
+        }
         for field in message.fields.values().filter(|field| !members.contains_key(&field.name)).collect::<Vec<_>>() {
             if let Some(value) = self.default(field) {
                 work.step()?;
@@ -90,8 +104,7 @@ impl ProtobufReader<'_> {
     ) -> Result<(), Error> {
         match field.label {
             Label::Implicit | Label::Optional => {
-                // If a field occurs more than once, the last value wins.
-                let value = self.value(field.kind, wire, depth, work)?;
+                let value = self.value(field.kind, wire, members.remove(&field.name), depth, work)?;
                 members.insert(field.name.clone(), value);
             }
             Label::Repeated => {
@@ -101,13 +114,13 @@ impl ProtobufReader<'_> {
                     WireValue::Length(end) if packed => {
                         while self.at < end {
                             let wire = self.wire(wire_type(field.kind))?;
-                            found.push(self.value(field.kind, wire, depth, work)?);
+                            found.push(self.value(field.kind, wire, None, depth, work)?);
                         }
                         if self.at != end {
                             return Err(Error::NoValue);
                         }
                     }
-                    wire => found.push(self.value(field.kind, wire, depth, work)?),
+                    wire => found.push(self.value(field.kind, wire, None, depth, work)?),
                 }
                 match members.entry(field.name.clone()).or_insert_with(|| DocumentValue::Array(Vec::new())) {
                     DocumentValue::Array(list) => list.extend(found),
@@ -140,8 +153,8 @@ impl ProtobufReader<'_> {
         while self.at < end {
             let (number, wire_type) = self.tag()?;
             match (number, self.wire(wire_type)?) {
-                (1, wire) => name = Some(self.value(key_kind, wire, depth, work)?),
-                (2, wire) => value = Some(self.value(value_kind, wire, depth, work)?),
+                (1, wire) => name = Some(self.value(key_kind, wire, None, depth, work)?),
+                (2, wire) => value = Some(self.value(value_kind, wire, value, depth, work)?),
                 (_, WireValue::Length(end)) => self.at = end,
                 (_, WireValue::Number(..)) => {}
             }
@@ -157,10 +170,12 @@ impl ProtobufReader<'_> {
         Ok((name, value.or_else(|| self.default_for_type(value_kind)).unwrap_or(DocumentValue::Null)))
     }
 
+    /// Decodes a value that replaces the `earlier` one of its field. From protocol version 2, messages are merged.
     fn value(
         &mut self,
         kind: ProtoType,
         wire: WireValue,
+        earlier: Option<DocumentValue>,
         depth: usize,
         work: &mut Work<'_>,
     ) -> Result<DocumentValue, Error> {
@@ -204,7 +219,8 @@ impl ProtobufReader<'_> {
             (ProtoType::Bytes, WireValue::Length(end)) => DocumentValue::Bytes(self.take_until(end).to_vec()),
             (ProtoType::Message(message), WireValue::Length(end)) => {
                 let outer = std::mem::replace(&mut self.end, end);
-                let value = self.message(message, depth.saturating_add(1), work)?;
+                let earlier = earlier.filter(|_| !work.may_guess);
+                let value = self.message(message, earlier, depth.saturating_add(1), work)?;
                 self.end = outer;
                 value
             }

@@ -57,6 +57,21 @@ fn a_number_needs_its_wire_type() {
     assert_eq!(sparkplug_values(&[0x55, 7, 0, 0, 0]), ["7", ""]);
 }
 
+#[test]
+fn the_occurrences_of_a_submessage_are_merged() {
+    for (field, path, digits, expected) in [
+        ("N n", "$.n.t", "0a020807 0a021001", ["0", "7"]),
+        ("N n", "$.n.t", "0a020807 0a020800", ["0", "0"]),
+        ("N n", "$.n.t", "0a020807 0801 0a00", ["0", ""]),
+        ("N n", "$.n.r[0]", "0a021007 0a021001", ["1", "7"]),
+        ("N n", "$.n.n.t", "0a041a020807 0a021a00", ["0", "7"]),
+        ("repeated N n", "$.n[1].t", "0a020807 0a00", ["0", "0"]),
+        ("map<string, N> n", "$.n.a.t", "0a09 0a0161 12020807 1200", ["0", "7"]),
+    ] {
+        assert_eq!(protobuf_values(field, path, digits), expected, "{digits}");
+    }
+}
+
 /// Counts the flipped bits and dropped bytes that lead to a value that the meter has not sent.
 fn wrong_values(mapping: &Mapping, frame: &[u8]) -> usize {
     let sent = values(mapping, frame).unwrap();
