@@ -118,7 +118,10 @@ fn collect(
             Some(template) => collect(template, &format!("{name}/"), time, records, work)?,
             None => {
                 let kind = number(metric, "datatype").unwrap_or(0);
-                let Some(mut metric_record) = record(value(metric, kind), unit(metric), name, time) else { continue };
+                let Some(mut metric_record) = record(value(metric, kind), unit(metric, work.may_guess), name, time)
+                else {
+                    continue;
+                };
                 metric_record.other = properties;
                 push_expanded(metric_record, kind, size, records, work)?;
             }
@@ -245,10 +248,12 @@ fn value(metric: &DocumentValue, kind: u64) -> Option<Measurement> {
     }
 }
 
-fn unit(metric: &DocumentValue) -> Option<String> {
+/// Returns a metric's last unit, as for any other property. Protocol version 1 takes the first.
+fn unit(metric: &DocumentValue, may_guess: bool) -> Option<String> {
     let properties = metric.get("properties")?;
     let keys = properties.get("keys")?.as_array()?;
-    let position = keys.iter().position(|key| key.as_text().is_some_and(|key| UNITS.contains(&key)))?;
+    let is_unit = |key: &DocumentValue| key.as_text().is_some_and(|key| UNITS.contains(&key));
+    let position = if may_guess { keys.iter().position(is_unit)? } else { keys.iter().rposition(is_unit)? };
     let unit = properties.get("values")?.as_array()?.get(position)?.get("string_value")?.as_text()?;
     Some(unit.to_owned()).filter(|unit| !unit.is_empty())
 }

@@ -72,6 +72,12 @@ fn the_occurrences_of_a_submessage_are_merged() {
     }
 }
 
+#[test]
+fn the_last_unit_of_a_metric_counts() {
+    let fields = b"\x50\x07\x4a\x21\x0a\x07engUnit\x12\x05\x42\x03W.h\x0a\x07engUnit\x12\x06\x42\x04kW.h";
+    assert_eq!(sparkplug_values(fields), ["7", "7000"]);
+}
+
 /// Counts the flipped bits and dropped bytes that lead to a value that the meter has not sent.
 fn wrong_values(mapping: &Mapping, frame: &[u8]) -> usize {
     let sent = values(mapping, frame).unwrap();
