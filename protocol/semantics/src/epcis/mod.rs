@@ -22,4 +22,5 @@ mod vocabulary;
 mod xml;
 
 pub use document::parse;
+pub(crate) use document::parse_with;
 pub use event::Event;

@@ -239,11 +239,11 @@ impl TimeFormat {
             Self::Ago(exponent) => Decimal::new(now_ms, -3)?.to_rational().subtract(&seconds(*exponent)?),
             Self::Text(_) => {
                 let RawValue::Text(text) = raw_value else { return Err(invalid("an ISO 8601 timestamp")) };
-                to_unix_seconds(iso8601::parse(text, zone), "an ISO 8601 timestamp", raw_value)
+                to_unix_seconds(iso8601::parse(text, zone, work.may_guess), "an ISO 8601 timestamp", raw_value)
             }
             // Some devices send all digits of a timestamp as one number.
             Self::Written(pattern, _) => to_unix_seconds(
-                pattern.read(&raw_value.text()?, zone),
+                pattern.read(&raw_value.text()?, zone, work.may_guess),
                 "a timestamp in the mapping's format",
                 raw_value,
             ),

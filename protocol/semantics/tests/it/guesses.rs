@@ -78,6 +78,24 @@ fn the_last_unit_of_a_metric_counts() {
     assert_eq!(sparkplug_values(fields), ["7", "7000"]);
 }
 
+#[test]
+fn a_fraction_of_a_second_has_no_exponent() {
+    for (time, expected) in [("1970-01-01T00:00:00.000", ["7", "7"]), ("1970-01-01T00:00:00.0e4", ["7", ""])] {
+        for format in ["iso8601", "%FT%T"] {
+            let clock = json!({"path": "$.t", "format": format, "zone": "UTC", "fallback": false});
+            let document = json!({"time": clock, "observations": [{"property": "urn:e", "value": "$.e"}]});
+            let payload = json!({"t": time, "e": 7}).to_string();
+            assert_eq!(values_by_version(Format::Json, &document, payload.as_bytes()), expected, "{format}");
+        }
+        let document = json!({"observations": [{"property": "urn:e", "value": "$.when.offsetMinutes"}]});
+        let event = json!({
+            "type": "ObjectEvent", "action": "ADD", "epcList": ["urn:a"],
+            "eventTime": format!("{time}Z"), "eventTimeZoneOffset": "+00:07",
+        });
+        assert_eq!(values_by_version(Format::Epcis, &document, event.to_string().as_bytes()), expected);
+    }
+}
+
 /// Counts the flipped bits and dropped bytes that lead to a value that the meter has not sent.
 fn wrong_values(mapping: &Mapping, frame: &[u8]) -> usize {
     let sent = values(mapping, frame).unwrap();

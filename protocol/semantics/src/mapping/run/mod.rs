@@ -153,7 +153,7 @@ impl MappingRun<'_> {
             Format::SenmlJson | Format::SenmlCbor | Format::MBus => self.recovering(|run, recovery| {
                 run.records(&parse::records(mapping.format, payload, now_ms, recovery, work)?, defaults, work)
             }),
-            Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
+            Format::Epcis => epcis::parse_with(payload, work.may_guess)?.iter().try_for_each(|event| {
                 work.step()?;
                 work.spend(work.prices.number, event.what().len())?;
                 let native_time = Some(Timestamp { ms: event.time_ms(), is_relative: false });
