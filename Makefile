@@ -31,7 +31,7 @@ demo: ## Run the paper's use cases and two agreements on four validators, with r
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim fuzz clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim mutants fuzz clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 test: test-deps build ## Run the fast tests, or some of them: make test ONLY=admission
@@ -99,6 +99,10 @@ SEEDS ?= 20000
 MUTANT ?=
 sim: deps ## Run the deterministic consensus simulator: make sim, or make sim SEED=N
 	cargo run --release --package pervade-tests --bin sim -- $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(if $(MUTANT),--mutant $(MUTANT))
+
+MUTANTS ?= 100
+mutants: test-deps ## Count the random changes to the consensus code that its tests catch: MUTANTS=100 SEED=N ONLY=REGEX
+	tests/mutants/run.sh --count $(MUTANTS) $(SEED:%=--seed %) --only '$(ONLY)'
 
 # The targets in tests/fuzz, and the time to spend on each.
 FUZZ ?= genesis consensus payload mapping attestation

@@ -67,6 +67,9 @@ def write(path, content):
 def copy_source(unviable):
     """Writes the instrumented copy of the repository, and returns its mutants."""
     mutants = []
+    for copied in list(COPY.rglob("*")):
+        if copied.is_file() and not (ROOT / copied.relative_to(COPY)).exists():
+            copied.unlink()
     for path in sorted(output("git", "ls-files", "--cached", "--others", "--exclude-standard").splitlines()):
         if not (ROOT / path).is_file():
             continue
