@@ -10,7 +10,10 @@ use crate::{
 };
 use eyre::{ContextCompat, ensure};
 use serde_json::json;
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// The number of readings in one message. A message for each would take hours to load.
 const LOG_READINGS: usize = 240;
@@ -21,6 +24,8 @@ const EMPTY_BLOCK_PERIOD_MS: u64 = 400;
 /// The number of empty blocks around the upload. The first and the last blocks of a chain have no rollups, and would
 /// hold days of readings here instead of seconds.
 const MARGIN_BLOCKS: u64 = 16;
+/// The number of queries per run. A single one is so short that its time varies threefold.
+const QUERIES: usize = 5;
 
 /// The size of a [`FleetHistory`].
 #[derive(Debug, clap::Args)]
@@ -32,7 +37,7 @@ pub(crate) struct HistoryOptions {
     #[arg(long, default_value_t = 30)]
     days: u64,
     /// Number of readings per device and hour in that history
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     readings_per_hour: u64,
 }
 
@@ -94,8 +99,19 @@ impl FleetHistory {
         Ok(Self { network, expected, readings })
     }
 
-    /// Times the query, and checks its result.
+    /// Returns the median time of several queries.
     pub(crate) async fn query(&self) -> eyre::Result<Vec<Figure>> {
+        let mut times = [Duration::ZERO; QUERIES];
+        for time in &mut times {
+            *time = self.query_once().await?;
+        }
+        times.sort_unstable();
+        let name = format!("hourly sums of {} readings, ms", self.readings);
+        Ok(vec![Figure::new(&name, times[QUERIES / 2].as_secs_f64() * 1e3, Target::AtMost(0.01))])
+    }
+
+    /// Times the query, and checks its result.
+    async fn query_once(&self) -> eyre::Result<Duration> {
         let started = Instant::now();
         let aggregates = self.network.hourly_temperatures().await?;
         let (elapsed, mut found) = (started.elapsed(), Hours::default());
@@ -105,7 +121,6 @@ impl FleetHistory {
         }
         let count: u64 = found.0.values().map(|hour| hour.0).sum();
         ensure!(found == self.expected, "the sums are wrong; they cover {count} of {} readings", self.readings);
-        let name = format!("hourly sums of {count} readings, ms");
-        Ok(vec![Figure::new(&name, elapsed.as_secs_f64() * 1e3, Target::AtMost(0.01))])
+        Ok(elapsed)
     }
 }
