@@ -5,18 +5,18 @@
 //! unwind can therefore neither see nor insert a stale value.
 use crate::{Account, StateUpdate, StorageError};
 use alloy_primitives::{Address, B256, U256, map::DefaultHashBuilder};
+use hashlink::LruCache;
 use parking_lot::Mutex;
-use schnellru::{ByMemoryUsage, LruMap};
 use std::hash::{BuildHasher, Hash};
 
 /// The number of separately locked shards.
 const SHARDS: usize = 16;
-/// The maximum size of a shard of accounts. It fits a hash table of 2,048 buckets, or 4.5 MiB in all shards.
-const SHARD_ACCOUNTS_BYTES_MAX: usize = 320 << 10;
-/// The maximum size of a shard of slots. It fits a hash table of 32,768 buckets, or 48 MiB in all shards, which are
-/// allocated as they fill. Devices report in turn, so a fleet whose slots do not all fit gets no hits at all. A device
-/// uses two slots.
-const SHARD_SLOTS_BYTES_MAX: usize = 3_200 << 10;
+/// The number of accounts in a shard. All shards take 5 MiB.
+const SHARD_ACCOUNTS_MAX: usize = 1_750;
+/// The number of slots in a shard. All shards take 57 MiB, which are allocated as they fill. Devices report in turn, so
+/// a fleet whose slots do not all fit gets no hits at all. A device uses one slot, another for its latest values, and
+/// one for each trigger.
+const SHARD_SLOTS_MAX: usize = 28_000;
 
 /// The identity of the state after one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +34,8 @@ pub(crate) struct StateCache {
 impl StateCache {
     pub(crate) fn new(state: StateId) -> Self {
         Self {
-            accounts: ValueCache::new(state, SHARD_ACCOUNTS_BYTES_MAX),
-            slots: ValueCache::new(state, SHARD_SLOTS_BYTES_MAX),
+            accounts: ValueCache::new(state, SHARD_ACCOUNTS_MAX),
+            slots: ValueCache::new(state, SHARD_SLOTS_MAX),
         }
     }
 
@@ -58,13 +58,13 @@ pub(crate) struct ValueCache<K, V> {
 
 struct Shard<K, V> {
     state: StateId,
-    /// A limit on its length would not do: schnellru 0.2 doubles a table that is more than half full once it evicts.
-    values: LruMap<K, V, ByMemoryUsage>,
+    /// The map of schnellru 0.2 would not do. Once it evicts, it either doubles its table or sheds half of its entries.
+    values: LruCache<K, V>,
 }
 
 impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
-    fn new(state: StateId, shard_bytes_max: usize) -> Self {
-        let shard = |_| Mutex::new(Shard { state, values: LruMap::new(ByMemoryUsage::new(shard_bytes_max)) });
+    fn new(state: StateId, shard_values_max: usize) -> Self {
+        let shard = |_| Mutex::new(Shard { state, values: LruCache::new(shard_values_max) });
         Self { shards: std::array::from_fn(shard), hasher: DefaultHashBuilder::default() }
     }
 
@@ -152,13 +152,23 @@ mod tests {
     }
 
     #[test]
-    fn evicts_least_recently_used_values_within_its_memory() {
-        let cache = ValueCache::new(state(1), 1_200);
+    fn evicts_least_recently_used_values() {
+        let cache = ValueCache::new(state(1), 50);
         for key in 1..10_000 {
             get(&cache, state(1), key, 1);
             assert_eq!(get(&cache, state(1), 0, key), 1);
         }
         assert_eq!([9_999, 1].map(|key| get(&cache, state(1), key, 2)), [1, 2]);
-        assert!(cache.shards.iter().all(|shard| shard.lock().values.memory_usage() <= 1_200));
+    }
+
+    #[test]
+    fn keeps_a_fleet_that_fits_while_other_values_come_and_go() {
+        let cache = ValueCache::new(state(1), 1_750);
+        for round in 1..40 {
+            for device in 0..18_000 {
+                assert_eq!(get(&cache, state(1), device, round), 1);
+                get(&cache, state(1), round * 100_000 + device / 5, 0);
+            }
+        }
     }
 }
