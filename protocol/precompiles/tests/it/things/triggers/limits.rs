@@ -50,8 +50,8 @@ fn invalid_configuration_names_its_fault() {
     let on = |kind| world.on_temperature(kind);
     let polygon = |east| vec![position(0.0, -90.0), position(1.0, 0.0), position(0.0, east)];
     let valid = [
-        Trigger { startTime: 1, endTime: 4, interval: 3, ..on(Exposure) },
         Trigger { startTime: Rules::LATEST.limits.trigger_seconds_max, ..on(AtTime) },
+        Trigger { startTime: 1, endTime: 4, interval: 3, ..on(Exposure) },
         Trigger { hysteresis: U256::MAX >> 1, ..on(Threshold) },
         Trigger { area: polygon(89.999_999_9), ..on(Geofence) },
     ];
