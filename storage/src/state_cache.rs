@@ -33,10 +33,7 @@ pub(crate) struct StateCache {
 
 impl StateCache {
     pub(crate) fn new(state: StateId) -> Self {
-        Self {
-            accounts: ValueCache::new(state, SHARD_ACCOUNTS_MAX),
-            slots: ValueCache::new(state, SHARD_SLOTS_MAX),
-        }
+        Self { accounts: ValueCache::new(state, SHARD_ACCOUNTS_MAX), slots: ValueCache::new(state, SHARD_SLOTS_MAX) }
     }
 
     /// Moves the cache to the state after a committed block.
