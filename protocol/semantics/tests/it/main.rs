@@ -3,6 +3,7 @@
 mod bundled_models;
 mod determinism;
 mod devices;
+mod encoding;
 mod envelopes;
 mod event_time;
 mod flaws;
