@@ -7,7 +7,8 @@
 //! - Template members and data set columns are prefixed with the parent metric's name, as in `Motor 1/Speed`. Each data
 //!   set row yields one record per column.
 //! - An array yields one record per element, all with the same name.
-//! - A metric whose quality is not good, or that has a field of the wrong type, is skipped.
+//! - A metric whose quality is not good, or that has a field of the wrong type, is skipped. From protocol version 2,
+//!   whatever is skipped because it cannot be read is reported.
 mod array;
 
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
     meter::Work,
     number::Decimal,
     protobuf::{self, Schema},
+    recovery::{Flaw, Recovery},
     senml::{Measurement, Record},
 };
 use num_bigint::BigInt;
@@ -63,12 +65,25 @@ type Properties = BTreeMap<String, DocumentValue>;
 ///
 /// # Errors
 /// Returns any error from [`protobuf::parse`].
-pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Vec<Record>, Error> {
+pub(crate) fn parse(
+    bytes: &[u8],
+    now_ms: u64,
+    recovery: &mut Recovery,
+    work: &mut Work<'_>,
+) -> Result<Vec<Record>, Error> {
     let schema = SCHEMA.as_ref().map_err(|_| Error::NoValue)?;
     let payload = protobuf::parse(schema, bytes, work)?;
-    let time = timestamp(&payload).unwrap_or(Timestamp { ms: now_ms, is_relative: true });
+    if !work.may_guess
+        && let Some(flaw) = find_flaw(&payload)
+    {
+        recovery.skip(flaw.into())?;
+    }
+    let time = match payload.get("timestamp") {
+        Some(DocumentValue::Invalid(_)) if !work.may_guess => None,
+        _ => timestamp(&payload).or(Some(Timestamp { ms: now_ms, is_relative: true })),
+    };
     let mut records = Vec::new();
-    collect(&payload, "", time, &mut records, work)?;
+    collect(&payload, "", time, &mut records, recovery, work)?;
     Ok(records)
 }
 
@@ -77,12 +92,13 @@ fn timestamp(message: &DocumentValue) -> Option<Timestamp> {
 }
 
 /// Collects the metrics of a payload or template, which inherit its name prefix and time. The Protocol Buffers decoder
-/// bounds the recursion depth.
+/// bounds the recursion depth. `time` is `None` if it is unreadable.
 fn collect(
     parent: &DocumentValue,
     prefix: &str,
-    time: Timestamp,
+    time: Option<Timestamp>,
     records: &mut Vec<Record>,
+    recovery: &mut Recovery,
     work: &mut Work<'_>,
 ) -> Result<(), Error> {
     for metric in parent.get("metrics").and_then(DocumentValue::as_array).unwrap_or_default() {
@@ -93,8 +109,10 @@ fn collect(
         if is_flawed || metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
             continue;
         }
-        // An unreadable property may be the quality or the unit.
-        if !work.may_guess && metric.get("properties").is_some_and(has_flaw) {
+        if !work.may_guess
+            && let Err(error) = check_metric(metric)
+        {
+            recovery.skip(error)?;
             continue;
         }
         let name = match (metric.get("name").and_then(DocumentValue::as_text), number(metric, "alias")) {
@@ -107,15 +125,15 @@ fn collect(
         if quality.is_some_and(|code| !code.to_i32().is_some_and(|code| GOOD_QUALITY.contains(&code))) {
             continue;
         }
-        let time = timestamp(metric).unwrap_or(time);
+        let time = timestamp(metric).or(time);
         if let Some(table) = metric.get("dataset_value") {
-            rows(table, &name, time, records, work)?;
+            rows(table, &name, time, records, recovery, work)?;
             continue;
         }
         match metric.get("template_value") {
             // A template definition describes a type and carries no values.
             Some(template) if template.get("is_definition").and_then(DocumentValue::as_bool) == Some(true) => {}
-            Some(template) => collect(template, &format!("{name}/"), time, records, work)?,
+            Some(template) => collect(template, &format!("{name}/"), time, records, recovery, work)?,
             None => {
                 let kind = number(metric, "datatype").unwrap_or(0);
                 let Some(mut metric_record) = record(value(metric, kind), unit(metric, work.may_guess), name, time)
@@ -130,12 +148,29 @@ fn collect(
     Ok(())
 }
 
-fn has_flaw(value: &DocumentValue) -> bool {
+/// Checks the parts of a metric that give its value a meaning. An unreadable property may be the quality or the unit.
+fn check_metric(metric: &DocumentValue) -> Result<(), Error> {
+    let properties = metric.get("properties");
+    let is_definition = metric.get("template_value").and_then(|template| template.get("is_definition"));
+    if let Some(flaw) = properties.into_iter().chain(is_definition).find_map(find_flaw) {
+        return Err(flaw.into());
+    }
+    let count = |name: &str| properties.and_then(|set| set.get(name)?.as_array()).unwrap_or_default().len();
+    if count("keys") != count("values") {
+        return Err(Error::payload(0, "a metric's properties need one value for each key"));
+    }
+    if metric.get("name").is_none() && metric.get("alias").is_none() {
+        return Err(Error::payload(0, "a metric needs a name or an alias"));
+    }
+    Ok(())
+}
+
+fn find_flaw(value: &DocumentValue) -> Option<Flaw> {
     match value {
-        DocumentValue::Invalid(_) => true,
-        DocumentValue::Array(list) => list.iter().any(has_flaw),
-        DocumentValue::Object(members) => members.values().any(has_flaw),
-        _ => false,
+        DocumentValue::Invalid(flaw) => Some(*flaw),
+        DocumentValue::Array(list) => list.iter().find_map(find_flaw),
+        DocumentValue::Object(members) => members.values().find_map(find_flaw),
+        _ => None,
     }
 }
 
@@ -190,14 +225,18 @@ fn properties(metric: &DocumentValue, work: &mut Work<'_>) -> Result<(Properties
 fn rows(
     table: &DocumentValue,
     name: &str,
-    time: Timestamp,
+    time: Option<Timestamp>,
     records: &mut Vec<Record>,
+    recovery: &mut Recovery,
     work: &mut Work<'_>,
 ) -> Result<(), Error> {
     let list = |name: &str| table.get(name).and_then(DocumentValue::as_array).unwrap_or_default();
     let (columns, types) = (list("columns"), list("types"));
     for row in list("rows") {
         let elements = row.get("elements").and_then(DocumentValue::as_array).unwrap_or_default();
+        if !work.may_guess && elements.len() > columns.len().min(types.len()) {
+            recovery.skip(Error::payload(0, "each column of a data set needs a name and a type"))?;
+        }
         for ((element, column), kind) in elements.iter().zip(columns).zip(types) {
             work.number(64)?;
             let column = column.as_text().unwrap_or_default();
@@ -210,8 +249,9 @@ fn rows(
     Ok(())
 }
 
-/// Builds a record, or returns `None` if the metric has no value.
-fn record(value: Option<Measurement>, unit: Option<String>, name: String, time: Timestamp) -> Option<Record> {
+/// Builds a record, or returns `None` if the metric has no value or no readable time.
+fn record(value: Option<Measurement>, unit: Option<String>, name: String, time: Option<Timestamp>) -> Option<Record> {
+    let time = time?;
     Some(Record {
         name,
         unit,
@@ -276,7 +316,7 @@ mod tests {
         let payload = [vec![0x12, u8::try_from(metric.len()).unwrap()], metric].concat();
         let (mut all, mut wire) = (WorkCounter::default(), WorkCounter::default());
         protobuf::parse(SCHEMA.as_ref().unwrap(), &payload, &mut Work::new(&mut wire)).unwrap();
-        let records = parse(&payload, 0, &mut Work::new(&mut all)).unwrap();
+        let records = parse(&payload, 0, &mut Recovery::enabled(), &mut Work::new(&mut all)).unwrap();
         let describe = |record: &Record| match record.value.as_ref().unwrap() {
             Measurement::Number(number) => format!("{}={number}", record.name),
             other => format!("{}={other:?}", record.name),

@@ -102,3 +102,29 @@ fn bits_outside_a_mask_are_not_encoded() {
         assert_eq!(written, expected);
     }
 }
+
+#[test]
+fn unreadable_sparkplug_data_is_reported() {
+    let [old, new] = compile(Format::Sparkplug, &number_rule(json!({"value": "m*"}))).map(Result::unwrap);
+    let decode = |mapping: &Mapping, digits: &str| {
+        mapping.read(B256::ZERO, &hex::decode(digits.replace(' ', "")).unwrap(), 0, &mut WorkCounter::default())
+    };
+    for (flaw, digits, old_count) in [
+        ("payload timestamp", "0a00 1205 0a016d 5007", 2),
+        ("metric timestamp", "1207 0a016d 1a00 5007", 1),
+        ("property", "120e 0a016d 5007 4a07 0a0161 12021a00", 2),
+        ("key without a value", "120a 0a016d 5007 4a03 0a0161", 2),
+        ("no name", "1202 5007", 1),
+        ("is_definition", "120f 0a016d 920109 2a00 1205 0a0161 5007", 2),
+        ("cell", "1211 0a016d 8a010b 120161 1803 2204 0a020a00", 1),
+        ("column without a type", "120f 0a016d 8a0109 120161 2204 0a020807", 1),
+    ] {
+        assert!(matches!(decode(&new, digits), Err(Error::MalformedPayload { .. })), "{flaw}");
+        // An intact metric with its own timestamp still counts.
+        let both = format!("{digits} 1207 0a016d 1801 5008");
+        let [before, now] = [&old, &new].map(|mapping| decode(mapping, &both).unwrap());
+        assert_eq!((before.observations.len(), before.rejected.len()), (old_count, 0), "{flaw}");
+        assert_eq!((now.observations.len(), now.rejected.len()), (1, 1), "{flaw}");
+        assert_eq!(now.rejected[0].rule, "/format");
+    }
+}

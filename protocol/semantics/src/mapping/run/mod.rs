@@ -177,7 +177,9 @@ impl MappingRun<'_> {
                 self.read_sequence(Scope::Text { lines: &lines, current: 0 }, work)?;
                 self.lines(&lines, payload, defaults, work)
             }
-            Format::Sparkplug => self.records(&sparkplug::parse(payload, now_ms, work)?, defaults, work),
+            Format::Sparkplug => self.recovering(|run, recovery| {
+                run.records(&sparkplug::parse(payload, now_ms, recovery, work)?, defaults, work)
+            }),
             Format::Binary => {
                 let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
                 let mut found_content = false;
