@@ -60,6 +60,12 @@ impl ProtobufReader<'_> {
             Some(DocumentValue::Object(members)) => (members, true),
             Some(_) => return Err(Error::NoValue),
         };
+        // The member that is set in each `oneof`.
+        let mut chosen: BTreeMap<usize, &str> = BTreeMap::new();
+        if has_defaults {
+            let all = message.fields.values().filter_map(|field| Some((field.oneof?, field.name.as_str())));
+            chosen.extend(all.filter(|(_, name)| members.contains_key(*name)));
+        }
         while self.at < self.end {
             let (number, wire_type) = self.tag()?;
             let field = message.fields.get(&number);
@@ -71,6 +77,13 @@ impl ProtobufReader<'_> {
                 }
                 continue;
             };
+            if !work.may_guess
+                && let Some(oneof) = field.oneof
+                && let Some(previous) = chosen.insert(oneof, field.name.as_str())
+                && previous != field.name.as_str()
+            {
+                members.remove(previous);
+            }
             let (end, next) = (self.end, if let WireValue::Length(next) = wire { next } else { self.at });
             match self.field(field, wire, &mut members, depth, work) {
                 // The field's length is known, so the other fields can still be read.

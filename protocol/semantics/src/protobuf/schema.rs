@@ -24,6 +24,8 @@ pub(super) struct Field {
     pub(super) name: String,
     pub(super) kind: ProtoType,
     pub(super) label: Label,
+    /// A number that the members of one `oneof` share within their message.
+    pub(super) oneof: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +114,14 @@ impl Schema {
 }
 
 impl Schema {
+    /// Makes the fields whose names end in `suffix` the only `oneof` of each message.
+    pub(crate) fn with_oneof(mut self, suffix: &str) -> Self {
+        for field in self.messages.iter_mut().flat_map(|message| message.fields.values_mut()) {
+            field.oneof = field.name.ends_with(suffix).then_some(0);
+        }
+        self
+    }
+
     /// Returns the field names of the root message.
     pub(crate) fn names(&self) -> Vec<String> {
         let root = self.messages.get(self.root);
@@ -133,6 +143,7 @@ struct UnresolvedField<'a> {
     name: &'a str,
     kind: &'a str,
     label: Label,
+    oneof: Option<usize>,
 }
 
 /// The supported well-known types. Both have a `seconds` field and a `nanos` field.
@@ -191,7 +202,7 @@ impl<'a> SchemaParser<'a> {
             let mut kinds = self.messages.iter().flat_map(|(_, fields)| fields).map(|field| field.kind);
             kinds.any(|kind| kind.trim_start_matches('.') == *known)
         };
-        let field = |number, name, kind| UnresolvedField { number, name, kind, label: Label::Implicit };
+        let field = |number, name, kind| UnresolvedField { number, name, kind, label: Label::Implicit, oneof: None };
         for known in WELL_KNOWN_TYPES.into_iter().filter(is_named).collect::<Vec<_>>() {
             let fields = vec![field(1, "seconds", "int64"), field(2, "nanos", "int32")];
             self.messages.push((known.to_owned(), fields));
@@ -221,24 +232,24 @@ impl<'a> SchemaParser<'a> {
         let position = self.messages.len();
         self.messages.push((name, Vec::new()));
         self.expect("{")?;
-        let mut in_oneof = false;
+        let mut oneof: Option<usize> = None;
         loop {
             let token = self.next().ok_or("unterminated message")?;
             match token {
-                "}" if in_oneof => in_oneof = false,
+                "}" if oneof.is_some() => oneof = None,
                 "}" => return Ok(()),
                 ";" => {}
                 "message" => self.message(&inner, depth.saturating_add(1))?,
                 "enum" => self.enumeration(&inner)?,
                 "option" | "reserved" | "extensions" => self.skip_statement(),
-                "oneof" if !in_oneof => {
+                "oneof" if oneof.is_none() => {
                     self.name()?;
                     self.expect("{")?;
-                    in_oneof = true;
+                    oneof = Some(self.fields);
                 }
                 _ => {
                     self.at = self.at.saturating_sub(1);
-                    let field = self.field(in_oneof)?;
+                    let field = self.field(oneof)?;
                     self.fields = self.fields.saturating_add(1);
                     if self.fields > PROTOBUF_FIELDS_MAX {
                         return Err(format!("schema has more than {PROTOBUF_FIELDS_MAX} fields"));
@@ -251,7 +262,7 @@ impl<'a> SchemaParser<'a> {
         }
     }
 
-    fn field(&mut self, in_oneof: bool) -> Result<UnresolvedField<'a>, String> {
+    fn field(&mut self, oneof: Option<usize>) -> Result<UnresolvedField<'a>, String> {
         let first = self.name()?;
         let (label, kind) = match first {
             "repeated" => (Label::Repeated, self.name()?),
@@ -268,7 +279,7 @@ impl<'a> SchemaParser<'a> {
                 self.expect(">")?;
                 (Label::Map(*key), value)
             }
-            kind if in_oneof => (Label::Optional, kind),
+            kind if oneof.is_some() => (Label::Optional, kind),
             kind => (Label::Implicit, kind),
         };
         let name = self.name()?;
@@ -278,7 +289,7 @@ impl<'a> SchemaParser<'a> {
         let number = number.ok_or_else(|| format!("{name}: invalid field number"))?;
         self.skip_options();
         self.expect(";")?;
-        Ok(UnresolvedField { number, name, kind, label })
+        Ok(UnresolvedField { number, name, kind, label, oneof: oneof.filter(|_| label == Label::Optional) })
     }
 
     fn enumeration(&mut self, outer: &str) -> Result<(), String> {
@@ -323,7 +334,7 @@ impl<'a> SchemaParser<'a> {
                     (ProtoType::Message(_), Label::Implicit) => Label::Optional,
                     (_, label) => label,
                 };
-                let known = Field { name: field.name.to_owned(), kind, label };
+                let known = Field { name: field.name.to_owned(), kind, label, oneof: field.oneof };
                 if message.fields.insert(field.number, known).is_some() {
                     return Err(format!("{}: duplicate field number", field.name));
                 }

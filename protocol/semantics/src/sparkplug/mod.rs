@@ -50,6 +50,9 @@ const PROTO: &str = "
     }";
 
 static SCHEMA: LazyLock<Result<Schema, String>> = LazyLock::new(|| Schema::parse(PROTO, None));
+/// The schema from protocol version 2, in which the value fields form a `oneof`, as in `sparkplug_b.proto`.
+static SCHEMA_V2: LazyLock<Result<Schema, String>> =
+    LazyLock::new(|| Schema::parse(PROTO, None).map(|schema| schema.with_oneof("_value")));
 
 /// The metric properties that may hold the unit.
 const UNITS: [&str; 3] = ["engUnit", "Engineering Units", "unit"];
@@ -71,7 +74,8 @@ pub(crate) fn parse(
     recovery: &mut Recovery,
     work: &mut Work<'_>,
 ) -> Result<Vec<Record>, Error> {
-    let schema = SCHEMA.as_ref().map_err(|_| Error::NoValue)?;
+    let schema = if work.may_guess { &*SCHEMA } else { &*SCHEMA_V2 };
+    let schema = schema.as_ref().map_err(|_| Error::NoValue)?;
     let payload = protobuf::parse(schema, bytes, work)?;
     if !work.may_guess
         && let Some(flaw) = find_flaw(&payload)

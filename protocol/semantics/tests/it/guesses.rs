@@ -73,6 +73,23 @@ fn the_occurrences_of_a_submessage_are_merged() {
 }
 
 #[test]
+fn the_last_member_of_a_oneof_clears_the_others() {
+    let fields = "oneof x { int32 a = 2; int32 b = 3; N n = 4; } oneof y { int32 c = 5; } A inner";
+    for (path, digits, expected) in [
+        ("$.a", "1007 1808", ["7", ""]),
+        ("$.b", "1007 1808", ["8", "8"]),
+        ("$.a", "1007 2808", ["7", "7"]),
+        ("$.n.t", "22020807 2200", ["0", "7"]),
+        ("$.n.t", "22020807 1001 2200", ["0", "0"]),
+        ("$.inner.a", "0a021007 0a021808", ["", ""]),
+        ("$.inner.a", "0a021007 0a022808", ["", "7"]),
+    ] {
+        assert_eq!(protobuf_values(fields, path, digits), expected, "{path} {digits}");
+    }
+    assert_eq!(sparkplug_values(&[0x50, 7, 0x58, 8]), ["7", "8"]);
+}
+
+#[test]
 fn the_last_unit_of_a_metric_counts() {
     let fields = b"\x50\x07\x4a\x21\x0a\x07engUnit\x12\x05\x42\x03W.h\x0a\x07engUnit\x12\x06\x42\x04kW.h";
     assert_eq!(sparkplug_values(fields), ["7", "7000"]);
