@@ -111,6 +111,20 @@ pub enum Error {
         /// The maximum amount.
         limit: u64,
     },
+    /// A number to encode has bits outside the mask of its binary field.
+    #[error(
+        "the field {field} cannot hold {raw}, which has bits outside its mask {mask}; change the value or the mask"
+    )]
+    OutsideMask {
+        /// The field's name, or its offset if it is defined in a rule.
+        field: String,
+        /// The raw number, in hexadecimal.
+        raw: String,
+        /// The mask, in hexadecimal.
+        mask: String,
+        /// The size of the field in bits.
+        bits: u64,
+    },
     /// The [`Meter`](crate::Meter) ran out of budget.
     #[error("work budget exhausted")]
     OutOfWork,

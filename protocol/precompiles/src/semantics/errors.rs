@@ -56,7 +56,7 @@ pub(super) fn revert(error: Error) -> PrecompileError {
         Error::Incommensurable { .. } => PrecompileRevert::new(&ISemantics::Incommensurable {}),
         Error::OutOfRange { property, .. } => PrecompileRevert::new(&ISemantics::OutOfRange { property: *property }),
         // The limits share one code. Telling them apart by `what` would make its wording part of consensus.
-        Error::LimitExceeded { limit, .. } => {
+        Error::LimitExceeded { limit, .. } | Error::OutsideMask { bits: limit, .. } => {
             PrecompileRevert::new(&IPrecompile::LimitExceeded { limit: Limit::Semantics, maximum: U256::from(*limit) })
         }
         Error::TimeNotFound => PrecompileRevert::new(&ISemantics::TimeNotFound {}),

@@ -128,3 +128,17 @@ fn unreadable_sparkplug_data_is_reported() {
         assert_eq!(now.rejected[0].rule, "/format");
     }
 }
+
+#[test]
+fn a_mask_violation_names_the_field_and_the_fix() {
+    let [source, _] = compile(Format::Json, &number_rule(json!({"value": "$"}))).map(Result::unwrap);
+    let values = source.normalize(B256::ZERO, b"15", 0, &mut WorkCounter::default()).unwrap();
+    for (value, field) in [(json!("a"), r#""a""#), (json!({"offset": 1, "bits": 8, "mask": 240}), "at offset 1")] {
+        let mut document = number_rule(json!({"value": value}));
+        document["layout"] = json!([{"name": "a", "bits": 8, "mask": 240}]);
+        let [_, target] = compile(Format::Binary, &document).map(Result::unwrap);
+        let error = target.write(&values, &mut WorkCounter::default()).unwrap_err();
+        let reason = "cannot hold 0xf, which has bits outside its mask 0xf0; change the value or the mask";
+        assert_eq!(error.to_string(), format!("the field {field} {reason}"));
+    }
+}

@@ -1,9 +1,10 @@
 //! Encodes binary payloads. Only layouts that consist of fields with constant offsets and sizes are supported.
 use super::super::Mapping;
 use crate::{
-    binary::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, put},
+    binary::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, is_inline, put},
     error::Error,
     expression::Expression,
+    json::quoted,
     meter::{Work, WorkCounter},
     number::{Rational, Rounding},
     raw_value::RawValue,
@@ -138,8 +139,19 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, checks_masks: bool, 
         FieldKind::Float => return Err(Error::mapping(at, "cannot encode a float field")),
         FieldKind::Text | FieldKind::Hex | FieldKind::Bytes => (false, magnitude),
     };
-    if !fits || (checks_masks && field.mask.as_ref().is_some_and(|mask| (&raw & mask) != raw)) {
+    if !fits {
         return Err(Error::limit("bits of a field", size));
+    }
+    if checks_masks
+        && let Some(mask) = &field.mask
+        && (&raw & mask) != raw
+    {
+        let field = match &field.name {
+            Some(name) if !is_inline(name) => quoted(name),
+            _ => format!("at offset {}", field.offset.as_ref().and_then(constant).unwrap_or(0)),
+        };
+        let bits = u64::try_from(size).unwrap_or(u64::MAX);
+        return Err(Error::OutsideMask { field, raw: format!("{raw:#x}"), mask: format!("{mask:#x}"), bits });
     }
     Ok(raw << field.shift)
 }

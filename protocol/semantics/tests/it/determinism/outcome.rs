@@ -106,7 +106,7 @@ fn code(error: &Error) -> String {
         Error::InvalidValue { .. } => "MalformedPayload 0".into(),
         Error::Incommensurable { .. } => "Incommensurable".into(),
         Error::OutOfRange { property, .. } => format!("OutOfRange {property}"),
-        Error::LimitExceeded { limit, .. } => format!("LimitExceeded {limit}"),
+        Error::LimitExceeded { limit, .. } | Error::OutsideMask { bits: limit, .. } => format!("LimitExceeded {limit}"),
         Error::TimeNotFound => "TimeNotFound".into(),
         Error::TimeTooOld { time_ms, tolerance_seconds } => format!("TimeTooOld {time_ms} {tolerance_seconds}"),
         Error::TimeAhead { tolerance_seconds, .. } => format!("TimeAhead {tolerance_seconds}"),
