@@ -67,6 +67,11 @@ impl TimePattern {
         self.parts(text.trim(), may_guess).ok_or(TimeParseError::Malformed)?.in_zone(zone)
     }
 
+    /// Returns whether the pattern ends in seconds, which a fraction may follow.
+    pub(crate) fn ends_in_seconds(&self) -> bool {
+        self.0.last() == Some(&TimeToken::Field('S'))
+    }
+
     fn parts(&self, text: &str, may_guess: bool) -> Option<LocalDateTime> {
         let text = Some(text).filter(|text| text.len() <= BYTES_MAX)?;
         let mut fields = TimeComponents::default();

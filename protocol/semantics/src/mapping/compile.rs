@@ -4,7 +4,7 @@ use super::{
     checksum::Checksum,
     content::Content,
     document::Members,
-    guess::{self, Guess},
+    guess,
     inherit::Inheritance,
     operand::Operand,
     rule::Rule,
@@ -23,7 +23,6 @@ use crate::{
     text::{LinePatterns, Pattern},
 };
 use pervade_rules::{MappingLimits, ProtocolVersion, Rules};
-use std::collections::BTreeSet;
 
 /// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
@@ -92,11 +91,6 @@ pub(super) fn document(
     let added_members: &[&str] = if may_guess { &[] } else { &["checksum", "signature", "sequence", "inherit"] };
     let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members, added_members].concat())?;
     let checksum = if may_guess { Checksum::None } else { Checksum::compile(members, format)? };
-    let guesses = may_guess.then(|| {
-        let mut found = BTreeSet::from_iter((format == Format::MBus).then_some(Guess::Checksum));
-        guess::collect("", document, &mut found);
-        Vec::from_iter(found)
-    });
     if members.text("format")?.is_some_and(|name| name != format.name()) {
         return Err(members.invalid("format", format!("must match the requested format, {}", format.name())));
     }
@@ -143,9 +137,9 @@ pub(super) fn document(
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
     let CompileContext { inline, lines, now_at, .. } = context;
-    Ok(Mapping {
+    let mut mapping = Mapping {
         limits,
-        guesses,
+        guesses: None,
         checksum,
         signature_rule,
         sequence,
@@ -160,7 +154,9 @@ pub(super) fn document(
         schema,
         lines,
         content,
-    })
+    };
+    mapping.guesses = may_guess.then(|| guess::find(document, &mapping));
+    Ok(mapping)
 }
 
 /// Compiles the line patterns of a text mapping.

@@ -210,10 +210,10 @@ fn units_separators_and_variables_are_not_guessed() {
     assert_eq!(compile(Format::Json, &plain, Rules::V1).guesses(), []);
 }
 
-fn local_time(zone: &str, format: &str) -> [Mapping; 2] {
+fn local_time(zone: &str) -> [Mapping; 2] {
     versions(
         Format::Json,
-        json!({"constant": 1, "time": {"path": "$", "format": format, "zone": zone}}),
+        json!({"constant": 1, "time": {"path": "$", "format": "unix-s", "zone": zone}}),
         Guess::LocalTime,
     )
 }
@@ -237,7 +237,7 @@ fn local_times_are_right_if_live_and_right_or_marked_if_late() {
         ("<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "2026-04-04T15:00:00Z", 660, 630),
         ("IST-1GMT0,M10.5.0,M3.5.0/1", "2026-10-25T01:00:00Z", 60, 0),
     ] {
-        let ([old, new], change) = (local_time(zone, "unix-s"), parse_rfc3339(change).unwrap() / 1_000);
+        let ([old, new], change) = (local_time(zone), parse_rfc3339(change).unwrap() / 1_000);
         let (repeated, mut misdated) = (change - 60 * (before - after)..change + 60 * (before - after), 0);
         for time in (change - 7_200..change + 7_200).step_by(300) {
             let local = json!(time + 60 * if time < change { before } else { after });
@@ -264,7 +264,8 @@ fn local_times_are_right_if_live_and_right_or_marked_if_late() {
 
 #[test]
 fn skipped_time_is_marked_and_an_offset_is_never_ambiguous() {
-    let [_, mapping] = local_time(BERLIN, "iso8601");
+    let rule = json!({"property": "urn:e", "constant": 1, "time": {"path": "$", "format": "iso8601", "zone": BERLIN}});
+    let mapping = compile(Format::Json, &json!({"observations": [rule]}), Rules::V2);
     let source = |local: &str| dated(&mapping, &json!(local), 1_800_000_000).1;
     assert_eq!(["2026-03-29T02:30:00", "2026-10-25T02:30:00"].map(source), [TimeSource::Fallback; 2]);
     assert_eq!(["2026-10-25T02:30:00+01:00", "2026-10-25T02:30:00+02:00"].map(source), [TimeSource::Payload; 2]);

@@ -1,7 +1,7 @@
 //! Faults of protocol version 1 that version 2 corrects.
 use alloy_primitives::B256;
 use pervade_rules::Rules;
-use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter};
+use pervade_semantics::{Error, Format, Guess, Mapping, SemanticModel, WorkCounter};
 use serde_json::{Value, json};
 
 fn compile(format: Format, document: &Value) -> [Result<Mapping, Error>; 2] {
@@ -141,4 +141,48 @@ fn a_mask_violation_names_the_field_and_the_fix() {
         let reason = "cannot hold 0xf, which has bits outside its mask 0xf0; change the value or the mask";
         assert_eq!(error.to_string(), format!("the field {field} {reason}"));
     }
+}
+
+#[test]
+fn only_affected_mappings_of_version_1_are_flagged() {
+    let schema = |fields: &str| {
+        let mut document = number_rule(json!({"value": "$.a"}));
+        document["schema"] = format!("message A {{ {fields} }}").into();
+        document
+    };
+    let time =
+        |format: &str| number_rule(json!({"value": "$.a", "time": {"path": "$.t", "format": format, "zone": "UTC"}}));
+    let position = |iri: &str, at: &str| json!({"observations": [{"property": iri, "position": {"latitude": at, "longitude": at}}]});
+    let mask = |mask: u8| number_rule(json!({"value": {"offset": 0, "bits": 8, "mask": mask}}));
+    let content = |value: &str, format: &str, mut inner: Value| {
+        inner["format"] = format.into();
+        json!({"content": {"value": value, "required": true, "mapping": inner}})
+    };
+    let sum = json!({"value": "L*", "aggregate": "sum"});
+    let difference = json!({"compute": "a - b", "with": {"a": "L2", "b": sum}});
+    for (format, document, expected) in [
+        (Format::Protobuf, schema("string a = 1;"), None),
+        (Format::Protobuf, schema("float a = 1;"), Some(Guess::WireType)),
+        (Format::Protobuf, schema("string a = 1; A b = 2;"), Some(Guess::Occurrence)),
+        (Format::Protobuf, schema("oneof x { string a = 1; string b = 2; }"), Some(Guess::Occurrence)),
+        (Format::Json, content("$.a", "Sparkplug", number_rule(json!({"value": "m"}))), Some(Guess::Metric)),
+        (Format::Json, time("%F %H:%M"), None),
+        (Format::Json, time("%FT%T"), Some(Guess::Fraction)),
+        (Format::Json, time("iso8601"), Some(Guess::Fraction)),
+        (Format::SenmlJson, number_rule(sum), None),
+        (Format::SenmlJson, number_rule(difference), Some(Guess::Aggregate)),
+        (Format::Json, number_rule(json!({"value": "$.a", "required": true})), None),
+        (Format::Json, number_rule(json!({"each": "$.a", "value": "@", "required": true})), Some(Guess::Required)),
+        (Format::SenmlJson, content("a", "Binary", mask(240)), Some(Guess::Required)),
+        (Format::Json, position("urn:deg", "$.a"), None),
+        (Format::SenmlJson, position("urn:deg", "a"), Some(Guess::Degrees)),
+        (Format::Binary, mask(15), None),
+        (Format::Binary, mask(240), Some(Guess::Mask)),
+    ] {
+        let [old, new] = compile(format, &document).map(Result::unwrap);
+        assert_eq!((old.guesses(), new.guesses()), (expected.as_slice(), &[][..]), "{document}");
+    }
+    // Version 2 refuses this mapping.
+    let [old, _] = compile(Format::Json, &position("urn:rad", "$.a"));
+    assert_eq!(old.unwrap().guesses(), [Guess::Degrees]);
 }
