@@ -17,7 +17,7 @@ interface ITotals is IPrecompile {
 
     /// @notice The reason for InvalidTotal.
     enum TotalFault {
-        /// A tariff needs at least two ascending boundaries below 2^37, and a maxGapSeconds that is not zero.
+        /// A tariff needs at least two ascending boundaries below 2^37, and a maxGapSeconds above zero and below the first boundary.
         Boundaries,
         /// A tariff needs registers with different properties, and each needs one weight per window.
         Weights,
