@@ -20,7 +20,7 @@ use crate::{
     error::Failure,
     limits::{NAME_BYTES_MAX, RESPONSE_BYTES_MAX},
 };
-use payload::{Metric, Payload};
+use payload::{Metric, MetricValue, Payload};
 use pervade_chainspec::Rules;
 use prost::Message;
 use schnellru::{ByLength, LruMap};
@@ -335,8 +335,14 @@ impl SparkplugHost {
 fn rebirth(topic: String, is_repeated: bool) -> SparkplugEvent {
     let timestamp = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
     let (name, datatype) = (Some(REBIRTH.into()), Some(BOOLEAN));
-    let metrics = vec![Metric { name, timestamp, datatype, boolean_value: Some(true), ..Metric::default() }];
+    let values = Some(MetricValue::Boolean(true).into());
+    let metrics = vec![Metric { name, timestamp, datatype, values, ..Metric::default() }];
     SparkplugEvent::Rebirth { topic, payload: Payload { timestamp, metrics, seq: None }.encode_to_vec(), is_repeated }
+}
+
+/// Merges encoded property sets, if there are any.
+fn joined(sets: &[Vec<u8>]) -> Option<Vec<u8>> {
+    (!sets.is_empty()).then(|| sets.concat())
 }
 
 /// Returns the birth properties that apply to later data. The quality in a birth describes only the birth's own value,
@@ -356,7 +362,8 @@ impl Birth {
         for metric in &message.metrics {
             let Some(name) = &metric.name else { continue };
             birth.names.extend(metric.alias.map(|alias| (alias, name.clone())));
-            birth.metrics.insert(name.clone(), (metric.datatype, metric.properties.clone().map(inherited_properties)));
+            let properties = joined(&metric.properties).map(inherited_properties);
+            birth.metrics.insert(name.clone(), (metric.datatype, properties));
         }
         birth
     }
@@ -372,8 +379,8 @@ impl Birth {
                 metric.datatype = metric.datatype.filter(|datatype| *datatype != 0).or(*datatype);
                 // Append the message's properties, such as its quality, to those of the birth. Protocol Buffers merges
                 // concatenated messages.
-                let own = metric.properties.take();
-                metric.properties = properties.iter().cloned().chain(own).reduce(|all, more| [all, more].concat());
+                let all: Vec<_> = properties.iter().chain(&metric.properties).cloned().collect();
+                metric.properties = Vec::from_iter(joined(&all));
             }
             metric.name = Some(name);
             bytes = bytes.saturating_add(metric.encoded_len());

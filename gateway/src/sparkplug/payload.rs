@@ -1,7 +1,11 @@
 //! The subset of `sparkplug_b.proto` that mappings read. Nested messages that the gateway does not inspect are declared
 //! as bytes, which have the same wire format. So are strings, because one byte that is not UTF-8 must not fail a message.
 use flate2::read::{GzDecoder, ZlibDecoder};
-use prost::Message;
+use prost::{
+    DecodeError, Message,
+    bytes::{Buf, BufMut},
+    encoding::{DecodeContext, WireType},
+};
 use std::io::{self, Read};
 
 /// The `uuid` that marks a payload whose `body` is a compressed payload, as produced by Eclipse Tahu.
@@ -47,7 +51,11 @@ impl Payload {
     /// Returns the `bdSeq` number, which a birth shares with its death certificate.
     pub(super) fn session(&self) -> Option<u64> {
         let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some(b"bdSeq".as_slice()))?;
-        metric.long_value.or(metric.int_value.map(u64::from))
+        match metric.values.as_ref()?.0.last()? {
+            MetricValue::Int(number) => Some(u64::from(*number)),
+            MetricValue::Long(number) => Some(*number),
+            _ => None,
+        }
     }
 }
 
@@ -69,24 +77,67 @@ pub(crate) struct Metric {
     pub(crate) is_null: Option<bool>,
     #[prost(bytes = "vec", optional, tag = "8")]
     pub(crate) metadata: Option<Vec<u8>>,
-    #[prost(bytes = "vec", optional, tag = "9")]
-    pub(crate) properties: Option<Vec<u8>>,
-    #[prost(uint32, optional, tag = "10")]
-    pub(crate) int_value: Option<u32>,
-    #[prost(uint64, optional, tag = "11")]
-    pub(crate) long_value: Option<u64>,
-    #[prost(float, optional, tag = "12")]
-    pub(crate) float_value: Option<f32>,
-    #[prost(double, optional, tag = "13")]
-    pub(crate) double_value: Option<f64>,
-    #[prost(bool, optional, tag = "14")]
-    pub(crate) boolean_value: Option<bool>,
-    #[prost(bytes = "vec", optional, tag = "15")]
-    pub(crate) string_value: Option<Vec<u8>>,
-    #[prost(bytes = "vec", optional, tag = "16")]
-    pub(crate) bytes_value: Option<Vec<u8>>,
-    #[prost(bytes = "vec", optional, tag = "17")]
-    pub(crate) dataset_value: Option<Vec<u8>>,
-    #[prost(bytes = "vec", optional, tag = "18")]
-    pub(crate) template_value: Option<Vec<u8>>,
+    /// Every occurrence of the property set. Protocol Buffers merges them.
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub(crate) properties: Vec<Vec<u8>>,
+    #[prost(oneof = "MetricValues", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    pub(crate) values: Option<MetricValues>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub(crate) enum MetricValue {
+    #[prost(uint32, tag = "10")]
+    Int(u32),
+    #[prost(uint64, tag = "11")]
+    Long(u64),
+    #[prost(float, tag = "12")]
+    Float(f32),
+    #[prost(double, tag = "13")]
+    Double(f64),
+    #[prost(bool, tag = "14")]
+    Boolean(bool),
+    #[prost(bytes = "vec", tag = "15")]
+    Text(Vec<u8>),
+    #[prost(bytes = "vec", tag = "16")]
+    Bytes(Vec<u8>),
+    #[prost(bytes = "vec", tag = "17")]
+    DataSet(Vec<u8>),
+    #[prost(bytes = "vec", tag = "18")]
+    Template(Vec<u8>),
+}
+
+/// All value fields of a metric in their wire order, because the mapping's protocol version decides which ones count.
+/// It has the methods that `prost` calls on a `oneof`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct MetricValues(Vec<MetricValue>);
+
+impl From<MetricValue> for MetricValues {
+    fn from(value: MetricValue) -> Self {
+        Self(vec![value])
+    }
+}
+
+impl MetricValues {
+    fn merge(
+        field: &mut Option<Self>,
+        tag: u32,
+        wire_type: WireType,
+        buffer: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        let mut value = None;
+        MetricValue::merge(&mut value, tag, wire_type, buffer, context)?;
+        field.get_or_insert_default().0.extend(value);
+        Ok(())
+    }
+
+    fn encode(&self, buffer: &mut impl BufMut) {
+        for value in &self.0 {
+            value.encode(buffer);
+        }
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.iter().map(MetricValue::encoded_len).sum()
+    }
 }

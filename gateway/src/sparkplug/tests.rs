@@ -24,7 +24,11 @@ fn encoded(metrics: Vec<Metric>) -> Vec<u8> {
 }
 
 fn death(session: u64) -> Vec<u8> {
-    encoded(vec![Metric { name: Some("bdSeq".into()), long_value: Some(session), ..Metric::default() }])
+    encoded(vec![Metric {
+        name: Some("bdSeq".into()),
+        values: Some(MetricValue::Long(session).into()),
+        ..Metric::default()
+    }])
 }
 
 fn temperature(events: &[SparkplugEvent]) -> i64 {
@@ -41,7 +45,7 @@ fn data_inherits_name_type_and_unit_from_birth() {
     assert_eq!(temperature(&handle_message(&mut host, "NBIRTH/line-1", BIRTH)), -5);
     assert_eq!(temperature(&handle_message(&mut host, "NDATA/line-1", DATA)), -6);
     let mut birth = Payload::decode(BIRTH).unwrap();
-    birth.metrics[1].properties = Some(b"\x0a\x07engUnit\x12\x0a\x08\x0c\x42\x06[degF]".to_vec());
+    birth.metrics[1].properties = vec![b"\x0a\x07engUnit\x12\x0a\x08\x0c\x42\x06[degF]".to_vec()];
     handle_message(&mut host, "NBIRTH/line-1", &birth.encode_to_vec());
     assert_eq!(temperature(&handle_message(&mut host, "NDATA/line-1", DATA)), -21);
 }
@@ -50,9 +54,27 @@ fn data_inherits_name_type_and_unit_from_birth() {
 fn data_does_not_inherit_bad_quality_from_birth() {
     let mut host = host("NDATA/line-1");
     let mut birth = Payload::decode(BIRTH).unwrap();
-    birth.metrics[1].properties = Some(b"\x0a\x07Quality\x12\x04\x08\x03\x18\x00".to_vec());
+    birth.metrics[1].properties = vec![b"\x0a\x07Quality\x12\x04\x08\x03\x18\x00".to_vec()];
     handle_message(&mut host, "NBIRTH/line-1", &birth.encode_to_vec());
     assert_eq!(temperature(&handle_message(&mut host, "NDATA/line-1", DATA)), -6);
+}
+
+#[test]
+fn keeps_the_order_and_every_occurrence_of_values_and_properties() {
+    for (fields, expected) in [
+        (&b"\x58\x08\x50\x07"[..], 7),
+        (&b"\x50\x07\x58\x08"[..], 8),
+        (&b"\x8a\x01\x00\x8a\x01\x00\x50\x07"[..], 7),
+        (&b"\x4a\x13\x0a\x07engUnit\x12\x08\x42\x06[degF]\x4a\x00\x50\x32"[..], 10),
+    ] {
+        let metric = [&b"\x0a\x0bTemperature"[..], fields].concat();
+        let payload = [vec![0x12, u8::try_from(metric.len()).unwrap()], metric].concat();
+        assert_eq!(Payload::decode(payload.as_slice()).unwrap().encode_to_vec(), payload);
+        let mut host = host("NDATA/a");
+        for topic in ["NBIRTH/a", "NDATA/a"] {
+            assert_eq!(temperature(&handle_message(&mut host, topic, &payload)), expected, "{topic}");
+        }
+    }
 }
 
 #[test]
@@ -66,7 +88,10 @@ fn rate_limits_rebirth_requests() {
     };
     assert_eq!(topic, "spBv1.0/plant/NCMD/line-1");
     let metric = Payload::decode(&payload[..]).unwrap().metrics.remove(0);
-    assert_eq!((metric.name.as_deref(), metric.boolean_value), (Some(REBIRTH.as_bytes()), Some(true)));
+    assert_eq!(
+        (metric.name.as_deref(), metric.values),
+        (Some(REBIRTH.as_bytes()), Some(MetricValue::Boolean(true).into()))
+    );
     assert_eq!((at(REBIRTH_INTERVAL - Duration::from_millis(1)).len(), at(REBIRTH_INTERVAL).len()), (1, 2));
 }
 
@@ -107,7 +132,8 @@ fn sequence_is_only_checked_with_all_topics_of_the_edge_node() {
 #[test]
 fn string_that_is_not_utf8_does_not_fail_the_message() {
     let mut birth = Payload::decode(BIRTH).unwrap();
-    (birth.metrics[2].name, birth.metrics[2].string_value) = (Some(b"K\xfchler".into()), Some(b"\xb5S".into()));
+    (birth.metrics[2].name, birth.metrics[2].values) =
+        (Some(b"K\xfchler".into()), Some(MetricValue::Text(b"\xb5S".into()).into()));
     assert_eq!(temperature(&handle_message(&mut host("NDATA/a"), "NBIRTH/a", &birth.encode_to_vec())), -5);
 }
 

@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn splits_cbor_and_sparkplug() {
-        use crate::sparkplug::payload::{Metric, Payload};
+        use crate::sparkplug::payload::{Metric, MetricValue, Payload};
         let mut pack: Vec<_> = (0..600).map(|index| json!({"6": index, "2": index})).collect();
         (pack[0]["-2"], pack[0]["-3"]) = ("level".into(), START.into());
         let pack = pervade_semantics::cbor::write(&json::parse(json!(pack).to_string().as_bytes(), 4).unwrap());
@@ -261,7 +261,7 @@ mod tests {
             name: Some("level".into()),
             timestamp: Some(REFERENCE_MS - 600 + index),
             datatype: Some(8),
-            long_value: Some(index),
+            values: Some(MetricValue::Long(index).into()),
             ..Metric::default()
         };
         let history = Payload { timestamp: Some(REFERENCE_MS), metrics: (0..600).map(metric).collect(), seq: None };
