@@ -19,8 +19,8 @@ pub use report::Report;
 
 use crate::{NodeError, ledger::Ledger};
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::{ChainSpec, params};
-use pervade_consensus::{ChainIdentity, ValidatorSet, wal::LockedBlock};
+use pervade_chainspec::{ChainSpec, ValidatorConfig, consensus_address, params};
+use pervade_consensus::{ChainIdentity, PublicKey, ValidatorSet, wal::LockedBlock};
 use pervade_evm_ext::governance::validator_set;
 use serde::de::DeserializeOwned;
 use std::{fs::File, io::Read, path::Path};
@@ -55,11 +55,29 @@ fn identity(spec: &ChainSpec) -> ChainIdentity {
     ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() }
 }
 
+/// The validators of a block after the head.
+struct NextSet {
+    members: Vec<ValidatorConfig>,
+    /// The set that consensus uses. It is `None` if version 1 has enacted a compact key, because no member then votes.
+    voters: Option<ValidatorSet>,
+}
+
+impl NextSet {
+    /// Returns the members whose keys can sign, with those keys.
+    fn signers(&self) -> impl Iterator<Item = (&ValidatorConfig, PublicKey)> {
+        self.members.iter().filter_map(|member| {
+            let key = PublicKey::try_from(&member.public_key[..]).ok()?;
+            consensus_address(&key).map(|_| (member, key))
+        })
+    }
+}
+
 /// Returns the validators of the two blocks after the head.
-fn next_sets(ledger: &Ledger) -> Result<[ValidatorSet; 2], NodeError> {
-    let set = |ahead: u64| -> Result<ValidatorSet, NodeError> {
+fn next_sets(ledger: &Ledger) -> Result<[NextSet; 2], NodeError> {
+    let set = |ahead: u64| -> Result<NextSet, NodeError> {
         let number = ledger.head().number() + ahead;
-        Ok(ValidatorSet::new(&validator_set(ledger.spec(), ledger.storage().latest_view(), number)?)?)
+        let members = validator_set(ledger.spec(), ledger.storage().latest_view(), number)?;
+        Ok(NextSet { voters: ValidatorSet::new(&members).ok(), members })
     };
     Ok([set(1)?, set(2)?])
 }
@@ -67,7 +85,9 @@ fn next_sets(ledger: &Ledger) -> Result<[ValidatorSet; 2], NodeError> {
 /// Verifies the prevotes for a child of the head.
 fn verify_lock(ledger: &Ledger, polka: &Bytes, block: &Bytes) -> Result<LockedBlock, NodeError> {
     let (height, [set, _]) = (ledger.head().number() + 1, next_sets(ledger)?);
-    LockedBlock::verify(polka.0.clone(), block.0.clone(), height, &identity(ledger.spec()), &set).ok_or_else(|| {
+    let chain = identity(ledger.spec());
+    let lock = set.voters.and_then(|set| LockedBlock::verify(polka.0.clone(), block.0.clone(), height, &chain, &set));
+    lock.ok_or_else(|| {
         rejected(format!("a locked block {height} lacks the prevotes of a quorum; its file was altered"))
     })
 }

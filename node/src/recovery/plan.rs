@@ -1,12 +1,12 @@
 //! Builds the two blocks of a recovery. The same reports always give the same blocks.
-use super::{FORMAT, Report, check_origin, next_sets, rejected, verify_lock};
+use super::{FORMAT, NextSet, Report, check_origin, next_sets, rejected, verify_lock};
 use crate::{
     NodeError,
     ledger::{Ledger, decode_block},
 };
 use alloy_primitives::{B256, Bytes};
 use pervade_chainspec::{ChainSpec, ProtocolVersion, Recovery, ValidatorConfig, check_validator_set};
-use pervade_consensus::{Validator, ValidatorSet, wal::LockedBlock};
+use pervade_consensus::wal::LockedBlock;
 use pervade_evm_ext::{
     ProposalAttributes, ProposalTransaction, TransactionSource, governance::validator_set, propose_block, upgrades,
 };
@@ -63,11 +63,10 @@ impl Plan {
             ));
         }
         let mut validators = added.to_vec();
-        for Validator { account, public_key, power, .. } in second.members().iter().chain(first.members()) {
-            let has_reported = reports.iter().any(|report| report.validator == Some(*public_key));
-            if has_reported && validators.iter().all(|listed| listed.account != *account) {
-                let public_key = Bytes::copy_from_slice(public_key.as_slice());
-                validators.push(ValidatorConfig { account: *account, public_key, power: *power });
+        for (member, key) in second.signers().chain(first.signers()) {
+            let has_reported = reports.iter().any(|report| report.validator == Some(key));
+            if has_reported && validators.iter().all(|listed| listed.account != member.account) {
+                validators.push(member.clone());
             }
         }
         if validators.is_empty() {
@@ -133,7 +132,8 @@ fn latest_lock(ledger: &Ledger, reports: &[Report]) -> Result<Option<LockedBlock
 }
 
 /// Returns whether every quorum of `set` has a validator that has reported all its votes.
-fn meets_every_quorum(set: &ValidatorSet, reports: &[Report]) -> bool {
+fn meets_every_quorum(set: &NextSet, reports: &[Report]) -> bool {
+    let Some(set) = &set.voters else { return true };
     let is_known = |key| reports.iter().any(|report| report.has_all_votes && report.validator == Some(key));
     let unknown = set.members().iter().filter(|member| !is_known(member.public_key));
     !set.is_quorum(unknown.map(|member| member.power).sum())

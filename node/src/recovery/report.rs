@@ -1,10 +1,8 @@
 //! Reads the last block and the lock of a stopped node.
-use super::{FORMAT, identity, next_sets, rejected};
+use super::{FORMAT, NextSet, identity, next_sets, rejected};
 use crate::{NodeError, checkpoint::Checkpoint, datadir::DataDir, ledger::Ledger};
 use alloy_primitives::{Address, B256, Bytes};
-use pervade_consensus::{
-    ConsensusError, DirectoryStore, PublicKey, ValidatorSet, sign_state::SignStateFile, wal::WalFile,
-};
+use pervade_consensus::{ConsensusError, DirectoryStore, PublicKey, sign_state::SignStateFile, wal::WalFile};
 use serde::{Deserialize, Serialize};
 
 /// A surviving node's view of the end of the chain. It has no secrets.
@@ -37,15 +35,15 @@ impl Report {
         let head = Checkpoint { number: ledger.head().number(), hash: ledger.head().hash };
         let mut store = DirectoryStore::open(&directory).map_err(NodeError::file("open", &directory))?;
         let (mut validator, mut signed) = (None, None);
-        for member in sets.iter().flat_map(ValidatorSet::members) {
-            match SignStateFile::open(&mut store, &chain, &member.public_key) {
-                Ok(Some((_, state))) => (validator, signed) = (Some(member), Some(state)),
-                Ok(None) if account == Some(member.account) => validator = validator.or(Some(member)),
+        for (member, key) in sets.iter().flat_map(NextSet::signers) {
+            match SignStateFile::open(&mut store, &chain, &key) {
+                Ok(Some((_, state))) => (validator, signed) = (Some((member, key)), Some(state)),
+                Ok(None) if account == Some(member.account) => validator = validator.or(Some((member, key))),
                 Ok(None) | Err(ConsensusError::SignStateMismatch { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        if account.is_some() && account != validator.map(|member| member.account) {
+        if account.is_some() && account != validator.map(|(member, _)| member.account) {
             let reason = "is not a validator, or the node has the sign state of another key".into();
             return Err(NodeError::Setting { setting: "account", reason });
         }
@@ -57,7 +55,7 @@ impl Report {
                 "this node has voted at height {voted}, but has only block {stored}; first sync or import its blocks"
             )));
         }
-        let lock = wal.locked_block(&chain, &sets[0]).filter(|_| wal.height == next);
+        let lock = sets[0].voters.as_ref().and_then(|set| wal.locked_block(&chain, set)).filter(|_| wal.height == next);
         let has_all_votes = match signed {
             Some(state) => {
                 let recorded = state.locked.filter(|_| state.height == next).map(|locked| locked.round);
@@ -70,7 +68,7 @@ impl Report {
             format: FORMAT,
             genesis: chain.genesis_hash,
             head,
-            validator: validator.map(|member| member.public_key),
+            validator: validator.map(|(_, key)| key),
             has_all_votes,
             polka: lock.as_ref().map(|lock| lock.polka.clone().into()),
             locked_block: lock.map(|lock| Bytes::from(lock.body)).unwrap_or_default(),

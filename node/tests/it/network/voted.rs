@@ -106,7 +106,8 @@ pub fn with_calldata(nonce: u64) -> ProposalTransaction {
     send(&owner(), nonce, Address::repeat_byte(9), vec![0; 120_000])
 }
 
-fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
+/// Returns a transaction that calls the Governance precompile.
+pub fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
     send(signer, nonce, GOVERNANCE_ADDRESS, input)
 }
 
