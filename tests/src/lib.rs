@@ -38,3 +38,4 @@ pub mod load;
 pub mod powerloss;
 pub mod sim;
 pub mod speed;
+mod wire;

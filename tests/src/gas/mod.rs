@@ -18,6 +18,7 @@ mod governance;
 mod ingest;
 mod measurements;
 mod private;
+mod protobuf;
 mod readings;
 mod search;
 mod semantics;

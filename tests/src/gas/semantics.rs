@@ -2,6 +2,7 @@
 use super::{
     GasCase,
     bench_chain::{GasBench, StorageLoop},
+    protobuf,
 };
 use crate::journey::samples::samples;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
@@ -31,6 +32,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let mut cases = documents(model, &large);
     cases.extend(readings(bench.caller, model, ids));
     cases.extend(formats(bench, model)?);
+    cases.extend(wire_formats(bench, model)?);
     cases.extend(numbers());
     cases.extend(bindings(bench)?);
     Ok(cases)
@@ -127,6 +129,25 @@ fn formats(bench: &mut GasBench, model: B256) -> eyre::Result<Vec<GasCase>> {
         let call = ISemantics::subjectOfCall { identifier: identifier.into() }.abi_encode();
         cases.push(
             GasCase::new("semantics.subjectOf", input, StorageLoop::Load, TO).calls(100, vec![call.into(); 1_000]),
+        );
+    }
+    Ok(cases)
+}
+
+/// Returns the worst cases of Protocol Buffers and Sparkplug.
+fn wire_formats(bench: &mut GasBench, model: B256) -> eyre::Result<Vec<GasCase>> {
+    let mut cases = Vec::new();
+    for sample in protobuf::oneofs(&iri(0)).into_iter().chain(protobuf::sparkplug(&iri(0))) {
+        let define = mapping(model, sample.format, &sample.program);
+        bench.call(TO, &[define.abi_encode().into()], 1)?;
+        let call = ISemantics::normalizeCall {
+            mappingId: mapping_id(&define),
+            subject: SUBJECT,
+            payload: sample.payload.into(),
+        };
+        cases.push(
+            GasCase::new("semantics.normalize protobuf", sample.name, StorageLoop::Load, TO)
+                .calls(1, vec![call.abi_encode().into(); 12]),
         );
     }
     Ok(cases)

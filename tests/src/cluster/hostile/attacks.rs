@@ -3,7 +3,11 @@ use super::{
     messages::MessageForger,
     raw_peer::{RawOutcome, RawPeer, frame, status},
 };
-use crate::{cluster::network::block, harness::Rpc};
+use crate::{
+    cluster::network::block,
+    harness::Rpc,
+    wire::{field, varint},
+};
 use alloy_primitives::B256;
 use eyre::eyre;
 use pervade_chainspec::ChainSpec;
@@ -331,19 +335,4 @@ fn control_flood(genesis: &B256, random: &mut StdRng) -> Vec<u8> {
         flood.extend(rpc);
     }
     flood
-}
-
-/// Encodes a length-delimited protobuf field.
-fn field(number: u8, content: &[u8]) -> Vec<u8> {
-    [&varint((usize::from(number) << 3) | 2)[..], &varint(content.len()), content].concat()
-}
-
-fn varint(mut value: usize) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    while value >= 0x80 {
-        bytes.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
-    bytes
 }
