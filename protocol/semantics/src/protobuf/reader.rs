@@ -64,6 +64,8 @@ impl ProtobufReader<'_> {
         let mut chosen: BTreeMap<usize, &str> = BTreeMap::new();
         if has_defaults {
             let all = message.fields.values().filter_map(|field| Some((field.oneof?, field.name.as_str())));
+            // A lookup by name takes far longer than the visit that `scan_entry` pays for.
+            work.spend(work.prices.step, all.clone().count())?;
             chosen.extend(all.filter(|(_, name)| members.contains_key(*name)));
         }
         while self.at < self.end {
@@ -374,6 +376,23 @@ mod tests {
         );
         assert_eq!(to_json(SCHEMA, all), expected);
         assert_eq!(to_json(SCHEMA, ""), r#"{"by_name":{},"id":0,"raw":"","state":"OFF","t":0,"wide":0,"x":[]}"#);
+    }
+
+    #[test]
+    fn a_merge_pays_for_each_member_of_a_oneof() {
+        let cost = |fields: &str, occurrences: usize, may_guess: bool| {
+            let schema = Schema::parse(&format!("message A {{ A a = 1; {fields} }}"), None).unwrap();
+            let mut meter = WorkCounter::default();
+            let mut work = Work::new(&mut meter);
+            work.may_guess = may_guess;
+            parse(&schema, &[0x0a, 0].repeat(occurrences), &mut work).unwrap();
+            meter.work
+        };
+        for (occurrences, may_guess, lookups) in [(1, false, 0), (4, false, 6), (4, true, 0)] {
+            let plain = cost("optional bool b = 2; optional bool c = 3;", occurrences, may_guess);
+            let oneof = cost("oneof x { bool b = 2; bool c = 3; }", occurrences, may_guess);
+            assert_eq!(oneof, plain + lookups * pervade_rules::Rules::LATEST.work.step);
+        }
     }
 
     #[test]
