@@ -37,7 +37,10 @@ pub mod verify;
 mod verify_bill;
 mod verify_bundle;
 
-use crate::cli::{Cli, Command, GenesisCommand};
+use crate::{
+    cli::{Cli, Command, GenesisCommand},
+    testnet::CONFIG_FILE,
+};
 use clap::Args;
 use pervade_node::{
     NodeError,
@@ -80,9 +83,17 @@ impl DataDirArgs {
     /// Returns the data directory for writing. Logs a warning if root is about to write into another user's directory.
     ///
     /// # Errors
-    /// Returns an error if `--datadir` is not set.
+    /// Returns an error if `--datadir` is not set, or names the directory of a node's settings instead.
     pub fn datadir_to_write(&self) -> Result<DataDir, NodeError> {
         let datadir = self.datadir()?;
+        // The genesis file beside the settings would make their directory pass for a new data directory.
+        if self.chain.chain.is_none() && datadir.root().join(CONFIG_FILE).exists() && !datadir.database().exists() {
+            let root = datadir.root().display();
+            let reason = format!(
+                "{root} has settings but no database; specify the node's data directory, or --chain for a new one"
+            );
+            return Err(NodeError::Setting { setting: "datadir", reason });
+        }
         // A directory that does not exist yet will be owned by root.
         let owner = fs::metadata(datadir.root()).map_or(0, |root| root.uid());
         if rustix::process::geteuid().is_root() && owner != 0 {

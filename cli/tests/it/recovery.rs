@@ -74,6 +74,15 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
 }
 
 #[test]
+fn directory_of_the_settings_is_not_taken_for_a_data_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a"]);
+    fail(dir, "recovery report report.json --datadir a", "has settings but no database");
+    assert!(!dir.join("a/db").exists());
+}
+
+#[test]
 fn slow_restored_validators_do_not_take_each_other_for_a_new_network() {
     let (dir, names) = (tempfile::tempdir().unwrap(), ["a", "b"]);
     let dir = dir.path();
