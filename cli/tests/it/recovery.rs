@@ -61,6 +61,8 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     while_damaged(&dir.join("backup/node/nodekey"), 9, || {
         fail(dir, "restore backup --dir new --yes", "nodekey is missing or damaged");
     });
+    succeed(dir, "member init a --host 127.0.0.1 --dir other");
+    fail(dir, "restore backup --dir other --yes", "has other keys");
     fail(dir, "restore backup --dir new", "--yes");
     assert!(!dir.join("new").exists());
     succeed(dir, "restore backup --dir new --yes");

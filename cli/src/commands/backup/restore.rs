@@ -4,7 +4,7 @@ use super::{
     manifest::{Manifest, hash_file},
 };
 use crate::{
-    commands::{print_field, private::confirm},
+    commands::{founding::OWN_FILE, print_field, private::confirm},
     testnet::CONFIG_FILE,
 };
 use clap::Args;
@@ -25,7 +25,8 @@ pub struct RestoreArgs {
 /// Runs `pervade restore`.
 ///
 /// # Errors
-/// Returns an error if the backup is damaged, or if the node has a private store or belongs to another chain.
+/// Returns an error if the backup is damaged, or if the node has a private store or belongs to another chain or
+/// member.
 pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     let BackupArgs { backup, node, .. } = &args.paths;
     let manifest = Manifest::verify(backup)?;
@@ -33,6 +34,11 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     let (_, datadir) = args.paths.settings(if settings.exists() { &settings } else { &saved })?;
     if datadir.genesis().exists() && datadir.read_chain(None)?.genesis_hash() != manifest.genesis {
         return Err(invalid(format!("belongs to another chain than {}", datadir.root().display())));
+    }
+    let member_files = [node.dir.join(OWN_FILE), backup.join(NODE_PART).join(OWN_FILE)].map(fs::read);
+    if matches!(&member_files, [Ok(own), Ok(copy)] if own != copy) {
+        let dir = node.dir.display();
+        return Err(invalid(format!("has other keys than {dir}; use this node's backup, or an empty --dir")));
     }
     if datadir.private().exists() {
         let reason = format!("{} exists; to replace it, stop the node and move it away", datadir.private().display());

@@ -30,7 +30,7 @@ use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
 use std::{fs, path::PathBuf};
 
 /// The copy of the member's own file in the node's directory.
-const OWN_FILE: &str = "member.json";
+pub(super) const OWN_FILE: &str = "member.json";
 /// The keystores and password files of a member's accounts.
 const VALIDATOR_KEY: [&str; 2] = [KEYSTORE_FILE, PASSWORD_FILE];
 const AGENT_KEY: [&str; 2] = [AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE];
