@@ -68,6 +68,7 @@ fn founders_and_later_members_get_closed_and_authenticated_settings() {
     let [a, b] = [0, 1].map(|index| genesis["founders"][index]["node"].as_str().unwrap());
     fail(dir, "genesis new --chain-id 1337 a.member.json", "--chain-id");
     fail(dir, "member init c --host c.example.org:30303 --dir c", "neither a host name nor an IP address");
+    fail(dir, "member init c --host 0.0.0.0 --dir c", "cannot connect to 0.0.0.0");
 
     succeed(dir, "member join genesis.json --dir a");
     fail(dir, "member join genesis.json --dir a", "node.toml exists");

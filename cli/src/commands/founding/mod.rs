@@ -27,7 +27,7 @@ use pervade_node::{
     keys::{read_keystore, read_password},
 };
 use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
-use std::{fs, path::PathBuf};
+use std::{fs, net::IpAddr, path::PathBuf};
 
 /// The copy of the member's own file in the node's directory.
 pub(super) const OWN_FILE: &str = "member.json";
@@ -100,6 +100,10 @@ fn peer(text: &str) -> Result<String, String> {
 /// Generates the keys that the directory lacks, and writes the member file to the working directory.
 pub(super) fn init(InitArgs { name, host, port, node }: &InitArgs) -> Result<(), NodeError> {
     check_host(host)?;
+    if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+        let reason = format!("the other members cannot connect to {host}; specify this host's name or address");
+        return Err(NodeError::Setting { setting: "host", reason });
+    }
     require_unconfigured(node)?;
     node.create_dir(&node.dir)?;
     for [keystore, password] in [VALIDATOR_KEY, AGENT_KEY, GATEWAY_KEY].map(|key| key.map(|name| node.dir.join(name))) {
