@@ -61,6 +61,14 @@ impl Tables {
         index_rows(entry).try_for_each(|(Table(table), key)| self.apply(Change { table, key: &key, value }).map(drop))
     }
 
+    /// Applies the encoded changes of a chunk of the log.
+    pub(super) fn replay_chunk(&mut self, mut changes: &[u8]) -> Result<(), JournalError> {
+        while !changes.is_empty() {
+            self.replay(Change::decode(&mut changes)?)?;
+        }
+        Ok(())
+    }
+
     /// Applies a change from the log, together with the index rows that it implies.
     pub(super) fn replay(&mut self, change: Change<'_>) -> Result<(), JournalError> {
         if change.table == Table::MESSAGES.0 {

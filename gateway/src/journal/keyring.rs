@@ -23,8 +23,8 @@ pub(super) struct Keyring {
 }
 
 impl Keyring {
-    pub(super) fn load(medium: &mut dyn Medium) -> Result<Self, JournalError> {
-        Ok(Self { slots: medium.read_keys()?.as_chunks().0.to_vec(), ..Self::default() })
+    pub(super) fn new(file: &[u8]) -> Self {
+        Self { slots: file.as_chunks().0.to_vec(), ..Self::default() }
     }
 
     /// Creates a key and returns its slot.

@@ -1,8 +1,8 @@
 //! The files of a journal.
 use super::{
-    JournalError,
+    JournalError, Transaction,
     checkpoint::Tables,
-    keyring::{KEY_BYTES, KeyBytes},
+    keyring::{KEY_BYTES, KeyBytes, Keyring},
     log::Log,
     spans::Boot,
 };
@@ -94,8 +94,8 @@ impl Directory {
 }
 
 impl super::Journal {
-    /// Verifies the checksums of the database and the log in `directory`. The check writes, so it works on a copy in
-    /// the file `scratch`.
+    /// Verifies the checksums of the database and the log in `directory`, and decrypts the private records. The check
+    /// writes, so it works on a copy in the file `scratch`.
     ///
     /// # Errors
     /// Returns an error if the journal is in use, cannot be read or is corrupt.
@@ -107,15 +107,18 @@ impl super::Journal {
         let _lock = Directory::lock(directory)?;
         io::copy(&mut File::open(path)?, &mut File::create(scratch)?)?;
         // The database trusts the pages that it reads while it opens, and can panic on a corrupt one.
-        let checked = std::panic::catch_unwind(|| -> Result<Option<u64>, JournalError> {
+        let checked = std::panic::catch_unwind(|| -> Result<Option<(Tables, u64)>, JournalError> {
             let mut database = Database::builder().set_cache_size(CACHE_BYTES).open(scratch)?;
-            Ok(if database.check_integrity()? { Some(Tables::open(database)?.1) } else { None })
+            Ok(if database.check_integrity()? { Some(Tables::open(database)?) } else { None })
         });
-        let salt = checked.unwrap_or(Ok(None))?.ok_or(JournalError::Corrupt("database"))?;
-        match fs::read(directory.join(LOG_FILE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            log => Log::default().replay(&log?, salt, |_| Ok(())),
-        }
+        let (mut tables, salt) = checked.unwrap_or(Ok(None))?.ok_or(JournalError::Corrupt("database"))?;
+        let read = |name: &str| match fs::read(directory.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            bytes => bytes,
+        };
+        Log::default().replay(&read(LOG_FILE)?, salt, |changes| tables.replay_chunk(changes))?;
+        let (mut changes, mut keyring) = (Vec::new(), Keyring::new(&read(KEYS_FILE)?));
+        Transaction::new(&mut tables, &mut changes, &mut keyring).check_queues()
     }
 }
 

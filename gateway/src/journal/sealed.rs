@@ -155,6 +155,17 @@ impl Transaction<'_> {
         Ok(Some((end.saturating_sub(chunk.count)..end, chunk)))
     }
 
+    /// Decrypts every chunk. None needs a destroyed key, because its removal is durable first.
+    pub(super) fn check_queues(&self) -> Result<(), JournalError> {
+        for (name, queue) in self.queues(&[])? {
+            let mut number = queue.head;
+            while let Some((numbers, _)) = self.open_chunk(&name, &queue, number)? {
+                number = numbers.end;
+            }
+        }
+        Ok(())
+    }
+
     /// Schedules the destruction of the keys that no queue uses.
     pub(super) fn release_unused_keys(&mut self) -> Result<(), JournalError> {
         let queues = self.queues(&[])?;

@@ -5,7 +5,7 @@ use super::{
     entry::Origin,
     feeds::Novelty,
     keyring::Keyring,
-    log::{Change, Log},
+    log::Log,
     medium::Medium,
     spans::{Boot, Spans},
 };
@@ -255,13 +255,8 @@ impl Writer {
 
     fn recover(&mut self) -> Result<Tables, JournalError> {
         let (mut tables, salt) = Tables::open(self.medium.open()?)?;
-        self.log.replay(&self.medium.read_log()?, salt, |mut changes| {
-            while !changes.is_empty() {
-                tables.replay(Change::decode(&mut changes)?)?;
-            }
-            Ok(())
-        })?;
-        (self.keyring, self.is_reopened) = (Keyring::load(&mut *self.medium)?, true);
+        self.log.replay(&self.medium.read_log()?, salt, |changes| tables.replay_chunk(changes))?;
+        (self.keyring, self.is_reopened) = (Keyring::new(&self.medium.read_keys()?), true);
         Ok(tables)
     }
 

@@ -115,3 +115,25 @@ async fn secret_survives_a_restart_and_its_key_is_destroyed_with_it() {
     }
     assert!(keys.iter().map(Vec::len).eq([1, 1, 1, 0]) && keys[0] == keys[1] && keys[1] != keys[2]);
 }
+
+#[tokio::test]
+async fn check_needs_the_keys_of_pending_messages_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let (directory, file) = (directory.path(), directory.path().join("keys"));
+    let check = || Journal::check(directory, &directory.join("scratch")).err();
+    let journal = Journal::open(directory, 1, ACCOUNT).unwrap();
+    journal.push_private(STREAM, [message(1)]).await;
+    journal.transact(|transaction| transaction.rotate_private_key(STREAM, 1)).await.unwrap();
+    // The database keeps the first message after its key is destroyed, and only the log has the second.
+    journal.checkpoint().await;
+    journal.push_private(STREAM, [message(2)]).await;
+    remove(&journal, 1).await;
+    drop(journal);
+    assert_eq!(check(), None);
+    let mut keys = std::fs::read(&file).unwrap();
+    keys.iter_mut().step_by(32).for_each(|byte| *byte ^= 1);
+    std::fs::write(&file, keys).unwrap();
+    assert_eq!(check(), Some(JournalError::Corrupt("private")));
+    std::fs::remove_file(&file).unwrap();
+    assert_eq!(check(), Some(JournalError::Corrupt("key")));
+}
