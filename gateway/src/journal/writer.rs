@@ -260,8 +260,11 @@ impl Writer {
         Ok(tables)
     }
 
-    /// Closes the database after a storage error, because it accepts no further writes.
+    /// Counts an error. Closes the database after a storage error, because it accepts no further writes.
     fn fail(&mut self, error: JournalError) -> JournalError {
+        if matches!(error, JournalError::Corrupt(_)) {
+            counter!("pervade_corrupt_reads_total", "store" => "gateway").increment(1);
+        }
         if matches!(error, JournalError::Storage(_)) {
             counter!("pervade_gateway_journal_errors_total").increment(1);
             self.medium.release();

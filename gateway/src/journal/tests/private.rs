@@ -1,6 +1,7 @@
 //! Tests of the encrypted queues and their keys.
 use super::*;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit, with_local_recorder};
 use pervade_private_streams::{Message, encode_messages};
 
 const STREAM: B256 = B256::repeat_byte(5);
@@ -136,4 +137,36 @@ async fn check_needs_the_keys_of_pending_messages_only() {
     assert_eq!(check(), Some(JournalError::Corrupt("private")));
     std::fs::remove_file(&file).unwrap();
     assert_eq!(check(), Some(JournalError::Corrupt("key")));
+}
+
+struct CorruptReads(Arc<AtomicU64>);
+
+impl Recorder for CorruptReads {
+    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
+        if key.name() == "pervade_corrupt_reads_total" { Counter::from_arc(self.0.clone()) } else { Counter::noop() }
+    }
+    fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
+        Gauge::noop()
+    }
+    fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
+        Histogram::noop()
+    }
+}
+
+#[tokio::test]
+async fn message_that_cannot_be_decrypted_counts_as_a_corrupt_read() {
+    let (disk, count) = (CrashingDisk::new(0), Arc::new(AtomicU64::new(0)));
+    disk.restart(None).push_private(STREAM, [message(1)]).await;
+    disk.0.0.lock().keys.fill([9; 32]);
+    let (journal, recorder) = (disk.restart(None), CorruptReads(count.clone()));
+    journal.writer.interrupt(Command::Run(Box::new(move |writer: &mut Writer| {
+        let _ = with_local_recorder(&recorder, || {
+            writer.transact(|transaction| transaction.read_private(STREAM, 0, |_| std::ops::ControlFlow::Break(())))
+        });
+    })));
+    journal.flush().await;
+    assert_eq!(count.load(Ordering::SeqCst), 1);
 }
