@@ -181,6 +181,9 @@ pub enum JournalError {
     /// A record of the given kind cannot be decoded.
     #[error("the journal has a corrupt {0} record; move its directory away to start with an empty journal")]
     Corrupt(&'static str),
+    /// A file is missing that the journal's other files prove to have existed.
+    #[error("the journal has lost its file {0}; move its directory away to start with an empty journal")]
+    Missing(&'static str),
     /// The disk or the database failed.
     #[error("the journal cannot be written: {0}; free disk space or repair the disk")]
     Storage(String),

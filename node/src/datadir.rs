@@ -13,7 +13,7 @@
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
 //! DIR/peers          the address book of known peers
 //! ```
-use crate::{NodeError, recovery, sinks};
+use crate::{NodeError, private::describe_absences, recovery, sinks};
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::{
@@ -22,7 +22,7 @@ use pervade_consensus::{
     wal::{WAL_FILE, WalFile},
 };
 use pervade_gateway::{Journal, JournalError, service::damaged_dead_letters};
-use pervade_private_streams::Store;
+use pervade_private_streams::{Inventory, Store};
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
 use std::{
@@ -31,6 +31,27 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+
+/// The result of [`DataDir::check_files`].
+#[derive(Debug)]
+pub struct FileFindings {
+    /// The files that are certainly corrupt or lost.
+    pub problems: Vec<String>,
+    /// The data that is absent, either through a loss or for a legitimate reason.
+    pub warnings: Vec<String>,
+    private: Inventory,
+}
+
+impl FileFindings {
+    /// Adds warnings about the private data that the chain lists and the store lacks. Open `storage` before reading
+    /// the files, so that a running node's newest batches do not count.
+    pub fn compare_with_chain(&mut self, spec: &ChainSpec, storage: &Storage) {
+        match describe_absences(&self.private, spec, storage) {
+            Ok(warnings) => self.warnings.extend(warnings),
+            Err(error) => self.warnings.push(format!("the private store was not compared with the chain: {error}")),
+        }
+    }
+}
 
 /// The paths within a data directory.
 #[derive(Debug, Clone)]
@@ -186,11 +207,25 @@ impl DataDir {
     ///
     /// # Errors
     /// Returns an error if a gateway is using the directory, or a temporary file cannot be created.
-    pub fn check_files(&self) -> Result<Vec<String>, NodeError> {
-        let mut problems = Vec::new();
+    pub fn check_files(&self) -> Result<FileFindings, NodeError> {
+        let mut private = Inventory::default();
         if self.private().exists() {
-            let found = Store::check(&self.private()).unwrap_or_else(|error| vec![error]);
-            problems.extend(found.iter().map(ToString::to_string));
+            match Store::check(&self.private()) {
+                Ok(found) => private = found,
+                Err(error) => private.problems.push(error),
+            }
+        }
+        let mut problems: Vec<String> = private.problems.iter().map(ToString::to_string).collect();
+        let mut warnings = Vec::from_iter(private.torn.iter().map(|file| {
+            format!("{} ends in an incomplete batch; that is normal only if a write was under way", file.display())
+        }));
+        // Only a node that signs writes the log.
+        let signed = self.consensus().join(SIGN_STATE_FILE);
+        if self.consensus().join(WAL_FILE).exists() && !signed.exists() {
+            warnings.push(format!(
+                "{} is absent; for a validator, that is normal only with a remote signer",
+                signed.display()
+            ));
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
         problems.extend(self.check_consensus()?);
@@ -200,15 +235,17 @@ impl DataDir {
         }
         if self.gateway().exists() {
             let scratch = tempfile::NamedTempFile::new().map_err(NodeError::file("write", std::env::temp_dir()))?;
-            let checked = Journal::check(&self.gateway(), scratch.path());
-            if matches!(checked, Err(JournalError::Locked(_))) {
-                return Err(StorageError::DataDirectoryInUse { path: self.root.clone() }.into());
+            match Journal::check(&self.gateway(), scratch.path()) {
+                Ok(warning) => warnings.extend(warning),
+                Err(JournalError::Locked(_)) => {
+                    return Err(StorageError::DataDirectoryInUse { path: self.root.clone() }.into());
+                }
+                Err(error) => problems.push(format!("{}: {error}", self.gateway().display())),
             }
-            problems.extend(checked.err().map(|error| format!("{}: {error}", self.gateway().display())));
             let damaged = damaged_dead_letters(&self.gateway()).map_err(NodeError::file("read", self.gateway()))?;
             problems.extend(damaged.iter().map(|file| format!("{} has an unreadable dead letter", file.display())));
         }
-        Ok(problems)
+        Ok(FileFindings { problems, warnings, private })
     }
 
     /// Reads the sign state, and the records of the write-ahead log on which its last signature depends.

@@ -115,7 +115,9 @@ fn check(args: &CheckArgs) -> Result<(), NodeError> {
             show(bar, progress);
         }
     })?;
-    report.problems.extend(args.data.datadir()?.check_files()?);
+    let mut files = args.data.datadir()?.check_files()?;
+    files.compare_with_chain(&spec, &storage);
+    report.problems.append(&mut files.problems);
     // The check stops before the headers if a file of the database is unreadable.
     let certificates = match Certificates::are_meaningful(&spec) && report.headers > 0 {
         true => Some(Certificates::new(spec, storage).check_stored(args.body_every, &mut report.problems)?),
@@ -133,12 +135,18 @@ fn check(args: &CheckArgs) -> Result<(), NodeError> {
     println!("slots          {}", report.slots);
     println!("trie nodes     {}", report.nodes);
     println!("blobs          {} ({} bytes)", report.content, report.content_bytes);
+    for warning in &files.warnings {
+        println!("warning        {warning}");
+    }
     for problem in &report.problems {
         println!("problem        {problem}");
     }
     match report.problems.len() {
         0 => {
-            println!("no problem found");
+            match files.warnings.is_empty() {
+                true => println!("no problem found"),
+                false => println!("no corruption found, but data may be missing: see the warnings"),
+            }
             Ok(())
         }
         problems => Err(NodeError::CorruptDataDir { problems }),

@@ -39,6 +39,13 @@ fn while_damaged(file: &Path, offset: usize, check: impl FnOnce()) {
     fs::write(file, intact).unwrap();
 }
 
+/// Runs `check` while a file or directory is moved away.
+fn while_absent(path: &Path, check: impl FnOnce()) {
+    fs::rename(path, path.with_extension("away")).unwrap();
+    check();
+    fs::rename(path.with_extension("away"), path).unwrap();
+}
+
 #[test]
 fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     let dir = tempfile::tempdir().unwrap();
@@ -112,7 +119,14 @@ fn corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
     for _ in 0..2 {
         succeed(dir, "datadir reindex --datadir a/data");
     }
-    succeed(dir, CHECK);
+    assert!(succeed(dir, CHECK).contains("no problem found"));
+    while_absent(&data.join("gateway/journal.redb"), || fail(dir, CHECK, "lost its file journal.redb"));
+    for file in ["consensus/signed", "gateway/journal.log"] {
+        while_absent(&data.join(file), || {
+            let printed = succeed(dir, CHECK);
+            assert!(printed.contains(&format!("{file} is absent")) && !printed.contains("no problem"), "{printed}");
+        });
+    }
     for (file, offset, reason) in [
         ("private/FORMAT", 9, "FORMAT is corrupt"),
         ("txpool/transactions.journal", 20, "transactions.journal"),

@@ -95,14 +95,16 @@ impl Directory {
 
 impl super::Journal {
     /// Verifies the checksums of the database and the log in `directory`, and decrypts the private records. The check
-    /// writes, so it works on a copy in the file `scratch`.
+    /// writes, so it works on a copy in the file `scratch`. Returns a warning if the log is absent.
     ///
     /// # Errors
     /// Returns an error if the journal is in use, cannot be read or is corrupt.
-    pub fn check(directory: &Path, scratch: &Path) -> Result<(), JournalError> {
+    pub fn check(directory: &Path, scratch: &Path) -> Result<Option<String>, JournalError> {
         let path = directory.join(DATABASE_FILE);
         if !path.try_exists()? {
-            return Ok(());
+            // The database is durable before these files are created.
+            let is_lost = [LOG_FILE, KEYS_FILE].iter().any(|name| directory.join(name).exists());
+            return if is_lost { Err(JournalError::Missing(DATABASE_FILE)) } else { Ok(None) };
         }
         let _lock = Directory::lock(directory)?;
         io::copy(&mut File::open(path)?, &mut File::create(scratch)?)?;
@@ -118,7 +120,10 @@ impl super::Journal {
         };
         Log::default().replay(&read(LOG_FILE)?, salt, |changes| tables.replay_chunk(changes))?;
         let (mut changes, mut keyring) = (Vec::new(), Keyring::new(&read(KEYS_FILE)?));
-        Transaction::new(&mut tables, &mut changes, &mut keyring).check_queues()
+        Transaction::new(&mut tables, &mut changes, &mut keyring).check_queues()?;
+        let log = directory.join(LOG_FILE);
+        let advice = "that is normal only if this release has never run the gateway";
+        Ok((!log.try_exists()?).then(|| format!("{} is absent; {advice}", log.display())))
     }
 }
 

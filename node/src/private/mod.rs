@@ -16,6 +16,7 @@
 //! - The store is the only thing that they persist. Everything else is rebuilt from it and from the state.
 //! - Private data is served only after the node has caught up and has applied the stream's tombstones.
 //! - The agent never discloses a message.
+mod absences;
 mod admission;
 mod agent;
 mod backlog;
@@ -34,6 +35,7 @@ mod stream;
 mod tests;
 mod wire;
 
+pub(crate) use absences::describe_absences;
 pub(crate) use start::{PrivateSetup, RunningPrivate};
 pub use wire::{Request, decode_response};
 

@@ -84,9 +84,14 @@ pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
     if parent.starts_with(&dir) || parent.starts_with(datadir.root()) {
         return Err(invalid("is inside the node's directories; choose another place".into()));
     }
+    let options = StorageOptions { read_only: true, ..DataDirArgs::default().storage_options()? };
+    // A node whose database has failed needs its backup most.
+    let chain = datadir.open_chain(None, options);
+    let chain = chain.inspect_err(|error| print_field("warning", &format!("the head is unknown: {error}"))).ok();
+    let head = chain.as_ref().map_or(0, |(_, storage)| storage.head().number());
     create_private_dir(&args.backup)?;
     // Report the first error even if the cleanup fails.
-    let manifest = write(&dir, &datadir, &args.backup).inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
+    let manifest = write(&dir, &datadir, &args.backup, head).inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
     print_field("backup", &format!("{}: {}", args.backup.display(), manifest.describe()));
     for file in named_files(&config).map(|file| dir.join(file)) {
         let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
@@ -95,15 +100,19 @@ pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
         }
     }
     print_field("warning", "it holds keys and private readings without encryption, and later erasures do not reach it");
-    let problems = DataDir::new(args.backup.join(DATA_PART)).check_files()?;
-    problems.iter().for_each(|problem| print_field("problem", problem));
-    match problems.is_empty() {
+    let mut findings = DataDir::new(args.backup.join(DATA_PART)).check_files()?;
+    if let Some((spec, storage)) = &chain {
+        findings.compare_with_chain(spec, storage);
+    }
+    findings.warnings.iter().for_each(|warning| print_field("warning", warning));
+    findings.problems.iter().for_each(|problem| print_field("problem", problem));
+    match findings.problems.is_empty() {
         true => Ok(()),
         false => Err(invalid("was written, but the node has corrupt files; keep your older backups".into())),
     }
 }
 
-fn write(dir: &Path, datadir: &DataDir, backup: &Path) -> Result<Manifest, NodeError> {
+fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Manifest, NodeError> {
     let copy = DataDir::new(backup.join(DATA_PART));
     copy_tree(dir, &backup.join(NODE_PART), datadir.root())?;
     create_private_dir(copy.root())?;
@@ -115,12 +124,6 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path) -> Result<Manifest, NodeE
     if datadir.private().exists() {
         Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;
     }
-    let options = StorageOptions { read_only: true, ..DataDirArgs::default().storage_options()? };
-    // A node whose database has failed needs its backup most.
-    let head = datadir.open_chain(None, options).map(|(_, storage)| storage.head().number()).unwrap_or_else(|error| {
-        print_field("warning", &format!("the head is unknown: {error}"));
-        0
-    });
     Manifest::write(backup, datadir.read_chain(None)?.genesis_hash(), head)
 }
 

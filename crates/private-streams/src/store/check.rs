@@ -2,45 +2,115 @@
 use super::{
     DEFINITIONS_DIRECTORY, FORMAT, FORMAT_FILE, STREAMS_DIRECTORY, Store, files,
     segment::Segment,
+    staging,
     stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
 };
-use crate::{Error, error::At};
+use crate::{Error, Header, error::At, ranges::Ranges};
+use alloy_primitives::B256;
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io,
-    path::Path,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
 };
 
-impl Store {
-    /// Reads every file of the store in `directory`, and returns a problem for each one that is corrupt.
-    ///
-    /// Damage to the last write of a file that is still growing looks like a crash, and is not reported.
-    pub fn check(directory: &Path) -> Result<Vec<Error>, Error> {
-        let format = directory.join(FORMAT_FILE);
-        if fs::read(&format).at(&format)? != FORMAT {
-            return Ok(vec![Error::corrupt(&format, "unknown format, unless another release wrote it")]);
+/// The contents and the problems that [`Store::check`] has found.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// An error for each file that is corrupt, or that the other files prove to be lost.
+    pub problems: Vec<Error>,
+    /// The segments that end in an incomplete batch, as after a crash or a truncation.
+    pub torn: Vec<PathBuf>,
+    /// The hashes of the definitions.
+    pub definitions: BTreeSet<B256>,
+    batches: BTreeMap<B256, Ranges>,
+    /// The names of each stream's staged files.
+    staged: BTreeMap<B256, Vec<String>>,
+}
+
+impl Inventory {
+    /// Returns whether the store has a directory for a stream.
+    pub fn has_stream(&self, stream: B256) -> bool {
+        self.batches.contains_key(&stream)
+    }
+
+    /// Returns whether a batch is staged.
+    pub fn is_staged(&self, stream: B256, header: &Header) -> bool {
+        self.staged.get(&stream).is_some_and(|names| names.contains(&staging::name(header)))
+    }
+
+    /// Returns the batches from 1 to `last` that are in no segment. An erased batch keeps its place in one.
+    pub fn absent(&self, stream: B256, last: u64) -> Vec<RangeInclusive<u64>> {
+        let (mut absent, mut next) = (Vec::new(), 1_u64);
+        for held in self.batches.get(&stream).into_iter().flat_map(Ranges::iter) {
+            absent.push(next..=last.min(held.start().saturating_sub(1)));
+            next = held.end().saturating_add(1);
         }
-        let mut problems = check_complete_files(&directory.join(DEFINITIONS_DIRECTORY))?;
-        let streams = directory.join(STREAMS_DIRECTORY);
-        for stream in files::list(&streams)?.iter().map(|name| streams.join(name)) {
-            let _lock = files::lock_directory(&stream, File::lock_shared)?;
-            problems.extend(check_complete_files(&stream.join(STAGED_DIRECTORY))?);
-            let mut devices_used = 0;
-            for number in files::list(&stream)?.iter().filter_map(|name| Segment::parse_name(name)) {
-                match check_segment(&stream, number) {
-                    Ok(used) => devices_used = used.max(devices_used),
-                    Err(problem) => problems.push(problem),
+        absent.push(next..=last);
+        absent.retain(|run| !run.is_empty());
+        absent
+    }
+
+    fn add_stream(&mut self, id: B256, stream: &Path) -> Result<(), Error> {
+        let _lock = files::lock_directory(stream, File::lock_shared)?;
+        self.staged.insert(id, files::list(&stream.join(STAGED_DIRECTORY))?);
+        self.problems.extend(check_complete_files(&stream.join(STAGED_DIRECTORY))?);
+        let numbers: Vec<u32> = files::list(stream)?.iter().filter_map(|name| Segment::parse_name(name)).collect();
+        let (mut batches, mut devices_used) = (Ranges::default(), 0);
+        for number in &numbers {
+            match check_segment(stream, *number) {
+                Ok(segment) => {
+                    devices_used = segment.summary.devices_used.max(devices_used);
+                    batches.extend(&segment.summary.any);
+                    if segment.source()?.length()? > segment.summary.bytes {
+                        self.torn.push(segment.path);
+                    }
                 }
+                Err(problem) => self.problems.push(problem),
             }
-            problems.extend(check_growing_file(&stream.join(DEVICES_FILE), devices_used).err());
-            problems.extend(check_growing_file(&stream.join(TOMBSTONES_FILE), 0).err());
         }
-        Ok(problems)
+        // Segments are numbered from 0 and never removed. A gap stays after its batches have been fetched again.
+        let present = numbers.iter().zip(0_u32..).take_while(|(number, position)| **number == *position).count();
+        let next = Segment::new(stream, present as u32);
+        let is_lost = match present < numbers.len() {
+            true => batches.bounds() != Some(1..=batches.count()),
+            false => next.index_path().exists(),
+        };
+        if is_lost {
+            self.problems.push(Error::corrupt(&next.path, "the file is missing"));
+        }
+        self.problems.extend(check_growing_file(&stream.join(DEVICES_FILE), devices_used).err());
+        self.problems.extend(check_growing_file(&stream.join(TOMBSTONES_FILE), 0).err());
+        self.batches.insert(id, batches);
+        Ok(())
     }
 }
 
-/// Returns one more than the highest device number in an intact segment.
-fn check_segment(stream: &Path, number: u32) -> Result<u32, Error> {
+impl Store {
+    /// Reads every file of the store in `directory`.
+    ///
+    /// Damage to the last write of a file that is still growing looks like a crash, and does not count as a problem.
+    pub fn check(directory: &Path) -> Result<Inventory, Error> {
+        let (format, mut inventory) = (directory.join(FORMAT_FILE), Inventory::default());
+        if fs::read(&format).at(&format)? != FORMAT {
+            inventory.problems.push(Error::corrupt(&format, "unknown format, unless another release wrote it"));
+            return Ok(inventory);
+        }
+        let (definitions, streams) = (directory.join(DEFINITIONS_DIRECTORY), directory.join(STREAMS_DIRECTORY));
+        inventory.problems.extend(check_complete_files(&definitions)?);
+        inventory.definitions.extend(files::list(&definitions)?.iter().filter_map(|name| name.parse::<B256>().ok()));
+        for name in files::list(&streams)? {
+            if let Ok(id) = name.parse::<B256>() {
+                inventory.add_stream(id, &streams.join(name))?;
+            }
+        }
+        Ok(inventory)
+    }
+}
+
+/// Reads a segment, and compares it with its index if it has one.
+fn check_segment(stream: &Path, number: u32) -> Result<Segment, Error> {
     let mut segment = Segment::new(stream, number);
     let is_sealed = segment.index_path().try_exists().at(stream)?;
     segment.read_parts()?;
@@ -51,13 +121,14 @@ fn check_segment(stream: &Path, number: u32) -> Result<u32, Error> {
             return Err(Error::corrupt(&segment.path, format!("invalid part at offset {}", segment.summary.bytes)));
         }
     }
-    Ok(segment.summary.devices_used)
+    Ok(segment)
 }
 
 /// Checks a directory of files that are written atomically.
 fn check_complete_files(directory: &Path) -> Result<Vec<Error>, Error> {
     let check = |path: &Path| match read_frames(path)? {
-        (_, rest) if rest.is_empty() => Ok(()),
+        // A running node may have removed a staged file since it was listed.
+        (count, rest) if rest.is_empty() && (count > 0 || !path.exists()) => Ok(()),
         (count, _) => Err(invalid_frame(path, count)),
     };
     Ok(files::list(directory)?.iter().filter_map(|name| check(&directory.join(name)).err()).collect())

@@ -29,6 +29,7 @@ mod stream;
 mod tests;
 mod tombstones;
 
+pub use check::Inventory;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{

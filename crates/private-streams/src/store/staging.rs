@@ -92,6 +92,6 @@ impl Staging {
     }
 }
 
-fn name(header: &Header) -> String {
+pub fn name(header: &Header) -> String {
     format!("{:x}-{}-{:x}", header.gateway, header.sequence, header.root)
 }

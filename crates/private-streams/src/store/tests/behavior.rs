@@ -238,7 +238,7 @@ fn reads_and_backups_are_consistent_during_writes_and_erasures() {
                 let (source, before) = (directory.path().join("store"), store.statistics(stream));
                 Store::backup(&source, &copy).unwrap();
                 assert!(Store::backup(&source, &copy).is_err());
-                assert!(Store::check(&copy).unwrap().is_empty());
+                assert!(Store::check(&copy).unwrap().problems.is_empty());
                 let restored = Store::open(&copy).unwrap();
                 let after = restored.statistics(stream);
                 assert!(after.batches >= before.batches && after.tombstones >= before.tombstones);
@@ -290,15 +290,37 @@ fn check_names_any_corrupt_file_and_accepts_a_torn_end() {
             let mut bytes = intact.clone();
             bytes[offset] ^= 1;
             fs::write(&path, bytes).unwrap();
-            let problems = Store::check(directory.path()).unwrap();
+            let problems = Store::check(directory.path()).unwrap().problems;
             let is_named = matches!(&problems[..], [Error::Corrupt { path: named, .. }] if *named == path);
             assert!(is_named, "{} at {offset}: {problems:?}", path.display());
         }
         let torn = [&intact[..], &intact[..if is_growing { 10 } else { 0 }]].concat();
         fs::write(&path, &torn).unwrap();
-        assert!(Store::check(directory.path()).unwrap().is_empty());
+        assert!(Store::check(directory.path()).unwrap().problems.is_empty());
         assert_eq!(fs::read(&path).unwrap(), torn);
     }
+}
+
+#[test]
+fn check_finds_lost_segments_and_empty_definitions() {
+    let (directory, stream) = (directory(), fleet().stream());
+    let store = Store::open_with(directory.path(), TINY).unwrap();
+    let hash = store.put_definition(&fleet()).unwrap();
+    for batch in 1..=6 {
+        commit(&store, batch, vec![message(0, NOON_MS + batch, "a")]);
+    }
+    let check = || {
+        let inventory = Store::check(directory.path()).unwrap();
+        (inventory.problems.len(), Vec::from_iter(inventory.absent(stream, 6).into_iter().flatten()))
+    };
+    store.apply_tombstone(stream, 0, &tombstone(None, 3)).unwrap();
+    assert_eq!(check(), (0, vec![]));
+    for (number, last) in [(0, 3_u64), (1, 6)] {
+        fs::remove_file(directory.path().join(format!("streams/{stream:x}/{number:010}.segment"))).unwrap();
+        assert_eq!(check(), (1, Vec::from_iter(1..=last)));
+    }
+    fs::write(store.definition_path(hash), "").unwrap();
+    assert_eq!(check().0, 2);
 }
 
 #[test]

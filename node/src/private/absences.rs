@@ -1,0 +1,76 @@
+//! Compares the files of a private store with the chain.
+//!
+//! A data directory records neither the node's member nor its progress in fetching, so no absence proves a loss.
+use pervade_chainspec::ChainSpec;
+use pervade_evm_ext::private::PrivateState;
+use pervade_private_streams::{Commitment, Inventory};
+use pervade_storage::{Storage, StorageError};
+use std::collections::BTreeMap;
+
+/// The maximum number of streams or runs of batches that one warning names.
+const NAMED_MAX: usize = 4;
+
+/// Returns warnings about the streams, definitions and batches that the chain lists and the store lacks.
+pub(crate) fn describe_absences(
+    inventory: &Inventory,
+    spec: &ChainSpec,
+    storage: &Storage,
+) -> Result<Vec<String>, StorageError> {
+    // After a crash, the state can be older than the head.
+    let view = storage.latest_view();
+    let number = view.number();
+    let time = storage.header(number)?.map_or(0, |header| header.timestamp);
+    let mut state = PrivateState::new(spec, view, number, time);
+    let (mut warnings, mut unknown) = (Vec::new(), Vec::new());
+    let mut undefined = BTreeMap::<u32, Vec<String>>::new();
+    for id in state.streams(0)? {
+        let Some(stream) = state.stream(id)? else { continue };
+        if !inventory.definitions.contains(&stream.definitionHash) {
+            if !inventory.has_stream(id) {
+                unknown.push(id.to_string());
+                continue;
+            }
+            if !stream.isRetired {
+                undefined.entry(stream.member).or_default().push(id.to_string());
+            }
+        }
+        let mut runs = Vec::new();
+        for run in inventory.absent(id, stream.batches) {
+            let (first, mut last) = run.into_inner();
+            while first <= last
+                && let Some(batch) = state.batch(id, last)?
+                && inventory.is_staged(id, &Commitment::from(&batch).header)
+            {
+                last -= 1;
+            }
+            if first <= last {
+                runs.push(format!("{first} to {last}"));
+            }
+        }
+        if !runs.is_empty() {
+            warnings.push(format!(
+                "batches {} of private stream {id} are absent; that is normal only if the node has yet to fetch them \
+                 or may not read them",
+                list(&runs)
+            ));
+        }
+    }
+    for (owner, streams) in undefined {
+        warnings.push(format!(
+            "the definitions of private streams {} are absent; that is normal unless this is a node of member {owner}",
+            list(&streams)
+        ));
+    }
+    if !unknown.is_empty() {
+        warnings.push(format!(
+            "private streams {} are absent; that is normal unless the node's member owns or reads them",
+            list(&unknown)
+        ));
+    }
+    Ok(warnings)
+}
+
+fn list(items: &[String]) -> String {
+    let (named, rest) = items.split_at(items.len().min(NAMED_MAX));
+    if rest.is_empty() { named.join(", ") } else { format!("{} and {} more", named.join(", "), rest.len()) }
+}

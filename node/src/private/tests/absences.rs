@@ -1,0 +1,33 @@
+//! Tests the comparison of a store's files with the chain.
+use super::network::Network;
+use crate::datadir::DataDir;
+use pervade_private_streams::Store;
+use std::fs;
+
+#[test]
+fn check_warns_of_data_that_only_the_chain_shows_to_be_absent() {
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
+    let (owner, datadir) = (network.owner(), DataDir::new(directory.path()));
+    network.commit(&owner, &[("a", 1)]);
+    network.commit(&owner, &[("a", 2)]);
+    network.commit_unseen(&owner, &[("a", 3)]);
+    Store::backup(&owner.directory, &datadir.private()).unwrap();
+    let warnings = || {
+        let mut findings = datadir.check_files().unwrap();
+        findings.compare_with_chain(network.ledger.spec(), network.ledger.storage());
+        assert!(findings.problems.is_empty(), "{findings:?}");
+        findings.warnings.join("\n")
+    };
+    assert_eq!(warnings(), "");
+
+    let segment = datadir.private().join(format!("streams/{:x}/0000000000.segment", network.stream));
+    let bytes = fs::read(&segment).unwrap();
+    fs::write(&segment, &bytes[..bytes.len() * 3 / 4]).unwrap();
+    assert!(warnings().contains("batches 2 to 2 ") && warnings().contains("incomplete batch"));
+    fs::remove_file(&segment).unwrap();
+    assert!(warnings().contains("batches 1 to 2 "));
+    fs::remove_dir_all(datadir.private().join("definitions")).unwrap();
+    assert!(warnings().contains("the definitions of"));
+    fs::remove_dir_all(datadir.private()).unwrap();
+    assert!(warnings().starts_with(&format!("private streams {} are absent", network.stream)));
+}
