@@ -25,6 +25,10 @@ use pervade_gateway::{Journal, JournalError, service::damaged_dead_letters};
 use pervade_private_streams::{Inventory, Store};
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
+use rustix::{
+    fs::{FlockOperation, fcntl_lock},
+    io::Errno,
+};
 use std::{
     fs::{self, File},
     io,
@@ -192,6 +196,27 @@ impl DataDir {
         fs::create_dir_all(self.txpool())?;
         File::open(&self.root)?.sync_all()?;
         pervade_fs::sync_parent(&self.root)
+    }
+
+    /// Takes the lock of the database, if there is one, until the result is dropped. It does not open the database,
+    /// which may be corrupt. The lock only excludes other processes, so this one must not have the database open.
+    ///
+    /// # Errors
+    /// Returns an error if the directory is in use, or its lock file cannot be opened.
+    pub fn lock(&self) -> Result<Option<File>, NodeError> {
+        let path = self.database().join("db/LOCK");
+        let file = match File::options().write(true).open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file.map_err(NodeError::file("open", &path))?,
+        };
+        // RocksDB takes a record lock, which `File::try_lock` would not notice.
+        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Ok(()) => Ok(Some(file)),
+            Err(Errno::AGAIN | Errno::ACCESS) => {
+                Err(StorageError::DataDirectoryInUse { path: self.root.clone() }.into())
+            }
+            Err(error) => Err(NodeError::file("lock", &path)(io::Error::from(error))),
+        }
     }
 
     /// Starts or resumes restoring the state after the given block.

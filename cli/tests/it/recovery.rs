@@ -60,6 +60,7 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     assert!(!printed.contains("outside"), "{printed}");
     fail(dir, "backup backup --dir a", "exists");
     fail(dir, "restore backup --dir a --yes", "private exists");
+    while_absent(&dir.join("a/data/private"), || fail(dir, "restore backup --dir a --yes", "in use by another"));
     drop(node);
     let manifest = fs::read_to_string(dir.join("backup/manifest.json")).unwrap();
     assert!(["signed", "journal", "/db/"].iter().all(|name| !manifest.contains(name)), "{manifest}");

@@ -25,8 +25,8 @@ pub struct RestoreArgs {
 /// Runs `pervade restore`.
 ///
 /// # Errors
-/// Returns an error if the backup is damaged, or if the node has a private store or belongs to another chain or
-/// member.
+/// Returns an error if the backup is damaged, or if the node is running, has a private store or belongs to another
+/// chain or member.
 pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     let BackupArgs { backup, node, .. } = &args.paths;
     let manifest = Manifest::verify(backup)?;
@@ -44,6 +44,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
         let reason = format!("{} exists; to replace it, stop the node and move it away", datadir.private().display());
         return Err(NodeError::Setting { setting: "datadir", reason });
     }
+    let _lock = datadir.lock()?;
     print_field("backup", &manifest.describe());
     print_field("warning", "if another machine runs this node as well, its validator can sign twice");
     confirm("Is the node stopped, and will no other machine run it again?", args.yes)?;
