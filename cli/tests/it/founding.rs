@@ -69,6 +69,9 @@ fn founders_and_later_members_get_closed_and_authenticated_settings() {
     fail(dir, "genesis new --chain-id 1337 a.member.json", "--chain-id");
     fail(dir, "member init c --host c.example.org:30303 --dir c", "neither a host name nor an IP address");
     fail(dir, "member init c --host 0.0.0.0 --dir c", "cannot connect to 0.0.0.0");
+    fail(dir, "member init c --host c.example.org --port 0 --dir c", "--port");
+    succeed(dir, "member init d --host a.example.org --dir d");
+    fail(dir, "genesis new --chain-id 7 a.member.json d.member.json", "same host and port");
 
     succeed(dir, "member join genesis.json --dir a");
     fail(dir, "member join genesis.json --dir a", "node.toml exists");

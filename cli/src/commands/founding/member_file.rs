@@ -7,7 +7,7 @@ use pervade_chainspec::{ChainSpec, MemberConfig, ValidatorConfig, consensus_addr
 use pervade_node::keys::compressed_public_key;
 use pervade_p2p::Multiaddr;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, net::IpAddr};
 
 const FORMAT: u32 = 1;
 /// The end of the name of a member file, by which commands tell it from their other kinds of argument.
@@ -118,6 +118,17 @@ impl MemberFile {
         if let Some(second) = founders.iter().find(|it| !nodes.insert(it.member.nodes.clone())) {
             return Err(format!("{} has the same node key as another founder", second.member.name));
         }
+        let mut endpoints = BTreeSet::new();
+        for founder in &founders {
+            let (host, port) = check_address(founder.address())?;
+            let host = host.parse::<IpAddr>().map_or_else(|_| host.to_ascii_lowercase(), |ip| ip.to_string());
+            if !endpoints.insert((host, port)) {
+                return Err(format!(
+                    "{} has the same host and port as another founder; repeat its `pervade member init` with others",
+                    founder.member.name
+                ));
+            }
+        }
         Ok(founders)
     }
 
@@ -140,6 +151,7 @@ pub(super) fn check_address(address: &str) -> Result<(&str, u16), String> {
         && crate::testnet::check_host(host).is_ok()
         && address.parse::<Multiaddr>().is_ok()
         && let Ok(port) = port.parse::<u16>()
+        && port != 0
     {
         return Ok((host, port));
     }

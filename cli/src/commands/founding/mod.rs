@@ -47,6 +47,7 @@ pub struct InitArgs {
     pub host: String,
     /// Peer-to-peer port of this node
     #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub port: u16,
     /// The directory for the keys.
     #[command(flatten)]
