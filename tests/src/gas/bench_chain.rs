@@ -403,6 +403,8 @@ fn fill(chain: &BenchChain, looper: Address, accounts: u64) -> eyre::Result<()> 
         changes.accounts.insert(looper, AccountChange { after: Some(after), wiped: false, storage });
         let update = chain.storage.latest_view().update(&changes)?;
         chain.storage.commit_unsynced(chain.block_with_state(update), None)?;
+        // That block was not executed. A run of such blocks would count as a halt, which pauses deadlines.
+        chain.storage.commit_unsynced(chain.propose(Vec::new())?, None)?;
         eprint!("\rfilled: {} of {accounts} accounts and slots", from + block.len() as u64);
     }
     chain.storage.sync()?;

@@ -162,7 +162,8 @@ fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>
     Ok(cases)
 }
 
-/// Returns the cases that read all open triggers of a stream. Only the first call of a transaction finds them cold.
+/// Returns the cases that read all open triggers of a stream. Only the first call of a transaction finds them cold,
+/// unless it reverts.
 fn holds(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     let count = Rules::LATEST.limits.private_triggers_max.ok_or_eyre("no private streams")?;
     let stream = private::stream_name(bench.caller, word(HELD_STREAM));
@@ -186,7 +187,7 @@ fn holds(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>
         warm("private.privateTriggerOf", encoded(&abi::privateTriggerOfCall { triggerId: trigger })),
         warm("private.updateDefinition", encoded(&abi::updateDefinitionCall { stream, definitionHash: word(1) })),
         warm("private.setRetention", retention),
-        case("private.completeErasure", &input, StorageLoop::Load).calls(16, vec![completion; 64]).reverts(),
+        case("private.completeErasure", &input, StorageLoop::Load).calls(1, vec![completion; 8]).reverts(),
         case("private.challenge+withdrawChallenge", &input, StorageLoop::Load)
             .calls(32, [challenge, withdrawal].into_iter().cycle().take(128)),
         case("private.erase", &input, StorageLoop::Load).calls(16, vec![erasure; 64]),
@@ -227,7 +228,7 @@ pub(super) fn overdue_cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> 
         case("private.concludeSilence", "with its firing", StorageLoop::Fill).calls(16, ids(claimed).map(conclude)),
         case("private.declareDispute", "", StorageLoop::Overwrite).calls(16, (1..=count as u64).map(dispute)),
         case("private.expire", "most open triggers", StorageLoop::Load)
-            .calls(16, vec![encoded(&abi::expireCall { stream: held }); 64])
+            .calls(1, vec![encoded(&abi::expireCall { stream: held }); 8])
             .reverts(),
     ])
 }
