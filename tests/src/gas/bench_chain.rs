@@ -40,7 +40,7 @@ const IGNORE_FAILURE: &str = "50603256000000000000";
 const RANDOM: &str = "675851f42d4c957f2d026714057b7ef767814f01";
 
 /// The minimum number of times that a measured block is executed. Execution repeats until [`REPEAT_NS`] have passed.
-const REPEATS_MIN: u32 = 5;
+pub(super) const REPEATS_MIN: u32 = 5;
 /// The maximum number of times that a block is executed.
 const REPEATS_MAX: u32 = 60;
 /// The time to spend on repeating a short block.
@@ -219,7 +219,9 @@ impl GasBench {
             inputs.push(words.iter().flat_map(|word| word.to_be_bytes::<32>()).collect());
         }
         let looper = self.looper;
-        let measured = self.block(looper, inputs, Repeat::KeepFastest, |gas, _| gas)?;
+        // A repeated block would find all of its slots in the state cache.
+        let repeat = if kind == StorageLoop::Load { Repeat::Once } else { Repeat::KeepFastest };
+        let measured = self.block(looper, inputs, repeat, |gas, _| gas)?;
         Ok(if kind == StorageLoop::Load { measured.read_only() } else { measured })
     }
 

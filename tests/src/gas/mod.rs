@@ -30,7 +30,7 @@ mod triggers;
 
 use crate::{journey::worst_case, load::table};
 use alloy_primitives::{Address, Bytes};
-use bench_chain::{GasBench, Measurement, StorageLoop};
+use bench_chain::{GasBench, Measurement, REPEATS_MIN, StorageLoop};
 use search::ArgumentSearch;
 use std::{path::PathBuf, time::Duration};
 
@@ -153,10 +153,13 @@ struct ReferenceLoops {
 
 impl ReferenceLoops {
     fn measure(bench: &mut GasBench) -> eyre::Result<Self> {
-        // The first run only warms the caches.
-        bench.run_loop(StorageLoop::Load, 2)?;
+        let mut load = bench.run_loop(StorageLoop::Load, LOOP_TRANSACTIONS)?;
+        for _ in 1..REPEATS_MIN {
+            let next = bench.run_loop(StorageLoop::Load, LOOP_TRANSACTIONS)?;
+            load = std::cmp::min_by(load, next, |a, b| a.ns_per_gas().total_cmp(&b.ns_per_gas()));
+        }
         Ok(Self {
-            load: bench.run_loop(StorageLoop::Load, LOOP_TRANSACTIONS)?,
+            load,
             overwrite: bench.run_loop(StorageLoop::Overwrite, LOOP_TRANSACTIONS)?,
             fill: bench.run_loop(StorageLoop::Fill, LOOP_TRANSACTIONS)?,
         })
