@@ -226,7 +226,11 @@ impl Column {
     }
 
     pub(crate) fn options(self, cache: &Cache) -> Options {
-        let mut blocks = BlockBasedOptions::default();
+        self.options_from(BlockBasedOptions::default(), cache)
+    }
+
+    /// Returns the column's options, with `blocks` as the basis of those for its files.
+    pub(crate) fn options_from(self, mut blocks: BlockBasedOptions, cache: &Cache) -> Options {
         blocks.set_block_cache(cache);
         // Charge indexes and filters to the cache, or memory would grow with the data. They are partitioned because
         // those of a large file take megabytes. Unpartitioned, they would be reread in full after each eviction, or

@@ -9,7 +9,7 @@
 //! 3. Flat tables: they hold the same accounts and slots as the tries, and all contract code is present.
 //! 4. Blobs: each blob matches its hash and is referenced, each referenced blob is present, and each reference matches
 //!    its slot's value.
-use super::{content, stats::keys_estimate};
+use super::{checksums, content, stats::keys_estimate};
 use crate::{
     Account, Storage, StorageError,
     backend::Database,
@@ -146,8 +146,13 @@ impl IntegrityCheck<'_> {
     }
 
     fn files(&mut self) {
+        let reopened = checksums::reopen(self.database).unwrap_or_else(|error| {
+            self.report.problem(error.to_string());
+            None
+        });
+        let database = reopened.as_ref().unwrap_or(self.database);
         for (column, done) in Column::ALL.into_iter().zip(1..) {
-            if let Err(error) = count_records(self.database, column) {
+            if let Err(error) = checksums::verify(database, column) {
                 self.report.problem(format!("{}: {error}", column.name()));
             }
             (self.progress)(CheckProgress { stage: CheckStage::Files, done, total: Column::ALL.len() as u64 });

@@ -1,5 +1,6 @@
 //! Maintenance operations on a data directory, as used by `pervade datadir stats | check | prune`.
 mod check;
+mod checksums;
 mod content;
 mod prune;
 mod stats;

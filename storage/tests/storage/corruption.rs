@@ -143,3 +143,37 @@ fn check_finds_orphaned_records() {
     assert_detected("storage_trie", |database, handle| database.put_cf(handle, [0xee; 33], [0xc0]).unwrap());
     assert_detected("slots", |database, handle| database.put_cf(handle, [0xee; 52], [1]).unwrap());
 }
+
+#[test]
+fn check_finds_a_corrupt_bloom_filter_in_any_file() {
+    // A filter ends with its format and its number of probes. The block's compression type follows.
+    let is_filter_end = |bytes: &[u8]| matches!(bytes, [0xff, 0, 1..=30, 0, 0, 0]);
+    let mut chain = chain();
+    // Move the log to files, and those out of level 0, whose filters RocksDB loads more eagerly.
+    drop(open(&chain).unwrap());
+    let (path, database) = (chain.dir.path().join("db"), database(&chain));
+    for name in DB::list_cf(&Options::default(), &path).unwrap() {
+        database.compact_range_cf(database.cf_handle(&name).unwrap(), None::<&[u8]>, None::<&[u8]>);
+    }
+    let files = database.live_files().unwrap();
+    drop(database);
+    chain.options.read_only = true;
+    let problems = || match open(&chain).and_then(|storage| storage.check(1, &mut |_| {})) {
+        Ok(report) => report.problems.concat(),
+        Err(error) => error.to_string(),
+    };
+    let mut filters = 0;
+    for file in files {
+        let path = path.join(file.name.trim_start_matches('/'));
+        let intact = fs::read(&path).unwrap();
+        let Some(end) = intact.windows(6).position(is_filter_end) else { continue };
+        let mut bytes = intact.clone();
+        bytes[end - 1] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        assert!(problems().contains("checksum mismatch"), "{}", file.column_family_name);
+        fs::write(&path, intact).unwrap();
+        filters += 1;
+    }
+    assert!(filters > 2, "{filters}");
+    assert_eq!(problems(), "");
+}
