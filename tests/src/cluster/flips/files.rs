@@ -125,14 +125,14 @@ pub(super) fn flip_one_bit(kind: &FileKind, node_dir: &Path, random: &mut StdRng
     Ok(Flip { file, byte, bit })
 }
 
-/// Copies a directory recursively.
+/// Copies a directory recursively, without the socket that a killed node leaves behind.
 pub(super) fn copy_dir(from: &Path, to: &Path) -> eyre::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let (entry, source) = entry.map(|entry| (entry.file_name(), entry.path()))?;
         if source.is_dir() {
             copy_dir(&source, &to.join(entry))?;
-        } else {
+        } else if source.is_file() {
             fs::copy(&source, to.join(entry))?;
         }
     }
