@@ -63,8 +63,18 @@ pub fn install() {
         let builder = PrometheusBuilder::new().set_buckets(&SECONDS_BUCKETS).ok()?;
         let handle = builder.install_recorder().ok()?;
         describe();
+        initialize();
         Some(handle)
     });
+}
+
+/// Exports the metrics of rare events from the start. Otherwise the dashboard of a healthy network would have no data,
+/// and `increase` would miss the first event.
+fn initialize() {
+    stalled(0, 1.0);
+    counter!("pervade_consensus_missed_proposals_total").increment(0);
+    counter!("pervade_consensus_late_proposals_total").increment(0);
+    counter!("pervade_consensus_invalid_proposals_total").increment(0);
 }
 
 fn describe() {

@@ -21,7 +21,7 @@ const WAIT: Duration = Duration::from_secs(120);
 /// The number of seconds that replace one minute in the alert rules.
 const MINUTE_S: u64 = 3;
 /// Name fragments of the metrics that are exported only after a corresponding event.
-const EVENT_METRICS: [&str; 5] = ["gateway", "error", "late", "skew", "rpc_request"];
+const EVENT_METRICS: [&str; 5] = ["gateway", "error", "connections_rejected", "skew", "rpc_request"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
