@@ -128,6 +128,8 @@ pub struct ValidatorKey<'a> {
 pub struct RunningNode {
     child: Child,
     log: PathBuf,
+    /// The length of the log before this run, in bytes.
+    log_start: usize,
     /// A client for the node's HTTP endpoint.
     pub rpc: Rpc,
     /// The URL of the node's WebSocket endpoint.
@@ -154,6 +156,7 @@ impl RunningNode {
     pub async fn start_at(options: &NodeOptions, ports: [u16; 2]) -> eyre::Result<Self> {
         let [http, ws] = ports;
         let output = File::options().create(true).append(true).open(&options.log)?;
+        let log_start = usize::try_from(output.metadata()?.len())?;
         let started = Instant::now();
         let host = options.namespace.as_ref().map_or("127.0.0.1", |(_, address)| address);
         let child = options
@@ -172,6 +175,7 @@ impl RunningNode {
         let mut node = Self {
             child,
             log: options.log.clone(),
+            log_start,
             rpc: Rpc::new(format!("http://{host}:{http}")),
             ws_url: format!("ws://{host}:{ws}"),
             ports,
@@ -232,10 +236,18 @@ impl RunningNode {
         }
     }
 
-    /// Returns the port of the metrics endpoint, which is parsed from the node's startup log.
+    /// Returns the port of the metrics endpoint, which is parsed from the node's startup log. Waits for that line,
+    /// because a node responds to requests slightly earlier.
     pub fn metrics_port(&self) -> Option<u16> {
-        let log = self.log();
-        let (_, rest) = log.rsplit_once("metrics")?;
+        let asked = Instant::now();
+        let line = loop {
+            match self.log().get(self.log_start..)?.lines().find(|line| line.contains("node started")) {
+                Some(line) => break line.to_owned(),
+                None if asked.elapsed() > READY_MAX => return None,
+                None => std::thread::sleep(READY_POLL),
+            }
+        };
+        let (_, rest) = line.rsplit_once("metrics")?;
         let (_, port) = rest.split_once("127.0.0.1:")?;
         port.chars().take_while(char::is_ascii_digit).collect::<String>().parse().ok()
     }
