@@ -9,6 +9,8 @@ pub trait ClusterView: Send + Sync {
     fn status(&self) -> ClusterStatus;
     /// Returns the progress of block sync, or `None` if the node is synced.
     fn syncing(&self) -> Option<SyncProgress>;
+    /// Returns whether the node has caught up with the network since its start. Once true, it stays true.
+    fn has_caught_up(&self) -> bool;
     /// Returns the number of connected peers.
     fn peer_count(&self) -> usize;
     /// Broadcasts a transaction that the pool has accepted. It never blocks. If the queue is full, the transaction is

@@ -5,7 +5,7 @@ use super::{
     driver::{Driver, DriverState},
     executor::{Executor, HeadLog, head_of},
     joining::{AccountKey, JoinTask},
-    remote, signing, transactions,
+    remote, signing, startup_sync, transactions,
     view::{LocalView, PEERS_PERIOD},
     work::{JOBS_MAX, JobOutcome},
 };
@@ -89,6 +89,7 @@ impl Cluster {
         let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
         let earliest = earliest_certificate(&storage)?;
         let trusted = peer_ids(&settings.network.trusted_peers);
+        let trusted_peers = trusted.len();
         let identity = pervade_p2p::ChainIdentity::new(&spec);
         let remote_signer = match &settings.signer {
             Some(signer) => Some(remote::connect(signer, &settings.directory, chain, &shutdown).await?),
@@ -131,6 +132,13 @@ impl Cluster {
         }
         tokio::spawn(transactions::broadcast(broadcast_receiver, network.clone(), pool.clone(), shutdown.clone()));
         tokio::spawn(list_peers(network.clone(), view.clone(), shutdown.clone()));
+        tokio::spawn(startup_sync::watch(
+            ledger.clone(),
+            network.clone(),
+            view.clone(),
+            trusted_peers,
+            shutdown.clone(),
+        ));
 
         let account = settings.key.map(AccountKey::Local).or(remote_signer.clone().map(AccountKey::Remote));
         if let Some(key) = account {

@@ -33,6 +33,7 @@ pub struct LocalView {
     highest: AtomicU64,
     starting: AtomicU64,
     behind: AtomicBool,
+    caught_up: AtomicBool,
     earliest: u64,
     broadcast_queue: mpsc::Sender<Bytes>,
     validator: RwLock<Option<Address>>,
@@ -108,6 +109,7 @@ impl LocalView {
             highest: AtomicU64::new(head),
             starting: AtomicU64::new(head),
             behind: AtomicBool::new(false),
+            caught_up: AtomicBool::new(false),
             earliest,
             broadcast_queue,
             validator: RwLock::default(),
@@ -119,12 +121,9 @@ impl LocalView {
         self.behind.load(Ordering::Relaxed)
     }
 
-    /// Returns whether peers are connected and the local head has reached theirs. Unlike [`Self::is_behind`], this is
-    /// also meaningful just after startup.
-    pub fn has_reached_peers(&self) -> bool {
-        let heads: Vec<u64> = self.peers.read().iter().map(|peer| peer.head).collect();
-        let (head, highest) = (self.head.load(Ordering::Relaxed), self.highest.load(Ordering::Relaxed));
-        !heads.is_empty() && head >= highest.max(credible_head(heads))
+    /// Records that the node has caught up for the first time since its start.
+    pub(super) fn set_caught_up(&self) {
+        self.caught_up.store(true, Ordering::Release);
     }
 
     /// Returns the details of the current consensus stall, if there is one.
@@ -201,7 +200,7 @@ impl LocalView {
 }
 
 /// Returns the highest head that more than a third of the peers have reached, so that at least one of them is honest.
-fn credible_head(mut claims: Vec<u64>) -> u64 {
+pub(super) fn credible_head(mut claims: Vec<u64>) -> u64 {
     claims.sort_unstable_by(|a, b| b.cmp(a));
     claims.get(claims.len() / 3).copied().unwrap_or_default()
 }
@@ -236,6 +235,10 @@ impl ClusterView for LocalView {
             current: self.head.load(Ordering::Relaxed),
             highest: self.highest.load(Ordering::Relaxed),
         })
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.caught_up.load(Ordering::Acquire)
     }
 
     fn peer_count(&self) -> usize {

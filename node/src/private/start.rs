@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     NodeError,
-    cluster::{Cluster, LocalView},
+    cluster::{Cluster, HEAD_AGE_SECONDS_MAX, LocalView},
     config::{NodeConfig, PrivateSettings},
     datadir::DataDir,
     dev,
@@ -50,8 +50,6 @@ const REQUEST_SPACING: Duration = Duration::from_millis(25);
 const EVENTS_MAX: usize = 16;
 /// The longest time between two rounds of the agent, which has deadlines even if no block arrives.
 const AGENT_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The age up to which a head counts as the latest. While a deadline runs, an older one means that the chain is halted.
-const HEAD_AGE_SECONDS_MAX: u64 = 15;
 /// The longest time between two steps of the work on statements.
 const STATEMENTS_PAUSE_MAX: Duration = Duration::from_millis(200);
 
@@ -106,11 +104,7 @@ impl PrivateSetup {
             service: Arc::new(PrivateService::new(spec, storage, self.store, identity, self.settings)),
             account: self.account,
             network: cluster.map(|cluster| cluster.network.clone()),
-            sync: SyncState {
-                ledger: ledger.clone(),
-                view: cluster.map(|cluster| cluster.view.clone()),
-                started: (ledger.head().number(), unix_seconds()),
-            },
+            sync: SyncState { ledger: ledger.clone(), view: cluster.map(|cluster| cluster.view.clone()) },
             heads: heads.subscribe(),
         }
     }
@@ -183,8 +177,6 @@ impl RunningPrivate {
 struct SyncState {
     ledger: Ledger,
     view: Option<Arc<LocalView>>,
-    /// The head's number and the time in Unix seconds at startup.
-    started: (u64, u64),
 }
 
 impl SyncState {
@@ -195,13 +187,9 @@ impl SyncState {
         self.view.as_deref().is_some_and(|view| lacks_blocks(view.is_behind(), age) || is_cut_off(view))
     }
 
-    /// Returns whether there is evidence that the node has the blocks that were decided while it was offline.
-    fn has_caught_up(&self) -> bool {
-        let Some(view) = &self.view else { return true };
-        let (head, (first, started)) = (self.ledger.head(), self.started);
-        view.has_reached_peers()
-            || (head.number() > first && head.header().timestamp > started)
-            || self.is_sole_validator(view)
+    /// Returns whether the node has caught up since its start, and has not fallen behind again.
+    fn is_current(&self) -> bool {
+        self.view.as_ref().is_none_or(|view| view.has_caught_up()) && !self.is_behind()
     }
 
     fn is_sole_validator(&self, view: &LocalView) -> bool {
@@ -294,13 +282,11 @@ impl Threads {
 
     fn follow(&self, events: &mpsc::SyncSender<Event>, receiver: mpsc::Receiver<Event>) {
         let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
-        let (mut follower, mut partners, mut has_caught_up) = (Follower::new(self.service.clone()), Vec::new(), false);
+        let (mut follower, mut partners) = (Follower::new(self.service.clone()), Vec::new());
         // The closure owns the receiver, so that no job waits for the queue once the loop has ended.
         thread::scope(move |scope| {
             while !self.shutdown.is_triggered() {
-                let is_behind = self.sync.is_behind();
-                has_caught_up = has_caught_up || (!is_behind && self.sync.has_caught_up());
-                for job in follower.step(has_caught_up && !is_behind, Instant::now()) {
+                for job in follower.step(self.sync.is_current(), Instant::now()) {
                     scope.spawn(move || drop(events.send(Event::Fetched(Box::new(fetcher.run(job, self))))));
                 }
                 if let Some(network) = &self.peers.network {

@@ -12,6 +12,7 @@ use crate::{
     RpcError,
     api::{Api, Json},
     clients::Caller,
+    protocol_status,
 };
 use alloy_primitives::B256;
 use feed::Feed;
@@ -27,13 +28,18 @@ use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     task::JoinSet,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 /// The longest time for which a block that does not concern the gateway is withheld.
 const HEAD_INTERVAL: Duration = Duration::from_secs(20);
 /// The time in which a gateway must answer the challenge.
 const HELLO_TIME_MAX: Duration = Duration::from_secs(20);
+/// The longest time for which the embedded gateway waits for the node to catch up. It is shorter than the gateway's
+/// handshake timeout, so that the gateway reports the real reason.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The time between two checks during that wait.
+const CATCH_UP_POLL: Duration = Duration::from_millis(20);
 /// The maximum number of running calls. Further messages wait.
 const CALLS_MAX: usize = 96;
 /// The most gas of a block, and the most payers, with which the link's own task reads that block.
@@ -58,6 +64,8 @@ enum LinkError {
     NoGateways,
     #[error("upgrade required: the node does not support the chain's protocol version; upgrade it or use another")]
     UpgradeRequired,
+    #[error("the node has not caught up with the chain since its start; wait, check its peers or use another node")]
+    CatchingUp,
     #[error(transparent)]
     Rpc(#[from] RpcError),
 }
@@ -79,6 +87,8 @@ pub(crate) async fn serve(api: Arc<Api>, caller: Option<Caller>, dispatch: Dispa
 async fn run(api: Arc<Api>, caller: Option<Caller>, dispatch: Dispatch, mut end: NodeEnd) -> Result<(), LinkError> {
     let relay = api.context.relay.clone().ok_or(LinkError::NoGateways)?;
     let interests = Arc::new(authenticate(&mut end).await?);
+    // A standalone gateway does not wait, because it may have another node.
+    wait_until_caught_up(&api, if caller.is_none() { CATCH_UP_WAIT_MAX } else { Duration::ZERO }).await?;
     let contact = api.gateways.connect(interests.hello.account);
     let (mut heads, mut relayed) = (api.context.heads.subscribe(), relay.cursor());
     let mut cursor = *relayed.borrow_and_update();
@@ -144,6 +154,21 @@ async fn authenticate(end: &mut NodeEnd) -> Result<Interests, LinkError> {
     };
     let fits = hello.payers.len().max(hello.tenants.as_ref().map_or(0, Vec::len)) <= TENANTS_MAX;
     if fits && hello.answers(challenge) { Ok(Interests::new(hello)) } else { Err(LinkError::Hello) }
+}
+
+/// Waits until the node's state is no longer history, from which a gateway would resume assignments that have ended.
+async fn wait_until_caught_up(api: &Api, wait_max: Duration) -> Result<(), LinkError> {
+    let started = Instant::now();
+    while api.context.cluster.as_ref().is_some_and(|cluster| !cluster.has_caught_up()) {
+        if started.elapsed() >= wait_max {
+            // An outdated node never catches up.
+            let protocol = protocol_status(api.spec(), &api.storage().latest_view());
+            let is_outdated = protocol.is_ok_and(|protocol| protocol.upgrade_required);
+            return Err(if is_outdated { LinkError::UpgradeRequired } else { LinkError::CatchingUp });
+        }
+        sleep(CATCH_UP_POLL).await;
+    }
+    Ok(())
 }
 
 struct Link {

@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
 
 #[derive(Default)]
-struct FixedCluster {
+pub(super) struct FixedCluster {
+    /// The number of further checks that find that the node has not caught up.
+    pub(super) checks_behind: Mutex<u32>,
     progress: Option<SyncProgress>,
     published: Mutex<Vec<Bytes>>,
 }
@@ -31,6 +33,12 @@ impl ClusterView for FixedCluster {
     }
     fn syncing(&self) -> Option<SyncProgress> {
         self.progress
+    }
+    fn has_caught_up(&self) -> bool {
+        let mut checks = self.checks_behind.lock();
+        let has_caught_up = *checks == 0;
+        *checks = checks.saturating_sub(1);
+        has_caught_up
     }
     fn peer_count(&self) -> usize {
         20
@@ -65,7 +73,7 @@ pub(super) fn decide(node: &TestNode, certificate: &'static [u8], next: &[Valida
 }
 
 /// Returns a set of one validator with the given power.
-fn validators(power: u64) -> Vec<ValidatorConfig> {
+pub(super) fn validators(power: u64) -> Vec<ValidatorConfig> {
     let key = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
     vec![ValidatorConfig { account: Address::with_last_byte(0xb1), public_key: Bytes::copy_from_slice(&key), power }]
 }

@@ -13,6 +13,7 @@ mod history;
 mod http2;
 mod ipc;
 mod limits;
+mod link;
 mod observations;
 mod private;
 mod quick;
