@@ -71,6 +71,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
         steps.record("the erased device is in no file", files(&member.store())?.has_none(&erased.markers(|_| true)));
     }
     steps.run("the shipment pays for exactly one warm slot", shipment.settle(1)).await;
+    steps.run("no reading appears twice without a mark", has_no_duplicates(scene, [honest, quiet])).await;
     steps.run("north signs again, and has never signed twice", signs_once(scene, &mut cluster)).await;
     Ok(())
 }
@@ -93,6 +94,23 @@ pub async fn wait_for_all(scene: &Scene, devices: [&Device; 2]) -> eyre::Result<
         for device in devices {
             let export = format!("readings export - --thing {}", device.id);
             member.wait_for_output(&export, |text| device.is_all_in(text)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that every further copy of a reading is marked as a possible duplicate. The lost gateway had acknowledged all
+/// messages that it committed, so the broker has no reason to deliver them again.
+async fn has_no_duplicates(scene: &Scene, devices: [&Device; 2]) -> eyre::Result<()> {
+    for member in [&scene.north, &scene.retailer] {
+        for device in devices {
+            let export = format!("readings export - --format jsonl --thing {}", device.id);
+            let text = member.wait_for_output(&export, |text| device.is_all_in(text)).await?;
+            for value in device.sent().iter().map(|sent| sent.odometer.to_string()) {
+                let copies = text.lines().filter(|line| line.contains(&value));
+                let unmarked: Vec<_> = copies.filter(|line| !line.contains(r#""possibleDuplicate":true"#)).collect();
+                ensure!(unmarked.len() <= 1, "{} has unmarked duplicates:\n{}", member.name, unmarked.join("\n"));
+            }
         }
     }
     Ok(())
