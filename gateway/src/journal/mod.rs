@@ -27,6 +27,7 @@ mod log;
 mod medium;
 mod private;
 mod sealed;
+mod sessions;
 mod spans;
 mod table;
 mod transaction;

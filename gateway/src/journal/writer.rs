@@ -106,6 +106,7 @@ impl Writer {
         let start = |transaction: &mut Transaction<'_>| {
             shared.progress.lock().accounts = adopt(transaction, account)?;
             let clock_ms = resume_clock(transaction, &shared, boot.clone())?;
+            transaction.forget_sessions(clock_ms.saturating_sub(FEED_EXPIRY_MS), account)?;
             transaction.forget_feeds_before(clock_ms.saturating_sub(FEED_EXPIRY_MS))
         };
         // A failure frees the reserve, so a second attempt can succeed on a full disk.

@@ -10,6 +10,8 @@ pub(super) const DELAY_MS_MAX: u64 = 2_000;
 pub(super) const STALL_MS_MAX: u64 = 60_000;
 /// The time that a backlog may take to arrive, as a multiple of the length of its gap.
 const CATCH_UP_FACTOR: u64 = 2;
+/// The time without an interruption after which a source that is never silent counts as drained, in milliseconds.
+const DRAIN_MS_MAX: u64 = 600_000;
 
 /// A gap whose backlog may still be arriving.
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +48,13 @@ impl Gaps {
     pub(super) fn complete_until_ms(&self) -> u64 {
         let live_ms = self.received_ms.max(self.running_ms.saturating_sub(STALL_MS_MAX));
         self.gap.map_or(live_ms.saturating_sub(DELAY_MS_MAX), |gap| gap.start_ms).max(self.session_ms)
+    }
+
+    /// Returns whether the source had delivered its backlog by the last event. Unlike the end of a gap, this does not depend
+    /// on the backlog's age, which can be weeks.
+    pub(super) fn is_drained(&self) -> bool {
+        self.running_ms.saturating_sub(self.received_ms.max(self.interrupted_ms)) > DELAY_MS_MAX
+            || self.running_ms.saturating_sub(self.interrupted_ms) > DRAIN_MS_MAX
     }
 
     /// Records that the gateway cannot take messages at the moment.
@@ -142,6 +151,15 @@ mod tests {
         let mut gaps = live();
         gaps.on_idle(START + 500_000);
         assert_eq!(gaps.on_message(START + 500_001, START + 500_001), START - DELAY_MS_MAX);
+    }
+
+    #[test]
+    fn source_that_is_never_silent_is_drained_after_a_limit() {
+        let (mut gaps, limit) = (Gaps::new(1, START), START + DRAIN_MS_MAX);
+        stream(&mut gaps, START, limit);
+        assert!(!gaps.is_drained());
+        gaps.on_message(limit + 1, limit + 1);
+        assert!(gaps.is_drained());
     }
 
     #[test]

@@ -79,6 +79,8 @@ pub(super) struct Intake {
     latest: LatestValues,
     gaps: Gaps,
     repeats: Repeats,
+    /// Whether the broker may still have messages from a period in which this subscription had ended.
+    has_stale_backlog: bool,
     /// A token of which each message holds a clone until it is durable.
     unsynced: Arc<()>,
 }
@@ -86,8 +88,13 @@ pub(super) struct Intake {
 impl Intake {
     /// Continues after the subscription's last journaled message. Waits while the journal fails.
     pub(super) async fn open(feed: Arc<Feed>, to: Destinations) -> Self {
-        let id = feed.key;
-        let mut state = read(&to.journal, move |transaction| transaction.feed(id)).await.unwrap_or_default();
+        let (id, source) = (feed.key, feed.source);
+        let load = move |transaction: &mut Transaction<'_>| {
+            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?))
+        };
+        let (state, abandoned) = read(&to.journal, load).await;
+        let has_stale_backlog = feed.sessions.iter().any(|session| abandoned.contains(session));
+        let mut state = state.unwrap_or_default();
         state.is_private = feed.private.is_some();
         let latest = LatestValues::new(state.endpoint != 0);
         let gaps = Gaps::new(state.complete_until_ms, to.journal.now_ms());
@@ -99,6 +106,7 @@ impl Intake {
             latest,
             gaps,
             repeats: Repeats::new(),
+            has_stale_backlog,
             unsynced: Arc::default(),
         }
     }
@@ -131,10 +139,20 @@ impl Intake {
     }
 
     /// Records that the subscription is connected and has no message.
-    pub(super) fn on_idle(&mut self) {
+    pub(super) async fn on_idle(&mut self) {
         self.gaps.on_idle(self.to.journal.now_ms());
         if Arc::strong_count(&self.unsynced) == 1 {
             self.feed.complete_until_ms.store(self.gaps.complete_until_ms(), Ordering::Relaxed);
+            self.end_stale_backlog().await;
+        }
+    }
+
+    /// Stops marking messages once the backlog of an abandoned session has arrived.
+    async fn end_stale_backlog(&mut self) {
+        if self.has_stale_backlog && self.gaps.is_drained() {
+            let (source, sessions) = (self.feed.source, self.feed.sessions.clone());
+            let reclaim = move |transaction: &mut Transaction<'_>| transaction.reclaim_sessions(source, &sessions);
+            self.has_stale_backlog = self.to.journal.transact(reclaim).await.is_err();
         }
     }
 
@@ -208,6 +226,13 @@ impl Intake {
         let may_repeat = message.identity.is_redelivered || matches!(message.identity.id, MessageId::Offset(_));
         let is_unproven = verdict == DeliveryStatus::New && may_repeat && self.feed.private.is_some();
         if is_unproven && self.to.journal.is_restored_since(earliest_ms) {
+            verdict = DeliveryStatus::Uncertain;
+        }
+        self.end_stale_backlog().await;
+        // Another subscription or gateway may have published its own copy while this one had ended.
+        let connection = message.identity.connection;
+        let has_copies = !connection.is_exclusive || matches!(message.identity.id, MessageId::Offset(_));
+        if verdict == DeliveryStatus::New && self.has_stale_backlog && connection.is_resumed && has_copies {
             verdict = DeliveryStatus::Uncertain;
         }
         count_messages(

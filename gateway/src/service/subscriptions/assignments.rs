@@ -4,8 +4,11 @@
 //! a cache. The rows of private streams are secrets of the journal, which are destroyed with the assignment.
 use super::{Feed, SubscriptionManager};
 use crate::{
+    Operation, Thing,
+    identity::fingerprint,
     journal::{Journal, JournalError, Row, Table, Transaction},
     limits::ATTEMPT_TIMEOUT,
+    registry::locate,
     service::{
         chain::{Chain, RegisteredThing},
         diagnosis::{compile_definition, fetch_definition},
@@ -39,6 +42,16 @@ struct StoredThing {
 fn mapping_key(feed: &Feed) -> B512 {
     let salted = feed.private.as_ref().map(|private| keccak256([private.salt.0, feed.mapping.0].concat()));
     feed.source.concat_const(salted.unwrap_or(feed.mapping))
+}
+
+/// Returns a hash for the subscription `name`, and one for each of its URLs, because another broker or topic filter has
+/// another session. The name of a private subscription is salted.
+pub(super) fn sessions(name: B256, thing: &Thing, operation: Operation, affordance: &str) -> Vec<u64> {
+    let hash = |url: &str| fingerprint([name.as_slice(), thing.id().as_bytes(), url.as_bytes()]);
+    let variables = thing.variables(operation, affordance, &Default::default());
+    let forms = thing.forms(operation, affordance).unwrap_or_default();
+    let targets = forms.into_iter().filter_map(|mut form| locate(thing, operation, &mut form, &variables).ok());
+    targets.map(|target| hash(&target.to_string())).chain([hash("")]).collect()
 }
 
 /// Reads the mapping of a feed, if it has one, from the journal or else from the node. Returns whether that succeeded.
@@ -154,11 +167,14 @@ impl SubscriptionManager {
     /// Stores the things that have changed. Only those with a subscription are kept, which bounds their number.
     pub(crate) async fn save_assignments(&mut self) -> Result<(), JournalError> {
         let (mut rows, mut mappings) = (Vec::new(), BTreeSet::new());
+        let mut in_use = Vec::<(B256, Vec<u64>)>::new();
         for id in &self.assignments.changed {
             self.assignments.dormant.remove(id);
             let thing = self.things.get(id).filter(|thing| !thing.tasks.is_empty());
             mappings.extend(thing.iter().flat_map(|thing| &thing.tasks).map(|task| mapping_key(&task.feed)));
             if thing.is_some() || self.assignments.stored.contains(id) {
+                let tasks = thing.iter().flat_map(|thing| &thing.tasks);
+                in_use.push((*id, tasks.flat_map(|task| &task.feed.sessions).copied().collect()));
                 rows.push((
                     *id,
                     thing.map(|thing| StoredThing {
@@ -169,7 +185,11 @@ impl SubscriptionManager {
             }
         }
         if !rows.is_empty() {
+            let (own, now_ms) = (self.own, self.destinations.journal.now_ms());
             let work = move |transaction: &mut Transaction<'_>| {
+                for (id, sessions) in &in_use {
+                    transaction.set_sessions(*id, sessions, own, now_ms)?;
+                }
                 for (id, thing) in &rows {
                     let name = id.concat_const(B256::ZERO);
                     let public = transaction.rows(MAPPINGS, id.as_slice(), None, usize::MAX)?;

@@ -41,6 +41,8 @@ use tokio::{
 pub(crate) struct Feed {
     /// The name under which the journal keeps the subscription's state.
     pub(crate) key: FeedId,
+    /// The hashes that stand for its sessions or queues at brokers.
+    pub(crate) sessions: Vec<u64>,
     /// The thing or fleet that the subscription belongs to.
     pub(crate) source: B256,
     /// The URI of the thing, or that of the fleet with its placeholders.
@@ -395,6 +397,7 @@ impl SubscriptionManager {
             let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
             let feed = Arc::new(Feed {
                 key: FeedId(name.first_chunk().copied().unwrap_or_default()),
+                sessions: assignments::sessions(name, &thing, operation, &affordance),
                 source: id,
                 id: subscribed.registered.id.clone(),
                 is_fleet: private.map_or(thing.is_model(), |private| private.is_fleet),

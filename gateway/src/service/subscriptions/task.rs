@@ -117,7 +117,7 @@ impl SubscriptionTask {
                 Ok(Some(next)) => next,
                 Ok(None) => return,
                 Err(_) if messages.is_connected() => {
-                    intake.on_idle();
+                    intake.on_idle().await;
                     continue;
                 }
                 Err(_) => {

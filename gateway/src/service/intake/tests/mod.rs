@@ -1,4 +1,5 @@
 //! Tests of the intake with a real journal, and with Mosquitto.
+mod abandoned;
 mod dead_letters;
 mod model;
 mod private;

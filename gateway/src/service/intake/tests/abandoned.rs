@@ -1,0 +1,74 @@
+//! Tests of subscriptions that end and come back.
+use super::{Destinations, Mosquitto, payloads};
+use crate::{
+    Bindings, GatewayConfig, Journal, SystemResolver, Tenant,
+    service::{
+        chain::{RegisteredThing, TrustLevel},
+        ownership::{OwnedThing, Ownership},
+        status::StatusBoard,
+        subscriptions::SubscriptionManager,
+    },
+};
+use alloy_primitives::{Address, B256};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+const POLL: Duration = Duration::from_millis(10);
+
+/// Waits for the first entry with a payload, and returns whether it is marked.
+async fn is_marked(journal: &Journal, payload: char) -> bool {
+    loop {
+        if let Some((_, rest)) = payloads(journal).await.split_once(payload) {
+            return rest.starts_with('?');
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Returns the marks of a message before, during and after a period in which the thing has another event and topic, or
+/// does not name the gateway.
+async fn marks(interim: Option<(&str, &str)>) -> [bool; 3] {
+    let (broker, journal) = (Mosquitto::start(), Journal::in_memory());
+    let (url, mut config) = (format!("mqtt://127.0.0.1:{}", broker.port), GatewayConfig::default());
+    config.allow_url(&format!("{url}/door"), &[Tenant::Anyone]).unwrap();
+    let bindings = Arc::new(Bindings::new(config, SystemResolver).unwrap());
+    let thing = |title: &str, event: &str, topic: &str| {
+        let description = format!(
+            r#"{{"title": "{title}", "securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "security": "none",
+                "events": {{"{event}": {{"forms": [{{"href": "{url}/{topic}"}}]}}}}}}"#
+        );
+        let (gateways, trust_level) = (vec![Address::ZERO], TrustLevel::Gateway);
+        let registered = RegisteredThing { description, gateways, trust_level, ..Default::default() };
+        OwnedThing { registered, principal: bindings.tenants().principal(Address::ZERO) }
+    };
+    let to = Destinations::new(journal.clone(), StatusBoard::default());
+    let ownership = Ownership::new(bindings.tenants().clone());
+    let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings.clone(), ownership, to);
+    broker.publish("a");
+    manager.set(B256::ZERO, Some(thing("first", "e", "door")));
+    manager.save_assignments().await.unwrap();
+    let before = is_marked(&journal, 'a').await;
+    manager.set(B256::ZERO, interim.map(|(event, topic)| thing("second", event, topic)));
+    manager.save_assignments().await.unwrap();
+    broker.publish("b");
+    let count_abandoned = || journal.transact(|transaction| Ok(transaction.abandoned_sessions(B256::ZERO)?.len()));
+    let returning = count_abandoned().await.unwrap();
+    manager.set(B256::ZERO, Some(thing("third", "e", "door")));
+    manager.save_assignments().await.unwrap();
+    let during = is_marked(&journal, 'b').await;
+    // Only the sessions of the other event stay abandoned.
+    let remaining = if interim.is_some() { returning } else { 0 };
+    while count_abandoned().await.unwrap() > remaining {
+        sleep(POLL).await;
+    }
+    broker.publish("c");
+    [before, during, is_marked(&journal, 'c').await]
+}
+
+#[tokio::test]
+async fn marks_only_what_mosquitto_queued_while_the_subscription_had_ended() {
+    for (interim, has_ended) in [(None, true), (Some(("renamed", "window")), true), (Some(("e", "door")), false)] {
+        let found = timeout(Duration::from_secs(60), Box::pin(marks(interim))).await.unwrap();
+        assert_eq!(found, [false, has_ended, false], "{interim:?}");
+    }
+}
