@@ -154,8 +154,10 @@ async fn slow_network_faults_raise_alerts_and_dashboard_has_data() {
 
     prometheus.until_alert("PervadeNoPeers").await;
     prometheus.until_alert("PervadeBehind").await;
-    for _ in 0..3 {
-        prometheus.until(&format!("pervade_uptime_seconds{{instance=\"127.0.0.1:{isolated_port}\"}} > 3")).await;
+    let uptime = format!("pervade_uptime_seconds{{instance=\"127.0.0.1:{isolated_port}\"}}");
+    for restarts in 0..3 {
+        // Until the next scrape, the uptime is still that of the previous run.
+        prometheus.until(&format!("{uptime} > 3 and resets({uptime}[10m]) == {restarts}")).await;
         isolated_node.kill().unwrap();
         isolated_node = start_isolated_node(&directory.path().join("isolated"), &cluster, isolated_port).await;
     }
