@@ -3,13 +3,8 @@
 //! Until then its state may be history, so it serves neither gateways nor private data. The decision is final, because
 //! the heads of peers are unproven claims, which must not be able to cut a gateway off.
 use super::view::{LocalView, credible_head};
-use crate::{
-    ledger::{Ledger, validators},
-    pacing::unix_seconds,
-    shutdown::Shutdown,
-};
+use crate::{ledger::Ledger, pacing::unix_seconds, shutdown::Shutdown};
 use pervade_p2p::NetworkHandle;
-use pervade_rpc::ClusterView;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -85,12 +80,10 @@ pub(super) async fn watch(
     let mut sync = StartupSync { trusted_peers, ..StartupSync::default() };
     while let Ok(peers) = network.peers().await {
         let head = ledger.head();
-        let next = head.number().saturating_add(1);
         let sample = SyncSample {
             head: head.number(),
             is_head_new: head.number() > first && is_new(head.header().timestamp, started, unix_seconds()),
-            is_sole_validator: view.status().validator.is_some()
-                && validators(ledger.spec(), ledger.storage(), next).is_ok_and(|set| set.len() == 1),
+            is_sole_validator: view.is_sole_validator(&ledger),
             peer_heads: peers.iter().map(|peer| peer.head.number).collect(),
             trusted_heads: peers.iter().filter(|peer| peer.trusted).map(|peer| peer.head.number).collect(),
         };

@@ -1,4 +1,5 @@
 //! The node's view of consensus and of its peers, for JSON-RPC, metrics and health probes.
+use crate::ledger::{Ledger, validators};
 use alloy_primitives::{Address, Bytes};
 use parking_lot::RwLock;
 use pervade_consensus::SigningDisabledReason;
@@ -119,6 +120,13 @@ impl LocalView {
     /// Returns whether the local head is more than [`BEHIND_BLOCKS`] behind the network's.
     pub fn is_behind(&self) -> bool {
         self.behind.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether this node alone decides the next block.
+    pub(crate) fn is_sole_validator(&self, ledger: &Ledger) -> bool {
+        let is_validator = self.validator.read().is_some();
+        let next = ledger.head().number().saturating_add(1);
+        is_validator && validators(ledger.spec(), ledger.storage(), next).is_ok_and(|set| set.len() == 1)
     }
 
     /// Records that the node has caught up for the first time since its start.

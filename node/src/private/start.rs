@@ -15,7 +15,7 @@ use crate::{
     datadir::DataDir,
     dev,
     keys::{read_keystore, read_password},
-    ledger::{Ledger, validators},
+    ledger::Ledger,
     pacing::unix_seconds,
     shutdown::Shutdown,
 };
@@ -183,19 +183,13 @@ impl SyncState {
     /// Returns whether the node lacks blocks, or has no peer that would tell it so.
     fn is_behind(&self) -> bool {
         let age = unix_seconds().saturating_sub(self.ledger.head().header().timestamp);
-        let is_cut_off = |view: &LocalView| view.peer_count() == 0 && !self.is_sole_validator(view);
+        let is_cut_off = |view: &LocalView| view.peer_count() == 0 && !view.is_sole_validator(&self.ledger);
         self.view.as_deref().is_some_and(|view| lacks_blocks(view.is_behind(), age) || is_cut_off(view))
     }
 
     /// Returns whether the node has caught up since its start, and has not fallen behind again.
     fn is_current(&self) -> bool {
         self.view.as_ref().is_none_or(|view| view.has_caught_up()) && !self.is_behind()
-    }
-
-    fn is_sole_validator(&self, view: &LocalView) -> bool {
-        let next = self.ledger.head().number().saturating_add(1);
-        view.status().validator.is_some()
-            && validators(self.ledger.spec(), self.ledger.storage(), next).is_ok_and(|set| set.len() == 1)
     }
 }
 
