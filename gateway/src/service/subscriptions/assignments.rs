@@ -134,7 +134,7 @@ impl SubscriptionManager {
         let mut dormant = std::mem::take(&mut self.assignments.dormant);
         dormant.retain(|id, _| !self.assignments.changed.contains(id));
         if !dormant.is_empty() {
-            tracing::info!(things = dormant.len(), "node is unreachable; collecting from the stored assignments");
+            tracing::info!(things = dormant.len(), "collecting from the stored assignments until a node is ready");
             dormant.into_iter().for_each(|(id, thing)| self.set_stored(id, thing));
             self.status.update(|status| status.subscriptions = self.len());
         }
