@@ -78,7 +78,13 @@ impl JournalFile {
         };
         let mut reader = JournalReader::new(path, file)?;
         reader.read_entries(&mut |_| {})?;
-        reader.torn_bytes().map(drop)
+        // The space for a record is synced before the record is written, so even a torn one fits in the file.
+        if reader.torn_bytes()? > 0
+            && !reader.next_record_fits().map_err(|error| PoolError::journal(path, "read", error))?
+        {
+            return Err(corrupt(path, reader.position, "the file ends inside a record"));
+        }
+        Ok(())
     }
 
     /// Writes a new journal with the `live` transactions, and atomically replaces any existing one.
@@ -300,6 +306,17 @@ impl JournalReader {
             return Err(corrupt(&self.path, self.position, "an invalid record is followed by valid ones"));
         }
         Ok(rest.len())
+    }
+
+    /// Returns whether the file is long enough for the record after the last valid one, as far as its header shows.
+    fn next_record_fits(&mut self) -> io::Result<bool> {
+        let body_start = self.position.saturating_add(RECORD_HEADER_BYTES as u64);
+        // A running node may have extended the file since it was opened.
+        let Some(space) = self.input.seek(SeekFrom::End(0))?.checked_sub(body_start) else { return Ok(false) };
+        let mut head = [0; RECORD_HEADER_BYTES];
+        self.input.seek(SeekFrom::Start(self.position))?;
+        self.input.read_exact(&mut head)?;
+        Ok(RecordHeader::read(&head).is_none_or(|header| u64::from(header.body_bytes) <= space))
     }
 
     fn truncate_tail(mut self) -> Result<JournalFile, PoolError> {

@@ -81,6 +81,24 @@ fn restores_synced_records_after_truncation_at_any_offset() {
 }
 
 #[test]
+fn check_tells_a_truncated_record_from_a_torn_one() {
+    let dir = directory();
+    let path = dir.path().join("j");
+    let ends = write(&path, &records());
+    let whole = fs::read(&path).unwrap();
+    for length in HEADER_BYTES..=ends[4] {
+        let mut bytes = whole[..length].to_vec();
+        fs::write(&path, &bytes).unwrap();
+        // The recovery from a crash also leaves a file that ends after a record.
+        assert_eq!(JournalFile::check(&path).is_ok(), ends.contains(&length), "{length}");
+        bytes.resize(ends[4], 0);
+        fs::write(&path, &bytes).unwrap();
+        assert!(JournalFile::check(&path).is_ok(), "{length}");
+        assert_eq!(fs::read(&path).unwrap(), bytes);
+    }
+}
+
+#[test]
 fn flipped_bit_is_reported_or_drops_the_last_record() {
     let dir = directory();
     let path = dir.path().join("j");
