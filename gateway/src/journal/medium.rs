@@ -3,7 +3,7 @@ use super::{
     JournalError, Transaction,
     checkpoint::Tables,
     keyring::{KEY_BYTES, KeyBytes, Keyring},
-    log::Log,
+    log::{Log, PAGE_BYTES},
     spans::Boot,
 };
 use redb::Database;
@@ -95,7 +95,7 @@ impl Directory {
 
 impl super::Journal {
     /// Verifies the checksums of the database and the log in `directory`, and decrypts the private records. The check
-    /// writes, so it works on a copy in the file `scratch`. Returns a warning if the log is absent.
+    /// writes, so it works on a copy in the file `scratch`. Returns a warning if the log is absent or cut short.
     ///
     /// # Errors
     /// Returns an error if the journal is in use, cannot be read or is corrupt.
@@ -118,12 +118,22 @@ impl super::Journal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             bytes => bytes,
         };
-        Log::default().replay(&read(LOG_FILE)?, salt, |changes| tables.replay_chunk(changes))?;
+        let chunks = read(LOG_FILE)?;
+        Log::default().replay(&chunks, salt, |changes| tables.replay_chunk(changes))?;
         let (mut changes, mut keyring) = (Vec::new(), Keyring::new(&read(KEYS_FILE)?));
         Transaction::new(&mut tables, &mut changes, &mut keyring).check_queues()?;
         let log = directory.join(LOG_FILE);
-        let advice = "that is normal only if this release has never run the gateway";
-        Ok((!log.try_exists()?).then(|| format!("{} is absent; {advice}", log.display())))
+        // The log never shrinks, every start writes to it, and a kill interrupts a write only between pages.
+        let warning = if !log.try_exists()? {
+            "is absent; that is normal only if this release has never run the gateway"
+        } else if chunks.is_empty() {
+            "is empty; that is normal only if the gateway's first start was interrupted"
+        } else if !chunks.len().is_multiple_of(PAGE_BYTES) {
+            "is truncated; that is normal only after a power loss or on a full disk"
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(format!("{} {warning}", log.display())))
     }
 }
 

@@ -104,6 +104,33 @@ async fn check_reads_the_log_of_a_killed_gateway() {
     }
 }
 
+#[tokio::test]
+async fn check_reports_truncated_files_but_not_a_torn_chunk() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let journal = Journal::open(directory, 1, ACCOUNT).unwrap();
+    journal.push(JournaledMessage::default()).await;
+    drop(journal);
+    let check = |name: &str, bytes: &[u8]| {
+        std::fs::write(directory.join(name), bytes).unwrap();
+        let result = Journal::check(directory, &directory.join("scratch"));
+        assert_eq!(std::fs::read(directory.join(name)).unwrap(), bytes);
+        result
+    };
+    let mut log = std::fs::read(directory.join("journal.log")).unwrap();
+    for (length, expected) in [(0, "is empty"), (PAGE_BYTES + 20, "is truncated")] {
+        let warning = check("journal.log", &log[..length]).unwrap().unwrap();
+        assert!(warning.contains(expected), "{warning}");
+    }
+    // A kill can leave the first page of a longer chunk.
+    let end = log.len();
+    log.extend_from_within(..PAGE_BYTES);
+    log[end + 9] = 1;
+    assert_eq!(check("journal.log", &log), Ok(None));
+    let database = std::fs::read(directory.join("journal.redb")).unwrap();
+    assert!(check("journal.redb", &database[..100]).is_err());
+}
+
 #[test]
 fn chunk_matches_golden_bytes() {
     let (mut disk, mut log) = (Disk::new(0), Log { salt: 7, ..Log::default() });
