@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// The maximum number of streams or runs of batches that one warning names.
 const NAMED_MAX: usize = 4;
 
-/// Returns warnings about the streams, definitions and batches that the chain lists and the store lacks.
+/// Returns warnings about the streams, definitions, tombstones and batches that the chain lists and the store lacks.
 pub(crate) fn describe_absences(
     inventory: &Inventory,
     spec: &ChainSpec,
@@ -33,6 +33,13 @@ pub(crate) fn describe_absences(
             if !stream.isRetired {
                 undefined.entry(stream.member).or_default().push(id.to_string());
             }
+        }
+        if let Some(recorded) = inventory.recorded_tombstones(id).filter(|recorded| *recorded < stream.tombstones) {
+            warnings.push(format!(
+                "private stream {id} has {recorded} of its {} tombstones; that is normal only if the node has yet to \
+                 apply the others",
+                stream.tombstones
+            ));
         }
         let mut runs = Vec::new();
         for run in inventory.absent(id, stream.batches) {

@@ -4,6 +4,7 @@ use super::{
     segment::Segment,
     staging,
     stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
+    tombstones::Tombstones,
 };
 use crate::{Error, Header, error::At, ranges::Ranges};
 use alloy_primitives::B256;
@@ -27,12 +28,18 @@ pub struct Inventory {
     batches: BTreeMap<B256, Ranges>,
     /// The names of each stream's staged files.
     staged: BTreeMap<B256, Vec<String>>,
+    tombstones: BTreeMap<B256, u64>,
 }
 
 impl Inventory {
     /// Returns whether the store has a directory for a stream.
     pub fn has_stream(&self, stream: B256) -> bool {
         self.batches.contains_key(&stream)
+    }
+
+    /// Returns the number of a stream's recorded tombstones, unless the stream is absent or their file is corrupt.
+    pub fn recorded_tombstones(&self, stream: B256) -> Option<u64> {
+        self.tombstones.get(&stream).copied()
     }
 
     /// Returns whether a batch is staged.
@@ -81,7 +88,11 @@ impl Inventory {
             self.problems.push(Error::corrupt(&next.path, "the file is missing"));
         }
         self.problems.extend(check_growing_file(&stream.join(DEVICES_FILE), devices_used).err());
-        self.problems.extend(check_growing_file(&stream.join(TOMBSTONES_FILE), 0).err());
+        let path = stream.join(TOMBSTONES_FILE);
+        match check_growing_file(&path, 0).and_then(|()| Tombstones::read(path)) {
+            Ok((tombstones, _)) => _ = self.tombstones.insert(id, tombstones.recorded()),
+            Err(problem) => self.problems.push(problem),
+        }
         self.batches.insert(id, batches);
         Ok(())
     }

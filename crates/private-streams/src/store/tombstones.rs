@@ -15,15 +15,22 @@ pub struct Tombstones {
 }
 
 impl Tombstones {
+    /// Reads the file and removes a torn tail.
     pub fn open(path: PathBuf) -> Result<Self, Error> {
+        let (tombstones, end) = Self::read(path)?;
+        files::truncate(&tombstones.path, end)?;
+        Ok(tombstones)
+    }
+
+    /// Reads the file without changing it, and also returns the offset after its valid frames.
+    pub fn read(path: PathBuf) -> Result<(Self, u64), Error> {
         let mut tombstones = Self { path: path.clone(), bytes: 0, list: Vec::new(), applied: 0 };
         let end = files::scan_frames(&path, |contents| {
             let tombstone = (!contents.is_empty()).then(|| Tombstone::read(&mut Reader(contents)));
             tombstones.register(tombstone.transpose().at(&path)?);
             Ok(())
         })?;
-        files::truncate(&path, end)?;
-        Ok(tombstones)
+        Ok((tombstones, end))
     }
 
     pub fn recorded(&self) -> u64 {

@@ -1,8 +1,16 @@
 //! Tests the comparison of a store's files with the chain.
-use super::network::Network;
+use super::network::{Network, OWNER, START};
 use crate::datadir::DataDir;
+use pervade_contracts::{IPrivateStreams as abi, private::day_of};
 use pervade_private_streams::Store;
 use std::fs;
+
+fn warnings_of(network: &Network, datadir: &DataDir) -> String {
+    let mut findings = datadir.check_files().unwrap();
+    findings.compare_with_chain(network.ledger.spec(), network.ledger.storage());
+    assert!(findings.problems.is_empty(), "{findings:?}");
+    findings.warnings.join("\n")
+}
 
 #[test]
 fn check_warns_of_data_that_only_the_chain_shows_to_be_absent() {
@@ -12,12 +20,7 @@ fn check_warns_of_data_that_only_the_chain_shows_to_be_absent() {
     network.commit(&owner, &[("a", 2)]);
     network.commit_unseen(&owner, &[("a", 3)]);
     Store::backup(&owner.directory, &datadir.private()).unwrap();
-    let warnings = || {
-        let mut findings = datadir.check_files().unwrap();
-        findings.compare_with_chain(network.ledger.spec(), network.ledger.storage());
-        assert!(findings.problems.is_empty(), "{findings:?}");
-        findings.warnings.join("\n")
-    };
+    let warnings = || warnings_of(&network, &datadir);
     assert_eq!(warnings(), "");
 
     let segment = datadir.private().join(format!("streams/{:x}/0000000000.segment", network.stream));
@@ -30,4 +33,29 @@ fn check_warns_of_data_that_only_the_chain_shows_to_be_absent() {
     assert!(warnings().contains("the definitions of"));
     fs::remove_dir_all(datadir.private()).unwrap();
     assert!(warnings().starts_with(&format!("private streams {} are absent", network.stream)));
+}
+
+#[test]
+fn check_warns_of_lost_tombstones_but_not_of_an_interrupted_erasure() {
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
+    let (owner, datadir) = (network.owner(), DataDir::new(directory.path()));
+    network.commit(&owner, &[("a", 1), ("b", 2)]);
+    let (stream, device, day) = (network.stream, network.tag("a"), day_of(START));
+    network.send(OWNER, &abi::eraseCall { stream, device, firstDay: day, lastDay: day });
+    network.sync(&owner, &[]);
+    Store::backup(&owner.directory, &datadir.private()).unwrap();
+    let warnings = || warnings_of(&network, &datadir);
+    assert_eq!(warnings(), "");
+
+    // The last frame only records that the erasure is complete.
+    let file = datadir.private().join(format!("streams/{stream:x}/tombstones"));
+    let mut bytes = fs::read(&file).unwrap();
+    bytes.pop();
+    fs::write(&file, &bytes).unwrap();
+    assert_eq!(warnings(), "");
+    assert_eq!(fs::read(&file).unwrap(), bytes);
+    fs::write(&file, &bytes[..10]).unwrap();
+    assert!(warnings().contains("0 of its 1 tombstones"));
+    fs::remove_file(&file).unwrap();
+    assert!(warnings().contains("0 of its 1 tombstones"));
 }
