@@ -62,7 +62,8 @@ impl Inventory {
     fn add_stream(&mut self, id: B256, stream: &Path) -> Result<(), Error> {
         let _lock = files::lock_directory(stream, File::lock_shared)?;
         self.staged.insert(id, files::list(&stream.join(STAGED_DIRECTORY))?);
-        self.problems.extend(check_complete_files(&stream.join(STAGED_DIRECTORY))?);
+        // A staged file has a frame for its header and one for its batch.
+        self.problems.extend(check_complete_files(&stream.join(STAGED_DIRECTORY), 2)?);
         let numbers: Vec<u32> = files::list(stream)?.iter().filter_map(|name| Segment::parse_name(name)).collect();
         let (mut batches, mut devices_used) = (Ranges::default(), 0);
         for number in &numbers {
@@ -109,7 +110,7 @@ impl Store {
             return Ok(inventory);
         }
         let (definitions, streams) = (directory.join(DEFINITIONS_DIRECTORY), directory.join(STREAMS_DIRECTORY));
-        inventory.problems.extend(check_complete_files(&definitions)?);
+        inventory.problems.extend(check_complete_files(&definitions, 1)?);
         inventory.definitions.extend(files::list(&definitions)?.iter().filter_map(|name| name.parse::<B256>().ok()));
         for name in files::list(&streams)? {
             if let Ok(id) = name.parse::<B256>() {
@@ -135,11 +136,11 @@ fn check_segment(stream: &Path, number: u32) -> Result<Segment, Error> {
     Ok(segment)
 }
 
-/// Checks a directory of files that are written atomically.
-fn check_complete_files(directory: &Path) -> Result<Vec<Error>, Error> {
+/// Checks a directory of files that are written atomically and have at least `frames_min` frames.
+fn check_complete_files(directory: &Path, frames_min: u32) -> Result<Vec<Error>, Error> {
     let check = |path: &Path| match read_frames(path)? {
         // A running node may have removed a staged file since it was listed.
-        (count, rest) if rest.is_empty() && (count > 0 || !path.exists()) => Ok(()),
+        (count, rest) if rest.is_empty() && (count >= frames_min || !path.exists()) => Ok(()),
         (count, _) => Err(invalid_frame(path, count)),
     };
     Ok(files::list(directory)?.iter().filter_map(|name| check(&directory.join(name)).err()).collect())

@@ -302,6 +302,18 @@ fn check_names_any_corrupt_file_and_accepts_a_torn_end() {
 }
 
 #[test]
+fn check_finds_a_staged_batch_that_is_truncated_anywhere() {
+    let (directory, store, stream) = open();
+    store.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap();
+    let path = files_in(&directory.path().join(format!("streams/{stream:x}/staged"))).remove(0);
+    let intact = fs::read(&path).unwrap();
+    for length in 0..=intact.len() {
+        fs::write(&path, &intact[..length]).unwrap();
+        assert_eq!(Store::check(directory.path()).unwrap().problems.is_empty(), length == intact.len(), "{length}");
+    }
+}
+
+#[test]
 fn check_finds_lost_segments_and_empty_definitions() {
     let (directory, stream) = (directory(), fleet().stream());
     let store = Store::open_with(directory.path(), TINY).unwrap();
