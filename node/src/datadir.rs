@@ -44,12 +44,19 @@ pub struct FileFindings {
     /// The data that is absent, either through a loss or for a legitimate reason.
     pub warnings: Vec<String>,
     private: Inventory,
+    /// The height of the last signature, if the write-ahead log has no record of that height or a later one.
+    unlogged_height: Option<u64>,
 }
 
 impl FileFindings {
-    /// Adds warnings about the private data that the chain lists and the store lacks. Open `storage` before reading
-    /// the files, so that a running node's newest batches do not count.
+    /// Adds warnings about the private data and the consensus records that only the chain shows to be absent. Open
+    /// `storage` before reading the files, so that a running node's newest batches do not count.
     pub fn compare_with_chain(&mut self, spec: &ChainSpec, storage: &Storage) {
+        if let Some(height) = self.unlogged_height.filter(|height| *height > storage.head().number()) {
+            self.warnings.push(format!(
+                "consensus/{WAL_FILE} lacks the records of height {height}; the validator may skip that height"
+            ));
+        }
         match describe_absences(&self.private, spec, storage) {
             Ok(warnings) => self.warnings.extend(warnings),
             Err(error) => self.warnings.push(format!("the private store was not compared with the chain: {error}")),
@@ -253,7 +260,6 @@ impl DataDir {
             ));
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
-        problems.extend(self.check_consensus()?);
         if self.sinks().exists() {
             let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
             problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
@@ -270,25 +276,36 @@ impl DataDir {
             let damaged = damaged_dead_letters(&self.gateway()).map_err(NodeError::file("read", self.gateway()))?;
             problems.extend(damaged.iter().map(|file| format!("{} has an unreadable dead letter", file.display())));
         }
-        Ok(FileFindings { problems, warnings, private })
+        let mut findings = FileFindings { problems, warnings, private, unlogged_height: None };
+        self.check_consensus(&mut findings)?;
+        Ok(findings)
     }
 
     /// Reads the sign state, and the records of the write-ahead log on which its last signature depends.
-    fn check_consensus(&self) -> Result<Option<String>, NodeError> {
-        let (directory, file) = (self.consensus(), self.consensus().join(SIGN_STATE_FILE));
+    fn check_consensus(&self, findings: &mut FileFindings) -> Result<(), NodeError> {
+        let directory = self.consensus();
+        let (file, log) = (directory.join(SIGN_STATE_FILE), directory.join(WAL_FILE));
         if !file.exists() {
-            return Ok(None);
+            return Ok(());
         }
-        let Some(state) = fs::read(&file).ok().and_then(|bytes| SignStateFile::newest_state(&bytes)) else {
-            return Ok(Some(format!("{} has no readable copy of the sign state", file.display())));
+        let bytes = fs::read(&file).unwrap_or_default();
+        let Some(state) = SignStateFile::newest_state(&bytes) else {
+            findings.problems.push(format!("{} has no readable copy of the sign state", file.display()));
+            return Ok(());
         };
+        if SignStateFile::is_truncated(&bytes) {
+            findings.problems.push(format!("{} is truncated, and may lack the last signature", file.display()));
+        }
         let mut store = DirectoryStore::open(&directory).map_err(NodeError::file("open", &directory))?;
         let (_, wal) = WalFile::open(&mut store)?;
-        // The log starts again at each height, so it may have later records or none.
-        let is_damaged =
-            wal.torn_bytes > 0 && wal.height <= state.height && wal.records.len() < state.wal_records as usize;
-        Ok(is_damaged
-            .then(|| format!("{} is damaged; the validator may skip one height", directory.join(WAL_FILE).display())))
+        let lacks_header = wal.torn_bytes > 0 && fs::metadata(&log).is_ok_and(|found| found.len() == wal.torn_bytes);
+        if wal.records.len() < state.wal_records as usize && (wal.height == state.height || lacks_header) {
+            findings.problems.push(format!("{} is damaged; the validator may skip one height", log.display()));
+        } else if wal.height < state.height && state.wal_records > 0 {
+            // The log starts again once a height is decided, and a kill can then leave it without a complete record.
+            findings.unlogged_height = Some(state.height);
+        }
+        Ok(())
     }
 
     /// Calls [`Self::read_chain`] and then [`Self::open`].
@@ -312,4 +329,64 @@ impl DataDir {
 /// Writes a file atomically, so that a crash leaves either the complete file or none.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
     pervade_fs::replace(path, bytes).map_err(NodeError::file("write", path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use pervade_consensus::{
+        SignState,
+        signing::{ChainIdentity, PublicKey},
+    };
+
+    /// Writes a log with three records of height 7, and a signature that depends on two of them.
+    fn sign(datadir: &DataDir) {
+        let mut store = DirectoryStore::open(datadir.consensus()).unwrap();
+        let chain = ChainIdentity { chain_id: 1, genesis_hash: B256::ZERO };
+        let state = SignState { height: 7, wal_records: 2, ..SignState::default() };
+        SignStateFile::create(&mut store, &chain, &PublicKey::ZERO, &state).unwrap();
+        let (mut wal, _) = WalFile::open(&mut store).unwrap();
+        wal.append(&mut store, 7, &["record 0", "record 1", "record 2"].map(Bytes::from)).unwrap();
+    }
+
+    /// Runs the check while a file has these contents, which it must not change.
+    fn check_with(datadir: &DataDir, file: &Path, bytes: &[u8]) -> FileFindings {
+        fs::write(file, bytes).unwrap();
+        let findings = datadir.check_files().unwrap();
+        assert_eq!(fs::read(file).unwrap(), bytes);
+        findings
+    }
+
+    #[test]
+    fn truncated_log_fails_the_check_unless_a_kill_explains_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let datadir = DataDir::new(directory.path());
+        sign(&datadir);
+        let file = datadir.consensus().join(WAL_FILE);
+        let intact = fs::read(&file).unwrap();
+        for length in 0..=intact.len() {
+            // The header has 8 bytes, and each record has 40.
+            let expected = match length {
+                0 | 8..48 => (0, Some(7)),
+                1..8 | 48..88 => (1, None),
+                _ => (0, None),
+            };
+            let findings = check_with(&datadir, &file, &intact[..length]);
+            assert_eq!((findings.problems.len(), findings.unlogged_height), expected, "{length}");
+        }
+    }
+
+    #[test]
+    fn truncated_sign_state_fails_the_check_and_a_torn_slot_does_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let datadir = DataDir::new(directory.path());
+        sign(&datadir);
+        let file = datadir.consensus().join(SIGN_STATE_FILE);
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[9] ^= 1;
+        assert!(check_with(&datadir, &file, &bytes).problems.is_empty());
+        bytes.pop();
+        assert!(check_with(&datadir, &file, &bytes).problems.concat().contains("is truncated"));
+    }
 }

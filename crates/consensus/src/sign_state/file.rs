@@ -49,6 +49,7 @@ const MAGIC: &[u8; 8] = b"PVSIGN01";
 const CHECKED_BYTES: usize = SLOT_BYTES - 32;
 const SLOTS_PER_PAIR: u64 = 2;
 const PAIRS: u64 = 2;
+const FILE_BYTES: u64 = (PAIRS * SLOTS_PER_PAIR - 1) * SLOT_SPACING + SLOT_BYTES as u64;
 
 /// An open sign state file.
 #[derive(Debug, Clone)]
@@ -110,6 +111,11 @@ impl SignStateFile {
     pub fn newest_state(bytes: &[u8]) -> Option<SignState> {
         let slots = bytes.chunks(SLOT_SPACING as usize).filter_map(decode_slot);
         slots.max_by_key(|(generation, ..)| *generation).map(|(.., state)| state)
+    }
+
+    /// Returns whether the contents of a file lack a slot. No crash causes that, because it is created with all slots.
+    pub fn is_truncated(bytes: &[u8]) -> bool {
+        (bytes.len() as u64) < FILE_BYTES
     }
 
     /// Opens the file, or creates it if `missing` permits.

@@ -1,6 +1,11 @@
-//! Tests the comparison of a store's files with the chain.
+//! Tests the comparison of a data directory's files with the chain.
 use super::network::{Network, OWNER, START};
 use crate::datadir::DataDir;
+use pervade_consensus::{
+    DirectoryStore, SignState,
+    sign_state::SignStateFile,
+    signing::{ChainIdentity, PublicKey},
+};
 use pervade_contracts::{IPrivateStreams as abi, private::day_of};
 use pervade_private_streams::Store;
 use std::fs;
@@ -58,4 +63,17 @@ fn check_warns_of_lost_tombstones_but_not_of_an_interrupted_erasure() {
     assert!(warnings().contains("0 of its 1 tombstones"));
     fs::remove_file(&file).unwrap();
     assert!(warnings().contains("0 of its 1 tombstones"));
+}
+
+#[test]
+fn check_warns_of_a_lost_consensus_log_only_at_an_undecided_height() {
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
+    let (head, datadir) = (network.ledger.head().number(), DataDir::new(directory.path()));
+    let mut store = DirectoryStore::open(datadir.consensus()).unwrap();
+    let chain = ChainIdentity { chain_id: 1, genesis_hash: network.ledger.spec().genesis_hash() };
+    for height in [head, head + 1] {
+        let state = SignState { height, wal_records: 1, ..SignState::default() };
+        SignStateFile::create(&mut store, &chain, &PublicKey::ZERO, &state).unwrap();
+        assert_eq!(warnings_of(&network, &datadir).contains("lacks the records"), height > head);
+    }
 }
