@@ -13,7 +13,7 @@
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
 //! DIR/peers          the address book of known peers
 //! ```
-use crate::{NodeError, private::describe_absences, recovery, sinks};
+use crate::{NodeError, cluster::restored_head, private::describe_absences, recovery, sinks};
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::{
@@ -22,6 +22,7 @@ use pervade_consensus::{
     wal::{WAL_FILE, WalFile},
 };
 use pervade_gateway::{Journal, JournalError, service::damaged_dead_letters};
+use pervade_p2p::{check_address_book, load_or_create_node_key};
 use pervade_private_streams::{Inventory, Store};
 use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
@@ -124,6 +125,11 @@ impl DataDir {
     /// Returns the directory of the accepted plans of recoveries from a lost quorum.
     pub fn recoveries(&self) -> PathBuf {
         self.root.join("recoveries")
+    }
+
+    /// Returns the default path of the node key.
+    pub fn node_key(&self) -> PathBuf {
+        self.root.join("nodekey")
     }
 
     /// Returns the path of the peer address book.
@@ -260,6 +266,11 @@ impl DataDir {
             ));
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
+        problems.extend(restored_head(&self.consensus()).err().map(|error| error.to_string()));
+        problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
+        if self.node_key().exists() {
+            problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
+        }
         if self.sinks().exists() {
             let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
             problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
@@ -356,6 +367,21 @@ mod tests {
         let findings = datadir.check_files().unwrap();
         assert_eq!(fs::read(file).unwrap(), bytes);
         findings
+    }
+
+    #[test]
+    fn check_reads_the_small_files_and_creates_none() {
+        let directory = tempfile::tempdir().unwrap();
+        let datadir = DataDir::new(directory.path());
+        assert!(datadir.check_files().unwrap().problems.is_empty());
+        assert_eq!(fs::read_dir(datadir.root()).unwrap().count(), 0);
+        fs::create_dir(datadir.consensus()).unwrap();
+        load_or_create_node_key(&datadir.node_key()).unwrap();
+        assert!(datadir.check_files().unwrap().problems.is_empty());
+        for name in ["nodekey", "peers", "consensus/restored"] {
+            let problems = check_with(&datadir, &datadir.root().join(name), b"damaged").problems;
+            assert!(problems.concat().contains(&format!("{name}: ")), "{problems:?}");
+        }
     }
 
     #[test]

@@ -44,13 +44,7 @@ const _: () = assert!(
 /// Returns [`NetworkError::File`] if the file exists but cannot be read or renamed.
 pub(crate) fn load(file: &Path, now: Instant) -> Result<AddressBook, NetworkError> {
     let error = |error| NetworkError::File { file: file.to_owned(), error };
-    let read = match fs::metadata(file) {
-        Ok(metadata) if metadata.len() > FILE_BYTES_MAX => Err("file is too large"),
-        Ok(_) => decode(&fs::read(file).map_err(error)?, now),
-        Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(AddressBook::default()),
-        Err(other) => return Err(error(other)),
-    };
-    match read {
+    match read_book(file, now).map_err(error)? {
         Ok(book) => Ok(book),
         Err(problem) => {
             let backup = file.with_extension("corrupt");
@@ -59,6 +53,27 @@ pub(crate) fn load(file: &Path, now: Instant) -> Result<AddressBook, NetworkErro
             fs::rename(file, backup).map_err(error)?;
             Ok(AddressBook::default())
         }
+    }
+}
+
+/// Reads the address book, if there is one, without changing it.
+///
+/// # Errors
+/// Returns [`NetworkError::File`] if the file cannot be read or is corrupt.
+pub fn check_address_book(file: &Path) -> Result<(), NetworkError> {
+    let corrupt = |problem: &str| io::Error::other(format!("{problem}; remove the file, which is only a cache"));
+    read_book(file, Instant::now())
+        .and_then(|book| book.map(drop).map_err(corrupt))
+        .map_err(|error| NetworkError::File { file: file.to_owned(), error })
+}
+
+/// Returns the address book or the reason why it is corrupt. A missing one is empty.
+fn read_book(file: &Path, now: Instant) -> io::Result<Result<AddressBook, &'static str>> {
+    match fs::metadata(file) {
+        Ok(metadata) if metadata.len() > FILE_BYTES_MAX => Ok(Err("file is too large")),
+        Ok(_) => Ok(decode(&fs::read(file)?, now)),
+        Err(missing) if missing.kind() == io::ErrorKind::NotFound => Ok(Ok(AddressBook::default())),
+        Err(other) => Err(other),
     }
 }
 
@@ -173,6 +188,7 @@ mod tests {
         let file = directory.path().join("network/peers");
         assert_eq!(load(&file, Instant::now()).unwrap().len(), 0);
         save(&file, &encode(&book())).unwrap();
+        check_address_book(&file).unwrap();
         let read = load(&file, Instant::now()).unwrap();
         let addresses = |book: &AddressBook| {
             book.iter().map(|(peer, known)| (*peer, known.addresses.clone(), known.last_seen)).collect::<Vec<_>>()

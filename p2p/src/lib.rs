@@ -82,7 +82,7 @@ mod throttle;
 mod topic;
 mod transport;
 
-pub use address_file::ADDRESS_BOOK_VERSION;
+pub use address_file::{ADDRESS_BOOK_VERSION, check_address_book};
 pub use admission::{Admission, MemberPeers};
 pub use alloy_eips::eip2124::{ForkFilterKey, ForkHash, ForkId};
 pub use chain::ChainIdentity;

@@ -38,6 +38,7 @@ mod work;
 pub(crate) use executor::head_of;
 pub(crate) use members::member_peers;
 pub use signing::RESTORED_FILE;
+pub(crate) use signing::restored_head;
 pub use start::{Cluster, ClusterSettings};
 pub(crate) use startup_sync::HEAD_AGE_SECONDS_MAX;
 pub use view::{BEHIND_BLOCKS, LocalView};

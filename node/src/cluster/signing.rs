@@ -37,7 +37,7 @@ pub(super) fn is_missing(directory: &Path) -> bool {
 pub const RESTORED_FILE: &str = "restored";
 
 /// Returns the block number that a restore has recorded in `directory`, or 0.
-pub(super) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
+pub(crate) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
     let path = directory.join(RESTORED_FILE);
     let number = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),

@@ -314,7 +314,7 @@ impl NodeConfig {
     /// Returns an error if a peer address is invalid.
     pub fn network_config(&self, datadir: &Path) -> Result<NetworkConfig, NodeError> {
         let settings = &self.network;
-        let nodekey = settings.nodekey.clone().unwrap_or_else(|| datadir.join("nodekey"));
+        let nodekey = settings.nodekey.clone().unwrap_or_else(|| DataDir::new(datadir).node_key());
         Ok(NetworkConfig {
             addr: settings.addr,
             port: settings.port,
