@@ -90,8 +90,11 @@ pub enum ConsensusError {
         /// The file name.
         file: &'static str,
     },
-    /// The sign state file has no intact slot.
-    #[error("{file}: every slot of the sign state file is corrupt; restore this key's file or run without the key")]
+    /// The sign state file is truncated or has no intact slot.
+    #[error(
+        "{file}: the sign state file is truncated or corrupt; move it away and start again. Do not use an older copy, \
+         with which this validator could double sign"
+    )]
     SignStateCorrupt {
         /// The file name.
         file: &'static str,

@@ -80,8 +80,9 @@ impl SignStateFile {
     /// Reads the newest intact slot. Returns `None` if the file does not exist.
     ///
     /// # Errors
-    /// Returns [`ConsensusError::SignStateCorrupt`] if no slot is intact, [`ConsensusError::SignStateMismatch`] if the
-    /// file belongs to another key or chain, and [`ConsensusError::File`] if I/O fails.
+    /// Returns [`ConsensusError::SignStateCorrupt`] if the file is truncated or no slot is intact,
+    /// [`ConsensusError::SignStateMismatch`] if it belongs to another key or chain, and [`ConsensusError::File`] if I/O
+    /// fails.
     pub fn open(
         store: &mut dyn FileStore,
         chain: &ChainIdentity,
@@ -98,7 +99,8 @@ impl SignStateFile {
                 newest = Some(found);
             }
         }
-        let Some((generation, found, state)) = newest else {
+        // A truncated file may have lost the newer pair.
+        let Some((generation, found, state)) = newest.filter(|_| !Self::is_truncated(&bytes)) else {
             return Err(ConsensusError::SignStateCorrupt { file: SIGN_STATE_FILE });
         };
         if found != expected {

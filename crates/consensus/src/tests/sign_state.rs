@@ -267,3 +267,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn truncated_file_does_not_yield_the_older_generation() {
+    let mut store = MemoryStore::new();
+    let mut file = SignStateFile::create(&mut store, &CHAIN, &signer(1).public_key(), &state(100)).unwrap();
+    file.write(&mut store, &state(101)).unwrap();
+    store.truncate(SIGN_STATE_FILE, 2 * SLOT_SPACING).unwrap();
+    assert!(matches!(open(&mut store), Err(ConsensusError::SignStateCorrupt { .. })));
+}
