@@ -74,6 +74,7 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     fail(dir, "restore backup --dir new", "--yes");
     assert!(!dir.join("new").exists());
     succeed(dir, "restore backup --dir new --yes");
+    assert!(dir.join("new/data/consensus/restoring").exists());
     for name in ["validator.json", "nodekey", "gateway.toml", "client.env", "data/private/FORMAT"] {
         assert_eq!(fs::read(dir.join("new").join(name)).unwrap(), fs::read(dir.join("a").join(name)).unwrap());
     }

@@ -41,4 +41,5 @@ pub use signing::RESTORED_FILE;
 pub(crate) use signing::restored_head;
 pub use start::{Cluster, ClusterSettings};
 pub(crate) use startup_sync::HEAD_AGE_SECONDS_MAX;
+pub use startup_sync::RESTORING_FILE;
 pub use view::{BEHIND_BLOCKS, LocalView};

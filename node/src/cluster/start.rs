@@ -137,6 +137,7 @@ impl Cluster {
             network.clone(),
             view.clone(),
             trusted_peers,
+            settings.directory.join(startup_sync::RESTORING_FILE),
             shutdown.clone(),
         ));
 

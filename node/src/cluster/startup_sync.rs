@@ -6,10 +6,16 @@ use super::view::{LocalView, credible_head};
 use crate::{ledger::Ledger, pacing::unix_seconds, shutdown::Shutdown};
 use pervade_p2p::NetworkHandle;
 use std::{
+    fs,
+    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
 
+/// The file next to the sign state that exists from a restore until the node has executed a new block.
+pub const RESTORING_FILE: &str = "restoring";
+const RESTORING_ADVICE: &str = "on a chain without empty blocks, send any transaction. If the chain is halted, check \
+                                that this node has its last block, and delete the file";
 /// The age up to which a head counts as the latest. While a deadline runs, an older one means that the chain is halted.
 pub(crate) const HEAD_AGE_SECONDS_MAX: u64 = 15;
 /// The time between two checks.
@@ -22,6 +28,8 @@ const DOUBT_WAIT: Duration = Duration::from_secs(30);
 /// The node's knowledge of the chain at one moment.
 #[derive(Default)]
 struct SyncSample {
+    /// Whether [`RESTORING_FILE`] exists. Peers that are behind would hide the erasures and assignments since the backup.
+    is_restoring: bool,
     /// The number of the latest executed and stored block.
     head: u64,
     /// Whether that block has just been decided.
@@ -45,6 +53,9 @@ struct StartupSync {
 impl StartupSync {
     /// Records a sample, and returns whether the node has caught up.
     fn check(&mut self, sample: &SyncSample, now: Instant) -> bool {
+        if sample.is_restoring {
+            return sample.is_head_new;
+        }
         let claims = if sample.trusted_heads.is_empty() { &sample.peer_heads } else { &sample.trusted_heads };
         let has_reached = sample.head >= credible_head(claims.clone());
         if sample.is_head_new || (has_reached && sample.trusted_heads.len() > self.trusted_peers / 2) {
@@ -68,19 +79,26 @@ const fn is_new(timestamp: u64, started: u64, now: u64) -> bool {
     timestamp > started && timestamp.abs_diff(now) <= HEAD_AGE_SECONDS_MAX
 }
 
-/// Waits until the node has caught up, and records that in `view`. `trusted_peers` is the configured number.
+/// Waits until the node has caught up, and records that in `view`. `trusted_peers` is the configured number, and
+/// `marker` is the path of [`RESTORING_FILE`].
 pub(super) async fn watch(
     ledger: Ledger,
     network: NetworkHandle,
     view: Arc<LocalView>,
     trusted_peers: usize,
+    marker: PathBuf,
     shutdown: Shutdown,
 ) {
+    if marker.exists() {
+        let (file, next) = (marker.display(), RESTORING_ADVICE);
+        tracing::warn!(%file, next, "node was restored; gateways and private data wait for a new block");
+    }
     let (first, started) = (ledger.head().number(), unix_seconds());
     let mut sync = StartupSync { trusted_peers, ..StartupSync::default() };
     while let Ok(peers) = network.peers().await {
         let head = ledger.head();
         let sample = SyncSample {
+            is_restoring: marker.exists(),
             head: head.number(),
             is_head_new: head.number() > first && is_new(head.header().timestamp, started, unix_seconds()),
             is_sole_validator: view.is_sole_validator(&ledger),
@@ -88,6 +106,8 @@ pub(super) async fn watch(
             trusted_heads: peers.iter().filter(|peer| peer.trusted).map(|peer| peer.head.number).collect(),
         };
         if sync.check(&sample, Instant::now()) {
+            // If the file stays, the next start only waits for a new block again.
+            let _ = fs::remove_file(&marker);
             view.set_caught_up();
             return;
         }
@@ -129,6 +149,17 @@ mod tests {
             assert_eq!(wait(3, &sample(head, &[head], &[])), Some(30));
             assert_eq!(wait(0, &sample(head, &[], &[head])), Some(1));
             assert_eq!(wait(0, &SyncSample { is_sole_validator: true, ..sample(head, &[], &[]) }), Some(1));
+        }
+    }
+
+    #[test]
+    fn restored_node_needs_a_new_block_whatever_its_peers_claim() {
+        for (trusted_peers, stale) in
+            [(3, sample(9, &[9, 9], &[])), (3, sample(9, &[9], &[])), (0, sample(9, &[], &[9]))]
+        {
+            let restored = SyncSample { is_restoring: true, ..stale };
+            assert_eq!(wait(trusted_peers, &restored), None);
+            assert_eq!(wait(trusted_peers, &SyncSample { is_head_new: true, ..restored }), Some(0));
         }
     }
 

@@ -8,7 +8,11 @@ use crate::{
     testnet::CONFIG_FILE,
 };
 use clap::Args;
-use pervade_node::{NodeError, cluster::RESTORED_FILE, datadir::DataDir};
+use pervade_node::{
+    NodeError,
+    cluster::{RESTORED_FILE, RESTORING_FILE},
+    datadir::DataDir,
+};
 use std::{fs, path::Path};
 
 /// Arguments of `pervade restore`.
@@ -49,12 +53,15 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     print_field("warning", "if another machine runs this node as well, its validator can sign twice");
     confirm("Is the node stopped, and will no other machine run it again?", args.yes)?;
 
-    // The marker precedes the keys. Even a backup of an empty chain does not show that the key has not signed since.
+    // The markers precede the keys. Even a backup of an empty chain does not show that the key has not signed since.
     node.create_dir(&node.dir)?;
     node.create_dir(&datadir.consensus())?;
-    let (marker, head) = (datadir.consensus().join(RESTORED_FILE), format!("{}\n", manifest.head.max(1)));
-    pervade_fs::replace(&marker, head.as_bytes()).map_err(NodeError::file("write", &marker))?;
-    node.hand_over(&marker)?;
+    let head = format!("{}\n", manifest.head.max(1));
+    for (name, text) in [(RESTORED_FILE, head.as_str()), (RESTORING_FILE, "")] {
+        let marker = datadir.consensus().join(name);
+        pervade_fs::replace(&marker, text.as_bytes()).map_err(NodeError::file("write", &marker))?;
+        node.hand_over(&marker)?;
+    }
 
     // The node must never open a part of the private store.
     let (store, unfinished) = (DataDir::new(DATA_PART).private(), datadir.private().with_extension("part"));
