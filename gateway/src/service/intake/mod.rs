@@ -93,7 +93,7 @@ impl Intake {
             Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?))
         };
         let (state, abandoned) = read(&to.journal, load).await;
-        let has_stale_backlog = feed.sessions.iter().any(|session| abandoned.contains(session));
+        let has_stale_backlog = feed.has_unsaved_end || feed.sessions.iter().any(|session| abandoned.contains(session));
         let mut state = state.unwrap_or_default();
         state.is_private = feed.private.is_some();
         let latest = LatestValues::new(state.endpoint != 0);

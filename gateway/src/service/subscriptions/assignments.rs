@@ -90,9 +90,25 @@ pub(super) struct Assignments {
     dormant: BTreeMap<B256, StoredThing>,
     /// The things that were looked up since the last save.
     pub(super) changed: BTreeSet<B256>,
+    /// The sessions that have ended since the last save. They may be in use again.
+    pub(super) ended: BTreeSet<u64>,
 }
 
 impl SubscriptionManager {
+    /// Applies a thing's registration, and notes the changes for the next save.
+    pub(super) fn update(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
+        let before = self.sessions_in_use(id);
+        self.apply(id, thing, private);
+        let after = self.sessions_in_use(id);
+        self.assignments.ended.extend(before.into_iter().filter(|session| !after.contains(session)));
+        self.assignments.changed.insert(id);
+    }
+
+    fn sessions_in_use(&self, id: B256) -> Vec<u64> {
+        let tasks = self.things.get(&id).into_iter().flat_map(|thing| &thing.tasks);
+        tasks.flat_map(|task| &task.feed.sessions).copied().collect()
+    }
+
     /// Returns the other accounts that this gateway has had, oldest first.
     pub(super) fn former_accounts(&self) -> Vec<Address> {
         let mut accounts = self.destinations.journal.accounts();
@@ -173,8 +189,11 @@ impl SubscriptionManager {
             let thing = self.things.get(id).filter(|thing| !thing.tasks.is_empty());
             mappings.extend(thing.iter().flat_map(|thing| &thing.tasks).map(|task| mapping_key(&task.feed)));
             if thing.is_some() || self.assignments.stored.contains(id) {
-                let tasks = thing.iter().flat_map(|thing| &thing.tasks);
-                in_use.push((*id, tasks.flat_map(|task| &task.feed.sessions).copied().collect()));
+                let mut current = self.sessions_in_use(*id);
+                in_use.push((*id, current.clone()));
+                // A second list without the sessions that have ended and come back records those as abandoned.
+                current.retain(|session| !self.assignments.ended.contains(session));
+                in_use.push((*id, current));
                 rows.push((
                     *id,
                     thing.map(|thing| StoredThing {
@@ -219,6 +238,7 @@ impl SubscriptionManager {
             }
         }
         self.assignments.changed.clear();
+        self.assignments.ended.clear();
         Ok(())
     }
 }

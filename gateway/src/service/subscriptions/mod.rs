@@ -43,6 +43,8 @@ pub(crate) struct Feed {
     pub(crate) key: FeedId,
     /// The hashes that stand for its sessions or queues at brokers.
     pub(crate) sessions: Vec<u64>,
+    /// Whether one of them had ended without the journal having a record of it yet.
+    pub(crate) has_unsaved_end: bool,
     /// The thing or fleet that the subscription belongs to.
     pub(crate) source: B256,
     /// The URI of the thing, or that of the fleet with its placeholders.
@@ -202,11 +204,6 @@ impl SubscriptionManager {
         self.things.iter().filter(|(_, subscribed)| subscribed.registered.urgent).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the number of active subscriptions.
-    pub(crate) fn len(&self) -> usize {
-        self.things.values().flat_map(|subscribed| &subscribed.tasks).filter(|task| !task.is_finished()).count()
-    }
-
     /// Returns whether the description version from [`Feed::cache_version`] is still subscribed to.
     pub(crate) fn is_current_version(&self, version: u64) -> bool {
         self.things.values().any(|subscribed| subscribed.version == version)
@@ -290,8 +287,7 @@ impl SubscriptionManager {
         self.update(id, Some(thing), Some(private));
     }
 
-    fn update(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
-        self.assignments.changed.insert(id);
+    fn apply(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
         let is_subscribed = |thing: &RegisteredThing| {
             let has_subscriptions =
                 || Thing::parse(thing.description.as_bytes()).is_ok_and(|thing| !thing.subscribable().is_empty());
@@ -395,9 +391,11 @@ impl SubscriptionManager {
             let gateway = format!("{} {id} {tenant}{salt}", self.session_account());
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
             let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
+            let sessions = assignments::sessions(name, &thing, operation, &affordance);
             let feed = Arc::new(Feed {
                 key: FeedId(name.first_chunk().copied().unwrap_or_default()),
-                sessions: assignments::sessions(name, &thing, operation, &affordance),
+                has_unsaved_end: sessions.iter().any(|session| self.assignments.ended.contains(session)),
+                sessions,
                 source: id,
                 id: subscribed.registered.id.clone(),
                 is_fleet: private.map_or(thing.is_model(), |private| private.is_fleet),

@@ -10,6 +10,11 @@ impl SubscriptionManager {
         self.things.get(&thing).map(|subscribed| subscribed.principal.tenant)
     }
 
+    /// Returns the number of active subscriptions.
+    pub(crate) fn len(&self) -> usize {
+        self.things.values().flat_map(|subscribed| &subscribed.tasks).filter(|task| !task.is_finished()).count()
+    }
+
     /// Returns the number of active subscriptions of each tenant.
     pub(crate) fn counts(&self) -> BTreeMap<Tenant, usize> {
         let mut counts = BTreeMap::<Tenant, usize>::new();

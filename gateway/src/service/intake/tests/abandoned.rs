@@ -26,8 +26,8 @@ async fn is_marked(journal: &Journal, payload: char) -> bool {
 }
 
 /// Returns the marks of a message before, during and after a period in which the thing has another event and topic, or
-/// does not name the gateway.
-async fn marks(interim: Option<(&str, &str)>) -> [bool; 3] {
+/// does not name the gateway. `is_saved` is whether the journal learns of that period before it ends.
+async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
     let (broker, journal) = (Mosquitto::start(), Journal::in_memory());
     let (url, mut config) = (format!("mqtt://127.0.0.1:{}", broker.port), GatewayConfig::default());
     config.allow_url(&format!("{url}/door"), &[Tenant::Anyone]).unwrap();
@@ -49,10 +49,12 @@ async fn marks(interim: Option<(&str, &str)>) -> [bool; 3] {
     manager.save_assignments().await.unwrap();
     let before = is_marked(&journal, 'a').await;
     manager.set(B256::ZERO, interim.map(|(event, topic)| thing("second", event, topic)));
-    manager.save_assignments().await.unwrap();
-    broker.publish("b");
+    if is_saved {
+        manager.save_assignments().await.unwrap();
+    }
     let count_abandoned = || journal.transact(|transaction| Ok(transaction.abandoned_sessions(B256::ZERO)?.len()));
     let returning = count_abandoned().await.unwrap();
+    broker.publish("b");
     manager.set(B256::ZERO, Some(thing("third", "e", "door")));
     manager.save_assignments().await.unwrap();
     let during = is_marked(&journal, 'b').await;
@@ -68,7 +70,13 @@ async fn marks(interim: Option<(&str, &str)>) -> [bool; 3] {
 #[tokio::test]
 async fn marks_only_what_mosquitto_queued_while_the_subscription_had_ended() {
     for (interim, has_ended) in [(None, true), (Some(("renamed", "window")), true), (Some(("e", "door")), false)] {
-        let found = timeout(Duration::from_secs(60), Box::pin(marks(interim))).await.unwrap();
+        let found = timeout(Duration::from_secs(60), Box::pin(marks(interim, true))).await.unwrap();
         assert_eq!(found, [false, has_ended, false], "{interim:?}");
     }
+}
+
+#[tokio::test]
+async fn marks_the_backlog_of_a_subscription_that_returns_before_its_end_is_saved() {
+    let found = timeout(Duration::from_secs(60), Box::pin(marks(None, false))).await.unwrap();
+    assert_eq!(found, [false, true, false]);
 }
