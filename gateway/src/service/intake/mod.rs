@@ -52,6 +52,13 @@ const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; c
 /// The rejection reason for a message of a private fleet whose device is unknown.
 const NO_DEVICE: &str = "the topic does not identify a device of the fleet";
 
+/// The warnings about a backlog that another subscription or gateway may have published.
+const RETURNED: &str = "a subscription that had ended has resumed its backlog at the broker, which is published and \
+                        marked; if readings were erased in the meantime, erase them again";
+const UNRECORDED: &str = "the broker has resumed a session that the journal does not know, and its backlog is \
+                          published; if another subscription or gateway has served the thing in the meantime, check \
+                          for unmarked duplicates and repeat any erasures";
+
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
 pub(crate) struct Destinations {
@@ -81,6 +88,8 @@ pub(super) struct Intake {
     repeats: Repeats,
     /// Whether the broker may still have messages from a period in which this subscription had ended.
     has_stale_backlog: bool,
+    /// The warning that is due if the broker turns out to have a backlog.
+    backlog_warning: Option<&'static str>,
     /// A token of which each message holds a clone until it is durable.
     unsynced: Arc<()>,
 }
@@ -94,6 +103,7 @@ impl Intake {
         };
         let (state, abandoned) = read(&to.journal, load).await;
         let has_stale_backlog = feed.has_unsaved_end || feed.sessions.iter().any(|session| abandoned.contains(session));
+        let backlog_warning = if has_stale_backlog { Some(RETURNED) } else { state.is_none().then_some(UNRECORDED) };
         let mut state = state.unwrap_or_default();
         state.is_private = feed.private.is_some();
         let latest = LatestValues::new(state.endpoint != 0);
@@ -107,6 +117,7 @@ impl Intake {
             gaps,
             repeats: Repeats::new(),
             has_stale_backlog,
+            backlog_warning,
             unsynced: Arc::default(),
         }
     }
@@ -149,6 +160,7 @@ impl Intake {
 
     /// Stops marking messages once the backlog of an abandoned session has arrived.
     async fn end_stale_backlog(&mut self) {
+        self.backlog_warning = self.backlog_warning.filter(|_| !self.gaps.is_drained());
         if self.has_stale_backlog && self.gaps.is_drained() {
             let (source, sessions) = (self.feed.source, self.feed.sessions.clone());
             let reclaim = move |transaction: &mut Transaction<'_>| transaction.reclaim_sessions(source, &sessions);
@@ -234,6 +246,12 @@ impl Intake {
         let has_copies = !connection.is_exclusive || matches!(message.identity.id, MessageId::Offset(_));
         if verdict == DeliveryStatus::New && self.has_stale_backlog && connection.is_resumed && has_copies {
             verdict = DeliveryStatus::Uncertain;
+        }
+        // A queue or stream that the form names exists before its first subscription.
+        let is_own = !connection.is_exclusive && !self.feed.sessions.is_empty();
+        let is_suspect = connection.is_resumed && if self.has_stale_backlog { has_copies } else { is_own };
+        if let Some(warning) = self.backlog_warning.take().filter(|_| is_suspect) {
+            self.to.status.reject(self.feed.source, warning);
         }
         count_messages(
             match verdict {

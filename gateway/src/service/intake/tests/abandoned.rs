@@ -1,13 +1,15 @@
 //! Tests of subscriptions that end and come back.
 use super::{Destinations, Mosquitto, payloads};
 use crate::{
-    Bindings, GatewayConfig, Journal, SystemResolver, Tenant,
+    Bindings, ConnectionId, GatewayConfig, Identity, InboundMessage, Journal, SystemResolver, Tenant,
     service::{
         chain::{RegisteredThing, TrustLevel},
+        intake::{Intake, RETURNED, UNRECORDED},
         ownership::{OwnedThing, Ownership},
         status::StatusBoard,
-        subscriptions::SubscriptionManager,
+        subscriptions::{Feed, SubscriptionManager},
     },
+    subscription::AckWindow,
 };
 use alloy_primitives::{Address, B256};
 use std::{sync::Arc, time::Duration};
@@ -79,4 +81,25 @@ async fn marks_only_what_mosquitto_queued_while_the_subscription_had_ended() {
 async fn marks_the_backlog_of_a_subscription_that_returns_before_its_end_is_saved() {
     let found = timeout(Duration::from_secs(60), Box::pin(marks(None, false))).await.unwrap();
     assert_eq!(found, [false, true, false]);
+}
+
+#[tokio::test]
+async fn warns_once_of_a_resumed_session_that_had_ended_or_is_unknown() {
+    let (known, mut window) = (Journal::in_memory(), AckWindow::new());
+    for (journal, has_unsaved_end, is_resumed, expected) in [
+        (known.clone(), false, false, None),
+        (known.clone(), false, true, None),
+        (known, true, true, Some((RETURNED, 1))),
+        (Journal::in_memory(), false, true, Some((UNRECORDED, 1))),
+    ] {
+        let feed = Feed { sessions: vec![1], has_unsaved_end, accepts_unsigned: true.into(), ..Feed::default() };
+        let mut intake = Intake::open(Arc::new(feed), Destinations::new(journal, StatusBoard::default())).await;
+        let connection = ConnectionId { is_resumed, ..ConnectionId::default() };
+        let identity = Identity { connection, ..Identity::default() };
+        for body in ["a", "b"] {
+            intake.receive(InboundMessage { identity, ..window.put(body.into(), None) }).await;
+        }
+        let warnings = intake.to.status.get().rejections;
+        assert_eq!(warnings.first().map(|warning| (warning.reason.as_str(), warning.messages)), expected);
+    }
 }
