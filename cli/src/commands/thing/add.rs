@@ -255,6 +255,17 @@ async fn with_earlier(
             print_field(label, &(names.join(", ") + advice));
         }
     }
+    let sources = merge::broker_sources(&earlier);
+    let mut is_abandoned = !sources.is_subset(&merge::broker_sources(&result));
+    if !sources.is_empty() && !args.gateways.is_empty() {
+        let current = find(account, &args.id).await?.map(|known| known.gateways).unwrap_or_default();
+        is_abandoned |= current.iter().any(|gateway| !args.gateways.contains(gateway));
+    }
+    if is_abandoned {
+        let warning = "the broker may keep queuing for the old topic or gateway. Delete that session or queue before \
+                       you undo this change, or its messages are published again, even erased ones";
+        print_field("warning", warning);
+    }
     Ok(result.to_string())
 }
 

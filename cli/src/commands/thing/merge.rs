@@ -97,6 +97,22 @@ fn adopt(form: &mut Value, earlier: &Value, result: &mut Value) {
     }
 }
 
+/// Returns the name, URL and topic terms of each form of a property or event that has a session or queue at a broker.
+pub(super) fn broker_sources(description: &Value) -> BTreeSet<String> {
+    let mut sources = BTreeSet::new();
+    for (name, affordance) in entries(&description["properties"]).chain(entries(&description["events"])) {
+        for form in affordance["forms"].as_array().into_iter().flatten() {
+            let href = form["href"].as_str().unwrap_or_default();
+            let base = description["base"].as_str().filter(|_| !href.contains("://")).unwrap_or_default();
+            let url = format!("{base}{href}");
+            if url.starts_with("mqtt") || url.starts_with("amqp") {
+                sources.insert(format!("{name} {url} {} {}", form["mqv:topic"], form["mqv:filter"]));
+            }
+        }
+    }
+    sources
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -120,6 +136,15 @@ mod tests {
         assert_eq!(both["properties"], json!({"a": kept, "b": at("0")}));
         assert_eq!(both["securityDefinitions"]["s_"]["scheme"], "basic");
         assert_eq!(merged(&new, &both), both);
+    }
+
+    #[test]
+    fn a_source_at_a_broker_changes_with_its_name_or_topic() {
+        let sources = |properties: Value| broker_sources(&description(1, "nosec", &properties));
+        let earlier = sources(json!({"a": at("mqtt://b/t"), "polled": at("0")}));
+        assert_eq!(earlier, sources(json!({"a": at("mqtt://b/t")})));
+        assert_ne!(earlier, sources(json!({"a": at("mqtt://b/u")})));
+        assert_ne!(earlier, sources(json!({"b": at("mqtt://b/t")})));
     }
 
     #[test]

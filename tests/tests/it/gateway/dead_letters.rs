@@ -95,7 +95,7 @@ async fn private_letters_stay_private_and_are_erased_with_their_device() -> eyre
     assert!(!visible.contains("marked") && !visible.contains(&alloy_primitives::hex::encode("marked")));
 
     let received_ms = now_ms();
-    testbed.run("private erase urn:x:{{N}} --device urn:x:marked-b --yes")?;
+    assert!(testbed.run("private erase urn:x:{{N}} --device urn:x:marked-b --yes")?.contains("may hold copies"));
     explained(&testbed, "urn:x:{{N}}", |output| output.contains("2 kept")).await?;
     testbed.restart().await?;
     wait_until("the node", async || {

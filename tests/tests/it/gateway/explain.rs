@@ -62,7 +62,7 @@ async fn names_each_mistake_between_a_device_and_the_chain() -> eyre::Result<()>
     let expect = async |stage: &str, cause: &str| fails(testbed, "urn:x:a", stage, cause).await;
     add("mqtt://127.0.0.1:2/a --no-check")?;
     expect("connected", "allow").await?;
-    add("mqtt://127.0.0.1:1/a --no-check")?;
+    assert!(add("mqtt://127.0.0.1:1/a --no-check")?.contains("may keep queuing"));
     expect("connected", "Connection refused").await?;
     add("BROKER/a --login --no-check")?;
     expect("connected", "credential").await?;

@@ -202,7 +202,7 @@ async fn remove_private_gateway(testbed: &CliTestbed, model: &str, remaining: &G
     for command in [&remove, &add, &format!("gateway replace {other} {one}")] {
         assert!(testbed.run(command).unwrap_err().to_string().contains("in transit"), "{command}");
     }
-    testbed.run(&format!("{remove} --devices-paused"))?;
+    assert!(testbed.run(&format!("{remove} --devices-paused"))?.contains("may keep queuing"));
     let url = format!("http://127.0.0.1:{}/metrics", remaining.metrics_port());
     let is_reported = async || Ok(reqwest::get(&url).await?.text().await?.contains(r#"outcome="loss-warning"} 1"#));
     wait_until("the gateway's report of the change", is_reported).await
