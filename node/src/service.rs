@@ -56,6 +56,8 @@ const HEADS_CAPACITY: usize = 64;
 const OBSERVED_CAPACITY: usize = 64;
 /// The maximum time to wait for in-flight requests on shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
+/// The further time for which a shutdown waits until nothing uses the database.
+const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The role of a node on its chain.
 #[derive(Debug, Clone)]
@@ -352,13 +354,19 @@ impl Node {
         if tokio::time::timeout(STOP_TIME_MAX, servers).await.is_err() {
             tracing::warn!("timed out waiting for in-flight requests; aborting them");
         }
-        drop(self.pool);
+        drop((self.pool, self.reloader, self.health));
         let (ledger, observer) = (self.ledger, self.observer);
         let finish = move || {
             if let Some(observer) = observer {
                 observer.join();
             }
-            ledger.sync()
+            let (synced, storage) = (ledger.sync(), ledger.storage().clone());
+            drop(ledger);
+            // The executor and other background work end on their own, and keep the data directory locked until then.
+            if !storage.close(CLOSE_TIME_MAX) {
+                tracing::warn!("timed out waiting for background work to release the database");
+            }
+            synced
         };
         let synced = tokio::task::spawn_blocking(finish).await;
         // Remove the temporary directory only after the database is closed.

@@ -10,6 +10,8 @@ use std::{
     fmt,
     path::Path,
     sync::{Arc, atomic::Ordering},
+    thread,
+    time::{Duration, Instant},
 };
 
 /// The maximum number of blocks by which a subscriber may lag before its channel is closed.
@@ -192,6 +194,22 @@ impl Storage {
     #[doc(hidden)]
     pub fn pause_background_writer(&self, paused: bool) {
         self.store().queue.pause(paused);
+    }
+
+    /// Waits until all other clones and views have been dropped, and closes the database.
+    ///
+    /// Returns `false` if one still exists after `timeout`. The database then closes when the last one is dropped.
+    pub fn close(self, timeout: Duration) -> bool {
+        let (mut store, started) = (self.handle.store.clone(), Instant::now());
+        drop(self);
+        while let Err(shared) = Arc::try_unwrap(store) {
+            if started.elapsed() >= timeout {
+                return false;
+            }
+            store = shared;
+            thread::sleep(Duration::from_millis(1));
+        }
+        true
     }
 }
 

@@ -243,3 +243,20 @@ async fn follower_serves_chain_without_validator_key() {
     assert_eq!(node.call("eth_chainId", json!([])).await, "0x4d");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stop_waits_until_background_work_releases_the_data_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = validator_network(dir.path()).resolve(None).unwrap();
+    let shutdown = Shutdown::default();
+    let (chain, role, _) = open(&config).unwrap();
+    let node = Node::start(&config, chain, role, None, shutdown.clone()).await.unwrap();
+    let ledger = node.ledger().clone();
+    shutdown.trigger();
+    tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        drop(ledger);
+    });
+    node.run().await.unwrap();
+    open(&config).unwrap();
+}
