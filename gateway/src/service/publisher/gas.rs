@@ -94,6 +94,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_expensive_estimate_raises_the_prediction_until_a_cheap_one() {
+        let mut gas = GasModel::for_signed();
+        gas.on_estimate(2, BATCH_GAS + 800_000);
+        assert_eq!(gas.message_gas(0), 500_000);
+        gas.on_estimate(2, BATCH_GAS + 1_000);
+        assert_eq!(gas.message_gas(0), ENTRY_GAS);
+    }
+
+    #[test]
     fn estimates_a_high_cost_again_periodically_and_for_much_larger_batches() {
         let mut gas = GasModel::for_signed();
         gas.on_estimate(1, 500_000);
