@@ -168,7 +168,7 @@ async fn a_sole_member_gets_two_blocks_per_period_without_waiting() {
 }
 
 #[test]
-fn slow_clock_waits_at_most_one_period() {
+fn lagging_clock_waits_at_most_one_period() {
     let period = Duration::from_millis(500);
     assert_eq!(remaining(1_000, 1_200, period).as_millis(), 300);
     assert_eq!(remaining(1_000, 9_000, period).as_millis(), 0);

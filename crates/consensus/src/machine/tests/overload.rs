@@ -17,7 +17,7 @@ fn proposer_that_seems_offline_builds_one_short_block() {
 }
 
 #[test]
-fn slow_block_lengthens_the_first_round_of_the_next_heights_within_a_limit() {
+fn late_block_lengthens_the_first_round_of_the_next_heights_within_a_limit() {
     for (execution_ms, expected) in [
         (333, [1_000; 3]),
         (600, [1_800, 1_350, 1_012]),
