@@ -92,8 +92,9 @@ pub enum ConsensusError {
     },
     /// The sign state file is truncated or has no intact slot.
     #[error(
-        "{file}: the sign state file is truncated or corrupt; move it away and start again. Do not use an older copy, \
-         with which this validator could double sign"
+        "{file}: the sign state file is truncated or corrupt; move it away and start again without \
+         --validator.unsigned or an old --silent-through. With these, or with an older copy of the file, this \
+         validator could double sign"
     )]
     SignStateCorrupt {
         /// The file name.

@@ -75,7 +75,8 @@ impl SignerService {
             Err(ConsensusError::SignStateMissing { file }) => {
                 let reason = format!(
                     "sign state file `{file}` not found; move it here from data/consensus of the validator's node. If the key \
-                     has never signed, pass --silent-through 0"
+                     has never signed, pass --silent-through 0. If the file is lost, pass a height two above the other \
+                     validators' head instead"
                 );
                 Err(NodeError::Setting { setting: "record", reason })
             }
