@@ -5,7 +5,10 @@ use crate::{
     journal::{EntryKind, JournaledMessage},
     service::{
         limits::{UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
-        publisher::{Input, Publisher, Refusal, Screening, SignedMember, SignedOutcome, Start, Submission, limits::*},
+        publisher::{
+            Input, Publisher, Refusal, Screening, SignedMember, SignedOutcome, Start, Submission, gas::BATCH_GAS,
+            limits::*,
+        },
     },
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
@@ -157,6 +160,19 @@ fn batch_is_cut_at_its_limits_or_after_the_delay_and_sources_take_turns() {
     site.put(1, 7, 0);
     let batch = site.send_after(0);
     assert_eq!((batch.len(), batch.last()), (FULL, Some(&7)));
+}
+
+#[test]
+fn batches_shrink_to_the_gas_limit_after_an_estimate() {
+    let mut site = Site::with(1..=6);
+    site.input.capacity.gas_max = BATCH_GAS + 3 * 500_000;
+    assert_eq!(site.send_after(0), [1, 2, 3, 4, 5, 6]);
+    // The prediction adds a quarter, so exactly three empty messages fit.
+    site.publisher.on_estimate(&site.pool[0], BATCH_GAS + 6 * 400_000);
+    (7..=12).for_each(|sequence| site.put(0, sequence, 0));
+    assert_eq!(site.send_after(0), [7, 8, 9]);
+    site.input.capacity.gas_max -= 1;
+    assert_eq!([site.send_after(0), site.send_after(0)], [vec![10, 11], vec![12]]);
 }
 
 #[test]
