@@ -4,7 +4,7 @@
 //! Mosquitto ──► gateway ──► validator 0, the owner's ──► validator 1, a reader      validators 2 and 3 are measured
 //! ```
 use super::{
-    cost::{Counters, Interval, Load},
+    cost::{Cost, Counters, Interval, Load},
     datadir::DataDirectory,
     network::{Clock, Network, READER, Release, quantity},
     readings::{Readings, publish},
@@ -108,14 +108,19 @@ pub(super) async fn measure(release: &Release, load: Load) -> eyre::Result<Vec<F
     let (end, after) = (Counters::read(&network).await?, DataDirectory::of_stopped(&mut network).await?);
     let idle =
         Interval { counters: [start, end], directories: [before, after] }.cost(&network, load.messages()).await?;
-    Ok(vec![
+    Ok(figures(&loaded, &idle, reader_bytes))
+}
+
+/// Returns the figures for the costs of a network with the load and one without it.
+fn figures(loaded: &Cost, idle: &Cost, reader_bytes: f64) -> Vec<Figure> {
+    vec![
         Figure::new("gas", loaded.gas - idle.gas, Target::None),
         Figure::new("CPU of a non-reader, µs", loaded.cpu_us - idle.cpu_us, Target::None),
         Figure::new("the same with the blocks, µs", loaded.cpu_us, Target::NoHigher),
         Figure::new("disk of a non-reader, B", loaded.disk_bytes - idle.disk_bytes, Target::None),
         Figure::new("disk of a reader, B", reader_bytes, Target::Below(READER_BYTES_MAX)),
         Figure::new("CPU of the gateway, µs", loaded.gateway_cpu_us - idle.gateway_cpu_us, Target::NoHigher),
-    ])
+    ]
 }
 
 /// Returns the total length of the files below a directory, in bytes.
@@ -125,4 +130,35 @@ pub(super) fn size_of_files(directory: &Path) -> io::Result<f64> {
         if metadata.is_dir() { size_of_files(&path) } else { Ok(metadata.len() as f64) }
     };
     fs::read_dir(directory)?.map(size).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subtracts_the_cost_of_empty_blocks() {
+        let idle = Cost {
+            cpu_us: 2.0,
+            first_cpu_us: 0.0,
+            gateway_cpu_us: 4.0,
+            gas: 1.0,
+            disk_bytes: 3.0,
+            history_bytes: 0.0,
+            written_bytes: 0.0,
+            peer_bytes: 0.0,
+            slots: 0.0,
+        };
+        let loaded = Cost { cpu_us: 20.0, gateway_cpu_us: 40.0, gas: 10.0, disk_bytes: 30.0, ..idle };
+        let found = figures(&loaded, &idle, 50.0);
+        let expected = [
+            ("gas", 9.0),
+            ("CPU of a non-reader, µs", 18.0),
+            ("the same with the blocks, µs", 20.0),
+            ("disk of a non-reader, B", 27.0),
+            ("disk of a reader, B", 50.0),
+            ("CPU of the gateway, µs", 36.0),
+        ];
+        assert_eq!(Vec::from_iter(found.iter().map(|figure| (figure.name.as_str(), figure.value))), expected);
+    }
 }
