@@ -90,6 +90,9 @@ fn open(network: &Network, kind: TriggerKind, does_owner_endorse: bool) -> (U256
     };
     let trigger = match kind {
         TriggerKind::Silence => Trigger { duration: 500, ..base },
+        TriggerKind::Exposure => {
+            Trigger { startTime: START, endTime: START + 600, interval: 60, duration: 120, ..on_temperature }
+        }
         _ => on_temperature,
     };
     network.grant(READER, Some("a"), 0, u64::MAX);
@@ -128,6 +131,35 @@ fn both_parties_endorse_a_breach_once_and_others_do_not() {
         assert_eq!(party.act(&network, &[&owner.node]), NOTHING);
     }
     assert_eq!(owner.act(&network, &[]), NOTHING);
+}
+
+#[test]
+fn both_parties_endorse_each_covered_or_exposed_slot_once() {
+    let network = Network::new();
+    let (_, mut owner, mut reader) = open(&network, TriggerKind::Exposure, true);
+    // Returns the marks that a party endorses, with their times in seconds since the start.
+    let endorse = |party: &mut Party| {
+        let (actions, problem) = party.agent.decide(network.time.get(), network.instant());
+        assert!(problem.is_none(), "{problem:?}");
+        let mut marks = Vec::new();
+        for action in actions {
+            let call = abi::endorseCall::abi_decode(&action.input).unwrap();
+            network.send(party.node.member, &call);
+            marks.extend(call.marks.iter().map(|mark| (mark.timeMs / 1_000 - START, mark.beyond)));
+        }
+        marks
+    };
+    // The first slot has two readings, and the third has none.
+    for (second, value, marks) in
+        [(10, 1, vec![(0, false)]), (59, 2, vec![]), (60, 1, vec![(60, false)]), (190, 9, vec![(180, true)])]
+    {
+        network.wait(START + second - network.time.get());
+        network.commit(&owner.node, &[("a", value)]);
+        assert_eq!(endorse(&mut owner), marks, "second {second}");
+        network.sync(&reader.node, &[&owner.node]);
+        assert_eq!(endorse(&mut reader), marks, "second {second}");
+        assert_eq!([owner.act(&network, &[]), reader.act(&network, &[])], [NOTHING; 2]);
+    }
 }
 
 #[test]
