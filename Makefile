@@ -39,14 +39,14 @@ ifeq ($(NEXTEST),yes)
 	$(TEST_CARGO) nextest run $(TEST_FLAGS) $(ONLY)
 	$(TEST_CARGO) test $(TEST_FLAGS) --doc $(ONLY)
 else
-	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- --skip slow_ $(ONLY)
+	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- --skip ::slow_ $(ONLY)
 endif
 
 test-slow: test-deps build ## Run the slow tests: crashes, power losses and large states
 ifeq ($(NEXTEST),yes)
 	$(TEST_CARGO) nextest run $(TEST_FLAGS) --profile slow --no-capture
 else
-	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- slow_ --nocapture --test-threads 1
+	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- ::slow_ --nocapture --test-threads 1
 endif
 
 # The size of the delivery test, and a comma-separated list of its scenarios. The default is all of them.
@@ -58,7 +58,7 @@ test-delivery: test-deps ## Check that messages reach the chain once and in orde
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
 
 test-agreements: deps ## Play random games against each party of an agreement: GAMES=100000 SEED=N
-	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements:: --skip slow_ --show-output
+	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements:: --skip ::slow_ --show-output
 
 COMMANDS ?= 100000
 COMMAND_CHECK = ulimit -n $$(ulimit -Hn) && $(TARGET_DIR)/release/gateway commands $(if $(SEED),--seed $(SEED))
