@@ -157,8 +157,11 @@ impl Remote {
     }
 }
 
-/// Formats a client error, and adds a hint if it is a known precompile error.
+/// Formats a client error, and adds a hint if its cause is known.
 pub(crate) fn describe_error(error: &ClientError, is_of_things: bool) -> String {
+    if matches!(error, ClientError::Transport { reason, .. } if reason.starts_with("Connection refused")) {
+        return format!("{error}. Hint: start the node, or correct its URL");
+    }
     let ClientError::Rpc { method, code, message, data } = error else { return error.to_string() };
     if *code == MISSING_ROLE {
         return format!(
@@ -181,6 +184,7 @@ mod tests {
         // Nothing listens on port 1.
         for (url, reason) in [
             ("http://127.0.0.1:1", "Connection refused"),
+            ("http://127.0.0.1:1", "start the node"),
             ("127.0.0.1:8545", "http://127.0.0.1:8545"),
             ("localhost:8545", "http://127.0.0.1:8545"),
         ] {
