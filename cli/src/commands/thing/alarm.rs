@@ -27,7 +27,7 @@ pub struct AlarmArgs {
     #[arg(value_name = "PROPERTY")]
     pub property: String,
     /// Limit, as a whole number in the property's unit. The alarm resets one unit below it
-    #[arg(long, value_name = "LIMIT", allow_negative_numbers = true, value_parser = I256::from_dec_str)]
+    #[arg(long, value_name = "LIMIT", allow_negative_numbers = true, value_parser = limit)]
     pub above: I256,
     /// Amount that pays for the trigger. The contract's disarm() refunds what is left
     #[arg(long, value_name = "AMOUNT", default_value = "0.1ether", value_parser = amount)]
@@ -35,6 +35,10 @@ pub struct AlarmArgs {
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
+}
+
+fn limit(text: &str) -> Result<I256, &'static str> {
+    I256::from_dec_str(text).map_err(|_| "use a whole number without a unit, such as 30 or -18")
 }
 
 /// The compiled contract, which `make contracts` generates.
@@ -129,6 +133,12 @@ fn select<'a>(properties: &'a BTreeSet<NumericProperty>, name: &str) -> Result<&
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn limit_must_be_a_whole_number() {
+        assert_eq!(limit("-1"), Ok(I256::MINUS_ONE));
+        assert!(limit("7.5").unwrap_err().contains("whole number"));
+    }
 
     #[test]
     fn finds_single_and_listed_mappings() {
