@@ -165,7 +165,7 @@ fn rejects_second_devnet_in_same_directory() {
     let stderr = text(&second.stderr);
     assert!(stderr.contains("another `pervade devnet` is running in network"), "{stderr}");
     signal(&first, "TERM");
-    assert!(lines.any(|line| line.starts_with("stopped")));
+    assert!(lines.any(|line| line.starts_with("stopped; run the same command again")));
     assert!(first.wait().unwrap().success());
 }
 

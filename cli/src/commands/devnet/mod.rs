@@ -79,7 +79,7 @@ async fn serve(args: &DevnetArgs) -> Result<(), NodeError> {
     for validator in &mut validators {
         validator.wait_for_stop().await;
     }
-    println!("stopped; run `pervade devnet --dir {}` to resume the same chain", args.dir.display());
+    println!("stopped; run the same command again to resume the chain in {}", args.dir.display());
     result
 }
 
