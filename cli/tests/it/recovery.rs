@@ -4,7 +4,7 @@ use crate::{
     founding::fail,
 };
 use serde_json::json;
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 const START: &str = "--config node.toml --metrics 127.0.0.1:0 --rpc.auth=false";
 
@@ -82,6 +82,42 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
         let node = start(dir, "new", flags);
         node.wait_until("it stops", || node.log().contains("would sign those heights again"));
     }
+}
+
+#[test]
+fn validator_that_is_restored_over_an_older_disk_image_does_not_sign() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, data) = (dir.path(), dir.path().join("a/data"));
+    found(dir, ["a"]);
+    wait_for_blocks(&start(dir, "a", "--port 0"));
+    assert!(Command::new("cp").arg("-a").arg(&data).arg(dir.join("image")).status().unwrap().success());
+    let advance = || {
+        let [port] = free_ports();
+        let node = RunningNode::start(&dir.join("a"), port, &format!("{START} --port 0"));
+        wait_for_blocks(&node);
+        let head = || {
+            let response = http(port, "POST /", r#"{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}"#);
+            u64::from_str_radix(response.split_once("\"0x")?.1.split_once('"')?.0, 16).ok()
+        };
+        let first = head().unwrap();
+        node.wait_until("it has new blocks", || head() > Some(first + 3));
+    };
+    let restore = || {
+        fs::remove_dir_all(data.join("private")).unwrap();
+        assert!(succeed(dir, "restore backup --dir a --yes").contains("disk image"));
+    };
+    advance();
+    succeed(dir, "backup backup --dir a");
+    restore();
+    advance();
+
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(dir.join("image"), &data).unwrap();
+    restore();
+    let signed = fs::read(data.join("consensus/signed")).unwrap();
+    let node = start(dir, "a", "--port 0");
+    node.wait_until("it stops", || node.log().contains("no newer sign state"));
+    assert_eq!(fs::read(data.join("consensus/signed")).unwrap(), signed);
 }
 
 #[test]

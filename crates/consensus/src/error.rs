@@ -83,8 +83,9 @@ pub enum ConsensusError {
     WriteFailed,
     /// The sign state file is required but does not exist.
     #[error(
-        "{file}: sign state file is missing, so this validator could double sign; restore this key's file or \
-         run without the key. If the key has never signed on this chain, confirm that explicitly"
+        "{file}: sign state file is missing, so this validator could double sign; move this key's latest file here, \
+         never an older copy, or run without the key. If the key has not signed at the current height, start once with \
+         --validator.unsigned"
     )]
     SignStateMissing {
         /// The file name.

@@ -133,15 +133,29 @@ fn low_watermark(heads: &BTreeMap<PeerId, u64>, trusted: usize, own: u64) -> Opt
     Some(if best == 0 { 0 } else { best.saturating_add(UNDECIDED_HEIGHTS) })
 }
 
-/// Opens the WAL and the sign state.
+/// Opens the WAL and the sign state of a node at block `head`. It rejects a sign state that a restored backup shows to
+/// be out of date, such as that of an older disk image.
 pub(super) fn open(
     directory: &Path,
+    head: u64,
     chain: &pervade_consensus::ChainIdentity,
     key: Option<&PublicKey>,
     missing: MissingSignState,
 ) -> Result<(ConsensusFiles, RecoveredState), NodeError> {
     let store = DirectoryStore::open(directory).map_err(NodeError::file("open", directory))?;
-    Ok(ConsensusFiles::open(Box::new(store), chain, key, missing)?)
+    let (files, recovered) = ConsensusFiles::open(Box::new(store), chain, key, missing)?;
+    if let Some(state) = &recovered.signing {
+        let restored_head = restored_head(directory)?;
+        if head < restored_head && state.height.max(state.low_watermark) <= restored_head {
+            let reason = format!(
+                "this validator was restored from a backup at block {restored_head}, but has only block {head} and no \
+                 newer sign state, so it could double sign. Delete {}, and start again",
+                directory.join(SIGN_STATE_FILE).display()
+            );
+            return Err(NodeError::Chain { reason });
+        }
+    }
+    Ok((files, recovered))
 }
 
 #[cfg(test)]

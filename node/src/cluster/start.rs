@@ -115,7 +115,8 @@ impl Cluster {
             }
             _ => (MissingSignState::Fail, Vec::new()),
         };
-        let (files, recovered) = signing::open(&settings.directory, &chain, public_key.as_ref(), missing)?;
+        let (files, recovered) =
+            signing::open(&settings.directory, head.number(), &chain, public_key.as_ref(), missing)?;
         let files = Arc::new(Mutex::new(files));
 
         let (broadcast_sender, broadcast_receiver) = mpsc::channel(transactions::BROADCAST_QUEUE_MAX);

@@ -8,6 +8,7 @@ use crate::{
     testnet::CONFIG_FILE,
 };
 use clap::Args;
+use pervade_consensus::sign_state::SIGN_STATE_FILE;
 use pervade_node::{
     NodeError,
     cluster::{RESTORED_FILE, RESTORING_FILE},
@@ -51,6 +52,13 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     let _lock = datadir.lock()?;
     print_field("backup", &manifest.describe());
     print_field("warning", "if another machine runs this node as well, its validator can sign twice");
+    let signed = datadir.consensus().join(SIGN_STATE_FILE);
+    if signed.exists() {
+        print_field(
+            "warning",
+            &format!("if {} is from a disk image, delete it before the node starts", signed.display()),
+        );
+    }
     confirm("Is the node stopped, and will no other machine run it again?", args.yes)?;
 
     // The markers precede the keys. Even a backup of an empty chain does not show that the key has not signed since.
