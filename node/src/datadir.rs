@@ -107,6 +107,22 @@ impl DataDir {
         self.root.join("private")
     }
 
+    /// Returns the directory in which a restore assembles the private store.
+    pub fn unfinished_private(&self) -> PathBuf {
+        self.private().with_extension("part")
+    }
+
+    /// Fails if a restore was interrupted, because no erasure would reach the readings that it has copied.
+    pub(crate) fn check_restore_finished(&self) -> Result<(), NodeError> {
+        let path = self.unfinished_private();
+        if path.exists() {
+            let reason =
+                format!("a restore was interrupted; run `pervade restore` again, or delete {}", path.display());
+            return Err(NodeError::Setting { setting: "datadir", reason });
+        }
+        Ok(())
+    }
+
     /// Returns the path of the transaction pool's journal.
     pub fn txpool(&self) -> PathBuf {
         self.root.join("txpool")
@@ -266,6 +282,7 @@ impl DataDir {
             ));
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
+        problems.extend(self.check_restore_finished().err().map(|error| error.to_string()));
         problems.extend(restored_head(&self.consensus()).err().map(|error| error.to_string()));
         problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
         if self.node_key().exists() {

@@ -148,6 +148,7 @@ impl Node {
             metrics::install();
         }
         let OpenedChain { spec, storage, datadir, temporary } = chain;
+        datadir.check_restore_finished()?;
         let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;

@@ -121,6 +121,22 @@ fn validator_that_is_restored_over_an_older_disk_image_does_not_sign() {
 }
 
 #[test]
+fn node_does_not_start_until_an_interrupted_restore_is_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a"]);
+    wait_for_blocks(&start(dir, "a", "--port 0"));
+    succeed(dir, "backup backup --dir a");
+    fs::rename(dir.join("a/data/private"), dir.join("a/data/private.part")).unwrap();
+    let node = start(dir, "a", "--port 0");
+    node.wait_until("it stops", || node.log().contains("restore was interrupted"));
+    drop(node);
+    fail(dir, "datadir check --datadir a/data", "restore was interrupted");
+    succeed(dir, "restore backup --dir a --yes");
+    wait_for_blocks(&start(dir, "a", "--port 0"));
+}
+
+#[test]
 fn directory_of_the_settings_is_not_taken_for_a_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

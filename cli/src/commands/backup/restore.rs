@@ -72,7 +72,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     }
 
     // The node must never open a part of the private store.
-    let (store, unfinished) = (DataDir::new(DATA_PART).private(), datadir.private().with_extension("part"));
+    let (store, unfinished) = (DataDir::new(DATA_PART).private(), datadir.unfinished_private());
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).map_err(NodeError::file("remove", &unfinished))?;
     }
