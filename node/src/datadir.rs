@@ -123,6 +123,20 @@ impl DataDir {
         Ok(())
     }
 
+    /// Fails if `head` is below the block of a restored backup. A node without peers would then build another chain,
+    /// which lacks the erasures and does not match the private store.
+    pub(crate) fn check_restored_head(&self, head: u64) -> Result<(), NodeError> {
+        let restored = restored_head(&self.consensus())?;
+        if head < restored {
+            let reason = format!(
+                "this node was restored from a backup at block {restored}, but has only block {head} and no peers to \
+                 sync from. Run `pervade import` with all of its blocks, or use an empty data directory"
+            );
+            return Err(NodeError::Chain { reason });
+        }
+        Ok(())
+    }
+
     /// Returns the path of the transaction pool's journal.
     pub fn txpool(&self) -> PathBuf {
         self.root.join("txpool")

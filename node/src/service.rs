@@ -160,6 +160,9 @@ impl Node {
         blobs::ensure(&spec, &storage, is_networked.then(network).transpose()?, &shutdown).await?;
         let mut ledger = open_ledger(spec.clone(), storage.clone()).await?;
         ledger.follow_recovery()?;
+        if matches!(role, Role::Producer { .. }) {
+            datadir.check_restored_head(ledger.head().number())?;
+        }
         match config.network.checkpoint {
             Some(checkpoint) if is_networked => {
                 ledger = checkpoint.enforce(ledger, network()?, &datadir, &shutdown).await?

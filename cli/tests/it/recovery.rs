@@ -137,6 +137,20 @@ fn node_does_not_start_until_an_interrupted_restore_is_repeated() {
 }
 
 #[test]
+fn restored_development_node_does_not_start_the_chain_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::create_dir(dir.join("a")).unwrap();
+    fs::write(dir.join("a/node.toml"), "datadir = \"data\"\n").unwrap();
+    let node = start(dir, "a", "--dev");
+    node.wait_until("it serves", || node.is_zero("eth_blockNumber").is_some());
+    succeed(dir, "backup backup --dir a");
+    succeed(dir, "restore backup --dir new --yes");
+    let node = start(dir, "new", "--dev");
+    node.wait_until("it stops", || node.log().contains("no peers to sync from"));
+}
+
+#[test]
 fn directory_of_the_settings_is_not_taken_for_a_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
