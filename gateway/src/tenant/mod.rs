@@ -1,7 +1,7 @@
 //! Tenants: the accounts that a gateway serves, what each of them may do, and their shares of the gateway.
 //!
 //! ```text
-//!  thing ──► owner ──► named in the configuration, and not a transferred thing? ── yes ──► that account's tenant
+//!  thing ──► owner ──► named in the configuration? ── yes ──► that account's tenant
 //!                                    └ no ──► does an allow rule name "*"? ── yes ──► the shared tenant "*"
 //!                                                        └ no ──► not served: no connection, no transaction
 //! ```
