@@ -5,6 +5,7 @@ mod mutations;
 mod twins;
 
 use super::*;
+use alloy_primitives::U64;
 use model::{Model, Reading, Report, Signature};
 use pervade_rpc_types::{EventFilter, EventKind};
 use pervade_sinks::{EventId, Feed, Sink, SinkConfig, format_time};
@@ -55,29 +56,45 @@ async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &
     latest.sort_by_key(|reading| reading.property);
     assert_eq!(latest, Vec::from_iter(BTreeMap::from_iter(by_time.iter().map(|it| (it.property, *it))).into_values()));
 
-    let mut hours = BTreeMap::<_, Vec<i64>>::new();
-    expected.iter().for_each(|it| hours.entry((it.time_ms / HOUR_MS, it.property)).or_default().push(it.value));
-    let sums = hours
-        .iter()
-        .map(|((hour, _), all)| json!([hex_of(hour * HOUR_MS), all.len(), all.iter().sum::<i64>().to_string()]));
+    // On a slow machine a page ends early, so several pages can contribute to an hour.
+    let by_hour = |parts: Vec<(u64, B256, u64, i64)>| {
+        let mut hours = BTreeMap::<_, (u64, i64)>::new();
+        for (start_ms, property, count, sum) in parts {
+            let hour = hours.entry((start_ms, property)).or_default();
+            *hour = (hour.0 + count, hour.1 + sum);
+        }
+        hours
+    };
     let found = fixture
         .query("pervade_getAggregates", "aggregates", source, period, json!({"intervalMs": hex_of(HOUR_MS)}))
         .await;
-    assert_eq!(
-        Value::from_iter(found.iter().map(|it| json!([it["startTimeMs"], it["count"], it["sum"]]))),
-        Value::from_iter(sums)
-    );
+    let found = found.iter().map(|it| {
+        let fields = json!([it["startTimeMs"], it["property"], it["count"], it["sum"]]);
+        let (start_ms, property, count, sum): (U64, _, _, String) = serde_json::from_value(fields).unwrap();
+        (start_ms.to(), property, count, sum.parse().unwrap())
+    });
+    let readings = expected.iter().map(|it| (it.time_ms / HOUR_MS * HOUR_MS, it.property, 1, it.value));
+    assert_eq!(by_hour(found.collect()), by_hour(readings.collect()));
 
     let property = keccak256("urn:t");
-    let mut series =
+    let series =
         Vec::from_iter(by_time.iter().filter(|it| it.property == property).map(|it| json!([it.time_ms, it.value])));
     for points in [1_000, 2] {
-        if series.len() as u64 > points {
-            series.drain(1..series.len() - 1);
+        let filter = json!({
+            "source": source, "subject": source, "property": property, "points": hex_of(points),
+            "fromTimeMs": hex_of(period.start), "toTimeMs": hex_of(period.end),
+        });
+        let response = fixture.node.call("pervade_getSeries", json!([filter])).await;
+        let found = Vec::from_iter(response["points"].as_array().unwrap().iter().map(|it| json!([it[0], it[1]])));
+        assert!(found.len() as u64 <= points);
+        if response["isComplete"] == true {
+            assert_eq!(found, series);
+        } else {
+            // A slow machine returns a sample even if all points would fit.
+            let mut rest = series.iter();
+            assert!(found.iter().all(|point| rest.any(|it| it == point)), "{found:?} is no sample of {series:?}");
+            assert_eq!([found.first(), found.last()], [series.first(), series.last()]);
         }
-        let more = json!({"subject": source, "property": property, "points": hex_of(points)});
-        let found = fixture.query("pervade_getSeries", "points", source, period, more).await;
-        assert_eq!(Vec::from_iter(found.iter().map(|it| json!([it[0], it[1]]))), series);
     }
     let lines = expected.iter().map(|it| json!([format_time(it.time_ms), it.value.to_string(), it.trust_level]));
     assert_eq!(fixture.exported(source, period).await, Vec::from_iter(lines));
