@@ -138,7 +138,7 @@ impl Rules {
     pub const V2: &'static Self = &v2::RULES;
     /// The rules of the newest version. Consensus code must use the rules of its block instead.
     pub const LATEST: &'static Self = Self::V2;
-    /// The rules of the released versions and of the one that the next release adds, oldest first.
+    /// The rules of the released versions, oldest first.
     pub const RELEASED: &'static [&'static Self] = &[Self::V1, Self::V2];
     /// The rules of [`ProtocolVersion::TEST`].
     pub const TEST: &'static Self = &test_version::RULES;

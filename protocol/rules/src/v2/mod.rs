@@ -1,4 +1,4 @@
-//! Protocol version 2, which adds private streams, measurements and fleet commands. Until its release, it may change.
+//! Protocol version 2, which adds private streams, measurements and fleet commands. It never changes.
 use crate::{
     GasPrices, Limits, ProtocolVersion, Rules,
     v1::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
