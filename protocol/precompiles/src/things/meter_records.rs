@@ -6,7 +6,7 @@ use super::{
     IThings, Result, TrustLevel,
     entry::Thing,
     messages::{invalid_proof, sequence_bit_in},
-    observations::latest_ms,
+    observations::{latest_ms, message_time},
     recorder::{Checked, Content, Recorder, RejectionCode},
     signatures::has_meter_keys,
 };
@@ -51,6 +51,8 @@ pub(super) fn accept(
     let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
     // The sender chooses the time of the message, with which it could keep the record out of a measurement.
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
-    let content = Content { time_ms: times.max().unwrap_or(content.time_ms).min(latest_ms(frame)), ..content };
+    // A record without readings has no slot to choose, so its number counts even if the block dates it.
+    let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);
+    let content = Content { time_ms: time_ms.min(latest_ms(frame)), ..content };
     Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(sequence))?)
 }

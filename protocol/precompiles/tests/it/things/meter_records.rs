@@ -22,6 +22,7 @@ use std::fs;
 
 /// 2026-12-01T13:00:00Z, the end of the sessions.
 const END: u64 = 1_796_130_000;
+const DAY: u64 = 86_400;
 const REPLAYED: u16 = 2;
 const SIGNATURE: u16 = 4;
 const PAYLOAD: u16 = 5;
@@ -79,15 +80,55 @@ impl Station {
         assert_eq!(observed.is_empty(), rejected.is_some());
         rejected.map_or(0, |log| log.code)
     }
+
+    /// Starts a measurement with the meter's key, whose only slot is the day up to [`END`].
+    fn measure_last_day(&mut self, limit: i64) -> u64 {
+        let Self { ref mut harness, thing, mapping } = *self;
+        let energy = keccak256("http://qudt.org/vocab/quantitykind/ActiveEnergy");
+        let terms = MeasurementTerms {
+            supplier: OWNER,
+            customer: OTHER,
+            thing,
+            keyType: KeyType::P256,
+            key: send(harness, OTHER, &IThings::thingOfCall { thing }).unwrap().key,
+            mappingId: mapping,
+            startTime: END + 1 - DAY,
+            endTime: END + 1,
+            interval: 86_400,
+            graceSeconds: 2 * 86_400,
+            ..MeasurementTerms::at_most(energy, I256::try_from(limit).unwrap())
+        };
+        let measurement = send(harness, OTHER, &IMeasurements::createMeasurementCall { terms }).unwrap();
+        send(harness, OWNER, &IMeasurements::approveMeasurementCall { measurement }).unwrap();
+        measurement
+    }
+
+    /// Submits a record as the customer.
+    fn submit_without_time(&mut self, record: &str) {
+        let message = IThings::Message { observedAtMs: 0, ..message(self.thing, self.mapping, record) };
+        send(&mut self.harness, OTHER, &IThings::publishCall { message }).unwrap();
+    }
+
+    fn gap_seconds(&mut self, measurement: u64) -> u64 {
+        send(&mut self.harness, OTHER, &IMeasurements::outcomeOfCall { measurement }).unwrap().gapSeconds
+    }
 }
 
 fn key(meter: u8) -> SigningKey {
     SigningKey::from_slice(&[meter; 32]).unwrap()
 }
 
-/// Returns a record with a DER signature, and the same one with the other valid `s` as `r ‖ s`.
+/// Returns the signed part of a session that ends at [`END`].
+fn session(page: &str) -> String {
+    file("ocmf.payload.txt").split('|').nth(1).unwrap().replace("T7", page).replace(",\"RD", ",\r\n\"RD")
+}
+
 fn records(meter: u8, page: &str) -> [String; 2] {
-    let signed = file("ocmf.payload.txt").split('|').nth(1).unwrap().replace("T7", page).replace(",\"RD", ",\r\n\"RD");
+    sign(meter, &session(page))
+}
+
+/// Returns a record with a DER signature, and the same one with the other valid `s` as `r ‖ s`.
+fn sign(meter: u8, signed: &str) -> [String; 2] {
     let signature: Signature = key(meter).sign(signed.as_bytes());
     let mirrored = Signature::from_scalars(signature.r(), -signature.s()).unwrap();
     [hex::encode(signature.to_der()), hex::encode(mirrored.to_bytes())]
@@ -196,26 +237,24 @@ fn meter_keys_and_device_keys_do_not_stand_in_for_each_other() {
 fn a_customer_cannot_keep_a_record_out_of_a_measurement_by_submitting_it_without_a_time() {
     let mut station = Station::new();
     station.install(1);
-    let Station { ref mut harness, thing, mapping } = station;
-    let terms = MeasurementTerms {
-        supplier: OWNER,
-        customer: OTHER,
-        thing,
-        keyType: KeyType::P256,
-        key: send(harness, OTHER, &IThings::thingOfCall { thing }).unwrap().key,
-        mappingId: mapping,
-        startTime: END + 1 - 86_400,
-        endTime: END + 1,
-        interval: 86_400,
-        graceSeconds: 86_400,
-        ..MeasurementTerms::at_most(keccak256("http://qudt.org/vocab/quantitykind/ActiveEnergy"), I256::ZERO)
-    };
-    let measurement = send(harness, OTHER, &IMeasurements::createMeasurementCall { terms }).unwrap();
-    send(harness, OWNER, &IMeasurements::approveMeasurementCall { measurement }).unwrap();
-    let [payload, _] = records(1, "T7").map(|record| Bytes::from(record.into_bytes()));
-    let message =
-        IThings::Message { thing, sequence: 0, observedAtMs: 0, mappingId: mapping, payload, signature: Bytes::new() };
-    send(harness, OTHER, &IThings::publishCall { message }).unwrap();
-    harness.next_block(1);
-    assert_eq!(send(harness, OTHER, &IMeasurements::outcomeOfCall { measurement }).unwrap().gapSeconds, 0);
+    let measurement = station.measure_last_day(0);
+    station.submit_without_time(&records(1, "T7")[0]);
+    station.harness.next_block(1);
+    assert_eq!(station.gap_seconds(measurement), 0);
+}
+
+#[test]
+fn a_customer_cannot_cause_a_gap_by_submitting_a_record_without_readings_and_without_a_time() {
+    let mut station = Station::new();
+    station.install(1);
+    let measurement = station.measure_last_day(i64::MAX);
+    station.harness.next_block(DAY);
+    for (page, date) in [("T1", "2026-11-30"), ("T2", "2026-12-01"), ("T4", "2026-12-02")] {
+        station.submit_without_time(&sign(1, &session(page).replace("2026-12-01", date))[0]);
+    }
+    assert_eq!(station.gap_seconds(measurement), DAY, "the missing record may have been above the limit");
+
+    station.submit_without_time(&sign(1, r#"{"PG":"T3","RD":[]}"#)[0]);
+    assert!(station.harness.logs.iter().all(|log| ISemantics::Observed::decode_log(log).is_err()));
+    assert_eq!(station.gap_seconds(measurement), 0);
 }
