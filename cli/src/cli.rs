@@ -1,5 +1,6 @@
-//! The top-level command line arguments.
+//! The top-level command line arguments, and the dispatch to the subcommands.
 use crate::commands::{
+    self,
     admin::AdminCommand,
     agreement::AgreementCommand,
     backup::{BackupArgs, RestoreArgs},
@@ -33,8 +34,12 @@ use crate::commands::{
     verify::VerifyArgs,
 };
 use crate::help;
-use clap::{ArgAction, Parser, Subcommand};
-use pervade_node::config::{LogOptions, VerbosityOptions};
+use clap::{ArgAction, CommandFactory, Parser, Subcommand};
+use pervade_node::{
+    NodeError,
+    config::{LogOptions, VerbosityOptions},
+    logging,
+};
 
 /// Pervade, an EVM-compatible blockchain node for IoT networks.
 ///
@@ -172,10 +177,60 @@ impl Cli {
     }
 }
 
+/// Initializes logging and runs the selected subcommand.
+///
+/// # Errors
+/// Returns the subcommand's error.
+pub fn run(cli: Cli) -> Result<(), NodeError> {
+    let verbosity = cli.verbosity();
+    let log = cli.log.clone();
+    if let Command::Node(args) = cli.command {
+        return commands::node::run(*args, log, verbosity);
+    }
+    logging::init(&log.or_defaults(false), verbosity.unwrap_or(3))?;
+    match cli.command {
+        Command::Node(_) => Ok(()),
+        Command::Devnet(args) => commands::devnet::run(&args),
+        Command::Gateway(args) => commands::gateway::run(&args),
+        Command::Sink(command) => commands::sink::run(command),
+        Command::Readings(command) => commands::readings::run(&command),
+        Command::Signer(args) => commands::signer::run(&args),
+        Command::Checkpoint(args) => commands::checkpoint::run(&args),
+        Command::Member(command) => commands::governance::run_member(command),
+        Command::Testnet(command) => commands::testnet::run(command),
+        Command::Status(args) => commands::status::run(&args),
+        Command::Verify(args) => commands::verify::run(&args),
+        Command::Import(args) => commands::import::run(&args),
+        Command::Export(args) => commands::export::run(&args),
+        Command::Backup(args) => commands::backup::run(&args),
+        Command::Restore(args) => commands::backup::restore(&args),
+        Command::Recovery(command) => commands::recovery::run(&command),
+        Command::Snapshot(command) => commands::snapshot::run(&command),
+        Command::Genesis(GenesisCommand::New(args)) => commands::genesis::new(args),
+        Command::Genesis(GenesisCommand::Check(args)) => commands::genesis::check(args),
+        Command::Admin(command) => commands::admin::run(command),
+        Command::Governance(command) => commands::governance::run(command),
+        Command::Fund(args) => commands::fund::run(&args),
+        Command::Keys(command) => commands::keys::run(command),
+        Command::Datadir(command) => commands::datadir::run(&command),
+        Command::Tables(command) => commands::tables::run(&command),
+        Command::Device(command) => commands::device::run(command),
+        Command::Mapping(command) => commands::mapping::run(command),
+        Command::Completions(args) => commands::reference::completions(&args, Cli::command()),
+        Command::Man(args) => commands::reference::man(&args, Cli::command()),
+        Command::Thing(command) => commands::thing::run(command),
+        Command::Explain(args) => commands::explain::run(&args),
+        Command::Fleet(command) => commands::thing::fleet::run(command),
+        Command::Agreement(command) => commands::agreement::run(&command),
+        Command::Private(command) => commands::private::run(&command),
+        Command::RegisterAbi(args) => commands::register_abi::run(&args),
+        Command::NewContract(args) => commands::new_contract::run(&args),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn command_definition_is_valid() {

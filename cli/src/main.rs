@@ -1,8 +1,7 @@
 //! The `pervade` binary.
 use clap::Parser;
 use pervade_cli::{
-    cli::Cli,
-    commands,
+    cli::{self, Cli},
     exit::{self, EXIT_CODE_BROKEN_PIPE, EXIT_CODE_PANIC},
 };
 use std::panic;
@@ -51,7 +50,7 @@ fn run() -> u8 {
             return u8::try_from(error.exit_code()).unwrap_or(2);
         }
     };
-    match commands::run(cli) {
+    match cli::run(cli) {
         Ok(()) => 0,
         Err(error) if error.is_closed_pipe() => EXIT_CODE_BROKEN_PIPE,
         Err(error) => {

@@ -37,16 +37,12 @@ pub mod verify;
 mod verify_bill;
 mod verify_bundle;
 
-use crate::{
-    cli::{Cli, Command, GenesisCommand},
-    testnet::CONFIG_FILE,
-};
+use crate::testnet::CONFIG_FILE;
 use clap::Args;
 use pervade_node::{
     NodeError,
     config::{ChainOptions, HistoryOptions, StoreOptions, storage_options},
     datadir::DataDir,
-    logging,
 };
 use pervade_storage::StorageOptions;
 use std::{
@@ -113,57 +109,6 @@ impl DataDirArgs {
     /// Returns an error if a value is out of range.
     pub fn storage_options(&self) -> Result<StorageOptions, NodeError> {
         storage_options(&self.store.clone().or_defaults(false), &self.history.clone().or_defaults(false))
-    }
-}
-
-/// Initializes logging and runs the selected subcommand.
-///
-/// # Errors
-/// Returns the subcommand's error.
-pub fn run(cli: Cli) -> Result<(), NodeError> {
-    let verbosity = cli.verbosity();
-    let log = cli.log.clone();
-    if let Command::Node(args) = cli.command {
-        return node::run(*args, log, verbosity);
-    }
-    logging::init(&log.or_defaults(false), verbosity.unwrap_or(3))?;
-    match cli.command {
-        Command::Node(_) => Ok(()),
-        Command::Devnet(args) => devnet::run(&args),
-        Command::Gateway(args) => gateway::run(&args),
-        Command::Sink(command) => sink::run(command),
-        Command::Readings(command) => readings::run(&command),
-        Command::Signer(args) => signer::run(&args),
-        Command::Checkpoint(args) => checkpoint::run(&args),
-        Command::Member(command) => governance::run_member(command),
-        Command::Testnet(command) => testnet::run(command),
-        Command::Status(args) => status::run(&args),
-        Command::Verify(args) => verify::run(&args),
-        Command::Import(args) => import::run(&args),
-        Command::Export(args) => export::run(&args),
-        Command::Backup(args) => backup::run(&args),
-        Command::Restore(args) => backup::restore(&args),
-        Command::Recovery(command) => recovery::run(&command),
-        Command::Snapshot(command) => snapshot::run(&command),
-        Command::Genesis(GenesisCommand::New(args)) => genesis::new(args),
-        Command::Genesis(GenesisCommand::Check(args)) => genesis::check(args),
-        Command::Admin(command) => admin::run(command),
-        Command::Governance(command) => governance::run(command),
-        Command::Fund(args) => fund::run(&args),
-        Command::Keys(command) => keys::run(command),
-        Command::Datadir(command) => datadir::run(&command),
-        Command::Tables(command) => tables::run(&command),
-        Command::Device(command) => device::run(command),
-        Command::Mapping(command) => mapping::run(command),
-        Command::Completions(args) => reference::completions(&args),
-        Command::Man(args) => reference::man(&args),
-        Command::Thing(command) => thing::run(command),
-        Command::Explain(args) => explain::run(&args),
-        Command::Fleet(command) => thing::fleet::run(command),
-        Command::Agreement(command) => agreement::run(&command),
-        Command::Private(command) => private::run(&command),
-        Command::RegisterAbi(args) => register_abi::run(&args),
-        Command::NewContract(args) => new_contract::run(&args),
     }
 }
 

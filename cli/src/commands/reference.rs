@@ -1,6 +1,5 @@
 //! `pervade completions` and `pervade man`: generate shell completions and manual pages.
-use crate::cli::Cli;
-use clap::{Args, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
 use pervade_node::NodeError;
 use std::{
@@ -25,13 +24,13 @@ pub struct ManArgs {
     pub dir: PathBuf,
 }
 
-/// Runs `pervade completions`.
+/// Runs `pervade completions` for the top-level command `root`.
 ///
 /// # Errors
 /// Returns an error if standard output cannot be written.
-pub fn completions(args: &CompletionsArgs) -> Result<(), NodeError> {
+pub fn completions(args: &CompletionsArgs, mut root: Command) -> Result<(), NodeError> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "pervade", &mut script);
+    clap_complete::generate(args.shell, &mut root, "pervade", &mut script);
     if args.shell == Shell::Fish {
         script = String::from_utf8_lossy(&script).lines().map(for_argparse).collect::<String>().into_bytes();
     }
@@ -48,11 +47,11 @@ fn for_argparse(line: &str) -> String {
     }
 }
 
-/// Runs `pervade man`.
+/// Runs `pervade man` for the top-level command `root`.
 ///
 /// # Errors
 /// Returns an error if the directory cannot be written.
-pub fn man(args: &ManArgs) -> Result<(), NodeError> {
+pub fn man(args: &ManArgs, root: Command) -> Result<(), NodeError> {
     fs::create_dir_all(&args.dir).map_err(NodeError::file("create", &args.dir))?;
-    clap_mangen::generate_to(Cli::command(), &args.dir).map_err(NodeError::file("write", &args.dir))
+    clap_mangen::generate_to(root, &args.dir).map_err(NodeError::file("write", &args.dir))
 }
