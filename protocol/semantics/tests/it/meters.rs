@@ -138,6 +138,22 @@ fn junk_in_the_envelope_cannot_hide_that_a_reading_was_dropped() {
 }
 
 #[test]
+fn a_flaw_in_a_nested_frame_cannot_hide_that_its_reading_was_dropped() {
+    let frame = json!({"format": "Json", "time": {"path": "$.t", "format": "unix-s", "fallback": false},
+        "observations": [{"property": IMPORT, "value": "$.v"}]});
+    let record = json!({"format": "Json", "signature": {"signed": {"to": "|"}}, "sequence": "$.n",
+        "content": {"each": "$.frames", "value": "@", "mapping": frame}});
+    let mapping = compile(&record).unwrap();
+    let with_last_time = |time: u64| {
+        let frames = [r#"{"t":1800000000,"v":1}"#.to_owned(), format!(r#"{{"t":{time},"v":2}}x"#)];
+        read(&mapping, format!("{}|fffe", json!({"n": 1, "frames": frames})).as_bytes())
+    };
+    assert_eq!(with_last_time(1_800_000_030).map(|decoded| decoded.observations.len()), Ok(2));
+    let outcome = with_last_time(1_800_000_031);
+    assert!(matches!(outcome, Err(Error::TimeAhead { .. })), "{outcome:?}");
+}
+
+#[test]
 fn a_signed_record_with_too_many_readings_is_rejected_as_a_whole() {
     let mut record = binary();
     record["layout"][2] = json!({"repeat": "rest", "layout": [{"name": "v", "bits": 8}]});

@@ -130,8 +130,9 @@ impl MappingRun<'_> {
         let is_empty = self.decoded.observations.len() == observed;
         match (recovery.loss, recovery.first) {
             (Some(loss), _) if is_empty => {
-                self.decoded.rejected.truncate(rejected);
-                Err(loss)
+                // The loss replaces the rejections, except one that rejects a signed record as a whole.
+                let mut reasons = self.decoded.rejected.split_off(rejected).into_iter().map(|known| known.reason);
+                Err(reasons.find(|reason| self.signed.is_spoiled_by(reason)).unwrap_or(loss))
             }
             (None, Some(flaw)) if is_empty && self.decoded.rejected.len() == rejected => Err(flaw),
             (Some(reason), _) if self.decoded.rejected.iter().skip(rejected).all(|known| known.reason != reason) => {
