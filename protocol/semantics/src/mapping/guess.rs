@@ -2,6 +2,7 @@
 use super::{
     Format, Mapping,
     content::Content,
+    operand::Operand,
     rule::{Rule, RuleValue},
     setting::Setting,
     time::{Time, TimeFormat},
@@ -43,6 +44,8 @@ pub enum Guess {
     Degrees,
     /// A number to encode has no bits in the gaps of a mask.
     Mask,
+    /// A time that is computed from `now` is as reliable as a timestamp.
+    Clock,
 }
 
 impl fmt::Display for Guess {
@@ -61,6 +64,7 @@ impl fmt::Display for Guess {
             Self::Required => "required is ignored if nothing matches",
             Self::Degrees => "a position can be stored in a unit other than degrees",
             Self::Mask => "bits outside a mask are encoded",
+            Self::Clock => "a time that is computed from a reset clock is not marked",
         })
     }
 }
@@ -74,6 +78,7 @@ pub(super) fn find(document: &DocumentValue, mapping: &Mapping) -> Vec<Guess> {
         (Guess::WireType, schema.is_some_and(Schema::has_numbers)),
         (Guess::Occurrence, schema.is_some_and(Schema::has_submessage_or_oneof)),
         (Guess::Metric, format == Format::Sparkplug),
+        (Guess::Clock, settings.clone().any(reads_now)),
         (Guess::Fraction, format == Format::Epcis || settings.any(reads_fraction)),
         (Guess::Aggregate, format.has_records() && has_inner_aggregate("", document)),
         (Guess::Required, mapping.rules.iter().any(|rule| rule.required && rule.each.is_some())),
@@ -88,6 +93,10 @@ pub(super) fn find(document: &DocumentValue, mapping: &Mapping) -> Vec<Guess> {
     }
     collect("", document, &mut found);
     Vec::from_iter(found)
+}
+
+fn reads_now(setting: &Setting) -> bool {
+    matches!(setting.time.as_deref(), Some(Time::FromPayload { parts, .. }) if parts.iter().any(Operand::reads_now))
 }
 
 fn reads_fraction(setting: &Setting) -> bool {

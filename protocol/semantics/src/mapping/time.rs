@@ -191,8 +191,9 @@ fn read(
             ms
         }
     };
-    let is_now = ms == clock.now.ms && parts.iter().any(Operand::reads_now);
-    Ok(Some(PayloadTime::Certain(Timestamp { ms, is_relative: is_now || matches!(format, TimeFormat::Ago(_)) })))
+    // Version 1 takes a time that is computed from `now` to be absolute, unless it equals `now`.
+    let is_derived = (!may_guess || ms == clock.now.ms) && parts.iter().any(Operand::reads_now);
+    Ok(Some(PayloadTime::Certain(Timestamp { ms, is_relative: is_derived || matches!(format, TimeFormat::Ago(_)) })))
 }
 
 /// Returns the summer time bit of a timestamp that is exactly one record.

@@ -152,7 +152,8 @@ fn block_time_replaces_the_time_of_a_message_from_a_reset_clock() {
     assert_eq!(time(timed(json!({"optional": true})), Value::Null), Ok((NOW, Fallback)));
     assert_eq!(time(timed(json!({"format": "s-ago"})), json!(5)), Ok((NOW - 5, Fallback)));
     assert_eq!(time(timed(json!({"compute": "min(ts, now)"})), json!(NOW + 5)), Ok((NOW, Fallback)));
-    assert_eq!(time(timed(json!({"compute": "min(ts, now)"})), json!(NOW - 5)), Ok((NOW - 5, Payload)));
+    assert_eq!(time(timed(json!({"compute": "min(ts, now)"})), json!(NOW - 5)), Ok((NOW - 5, Fallback)));
+    assert_eq!(time(timed(json!({"compute": "now - ts"})), json!(5)), Ok((NOW - 5, Fallback)));
     assert_eq!(time(timed(json!({})), json!(NOW - 5)), Ok((NOW - 5, Payload)));
 }
 

@@ -44,6 +44,21 @@ fn sparkplug_values(fields: &[u8]) -> [String; 2] {
 }
 
 #[test]
+fn a_time_that_is_computed_from_a_reset_clock_is_marked() {
+    let rule = json!({"value": "$.v", "time": {"compute": "now - age", "format": "unix-s"}});
+    let mappings = versions(Format::Json, rule, Guess::Clock);
+    let sources = |claimed_ms: u64| {
+        let time = EventTime::of_message(claimed_ms, 1_800_000_000_000);
+        mappings.each_ref().map(|mapping| {
+            let decoded = mapping.read_message(B256::ZERO, br#"{"v":1,"age":5}"#, time, &mut WorkCounter::default());
+            decoded.unwrap().observations[0].time_source
+        })
+    };
+    assert_eq!(sources(1_800_000_000_000), [TimeSource::Payload; 2]);
+    assert_eq!(sources(0), [TimeSource::Payload, TimeSource::Fallback]);
+}
+
+#[test]
 fn a_number_needs_its_wire_type() {
     for (field, path, digits, expected) in [
         ("float t", "$.t", "0d0000a841", ["21", "21"]),

@@ -58,10 +58,11 @@ fn a_doubtful_bill_takes_the_fallback_unless_both_parties_correct_it_in_time() {
 
 #[test]
 fn a_meter_that_signs_without_a_clock_is_billed_only_by_absolute_timestamps() {
-    for format in ["unix-s", "s-ago"] {
+    let absolute = r#""path": "$.ts", "format": "unix-s""#;
+    for format in [absolute, r#""path": "$.ts", "format": "s-ago""#, r#""compute": "now - ts", "format": "unix-s""#] {
         let [public, private] = [Public, Private].map(|visibility| {
             let (mut community, signer) = (Community::new(visibility, 1), Device::new(1));
-            let (model, program) = (keccak256(&counter_model().abi_encode()[4..]), MAPPING.replace("unix-s", format));
+            let (model, program) = (keccak256(&counter_model().abi_encode()[4..]), MAPPING.replace(absolute, format));
             let define = ISemantics::defineMappingCall {
                 model,
                 format: ISemantics::Format::Json,
@@ -72,7 +73,7 @@ fn a_meter_that_signs_without_a_clock_is_billed_only_by_absolute_timestamps() {
             let mut community = community.funded(short_tariff(FLAT));
             community.run_to(Stage::Grace);
             for second in (0..=120).step_by(10) {
-                let time = if format == "s-ago" { community.trip.now() - BEGIN - second } else { BEGIN + second };
+                let time = if format == absolute { BEGIN + second } else { community.trip.now() - BEGIN - second };
                 let sample = Sample { device: 0, time, values: [5_000 + second, 0] };
                 let message = Message { observedAtMs: 0, ..community.message(&sample) };
                 let signature =
@@ -82,7 +83,7 @@ fn a_meter_that_signs_without_a_clock_is_billed_only_by_absolute_timestamps() {
             community.close()
         });
         assert_eq!(public, private, "{format}");
-        assert_eq!(private == [bill(1_200, Quality::Measured)], format == "unix-s");
+        assert_eq!(private == [bill(1_200, Quality::Measured)], format == absolute, "{format}");
     }
 }
 
