@@ -150,6 +150,14 @@ pub(super) fn check(outermost: &Mapping) -> Result<(), Error> {
             let is_absolute = |time: Option<&Time>| time.map_or(is_dated, Time::is_absolute);
             let reason = "must be a timestamp in the signed part with \"fallback\": false, in UTC or at a fixed offset";
             require(mapping.rules.iter().all(|rule| is_absolute(rule.setting.time.as_deref())), "time", reason)?;
+            let content_time = content.and_then(|setting| setting.time.as_deref());
+            require(content_time.is_none_or(Time::is_absolute), "content/time", reason)?;
+            // A record without a time gets that of the message, and rules pair records by their times.
+            require(
+                is_dated || !matches!(mapping.format, Format::SenmlJson | Format::SenmlCbor | Format::Sparkplug),
+                "format",
+                "has relative times, so it must be nested in signed content that has a time",
+            )?;
             if let Some(at) = &mapping.now_at {
                 return Err(Error::mapping(
                     at.clone(),

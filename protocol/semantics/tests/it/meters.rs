@@ -179,6 +179,37 @@ fn the_time_of_a_signed_record_cannot_depend_on_its_message() {
     }
 }
 
+/// Returns a signed JSON record with this content.
+fn signed_content(content: &Value) -> Value {
+    json!({"format": "Json", "signature": {"signed": {"to": "|"}}, "sequence": "$.n", "content": content})
+}
+
+#[test]
+fn the_time_of_signed_content_cannot_depend_on_its_message() {
+    let inner = json!({"format": "Json", "time": {"path": "$.t", "format": "unix-s", "fallback": false},
+        "observations": [{"property": IMPORT, "value": "$.v"}]});
+    let error = |zone: &str| {
+        let time = json!({"path": "$.local", "format": "iso8601", "zone": zone, "fallback": false});
+        compile(&signed_content(&json!({"value": "$.f", "time": time, "mapping": inner}))).err()
+    };
+    assert_eq!(error("+01:00"), None);
+    let error = error("CET-1CEST,M3.5.0,M10.5.0/3").unwrap().to_string();
+    assert!(error.contains("/content/time: must be a timestamp"), "{error}");
+}
+
+#[test]
+fn signed_records_with_relative_times_need_a_signed_time_around_them() {
+    let time = |path: &str| json!({"path": path, "format": "unix-s", "fallback": false});
+    for format in ["SenmlJson", "SenmlCbor", "Sparkplug"] {
+        let inner = json!({"format": format, "time": time("ts"), "observations": [{"property": IMPORT, "value": "e"}]});
+        let mut content = json!({"value": "$.f", "mapping": inner});
+        let error = compile(&signed_content(&content)).unwrap_err().to_string();
+        assert!(error.contains("/content/mapping/format: has relative times"), "{error}");
+        content["time"] = time("$.t");
+        assert_eq!(compile(&signed_content(&content)).err(), None);
+    }
+}
+
 #[test]
 fn nothing_unsigned_may_shape_a_signed_reading() {
     let marked = |bytes| json!({"signed": {"to": "x".repeat(bytes)}});
