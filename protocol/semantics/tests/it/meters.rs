@@ -138,6 +138,29 @@ fn junk_in_the_envelope_cannot_hide_that_a_reading_was_dropped() {
 }
 
 #[test]
+fn junk_in_the_envelope_does_not_change_what_a_record_yields() {
+    let layer = |content: Option<Value>| {
+        let mut layer = json!({"format": "Json", "time": {"path": "$.t", "format": "unix-s", "fallback": false},
+            "observations": [{"property": IMPORT, "value": "$.v"}]});
+        content.into_iter().for_each(|content| layer["content"] = content);
+        layer
+    };
+    let middle = layer(Some(json!({"value": "$.f", "required": true, "mapping": layer(None)})));
+    let mut record = layer(Some(json!({"value": "$.f", "mapping": middle})));
+    (record["signature"], record["sequence"]) = (json!({"signed": {"to": "|"}}), json!("$.n"));
+    let content = json!({"each": "$", "value": "@", "mapping": record});
+    let mapping = compile(&json!({"format": "Json", "content": content})).unwrap();
+
+    let middle = json!({"t": 1_800_000_000, "v": 2, "f": r#"{"t":1800000000,"v":3,"v":4}"#});
+    let signed = format!("{}|fffe", json!({"n": 1, "t": 1_799_999_999, "v": 1, "f": middle}));
+    for junk in [0, mapping.limits().observations_max] {
+        let items = [vec!["x"; junk], vec![signed.as_str()]].concat();
+        let decoded = read(&mapping, json!(items).to_string().as_bytes()).unwrap();
+        assert_eq!(decoded.observations.len(), 2, "{junk}");
+    }
+}
+
+#[test]
 fn a_flaw_in_a_nested_frame_cannot_hide_that_its_reading_was_dropped() {
     let frame = json!({"format": "Json", "time": {"path": "$.t", "format": "unix-s", "fallback": false},
         "observations": [{"property": IMPORT, "value": "$.v"}]});

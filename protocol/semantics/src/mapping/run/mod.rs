@@ -393,9 +393,9 @@ impl MappingRun<'_> {
         }
         match outcome {
             Err(reason) if !rule.required && reason.affects_one_value() => {
-                // The sender of a signed record can fill the list from the envelope.
-                let has_room = self.decoded.rejected.len() < self.mapping.limits.observations_max;
-                if has_room || self.signed.is_spoiled_by(&reason) {
+                // The envelope of a signed record does not count, because the sender could fill the list from it.
+                let listed = self.decoded.rejected.len().saturating_sub(self.signed.envelope_rejections);
+                if listed < self.mapping.limits.observations_max || self.signed.is_spoiled_by(&reason) {
                     let property = property.map(|property| property.id).unwrap_or_default();
                     self.decoded.rejected.push(ValueRejected { rule: at(), property, reason });
                 }

@@ -13,6 +13,8 @@ pub(super) struct SignedRecord {
     /// The signed bytes and the signature.
     parts: Option<(Vec<u8>, Vec<u8>)>,
     sequence: Option<u64>,
+    /// The number of rejections that the envelope had caused before the record.
+    pub(super) envelope_rejections: usize,
 }
 
 impl SignedRecord {
@@ -42,6 +44,7 @@ impl MappingRun<'_> {
         }
         let (signed, signature) = rule.split(payload, work)?;
         self.signed.parts = Some((signed.to_vec(), signature));
+        self.signed.envelope_rejections = self.decoded.rejected.len();
         Ok(signed)
     }
 
