@@ -67,6 +67,7 @@ pub(crate) static UPGRADED: Network = Network {
         Segment { name: "07-large-fleets", script: private::record_fleets },
         Segment { name: "08-signatures", script: private::record_signatures },
         Segment { name: "09-fleet-totals", script: private::record_fleet_totals },
+        Segment { name: "10-chosen-times", script: private::record_chosen_times },
     ],
 };
 

@@ -12,7 +12,7 @@ pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
 pub(super) use fleets::record as record_fleets;
 pub(super) use measurements::{record as record_measurements, record_deadlines};
-pub(super) use signatures::record as record_signatures;
+pub(super) use signatures::{record as record_signatures, record_chosen_times};
 pub(super) use streams::record as record_streams;
 pub(super) use totals::{record as record_totals, record_fleet_totals};
 

@@ -1,7 +1,12 @@
 //! The records that meters sign, and the signed messages of private devices.
 use super::*;
 use IThings::{KeyType, Trigger};
-use pervade_contracts::{ISemantics::Format, batch};
+use pervade_contracts::{
+    IMeasurements::MeasurementTerms,
+    ISemantics::{Format, defineMappingCall},
+    batch,
+};
+use serde_json::{Value, json};
 
 const PROGRAM: &str = r#"{"signature":{"signed":{"to":"|"}},"sequence":"$.i",
 "time":{"path":"$.ts","format":"unix-s","fallback":false},"observations":[{"property":"urn:n4","value":"$.n"}]}"#;
@@ -22,6 +27,53 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     for kind in KEY_TYPES {
         private_device(chain, &mut stream, Key { kind, seed: 14 });
     }
+}
+
+/// Records what a sender can do by choosing the time or the block of a signed message.
+pub(in crate::replay::script) fn record_chosen_times(chain: &mut Recorder) {
+    let (model, key) = (Telemetry::define(chain).model, Key { kind: KeyType::P256, seed: 16 });
+    let time = json!({"path": "$.ts", "format": "unix-s", "fallback": false});
+    let frame = json!({"format": "Json", "time": time, "observations": [{"property": "urn:n4", "value": "$.n"}]});
+    let program = |content: Value| {
+        json!({"signature": {"signed": {"to": "|"}}, "sequence": "$.i", "content": content}).to_string()
+    };
+    let pack = json!({"format": "SenmlJson", "time": {"path": "ts", "format": "unix-s", "fallback": false},
+        "observations": [{"property": "urn:n4", "value": "n"}]});
+    for (content, outcome) in [
+        (json!({"value": "$.f", "time": "now", "mapping": frame}), "InvalidMapping"),
+        (json!({"value": "$.f", "mapping": pack}), "InvalidMapping"),
+        (json!({"value": "$.f", "time": time, "mapping": pack}), "ok"),
+    ] {
+        let program = bytes(program(content));
+        chain.send(OWNER, defineMappingCall { model, format: Format::Json, program }).gives(outcome);
+    }
+
+    let frames = program(json!({"each": "$.f", "value": "@", "mapping": frame}));
+    let mapping = define_mapping(chain, model, Format::Json, &frames);
+    let pinned = meter_key(key, mapping);
+    let thing = chain
+        .get(OWNER, IThings::registerCall { keyType: key.kind, key: pinned.clone(), ..registration("urn:framed") });
+    let terms = measurements::unsigned_terms(thing, mapping, chain.now);
+    measurements::start(chain, &MeasurementTerms { keyType: key.kind, key: pinned, ..terms });
+    let now = chain.now;
+    let flawed = json!({"i": 2, "f": [format!(r#"{{"ts":{},"n":1}}"#, now - 60), format!(r#"{{"ts":{now},"n":2}}x"#)]});
+    for (record, time, outcome) in [
+        (&json!({"i": 1, "f": []}), 0, "Published"),
+        (&flawed, now - 60, "PayloadRejected"),
+        (&flawed, now, "Published"),
+    ] {
+        let payload = format!("{record}|{}", hex::encode(key.sign_message(record.to_string().as_bytes())));
+        let message = IThings::Message { observedAtMs: time * 1_000, ..message(chain, thing, mapping, &payload) };
+        chain.send(OTHER, IThings::publishCall { message }).gives(outcome);
+    }
+
+    let aged = json!({"time": {"compute": "now - age", "format": "unix-s"},
+        "observations": [{"property": "urn:n4", "value": "$.n"}]});
+    let mapping = define_mapping(chain, model, Format::Json, &aged.to_string());
+    let thing = chain.get(OWNER, keyed_registration(chain, "urn:clockless", key));
+    let undated = IThings::Message { observedAtMs: 0, ..message(chain, thing, mapping, r#"{"age":5,"n":1}"#) };
+    let message = signed(chain, key, undated);
+    chain.send(OWNER, IThings::publishCall { message }).gives("Observed");
 }
 
 pub(super) fn meter_key(key: Key, mapping: B256) -> Bytes {
