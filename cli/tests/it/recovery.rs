@@ -58,7 +58,7 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     fail(dir, "backup backup --dir a --datadir elsewhere", "no node has run");
     let printed = succeed(dir, "backup backup --dir a");
     assert!(!printed.contains("outside"), "{printed}");
-    fail(dir, "backup backup --dir a", "exists");
+    fail(dir, "backup backup --dir a", "exists; choose a new directory");
     fail(dir, "restore backup --dir a --yes", "private exists");
     while_absent(&dir.join("a/data/private"), || fail(dir, "restore backup --dir a --yes", "in use by another"));
     drop(node);

@@ -84,6 +84,9 @@ pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
     if parent.starts_with(&dir) || parent.starts_with(datadir.root()) {
         return Err(invalid("is inside the node's directories; choose another place".into()));
     }
+    if args.backup.exists() {
+        return Err(invalid(format!("{} exists; choose a new directory for each backup", args.backup.display())));
+    }
     let options = StorageOptions { read_only: true, ..DataDirArgs::default().storage_options()? };
     // A node whose database has failed needs its backup most.
     let chain = datadir.open_chain(None, options);
