@@ -72,7 +72,7 @@ pub struct JoinArgs {
     /// PEM file with the certificate's private key, which the node's user must be able to read [default: --tls-cert]
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// JSON-RPC port
+    /// JSON-RPC port; the metrics port is 1000 higher
     #[arg(long = "http.port", value_name = "PORT", default_value_t = 8545)]
     pub http_port: u16,
     /// The directory of the keys.
