@@ -2,6 +2,7 @@
 use std::{
     fs::{self, File, Permissions},
     io::{Read, Write},
+    iter,
     net::{TcpListener, TcpStream},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
@@ -29,8 +30,12 @@ pub fn succeed(dir: &Path, arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Returns ports that are free on all addresses. They are below the ephemeral range, from which the system could give
+/// one to another test before the node binds it.
 pub fn free_ports<const N: usize>() -> [u16; N] {
-    [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).map(|listener| listener.local_addr().unwrap().port())
+    let bind = || TcpListener::bind(("0.0.0.0", rand::random_range(10_000..32_000))).ok();
+    let listeners = [(); N].map(|()| iter::repeat_with(bind).flatten().next().unwrap());
+    listeners.map(|listener| listener.local_addr().unwrap().port())
 }
 
 /// Returns the raw response to an HTTP request, or nothing if the server is not up yet.

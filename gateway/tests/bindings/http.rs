@@ -1,6 +1,9 @@
 //! Tests of the HTTP binding against a mock server that records requests.
-use crate::fixtures::{
-    KEY, MockResolver, QUICK, SERVES, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
+use crate::{
+    fixtures::{
+        KEY, MockResolver, QUICK, SERVES, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
+    },
+    servers::free_port,
 };
 use pervade_gateway::{FailureCode, limits};
 use std::{fs, time::Duration};
@@ -181,7 +184,7 @@ async fn informational_responses_count_toward_limit() {
 
 #[tokio::test]
 async fn closed_port_and_truncated_response_are_unreachable() {
-    let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
+    let port = free_port();
     let gateway = bindings(&config(port), MockResolver::none());
     let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
     assert_eq!((failure.code, failure.transient), (FailureCode::Unreachable, true), "{failure}");

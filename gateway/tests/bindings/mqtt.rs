@@ -1,5 +1,8 @@
 //! Tests of the MQTT binding against a mock broker that supports only version 3.1.1. See `mosquitto.rs` for MQTT 5.
-use crate::fixtures::{MockResolver, alias, allow, bindings, invoke, message, read, subscribe, thing};
+use crate::{
+    fixtures::{MockResolver, alias, allow, bindings, invoke, message, read, subscribe, thing},
+    servers::free_port,
+};
 use pervade_gateway::{Bindings, FailureCode};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -84,7 +87,7 @@ async fn maps_rejections_wildcards_and_outages_to_failure_codes() {
     }
     let basic = at("t", r#", "security": "basic""#);
     assert_eq!(read(&gateway, &basic).await.unwrap_err().code, FailureCode::NotAllowed);
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
+    let gone = free_port();
     let config = alias("broker.example", "127.0.0.1") + &allow("mqtt", "broker.example", gone);
     let thing = thing(&format!("mqtt://broker.example:{gone}/t"), "");
     let failure = read(&bindings(&config, MockResolver::none()), &thing).await.unwrap_err();

@@ -1,8 +1,8 @@
 //! Runs libcoap's example server as a simulated CoAP device.
+use crate::harness::free_ports;
 use eyre::{Context, bail, ensure};
 use std::{
     fs,
-    net::UdpSocket,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -29,7 +29,7 @@ impl CoapServer {
     /// Returns an error if libcoap is not installed.
     pub fn start(dir: &Path) -> eyre::Result<Self> {
         fs::create_dir_all(dir)?;
-        let port = UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port();
+        let [port] = free_ports()?;
         let mut command = Command::new(SERVER);
         // `-d` is the number of resources that clients may create.
         command.args(["-A", "127.0.0.1", "-p", &port.to_string(), "-d", "10"]);

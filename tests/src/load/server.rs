@@ -1,8 +1,8 @@
 //! Starts a development node of Pervade or anvil for one run.
 use super::{LoadError, NodeClient};
+use crate::harness::free_port_range;
 use std::{
     fs::File,
-    net::TcpListener,
     path::Path,
     process::{Child, Command, Stdio},
     thread,
@@ -47,7 +47,7 @@ impl ServerUnderTest {
         let fail = |reason: String| LoadError::Server { program: path.display().to_string(), reason };
         let directory = TempDir::new().map_err(|error| fail(error.to_string()))?;
         let log = File::create(directory.path().join("log")).map_err(|error| fail(error.to_string()))?;
-        let port = free_port().map_err(|error| fail(error.to_string()))?.to_string();
+        let port = free_port_range(1).map_err(|error| fail(error.to_string()))?.to_string();
         let gas_limit = options.gas_limit.to_string();
         let mut command = Command::new(path);
         match program {
@@ -101,9 +101,4 @@ impl Drop for ServerUnderTest {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-/// Returns a port that is currently free.
-fn free_port() -> std::io::Result<u16> {
-    TcpListener::bind(("127.0.0.1", 0))?.local_addr().map(|address| address.port())
 }
