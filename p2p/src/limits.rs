@@ -78,6 +78,11 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 pub const PING_RESPONSE_TIMEOUT: Duration = Duration::from_secs(14);
 /// The time that a newly connected peer has to send its status and subscribe to all topics.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The age at which a connection to a trusted peer shows that no copy of this node reaches that peer.
+///
+/// A peer closes all connections of a node key when a second process connects with it. A copy dials its trusted peers
+/// again within about 5 s, so it would have interrupted the connection.
+pub const EXCLUSIVE_CONNECTION_AGE: Duration = Duration::from_secs(15);
 
 // --- Connections ----------------------------------------------------------------------------------------
 

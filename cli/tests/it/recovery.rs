@@ -177,6 +177,25 @@ fn slow_restored_validators_do_not_take_each_other_for_a_new_network() {
 }
 
 #[test]
+fn slow_restored_validator_signs_only_after_its_old_machine_has_stopped() {
+    let (dir, names) = (tempfile::tempdir().unwrap(), ["a", "b", "c", "d"]);
+    let dir = dir.path();
+    found(dir, names);
+    let [old, _b, _c, _d] = names.map(|name| start(dir, name, "--syncmode full"));
+    wait_for_blocks(&old);
+    succeed(dir, "backup backup --dir a");
+    succeed(dir, "restore backup --dir new --yes");
+    let restored = start(dir, "new", "--syncmode full --port 0");
+    let can_sign = || dir.join("new/data/consensus/signed").exists();
+    // Eight warnings take more than twice as long as a node without a copy waits.
+    restored.wait_until("it has warned", || can_sign() || restored.log().matches("the old machine").count() >= 8);
+    assert!(!can_sign(), "{}", restored.log());
+    drop(old);
+    restored.wait_until("it can sign", can_sign);
+    wait_for_blocks(&restored);
+}
+
+#[test]
 fn corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
     const CHECK: &str = "datadir check --datadir a/data";
     let (dir, [port, metrics]) = (tempfile::tempdir().unwrap(), free_ports());

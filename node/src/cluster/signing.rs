@@ -6,11 +6,12 @@
 //!
 //! A node that was restored from a backup also knows a block that the chain had reached. It does not count peers below
 //! that block, or several restored validators would take each other for a new network and sign its heights again.
+//! Its old machine may also still run, so it counts a peer only after [`EXCLUSIVE_CONNECTION_AGE`] without a disconnect.
 use crate::{NodeError, shutdown::Shutdown};
 use pervade_consensus::{
     ConsensusFiles, DirectoryStore, MissingSignState, PublicKey, RecoveredState, sign_state::SIGN_STATE_FILE,
 };
-use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId};
+use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId, limits::EXCLUSIVE_CONNECTION_AGE};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -24,6 +25,9 @@ const WARNING_PERIOD: Duration = Duration::from_secs(5);
 /// The advice that is logged while waiting for trusted peers.
 const ADVICE: &str = "start the missing peers (`systemctl start pervade`) or correct trusted-peers; if you are sure that \
                       this key has not signed at the current height, start once with --validator.unsigned";
+/// The advice that is logged while a restored node waits for trusted peers.
+const RESTORED_ADVICE: &str = "if peers keep disconnecting, the old machine probably still runs this node, so stop \
+                               it; if they are down, start them or correct trusted-peers";
 /// The number of heights above the best known head at which the key may have signed: the height in progress, and one
 /// more because head announcements lag.
 const UNDECIDED_HEIGHTS: u64 = 2;
@@ -60,7 +64,7 @@ pub(super) struct RecoveryContext {
     pub(super) trusted: BTreeSet<PeerId>,
 }
 
-/// Returns the policy for a missing sign state, and the network events that arrived in the meantime.
+/// Returns the policy for a missing sign state, and the latest status event of each connected peer.
 ///
 /// It waits indefinitely for a majority of the trusted peers, without which a validator could not decide blocks anyway.
 /// If there are no trusted peers to ask, it does not guess.
@@ -88,19 +92,26 @@ pub(super) async fn decide(
     }
     let interrupted = NodeError::Interrupted { waiting_for: "the heads of trusted peers" };
     let mut reminder = interval_at(Instant::now() + WARNING_PERIOD, WARNING_PERIOD);
-    let mut heads = BTreeMap::new();
-    let mut buffered = Vec::new();
+    let age_min = if *restored_head > 0 { EXCLUSIVE_CONNECTION_AGE } else { Duration::ZERO };
+    let mut peers = TrustedHeads::default();
+    let mut buffered = BTreeMap::new();
     let low_watermark = loop {
-        if let Some(height) = low_watermark(&heads, trusted.len(), *head) {
+        let height = low_watermark(&peers.heads, trusted.len(), *head);
+        if let Some(height) = height.filter(|_| peers.connected_for(age_min, Instant::now()) > trusted.len() / 2) {
             break height;
         }
         let event = tokio::select! {
             () = shutdown.triggered() => return Err(interrupted),
             _ = reminder.tick() => {
-                let (responded, expected_peers) = (heads.len(), trusted.len());
-                let missing: Vec<_> = trusted.iter().filter(|peer| !heads.contains_key(*peer)).map(PeerId::to_string).collect();
-                let (missing, next) = (missing.join(", "), ADVICE);
-                tracing::warn!(responded, expected_peers, missing, head_min = *restored_head, next, "sign state is missing; waiting for the heads of a majority of trusted peers");
+                if *restored_head > 0 && height.is_some() {
+                    let (seconds, disconnects, next) = (age_min.as_secs(), peers.disconnects, RESTORED_ADVICE);
+                    tracing::warn!(seconds, disconnects, next, "node was restored; waiting for uninterrupted connections to a majority of trusted peers");
+                } else {
+                    let (responded, expected_peers) = (peers.since.len(), trusted.len());
+                    let missing: Vec<_> = trusted.iter().filter(|peer| !peers.since.contains_key(*peer)).map(PeerId::to_string).collect();
+                    let (missing, next) = (missing.join(", "), if *restored_head > 0 { RESTORED_ADVICE } else { ADVICE });
+                    tracing::warn!(responded, expected_peers, missing, head_min = *restored_head, next, "sign state is missing; waiting for the heads of a majority of trusted peers");
+                }
                 continue;
             }
             event = events.recv() => event,
@@ -109,18 +120,51 @@ pub(super) async fn decide(
         let (peer, number) = match &event {
             NetworkEvent::PeerConnected { peer, status, .. } => (*peer, status.head.number),
             NetworkEvent::PeerStatus { peer, head } => (*peer, head.number),
+            NetworkEvent::PeerDisconnected { peer } => {
+                peers.on_disconnected(peer);
+                buffered.remove(peer);
+                continue;
+            }
             // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
             _ => continue,
         };
         if trusted.contains(&peer) && number >= *restored_head {
-            heads.insert(peer, number);
+            peers.on_head(peer, number, Instant::now());
         }
-        buffered.push(event);
+        buffered.insert(peer, event);
     };
     if low_watermark > 0 {
         tracing::warn!(low_watermark, "sign state is missing; signing is disabled through this height");
     }
-    Ok((MissingSignState::Create { low_watermark }, buffered))
+    Ok((MissingSignState::Create { low_watermark }, buffered.into_values().collect()))
+}
+
+/// The heads that trusted peers have reported, and the ages of their connections.
+#[derive(Default)]
+struct TrustedHeads {
+    /// The last head of each peer, even if it has disconnected since.
+    heads: BTreeMap<PeerId, u64>,
+    /// The time of the first head on each open connection.
+    since: BTreeMap<PeerId, Instant>,
+    disconnects: u64,
+}
+
+impl TrustedHeads {
+    fn on_head(&mut self, peer: PeerId, number: u64, now: Instant) {
+        self.heads.insert(peer, number);
+        self.since.entry(peer).or_insert(now);
+    }
+
+    fn on_disconnected(&mut self, peer: &PeerId) {
+        if self.since.remove(peer).is_some() {
+            self.disconnects = self.disconnects.saturating_add(1);
+        }
+    }
+
+    /// Returns the number of peers that have been connected for at least `age`.
+    fn connected_for(&self, age: Duration, now: Instant) -> usize {
+        self.since.values().filter(|since| now.saturating_duration_since(**since) >= age).count()
+    }
 }
 
 /// Returns the low watermark for a new sign state, once more than half of the trusted peers have reported their heads.
@@ -161,6 +205,19 @@ pub(super) fn open(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn age_of_a_connection_survives_new_heads_but_not_a_disconnect() {
+        let (mut peers, peer, start) = (TrustedHeads::default(), PeerId::random(), Instant::now());
+        let (age, tick) = (EXCLUSIVE_CONNECTION_AGE, Duration::from_millis(1));
+        peers.on_head(peer, 7, start);
+        peers.on_head(peer, 8, start + tick);
+        assert_eq!([age - tick, age].map(|after| peers.connected_for(age, start + after)), [0, 1]);
+        peers.on_disconnected(&peer);
+        assert_eq!((peers.connected_for(Duration::ZERO, start + age), peers.heads[&peer]), (0, 8));
+        peers.on_head(peer, 9, start + age);
+        assert_eq!([age * 2 - tick, age * 2].map(|after| peers.connected_for(age, start + after)), [0, 1]);
+    }
 
     #[test]
     fn watermark_requires_majority_of_trusted_peers() {

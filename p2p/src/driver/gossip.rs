@@ -99,7 +99,7 @@ impl Driver {
     ///
     /// Peers subscribe only once, when they connect. A duplicate means that the peer lost a connection that is still
     /// open on this side, and with it this node's subscriptions. It would never send messages to this node, so both
-    /// sides must reconnect.
+    /// sides must reconnect. [`crate::limits::EXCLUSIVE_CONNECTION_AGE`] relies on this too.
     fn on_subscribed(&mut self, peer: PeerId, topic: &TopicHash) {
         let Some(topic) = self.topics.topic(topic) else { return };
         if self.peers.get_mut(&peer).is_some_and(|known| !known.topics.insert(topic)) {
