@@ -1,6 +1,6 @@
 //! `pervade gateway try`: performs one exchange with a device and prints each step.
 use crate::commands::{
-    mapping::load,
+    mapping::{MIXED_TIMES_WARNING, load},
     thing::description::{compact, from_url},
 };
 use alloy_primitives::{Address, B256, hex};
@@ -131,6 +131,9 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     });
     if let Some(fault) = fault {
         println!("warning    {fault}, so the message's time is used");
+    }
+    if read.applied.iter().any(|applied| applied.outcome == pervade_semantics::RuleOutcome::MixedTimes) {
+        println!("warning    {MIXED_TIMES_WARNING}");
     }
     let invalid =
         |error: pervade_semantics::Error| NodeError::Mapping { file: file.clone(), reason: error.to_string() };

@@ -109,6 +109,10 @@ pub struct RunArgs {
     pub to: Option<PathBuf>,
 }
 
+/// The explanation of [`pervade_semantics::RuleOutcome::MixedTimes`].
+pub(super) const MIXED_TIMES_WARNING: &str = "the payload mixes dated and undated records, so a rule that reads several \
+    can pair the wrong ones; make the device date all records or none";
+
 /// Runs `pervade mapping`.
 ///
 /// # Errors

@@ -1,6 +1,6 @@
 //! `pervade mapping run`: decodes a payload with a mapping and explains every rule that yields no observation.
 use super::{
-    RunArgs,
+    MIXED_TIMES_WARNING, RunArgs,
     files::{file_error, load, mapping_error, read_payload},
 };
 use alloy_primitives::B256;
@@ -50,6 +50,7 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     }
     let is_remark = |applied: &&RuleApplication| match &applied.outcome {
         RuleOutcome::TimeReplaced(fault) => translated.is_none() || !matches!(fault, Error::TimeTooOld { .. }),
+        RuleOutcome::MixedTimes => true,
         _ => false,
     };
     let remark = |applied: &RuleApplication| format!("warning, {}: {}", applied.rule, describe_rule(applied));
@@ -147,6 +148,7 @@ fn describe_outcome(outcome: &RuleOutcome) -> String {
         RuleOutcome::NoValue => "no value".to_owned(),
         RuleOutcome::ConditionFalse => "skipped: its condition is false".to_owned(),
         RuleOutcome::TimeReplaced(fault) => format!("{fault}, so a substitute time is used"),
+        RuleOutcome::MixedTimes => MIXED_TIMES_WARNING.to_owned(),
         RuleOutcome::ValueRejected(error) => format!("rejected: {error}"),
     }
 }

@@ -29,7 +29,7 @@ pub struct Explanation {
 /// One application of a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleApplication {
-    /// The JSON pointer of the rule within the mapping. It ends in `/time` for [`RuleOutcome::TimeReplaced`].
+    /// The JSON pointer of the rule within the mapping. It ends in `/time` for a remark about times.
     pub rule: String,
     /// The IRI of the property. It is empty for a nested payload or a time.
     pub property: String,
@@ -59,6 +59,9 @@ pub enum RuleOutcome {
     ConditionFalse,
     /// The payload's timestamp was replaced by the message's time, for this reason. The rule's own outcome follows.
     TimeReplaced(Error),
+    /// The payload has records with absolute times and others that are timed by the message. Rules pair and aggregate
+    /// records of equal time, so the message's time can change their values.
+    MixedTimes,
     /// The value was rejected.
     ValueRejected(Error),
 }
@@ -85,6 +88,16 @@ impl RuleApplication {
 }
 
 impl RuleApplication {
+    /// Reports [`RuleOutcome::MixedTimes`] if it applies to `pack`, which the mapping at the pointer `at` has parsed.
+    pub(super) fn mixed_times(at: &str, pack: &[Record]) -> Option<Self> {
+        let example = |label: &str, is_relative: bool| {
+            let record = pack.iter().find(|record| record.is_time_relative == is_relative)?;
+            Some((label.to_owned(), record.name.clone()))
+        };
+        let found = vec![example("dated", false)?, example("undated", true)?];
+        Some(Self { rule: format!("{at}/time"), property: String::new(), found, outcome: RuleOutcome::MixedTimes })
+    }
+
     /// Reports that no record matches the rule's selector.
     pub(super) fn without_record(rule: String, property: String, selector: &RecordSelector, pack: &[Record]) -> Self {
         let names = join_names(pack.iter().map(|record| record.name.as_str()));

@@ -93,6 +93,17 @@ fn enforces_tolerance_limits() {
 }
 
 #[test]
+fn only_a_mix_of_dated_and_undated_records_is_pointed_out() {
+    let document = json!({"format": "SenmlJson", "observations": [{"property": "urn:t", "value": "a"}]});
+    let (mapping, now) = (compile(Format::SenmlJson, &document).unwrap(), NOW.cast_signed());
+    for (a, b, is_mixed) in [(now, 0, true), (-5, now - 60, true), (0, -5, false), (now, now - 5, false)] {
+        let payload = json!([{"n": "a", "v": 1, "t": a}, {"n": "b", "v": 2, "t": b}]).to_string();
+        let explained = mapping.explain(B256::ZERO, payload.as_bytes(), MESSAGE.ms, &mut WorkCounter::default());
+        assert_eq!(explained.applied.iter().any(|it| it.outcome == RuleOutcome::MixedTimes), is_mixed, "{payload}");
+    }
+}
+
+#[test]
 fn time_that_is_not_found_is_marked_and_explained_unless_optional() {
     let (mapping, payload) = (timed(json!({"path": "$.timestmap"})), json!({"timestamp": NOW - 86_400, "t": 4}));
     assert_eq!(time_in(&mapping, &payload, MESSAGE), Ok((NOW, Fallback)));

@@ -269,6 +269,9 @@ impl MappingRun<'_> {
     }
 
     fn records(&mut self, pack: &[Record], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+        if let Some(steps) = &mut self.steps {
+            steps.extend(RuleApplication::mixed_times(self.at, pack));
+        }
         if let Some(current) = pack.first() {
             self.read_sequence(Scope::Senml { pack, current }, work)?;
         }
