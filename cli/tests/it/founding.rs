@@ -41,6 +41,8 @@ fn every_change_by_the_assembler_is_rejected_or_shown() {
         ("/config/pervade/members/0/admin", json!(OTHER), "not those that the founders signed"),
         ("/config/pervade/members/1/permissions", json!(1), "not those that the founders signed"),
         ("/founders", json!([genesis["founders"][0]]), "not those that the founders signed"),
+        ("/config/pervade/validators/0/publicKey", json!(format!("0x02{}", "ff".repeat(32))), "file was changed"),
+        ("/config/pervade/validators/0/publicKey", founder["validatorKey"].clone(), "file was changed"),
         ("/founders", Value::Null, "not with the file that this host has signed"),
     ] {
         let mut changed = genesis.clone();

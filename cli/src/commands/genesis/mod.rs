@@ -6,7 +6,7 @@ pub(crate) use args::{BASE_FEE_DEFAULT, base_fee, validator};
 pub use args::{CheckArgs, NewArgs};
 
 use super::founding::{FOUNDERS_FIELD, MemberFile};
-use pervade_chainspec::{ChainSpec, NetworkParams, params::DEV_CHAIN_ID};
+use pervade_chainspec::{ChainSpec, ChainSpecError, NetworkParams, params::DEV_CHAIN_ID};
 use pervade_node::NodeError;
 use std::{
     fs::OpenOptions,
@@ -28,7 +28,7 @@ pub(super) struct GenesisFile {
 impl GenesisFile {
     pub(super) fn read(file: &Path) -> Result<Self, NodeError> {
         // This read is bounded, so it comes first.
-        let spec = ChainSpec::read(file)?;
+        let spec = ChainSpec::read(file).map_err(|error| advise_founders(file, error))?;
         Self::verify(file, spec, std::fs::read(file).map_err(NodeError::file("read", file))?)
     }
 
@@ -37,6 +37,18 @@ impl GenesisFile {
         let founders = MemberFile::founders(&spec, &json).map_err(invalid)?;
         Ok(Self { spec, json, founders })
     }
+}
+
+/// Replaces the advice to edit an invalid validator, if the validators come from the founders' signed files.
+fn advise_founders(file: &Path, mut error: ChainSpecError) -> ChainSpecError {
+    if let ChainSpecError::Field { field, reason, .. } = &mut error
+        && field.starts_with("config.pervade.validators[")
+        && let Ok(json) = std::fs::read(file)
+        && serde_json::from_slice::<serde_json::Value>(&json).is_ok_and(|it| it.get(FOUNDERS_FIELD).is_some())
+    {
+        *reason = "is invalid, so the file was changed after it was assembled; assemble it again".to_owned();
+    }
+    error
 }
 
 /// Writes the genesis file of a new network to `--out` or to standard output.
