@@ -97,8 +97,14 @@ async fn second_node_takes_over_a_remote_signer() {
     )
     .unwrap();
     cluster.start(&[second]).await.unwrap();
-    wait_for_blocks(cluster.node(second), 5).await;
+    until(cluster.node(second), "connected", signer_is("connected")).await;
+    wait_for_blocks(cluster.node(0), 5).await;
     cluster.kill(1).unwrap();
+    // The second node cannot continue a height at which the first one has signed, so the others must decide it. Any
+    // one of them may lag behind that height, but not two.
+    for index in [0, 2] {
+        wait_for_blocks(cluster.node(index), 2).await;
+    }
     cluster.kill(3).unwrap();
     wait_for_blocks(cluster.node(second), 5).await;
     drop(load.finish(Duration::ZERO).await);
