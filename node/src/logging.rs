@@ -153,13 +153,14 @@ fn filter(quiet: bool, verbosity: u8) -> Result<EnvFilter, NodeError> {
 
 fn directives(quiet: bool, verbosity: u8) -> &'static str {
     // Dependencies log less than Pervade's own crates, except at the highest verbosity. The OPC UA library logs every
-    // failed connection several times, and the gateway reports those itself.
+    // failed connection several times, and the gateway reports those itself. Malachite logs each failed
+    // signing request as an error of the module that calls it, although a standby node expects such failures.
     match (quiet, verbosity) {
         (_, 0) => "off",
-        (_, 1) => "error,opcua=off",
-        (true, _) | (_, 2) => "warn,opcua=off",
+        (_, 1) => "error,opcua=off,pervade_consensus::core=off",
+        (true, _) | (_, 2) => "warn,opcua=off,pervade_consensus::core=off",
         (_, 3) => {
-            "warn,opcua=off,pervade=info,pervade_node=info,pervade_storage=info,pervade_txpool=info,pervade_rpc=info"
+            "warn,opcua=off,pervade_consensus::core=off,pervade=info,pervade_node=info,pervade_storage=info,pervade_txpool=info,pervade_rpc=info"
         }
         (_, 4) => {
             "info,pervade=debug,pervade_node=debug,pervade_storage=debug,pervade_evm_ext=debug,pervade_txpool=debug,pervade_rpc=debug"
