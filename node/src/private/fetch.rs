@@ -2,6 +2,8 @@
 use super::{
     PrivateError, Result,
     chain::is_registered,
+    service::PrivateService,
+    settle::record_tombstones,
     wire::{Request, decode_response},
 };
 use alloy_primitives::B256;
@@ -11,9 +13,10 @@ use parking_lot::Mutex;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::PrivateStream;
 use pervade_p2p::RequestError;
-use pervade_private_streams::{Access, Commitment, Definition, Error, Scope, Store};
+use pervade_private_streams::{Access, Commitment, Definition, Error, Scope};
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -66,15 +69,14 @@ pub(super) struct Fetched {
 ///
 /// Faults do not lower a peer's network score. Otherwise a private stream could get a validator banned.
 pub(super) struct Fetcher {
-    store: Store,
-    /// The time for which a fault counts.
-    penalty: Duration,
+    service: Arc<PrivateService>,
+    /// The time of each peer's last fault, which counts for the retry interval.
     faults: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl Fetcher {
-    pub(super) fn new(store: Store, penalty: Duration) -> Self {
-        Self { store, penalty, faults: Mutex::default() }
+    pub(super) fn new(service: Arc<PrivateService>) -> Self {
+        Self { service, faults: Mutex::default() }
     }
 
     /// Tries each source until everything is stored.
@@ -83,20 +85,43 @@ impl Fetcher {
             Wanted::Definition(info) => {
                 self.definition(job.stream, info, &self.sources(&job), transport).map(|()| Vec::new())
             }
-            Wanted::Batches { scope, commitments } => {
-                self.batches(&job, scope, commitments, transport, &mut |commitment, bytes| {
-                    self.store.import(job.stream, commitment, scope, &job.access, bytes)?;
-                    Ok(())
-                })
-            }
+            Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport),
         };
         Fetched { job, stored }
+    }
+
+    /// Stores batches without the messages that are erased. It does not wait for the erasures themselves, or an owner
+    /// could keep a breach from its readers by erasing other devices.
+    fn import(
+        &self,
+        job: &Job,
+        scope: &Scope,
+        commitments: &[Commitment],
+        transport: &impl Transport,
+    ) -> Result<Vec<u64>> {
+        let store = &self.service.store;
+        if !record_tombstones(&mut self.service.head()?, store, job.stream)? {
+            return Ok(Vec::new());
+        }
+        let (mut stored, mut lacking) = (Vec::new(), Vec::new());
+        for commitment in commitments {
+            // No peer has a batch that is erased entirely.
+            match store.promote(job.stream, commitment)? {
+                true => stored.push(commitment.number),
+                false => lacking.push(*commitment),
+            }
+        }
+        stored.extend(self.batches(job, scope, &lacking, transport, &mut |commitment, bytes| {
+            store.import(job.stream, commitment, scope, &job.access, bytes)?;
+            Ok(())
+        })?);
+        Ok(stored)
     }
 
     /// Returns the nodes to try, in order. After a fault, a node of the owner comes last, and any other is left out.
     fn sources(&self, job: &Job) -> Vec<NodeId> {
         let mut faults = self.faults.lock();
-        faults.retain(|_, time| time.elapsed() < self.penalty);
+        faults.retain(|_, time| time.elapsed() < self.service.settings.retry_interval.0);
         let sound = job.owner_nodes.iter().chain(&job.reader_nodes).filter(|node| !faults.contains_key(node));
         let mut faulty: Vec<_> = job.owner_nodes.iter().filter(|node| faults.contains_key(node)).collect();
         faulty.sort_by_key(|node| faults.get(node));
@@ -143,7 +168,7 @@ impl Fetcher {
             // A definition with another hash is no fault, because the peer may be at another block.
             if let Some(definition) = Definition::decode(&bytes).ok().filter(|found| is_registered(found, stream, info))
             {
-                self.store.put_definition(&definition)?;
+                self.service.store.put_definition(&definition)?;
                 break;
             }
         }

@@ -223,9 +223,7 @@ impl Follower {
         let turns: Vec<B256> = waiting.map(|(id, _)| *id).collect();
         let mut problem = None;
         for id in turns.iter().cycle().take(turns.len() * JOBS_PER_OWNER_MAX) {
-            let Some(stream) = self.streams.get_mut(id).filter(|stream| stream.is_erased(context.store)) else {
-                continue;
-            };
+            let Some(stream) = self.streams.get_mut(id) else { continue };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
             if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
                 continue;

@@ -14,7 +14,7 @@
 //! - The follower, the server and the agent have their own threads, with a low priority. They only read the chain, and
 //!   none of their errors stops the node.
 //! - The store is the only thing that they persist. Everything else is rebuilt from it and from the state.
-//! - Private data is served only after the node has caught up and has applied the stream's tombstones.
+//! - Private data is served only after the node has caught up and has recorded the stream's tombstones.
 //! - The agent never discloses a message.
 mod absences;
 mod admission;

@@ -4,7 +4,7 @@ use super::{
     admission::{Admission, admitted},
     agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
-    settle::settle_staged,
+    settle::{record_tombstones, settle_staged},
     stream::StreamReport,
 };
 use crate::config::PrivateSettings;
@@ -121,7 +121,7 @@ impl PrivateService {
 
     fn require_synced(&self, stream: B256) -> Result<()> {
         let is_ready = self.is_synced() && !self.progress.borrow().erasing.contains(&stream);
-        is_ready.then_some(()).ok_or_else(|| rejected("this node is catching up with the chain; retry later"))
+        is_ready.then_some(()).ok_or_else(not_ready)
     }
 
     /// Returns a stream if it is registered. The node's member must own it.
@@ -191,6 +191,10 @@ impl PrivateService {
 
 fn rejected(reason: impl Into<String>) -> PrivateError {
     PrivateError::Rejected(reason.into())
+}
+
+fn not_ready() -> PrivateError {
+    rejected("this node is catching up with the chain or with an erasure; retry later")
 }
 
 fn unknown(stream: B256) -> PrivateError {
@@ -301,7 +305,16 @@ impl PrivateStreams for PrivateService {
     fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String> {
         for_client(|| {
             let mut head = self.head()?;
-            self.require_synced(head.state.trigger(trigger)?.map(|it| it.config.thing).unwrap_or_default())?;
+            if !self.is_synced() {
+                return Err(not_ready());
+            }
+            // The trigger may expire before an erasure ends, so it is enough that the erased messages are hidden.
+            let stream = head.state.trigger(trigger)?.map(|it| it.config.thing);
+            if let Some(stream) = stream.filter(|stream| self.store.statistics(*stream).batches > 0)
+                && !record_tombstones(&mut head, &self.store, stream)?
+            {
+                return Err(not_ready());
+            }
             let member = self.member(&mut head)?;
             disclosures(&mut head, &self.store, member, trigger)
         })

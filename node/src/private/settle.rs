@@ -48,7 +48,8 @@ fn is_orphaned(head: &Head<'_>, id: B256, header: &Header) -> Result<bool> {
 }
 
 /// Records new tombstones for a limited time, which hides what they cover. The follower rewrites the files later.
-pub(super) fn record_tombstones(head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
+/// Returns whether all are recorded.
+pub(super) fn record_tombstones(head: &mut Head<'_>, store: &Store, id: B256) -> Result<bool> {
     let first = store.recorded_tombstones(id);
     let (new, started) = (head.state.tombstones(id, first)?, Instant::now());
     for (index, tombstone) in (first..).zip(&new) {
@@ -57,7 +58,7 @@ pub(super) fn record_tombstones(head: &mut Head<'_>, store: &Store, id: B256) ->
             break;
         }
     }
-    Ok(())
+    Ok(store.recorded_tombstones(id) >= first + new.len() as u64)
 }
 
 /// The follower's progress through the tombstones of a stream.

@@ -275,7 +275,7 @@ impl Threads {
     }
 
     fn follow(&self, events: &mpsc::SyncSender<Event>, receiver: mpsc::Receiver<Event>) {
-        let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
+        let fetcher = &Fetcher::new(self.service.clone());
         let (mut follower, mut partners) = (Follower::new(self.service.clone()), Vec::new());
         // The closure owns the receiver, so that no job waits for the queue once the loop has ended.
         thread::scope(move |scope| {
@@ -327,7 +327,7 @@ impl Threads {
     }
 
     fn state_outcomes(&self, mut sender: Sender) {
-        let fetcher = &Fetcher::new(self.service.store.clone(), self.service.settings.retry_interval.0);
+        let fetcher = &Fetcher::new(self.service.clone());
         // The queue holds at most the tasks in flight.
         let (mut statements, (finished, receiver)) = (Statements::new(self.service.clone()), mpsc::channel());
         let finished = &finished;

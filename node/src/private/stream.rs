@@ -134,12 +134,12 @@ impl FollowedStream {
 
     /// Returns whether the last step has left batches to examine.
     pub(super) fn has_work_left(&self) -> bool {
-        !self.unscanned.is_empty() && self.erasure.is_none()
+        !self.unscanned.is_empty()
     }
 
     /// Returns whether an erasure is running or waits for its turn.
     pub(super) fn is_erasing(&self) -> bool {
-        self.erasure.is_some() || self.eraser.has_work_left()
+        self.erasure.is_some() || self.eraser.applied < self.info.tombstones
     }
 
     /// Returns whether the node lacks anything.
@@ -179,9 +179,6 @@ impl FollowedStream {
         if self.lacks_definition() && registered_definition(context.store, self.id, &self.info)?.is_some() {
             self.definition = Some(self.info.definitionHash);
         }
-        if self.erasure.as_ref().is_some_and(|erasure| !erasure.has_ended()) {
-            return Ok(false);
-        }
         // Promoting can fail for lack of space, which erasing frees.
         let promoted = settle_staged(context.head, context.store, self.id, &self.info);
         let erased = self.apply_tombstones(context, erasures)?;
@@ -215,7 +212,8 @@ impl FollowedStream {
     }
 
     fn apply_tombstones(&mut self, context: &mut Context<'_, '_>, erasures: &mut Erasures) -> Result<bool> {
-        if self.eraser.applied >= self.info.tombstones {
+        let is_running = self.erasure.as_ref().is_some_and(|erasure| !erasure.has_ended());
+        if is_running || self.eraser.applied >= self.info.tombstones {
             return Ok(false);
         }
         if self.erasure.is_none() {
@@ -287,7 +285,8 @@ impl FollowedStream {
         let Some(scope) = self.member.and_then(|member| scope(&self.info, &self.readers, member, batch)) else {
             return Ok(None);
         };
-        if store.promote(self.id, &Commitment::from(batch))? {
+        // Promoting can wait for a running erasure, which would delay other streams. A job then does it instead.
+        if self.erasure.is_none() && store.promote(self.id, &Commitment::from(batch))? {
             return Ok(None);
         }
         Ok(store.missing(self.id, batch.number, &scope, &self.access())?)

@@ -1,5 +1,8 @@
 //! Tests the agent's actions by executing them on the chain.
-use super::network::{AUDITOR, Calls, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings};
+use super::{
+    network::{AUDITOR, Calls, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
+    replication::files_contain,
+};
 use crate::{
     config::PrivateSettings,
     private::{
@@ -18,7 +21,7 @@ use pervade_contracts::{
     private::{MessageRef, Terms, day_of},
 };
 use pervade_evm_ext::private::PrivateTrigger;
-use pervade_private_streams::{DeviceKey, Message, Span, decode_messages, encode_messages};
+use pervade_private_streams::{DeviceKey, Message, Scope, Span, decode_messages, encode_messages};
 use pervade_rpc::PrivateStreams;
 
 const NOTHING: [&str; 0] = [];
@@ -287,6 +290,61 @@ fn either_party_refutes_a_false_claim_of_silence() {
         (reader.node.service.head().unwrap().state.claims(id).unwrap(), reader.trigger(id).changes),
         (vec![], 0)
     );
+}
+
+/// Erases the first day of a device.
+fn erase(network: &Network, device: &str) {
+    let (stream, device, day) = (network.stream, network.tag(device), day_of(START));
+    network.send(OWNER, &abi::eraseCall { stream, device, firstDay: day, lastDay: day });
+}
+
+#[test]
+fn owner_refutes_a_false_claim_of_silence_during_an_erasure() {
+    let network = Network::new();
+    let (id, mut owner, _) = open(&network, TriggerKind::Silence, true);
+    network.commit(&owner.node, &[("b", 1)]);
+    owner.node.start_backup();
+    erase(&network, "b");
+    assert_eq!(owner.act(&network, &[]), NOTHING);
+    network.wait(300);
+    network.commit(&owner.node, &[("a", 1)]);
+    network.wait(300);
+    network.send(READER, &abi::claimSilenceCall { triggerId: id, time: START + 550 });
+    assert_eq!(owner.act(&network, &[]), ["refuteSilence"]);
+    assert_eq!(owner.node.service.store.tombstone_count(network.stream), 0);
+}
+
+#[test]
+fn reader_proves_a_breach_during_an_erasure_and_stores_nothing_that_is_erased() {
+    const ERASED: &str = "urn:truck:to-be-forgotten";
+    let network = Network::new();
+    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, false);
+    network.grant(READER, None, 0, u64::MAX);
+    network.commit(&owner.node, &[("b", 1)]);
+    network.sync(&reader.node, &[&owner.node]);
+    reader.node.start_backup();
+    erase(&network, "b");
+    assert_eq!(reader.act(&network, &[]), NOTHING);
+
+    // The owner erases again, but offers the new batch as it was before.
+    network.commit(&owner.node, &[("a", 9), (ERASED, 2)]);
+    let request = Request::Batches { stream: network.stream, scope: Scope::Whole, batches: vec![2] };
+    let stale = owner.node.respond(reader.node.id, &request);
+    erase(&network, ERASED);
+    network.sync_over(&reader.node, &|_, _| Some(stale.clone()));
+    assert_eq!(reader.act(&network, &[]), ["endorse"]);
+    assert!(!files_contain(&reader.node.directory, ERASED));
+
+    erase(&network, "c");
+    let call = reader.node.service.disclosures(id).unwrap().calls.remove(0);
+    network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
+    let (service, stream) = (reader.node.service.clone(), network.stream);
+    assert_eq!(reader.trigger(id).changes, 1);
+    assert_eq!((service.store.recorded_tombstones(stream), service.store.tombstone_count(stream)), (3, 0));
+
+    reader.node.backup = None;
+    network.sync(&reader.node, &[]);
+    assert_eq!((service.store.tombstone_count(stream), reader.node.values(network.tag("a"))), (3, vec![9]));
 }
 
 #[test]

@@ -33,6 +33,7 @@ use pervade_rpc::PrivateStreams;
 use pervade_storage::{StateReader, StorageOptions, Transaction};
 use std::{
     cell::Cell,
+    fs::File,
     path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
@@ -239,12 +240,11 @@ impl Network {
     pub(super) fn node_with(&self, member: u32, index: u8, settings: PrivateSettings) -> TestNode {
         let (id, directory) = (node_id(member, index), self.directory.path().join(format!("{member}-{index}")));
         let store = Store::open(&directory).unwrap();
-        let fetcher = Fetcher::new(store.clone(), settings.retry_interval.0);
         let identity = Identity { node: Some(id), member: settings.member, account: Some(key(member).address()) };
         let (spec, storage) = (self.ledger.spec().clone(), self.ledger.storage().clone());
         let service = Arc::new(PrivateService::new(spec, storage, store, identity, settings));
-        let follower = Mutex::new(Follower::new(service.clone()));
-        TestNode { id, member, service, follower, fetcher, directory, stream: self.stream }
+        let (follower, fetcher) = (Mutex::new(Follower::new(service.clone())), Fetcher::new(service.clone()));
+        TestNode { id, member, backup: None, service, follower, fetcher, directory, stream: self.stream }
     }
 
     /// Starts the owner's first node, and gives it the definition.
@@ -312,7 +312,7 @@ impl Network {
         loop {
             let jobs = follower.step(true, self.instant());
             assert_eq!(node.service.report().problem, None);
-            if jobs.is_empty() && !follower.pause().is_zero() && !follower.is_erasing() {
+            if jobs.is_empty() && !follower.pause().is_zero() && (node.backup.is_some() || !follower.is_erasing()) {
                 return;
             }
             for job in jobs {
@@ -333,6 +333,8 @@ impl Transport for Calls<'_> {
 pub(super) struct TestNode {
     pub(super) id: NodeId,
     pub(super) member: u32,
+    /// The lock of a running backup. It is dropped before the follower, which waits for its erasures.
+    pub(super) backup: Option<File>,
     pub(super) service: Arc<PrivateService>,
     pub(super) follower: Mutex<Follower>,
     pub(super) directory: PathBuf,
@@ -341,6 +343,12 @@ pub(super) struct TestNode {
 }
 
 impl TestNode {
+    /// Locks the stream as a backup does, so that no erasure can end.
+    pub(super) fn start_backup(&mut self) {
+        let lock = File::open(self.directory.join(format!("streams/{:x}", self.stream))).unwrap();
+        self.backup.insert(lock).lock_shared().unwrap();
+    }
+
     pub(super) fn respond(&self, peer: NodeId, request: &Request) -> Vec<u8> {
         server::respond(&self.service, peer, request).unwrap()
     }

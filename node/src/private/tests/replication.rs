@@ -28,7 +28,7 @@ fn is_served(network: &Network, server: &TestNode, member: u32, devices: &[&str]
     decode_response(&response.into(), 1).unwrap()[0].is_some()
 }
 
-fn files_contain(directory: &Path, text: &str) -> bool {
+pub(super) fn files_contain(directory: &Path, text: &str) -> bool {
     std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
         true => files_contain(&path, text),
         false => std::fs::read(path).unwrap().windows(text.len()).any(|window| window == text.as_bytes()),
@@ -312,6 +312,22 @@ fn erasing_a_missing_batch_completes_the_stream() {
     network.sync(&reader, &[]);
     assert_eq!((reader.status().missing, reader.status().complete_block.to()), (0, network.head()));
     assert_eq!(reader.values(network.tag("a")), NONE);
+}
+
+#[test]
+fn batch_that_is_erased_entirely_is_not_missing_while_the_erasure_runs() {
+    let network = Network::new();
+    let (owner, mut reader) = (network.owner(), network.node(READER, 0));
+    network.grant(READER, None, 0, ALWAYS);
+    network.commit(&owner, &[("a", 1)]);
+    network.sync(&reader, &[&owner]);
+    reader.start_backup();
+    network.commit(&owner, &[("a", 2)]);
+    let day = day_of(START);
+    network.send(OWNER, &abi::eraseCall { stream: network.stream, device: B256::ZERO, firstDay: day, lastDay: day });
+    network.sync(&reader, &[]);
+    assert_eq!((reader.status().missing, reader.status().complete_block.to()), (0, network.head()));
+    assert_eq!((reader.values(network.tag("a")), reader.service.store.tombstone_count(network.stream)), (vec![], 0));
 }
 
 #[test]
