@@ -43,13 +43,13 @@ impl From<B256> for Origin {
 }
 
 impl StatusBoard {
-    /// Counts a rejected message in the status, and logs it unless that would flood the log.
+    /// Counts a rejected or suspect message in the status, and logs it unless that would flood the log.
     pub(crate) fn reject(&self, origin: impl Into<Origin>, reason: &str) {
         let (origin, now) = (origin.into(), UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
         let mut logged = None;
         self.update(|status| logged = count(&mut status.rejections, origin, reason, now));
         if let Some(MessageRejection { thing, device, topic, messages, .. }) = logged {
-            tracing::warn!(%thing, device, topic, reason, messages, "rejected device messages");
+            tracing::warn!(%thing, device, topic, reason, messages, "problem with device messages");
         }
     }
 }

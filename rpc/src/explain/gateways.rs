@@ -100,7 +100,7 @@ impl Reports {
         for MessageRejection { messages, reason, device, .. } in reports.rejections(device).take(REJECTIONS_MAX) {
             let origin =
                 if device.is_empty() || *device == thing.id { String::new() } else { format!(" from {device}") };
-            path.note(format!("{messages} rejected so far{origin}: {reason}"));
+            path.note(format!("{messages} reported so far{origin}: {reason}"));
         }
         for status in &reports.0 {
             let IntakeStatus { dead_letters, evicted, replayed, .. } =

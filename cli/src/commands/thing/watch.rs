@@ -241,7 +241,7 @@ impl GatewayProblems {
         let subscription_errors =
             subscription_errors.map(|(name, reason)| format!("the gateway cannot subscribe to {name}: {reason}"));
         subscription_errors
-            .chain(rejections.map(|(reason, messages)| format!("message rejected ({messages} so far): {reason}")))
+            .chain(rejections.map(|(reason, messages)| format!("the gateway reports ({messages} so far): {reason}")))
             .chain(self.tenant.clone().filter(|_| self.tenant != before.tenant))
             .collect()
     }
@@ -297,11 +297,14 @@ mod tests {
             first,
             [
                 "the gateway cannot subscribe to power: on no allow list",
-                "message rejected (1 so far): unsigned; device urn:a; topic x/a"
+                "the gateway reports (1 so far): unsigned; device urn:a; topic x/a"
             ]
         );
         assert_eq!(status(1).new_since(&status(1)), [""; 0]);
-        assert_eq!(status(2).new_since(&status(1)), ["message rejected (2 so far): unsigned; device urn:a; topic x/a"]);
+        assert_eq!(
+            status(2).new_since(&status(1)),
+            ["the gateway reports (2 so far): unsigned; device urn:a; topic x/a"]
+        );
     }
 
     #[test]
