@@ -55,6 +55,17 @@ pub(super) struct Job {
     pub(super) owner_nodes: Vec<NodeId>,
     /// The nodes of the readers.
     pub(super) reader_nodes: Vec<NodeId>,
+    /// The fallback of an owner for the batches that no source has entirely.
+    pub(super) parts: Vec<Part>,
+}
+
+/// The devices that a reader may have of some batches.
+#[derive(Debug, Clone)]
+pub(super) struct Part {
+    pub(super) scope: Scope,
+    pub(super) commitments: Vec<Commitment>,
+    /// The nodes of the reader.
+    pub(super) nodes: Vec<NodeId>,
 }
 
 /// A finished job.
@@ -63,6 +74,8 @@ pub(super) struct Fetched {
     pub(super) job: Job,
     /// The numbers of the batches that were stored, or the error of this node's store.
     pub(super) stored: Result<Vec<u64>>,
+    /// Whether a [`Part`] of another batch was stored.
+    pub(super) has_parts: bool,
 }
 
 /// Runs jobs, and remembers the peers that have misbehaved. It can be shared between threads.
@@ -87,7 +100,27 @@ impl Fetcher {
             }
             Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport),
         };
-        Fetched { job, stored }
+        match stored.and_then(|stored| Ok((self.import_parts(&job, transport)?, stored))) {
+            Ok((has_parts, stored)) => Fetched { job, stored: Ok(stored), has_parts },
+            Err(error) => Fetched { job, stored: Err(error), has_parts: false },
+        }
+    }
+
+    /// Stores the parts of a job that the store still lacks, and returns whether any have arrived.
+    fn import_parts(&self, job: &Job, transport: &impl Transport) -> Result<bool> {
+        let (started, mut has_parts) = (Instant::now(), false);
+        for Part { scope, commitments, nodes } in job.parts.iter().take_while(|_| started.elapsed() < JOB_TIME_TARGET) {
+            let mut lacking = Vec::new();
+            for commitment in commitments {
+                let missing = self.service.store.missing(job.stream, commitment.number, scope, &job.access)?;
+                lacking.extend(missing.map(|_| *commitment));
+            }
+            if !lacking.is_empty() {
+                let from_reader = Job { owner_nodes: Vec::new(), reader_nodes: nodes.clone(), ..job.clone() };
+                has_parts |= !self.import(&from_reader, scope, &lacking, transport)?.is_empty();
+            }
+        }
+        Ok(has_parts)
     }
 
     /// Stores batches without the messages that are erased. It does not wait for the erasures themselves, or an owner

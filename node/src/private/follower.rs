@@ -250,7 +250,7 @@ impl Follower {
             stream.on_fetched(fetched, now);
         }
         match &fetched.stored {
-            Ok(stored) if stored.is_empty() => return,
+            Ok(stored) if stored.is_empty() && !fetched.has_parts => return,
             Ok(_) => self.fetch_problem = None,
             Err(error) => {
                 if self.fetch_problem.replace(error.to_string()).is_none() {

@@ -4,7 +4,7 @@ use super::{
     backlog::Backlog,
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
     erasures::{Erasure, Erasures},
-    fetch::{Fetched, Job, Wanted},
+    fetch::{Fetched, Job, Part, Wanted},
     ranges::Ranges,
     settle::{Eraser, settle_staged},
     wire::REQUEST_BATCHES_MAX,
@@ -15,7 +15,7 @@ use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_evm_ext::private::Reader;
 use pervade_private_streams::{Access, BATCH_MESSAGES_MAX, Commitment, SCOPE_DEVICES_MAX, Scope, Store};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
@@ -66,7 +66,7 @@ pub(super) struct FollowedStream {
     /// The batches that have not been examined yet. The last range is examined first, from its end.
     unscanned: Vec<RangeInclusive<u64>>,
     eraser: Eraser,
-    /// The thread that has the eraser. It holds the stream's locks, so nothing else is written meanwhile.
+    /// The thread that has the eraser. Other writers of the stream can have to wait for its locks.
     erasure: Option<Erasure>,
     backlog: Backlog,
     awaited: Ranges,
@@ -300,10 +300,10 @@ impl FollowedStream {
     /// Returns the next fetch that is due.
     pub(super) fn next_job(&mut self, context: &mut Context<'_, '_>) -> Result<Option<Job>> {
         if self.lacks_definition() && self.definition_due.take_if(|due| *due <= context.now).is_some() {
-            return Ok(Some(self.job(context, Wanted::Definition(self.info.clone()), None)));
+            return Ok(Some(self.job(context, Wanted::Definition(self.info.clone()), &[])));
         }
         self.backlog.queue_due(context.now);
-        let (mut first, mut commitments, mut messages) = (None::<(Scope, BatchHeader)>, Vec::new(), 0);
+        let (mut first, mut batches, mut messages) = (None::<Scope>, Vec::new(), 0);
         let queue = self.backlog.queue();
         let numbers: Vec<u64> = match self.is_newest_next {
             true => queue.iter().rev().take(REQUEST_BATCHES_MAX).collect(),
@@ -319,30 +319,47 @@ impl FollowedStream {
                     continue;
                 }
             };
-            if messages >= BATCH_MESSAGES_MAX as u64 || first.as_ref().is_some_and(|(first, _)| *first != scope) {
+            if messages >= BATCH_MESSAGES_MAX as u64 || first.as_ref().is_some_and(|first| *first != scope) {
                 break;
             }
             messages += u64::from(batch.count);
-            commitments.push(Commitment::from(&batch));
-            first.get_or_insert((scope, batch));
+            batches.push(batch);
+            first.get_or_insert(scope);
         }
-        let Some((scope, batch)) = first else { return Ok(None) };
+        let Some(scope) = first else { return Ok(None) };
         self.is_newest_next = !self.is_newest_next;
-        commitments.sort_unstable_by_key(|commitment| commitment.number);
-        commitments.iter().for_each(|commitment| self.backlog.on_requested(commitment.number));
-        Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, Some(&batch))))
+        batches.sort_unstable_by_key(|batch| batch.number);
+        batches.iter().for_each(|batch| self.backlog.on_requested(batch.number));
+        let commitments = batches.iter().map(Commitment::from).collect();
+        Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, &batches)))
     }
 
-    /// Creates a job, whose sources include the readers of `batch`.
-    fn job(&self, context: &Context<'_, '_>, wanted: Wanted, batch: Option<&BatchHeader>) -> Job {
+    /// Creates a job, whose sources include the readers of `batches`.
+    fn job(&self, context: &Context<'_, '_>, wanted: Wanted, batches: &[BatchHeader]) -> Job {
         let owner = self.info.member;
-        let mut readers: BTreeSet<u32> = self.readers.iter().map(|reader| reader.member).collect();
-        readers.retain(|reader| {
-            *reader != owner && batch.is_some_and(|batch| scope(&self.info, &self.readers, *reader, batch).is_some())
-        });
         let nodes_of = |member| context.members.nodes_of(member).filter(|node| Some(*node) != context.node);
-        let (owner_nodes, reader_nodes) = (nodes_of(owner).collect(), readers.into_iter().flat_map(nodes_of).collect());
-        Job { stream: self.id, owner, wanted, access: self.access(), owner_nodes, reader_nodes }
+        let readers: BTreeSet<u32> = self.readers.iter().map(|reader| reader.member).collect();
+        let (mut reader_nodes, mut parts) = (Vec::new(), Vec::new());
+        for reader in readers.into_iter().filter(|reader| *reader != owner) {
+            let (mut is_source, mut by_devices) = (false, BTreeMap::<_, Vec<_>>::new());
+            for batch in batches {
+                let readable = scope(&self.info, &self.readers, reader, batch);
+                is_source |= readable.is_some();
+                if let Some(Scope::Devices(devices)) = readable.filter(|_| self.is_owner()) {
+                    for chunk in Vec::from_iter(devices).chunks(SCOPE_DEVICES_MAX) {
+                        by_devices.entry(chunk.to_vec()).or_default().push(Commitment::from(batch));
+                    }
+                }
+            }
+            reader_nodes.extend(nodes_of(reader).filter(|_| is_source));
+            parts.extend(by_devices.into_iter().map(|(devices, commitments)| Part {
+                scope: Scope::Devices(devices.into_iter().collect()),
+                commitments,
+                nodes: nodes_of(reader).collect(),
+            }));
+        }
+        let owner_nodes = nodes_of(owner).collect();
+        Job { stream: self.id, owner, wanted, access: self.access(), owner_nodes, reader_nodes, parts }
     }
 
     /// Records the result of a job.

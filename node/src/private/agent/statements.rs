@@ -372,6 +372,7 @@ impl Task {
             owner_nodes: members.nodes_of(source).filter(|node| Some(*node) != service.identity.node).collect(),
             // A task asks only the party on whose clock it runs, and does so even after a fault.
             reader_nodes: Vec::new(),
+            parts: Vec::new(),
         };
         let delivered = fetcher.batches(&job, &scope, &commitments, peers, &mut |commitment, bytes| {
             let messages = store.inspect(stream, commitment, &scope, &job.access, bytes)?;

@@ -5,4 +5,5 @@ mod agent;
 mod enrollment;
 mod network;
 mod replication;
+mod restore;
 mod statements;
