@@ -109,7 +109,7 @@ pub struct PrivateStreamStatus {
     pub missing: u64,
     /// The number of the member's open challenges.
     pub challenged: u64,
-    /// The number of missing batches for which the chain has reported a dispute.
+    /// The number of missing batches for which the chain has reported a dispute, or which the owner has given up.
     pub disputed: u64,
     /// The number of tombstones that the node has applied.
     pub erased: u64,

@@ -76,6 +76,22 @@ pub(super) struct Fetched {
     pub(super) stored: Result<Vec<u64>>,
     /// Whether a [`Part`] of another batch was stored.
     pub(super) has_parts: bool,
+    /// Whether every source was asked, and has responded each time.
+    pub(super) is_answered: bool,
+}
+
+/// A transport that records, for each node, whether it has responded to all requests.
+struct RecordingTransport<'a, T> {
+    inner: &'a T,
+    has_responded: Mutex<BTreeMap<NodeId, bool>>,
+}
+
+impl<T: Transport> Transport for RecordingTransport<'_, T> {
+    fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError> {
+        let response = self.inner.request(node, request);
+        *self.has_responded.lock().entry(node).or_insert(true) &= response.is_ok();
+        response
+    }
 }
 
 /// Runs jobs, and remembers the peers that have misbehaved. It can be shared between threads.
@@ -94,6 +110,7 @@ impl Fetcher {
 
     /// Tries each source until everything is stored.
     pub(super) fn run(&self, job: Job, transport: &impl Transport) -> Fetched {
+        let transport = &RecordingTransport { inner: transport, has_responded: Mutex::default() };
         let stored = match &job.wanted {
             Wanted::Definition(info) => {
                 self.definition(job.stream, info, &self.sources(&job), transport).map(|()| Vec::new())
@@ -101,8 +118,12 @@ impl Fetcher {
             Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport),
         };
         match stored.and_then(|stored| Ok((self.import_parts(&job, transport)?, stored))) {
-            Ok((has_parts, stored)) => Fetched { job, stored: Ok(stored), has_parts },
-            Err(error) => Fetched { job, stored: Err(error), has_parts: false },
+            Ok((has_parts, stored)) => {
+                let has_responded = |node| transport.has_responded.lock().get(node) == Some(&true);
+                let is_answered = job.owner_nodes.iter().chain(&job.reader_nodes).all(has_responded);
+                Fetched { job, stored: Ok(stored), has_parts, is_answered }
+            }
+            Err(error) => Fetched { job, stored: Err(error), has_parts: false, is_answered: false },
         }
     }
 

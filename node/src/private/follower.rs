@@ -134,6 +134,9 @@ impl Follower {
         // An old state may lack tombstones, and peers judge requests by their own state.
         if is_current {
             problem = self.plan(&mut context, jobs).or(problem);
+            for stream in self.streams.values_mut() {
+                problem = stream.give_up(&mut context, service.settings.challenge_delay.0).err().or(problem);
+            }
             self.member.map(|member| self.risks.step(context.head, member)).transpose()?;
         }
         if !self.streams.values().any(FollowedStream::is_waiting) {

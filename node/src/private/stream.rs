@@ -71,6 +71,8 @@ pub(super) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
+    /// The time since which all sources have responded to each fetch that failed.
+    answered_since: Option<Instant>,
     /// The hash of the last definition that was found in the store.
     definition: Option<B256>,
     /// The time of the next attempt to fetch the definition, or `None` during an attempt.
@@ -100,6 +102,7 @@ impl FollowedStream {
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             since: now,
+            answered_since: None,
             definition: None,
             definition_due: Some(now),
             is_newest_next: false,
@@ -374,9 +377,35 @@ impl FollowedStream {
                 true if is_all => self.forget(number),
                 // The member may read more than the request named, or its access may have grown. The next job finds out.
                 true => self.backlog.on_progress(number),
-                false => self.backlog.on_failure(number, now),
+                false => {
+                    self.backlog.on_failure(number, now);
+                    self.answered_since = fetched.is_answered.then(|| self.answered_since.unwrap_or(now));
+                }
             }
         }
+    }
+
+    /// Lets the owner's feeds pass the batches that no source has had for `delay`. They are still fetched.
+    ///
+    /// A reader disputes such batches on chain. That is too slow for the thousands that an owner can lose with its
+    /// machine, and no one is to blame for them.
+    pub(super) fn give_up(&mut self, context: &mut Context<'_, '_>, delay: Duration) -> Result<()> {
+        let has_waited = |since: Instant| context.now.saturating_duration_since(since.max(self.since)) >= delay;
+        if !self.is_owner() || !self.answered_since.is_some_and(has_waited) {
+            return Ok(());
+        }
+        let before = self.awaited.len();
+        for number in Vec::from_iter(self.awaited.iter().take(SCAN_BATCHES_MAX)) {
+            let due = context.head.batch(self.id, number)?.blockTime.saturating_add(delay.as_secs());
+            if context.head.time < due || !self.backlog.failed().contains(number) {
+                break;
+            }
+            self.awaited.remove(number);
+        }
+        if let batches @ 1.. = before - self.awaited.len() {
+            tracing::warn!(stream = %self.id, batches, "no node has these private batches; feeds report them as gaps");
+        }
+        Ok(())
     }
 
     pub(super) fn report(&self, head: &mut Head<'_>) -> Result<StreamReport> {

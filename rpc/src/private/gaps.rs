@@ -64,9 +64,11 @@ impl PrivateView<'_> {
     /// Returns the reason why the store lacks a batch.
     pub(super) fn reason_for(&mut self, stream: B256, header: &BatchHeader) -> Result<GapReason, RpcError> {
         let member = self.progress.member.unwrap_or_default();
-        Ok(if self.state.is_disputed(stream, member, header.number)? {
+        // An owner gives up on a batch without a dispute on chain.
+        let is_given_up = self.is_missing(stream, header.number) && header.blockNumber <= self.complete_block(stream);
+        Ok(if is_given_up || self.state.is_disputed(stream, member, header.number)? {
             GapReason::Disputed
-        } else if self.is_missing(stream, header.number) || header.blockNumber > self.complete_block(stream) {
+        } else if header.blockNumber > self.complete_block(stream) {
             GapReason::Fetching
         } else {
             GapReason::NotReader

@@ -1,5 +1,6 @@
 //! Tests an owner whose store lacks batches, as after the restore of a backup. Its second node plays the lost machine.
 use super::network::{AUDITOR, Network, OWNER, READER, START, TestNode};
+use crate::private::server::unavailable;
 
 /// Returns the node that commits, and a node of the same owner that has none of its batches.
 fn lost_and_restored(network: &Network) -> (TestNode, TestNode) {
@@ -30,4 +31,34 @@ fn owner_gets_back_what_each_reader_has() {
     network.sync(&restored, &[&lost]);
     let values = ["a", "b", "c"].map(|device| restored.values(network.tag(device)));
     assert_eq!((values, restored.status().missing), ([[1, 2, 3]; 3].map(Vec::from), 0));
+}
+
+#[test]
+fn owner_gives_up_a_batch_once_all_sources_have_lacked_it_for_the_delay() {
+    const DELAY: u64 = 300;
+    let network = Network::new();
+    let (lost, restored) = lost_and_restored(&network);
+    network.grant(READER, None, 0, u64::MAX);
+    network.commit(&lost, &[("a", 1)]);
+    let [reader, second] = [0, 1].map(|index| network.node(READER, index));
+    // Returns the numbers of missing and of disputed batches, after some seconds in which these nodes respond.
+    let after = |seconds: u64, online: &[&TestNode]| {
+        for _ in 0..seconds / 30 {
+            network.wait(30);
+            network.sync_over(&restored, &|peer, _| online.iter().any(|node| node.id == peer).then(unavailable));
+        }
+        (restored.status().missing, restored.status().disputed)
+    };
+    assert_eq!(after(2 * DELAY, &[&lost, &reader]), (1, 0), "a node of the reader may have it");
+    assert_eq!(after(2 * DELAY, &[&reader, &second]), (1, 0), "a node of the owner may have it");
+    let all = [&lost, &reader, &second];
+    assert_eq!((after(DELAY, &all), after(30, &all)), ((1, 0), (1, 1)));
+    assert_eq!(restored.status().complete_block.to::<u64>(), network.head());
+
+    // A new batch gets the whole delay too.
+    network.commit(&lost, &[("a", 2)]);
+    assert_eq!((after(DELAY - 30, &all), after(30, &all)), ((2, 1), (2, 2)));
+    network.wait(30);
+    network.sync(&restored, &[&lost]);
+    assert_eq!((restored.values(network.tag("a")), restored.status().missing), (vec![1, 2], 0));
 }
