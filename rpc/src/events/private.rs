@@ -91,7 +91,7 @@ pub(super) fn read(
         if header.lastMs < *scan.times_ms.start() || header.firstMs > *scan.times_ms.end() {
             continue;
         }
-        let is_waiting = id.block > view.complete_block(stream);
+        let is_waiting = view.must_wait(stream, &header);
         if is_waiting || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             (events.end, events.waiting_for) = (Some(id.max(from)), is_waiting.then_some(stream));
             break;

@@ -61,6 +61,17 @@ impl PrivateView<'_> {
         self.progress.missing.get(&stream).is_some_and(|ranges| ranges.iter().any(|range| range.contains(&batch)))
     }
 
+    /// Returns whether a feed must wait at a batch. It need not wait for earlier ones, which it has passed or skipped.
+    pub(crate) fn must_wait(&self, stream: B256, header: &BatchHeader) -> bool {
+        // A batch that has just arrived is still listed as missing, and would be reported as a gap.
+        let is_held = || {
+            !self.is_missing(stream, header.number)
+                && self.store().held(stream).whole.iter().any(|run| run.contains(&header.number))
+        };
+        header.blockNumber > self.complete_block(stream)
+            && (header.blockNumber > self.progress.block || self.progress.erasing.contains(&stream) || !is_held())
+    }
+
     /// Returns the reason why the store lacks a batch.
     pub(super) fn reason_for(&mut self, stream: B256, header: &BatchHeader) -> Result<GapReason, RpcError> {
         let member = self.progress.member.unwrap_or_default();

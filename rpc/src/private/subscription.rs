@@ -71,8 +71,8 @@ impl PrivateSubscription {
         // The role was checked when the subscription started. A WebSocket is closed if its roles change.
         let mut view = PrivateView::if_available(api, true).ok_or(RpcError::PrivateBehind)?;
         let stream = self.selection.stream;
-        let last = view.batches_through(stream, view.complete_block(stream))?;
-        if self.batch > last {
+        let last = view.batches_through(stream, view.progress.block)?;
+        if self.batch > last || view.header(stream, self.batch).map(|header| view.must_wait(stream, &header))? {
             return Ok((Vec::new(), false));
         }
         let scan = Scan::new(self.selection.clone(), self.batch..=self.batch, None, None);

@@ -91,6 +91,20 @@ async fn feed_waits_for_a_batch_until_it_arrives_or_is_disputed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn feed_that_starts_after_a_missing_batch_does_not_wait_for_it() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.withheld.extend([1, 3]);
+    fixture.commit(&[(1, 0, 1)]).await;
+    let mut from = EventId::start_of(fixture.node.storage.head().number() + 1);
+    for value in 2..=4 {
+        fixture.commit(&[(1, 0, value)]).await;
+    }
+    let lines = export(&fixture, 100, &mut from).await;
+    assert_eq!(Vec::from_iter(lines.iter().step_by(2).map(|line| &line["text"])), ["2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_block_is_split_only_for_a_client_that_accepts_it() {
     // Each reading weighs 512 events, so 128 of them fill a page exactly.
     let (fixture, data) = (Fixture::start(OWNER).await, vec![b'a'; 511 * 128]);
@@ -181,9 +195,12 @@ async fn missing_streams_delay_no_other_within_the_quota_of_their_owner() {
         let backlogs = lost.iter().map(|stream| pervade_sinks::Backlog { owner: OWNER, stream: Some(*stream) });
         cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
         for (waiting, delivered) in steps {
-            let waiting =
-                streams[waiting].iter().map(Definition::stream).chain(lost.clone()).map(|it| (it, 0)).collect();
-            fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).streams = waiting);
+            let waiting = Vec::from_iter(streams[waiting].iter().map(Definition::stream).chain(lost.clone()));
+            fixture.service.progress.send_modify(|progress| {
+                let progress = Arc::make_mut(progress);
+                progress.streams = waiting.iter().map(|it| (*it, 0)).collect();
+                progress.missing = waiting.iter().map(|it| (*it, vec![1..=1])).collect();
+            });
             loop {
                 let read = Feed::new(fixture.local(), filter.clone()).advance(&mut cursor.clone()).await.unwrap();
                 let Some(batch) = read.into_iter().find(|batch| batch.end() != cursor) else { break };
