@@ -9,6 +9,8 @@
 //! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/recoveries/    the accepted plans of recoveries from a lost quorum
+//! DIR/restored       after a restore, the block of the backup
+//! DIR/restoring      exists from a restore until the node has executed a new block
 //! DIR/snapshots/     snapshots for new nodes, kept while they are requested
 //! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
 //! DIR/peers          the address book of known peers
@@ -126,7 +128,7 @@ impl DataDir {
     /// Fails if `head` is below the block of a restored backup. A node without peers would then build another chain,
     /// which lacks the erasures and does not match the private store.
     pub(crate) fn check_restored_head(&self, head: u64) -> Result<(), NodeError> {
-        let restored = restored_head(&self.consensus())?;
+        let restored = restored_head(self.root())?;
         if head < restored {
             let reason = format!(
                 "this node was restored from a backup at block {restored}, but has only block {head} and no peers to \
@@ -297,7 +299,7 @@ impl DataDir {
         }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
         problems.extend(self.check_restore_finished().err().map(|error| error.to_string()));
-        problems.extend(restored_head(&self.consensus()).err().map(|error| error.to_string()));
+        problems.extend(restored_head(self.root()).err().map(|error| error.to_string()));
         problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
         if self.node_key().exists() {
             problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
@@ -409,7 +411,7 @@ mod tests {
         fs::create_dir(datadir.consensus()).unwrap();
         load_or_create_node_key(&datadir.node_key()).unwrap();
         assert!(datadir.check_files().unwrap().problems.is_empty());
-        for name in ["nodekey", "peers", "consensus/restored"] {
+        for name in ["nodekey", "peers", "restored"] {
             let problems = check_with(&datadir, &datadir.root().join(name), b"damaged").problems;
             assert!(problems.concat().contains(&format!("{name}: ")), "{problems:?}");
         }

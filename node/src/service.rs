@@ -418,6 +418,7 @@ fn cluster_settings(
 ) -> ClusterSettings {
     ClusterSettings {
         network,
+        datadir: datadir.root().to_owned(),
         directory: datadir.consensus(),
         key,
         signer: config.signer(),

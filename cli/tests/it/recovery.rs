@@ -74,11 +74,13 @@ fn restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     fail(dir, "restore backup --dir new", "--yes");
     assert!(!dir.join("new").exists());
     succeed(dir, "restore backup --dir new --yes");
-    assert!(dir.join("new/data/consensus/restoring").exists());
+    assert!(dir.join("new/data/restoring").exists());
     for name in ["validator.json", "nodekey", "gateway.toml", "client.env", "data/private/FORMAT"] {
         assert_eq!(fs::read(dir.join("new").join(name)).unwrap(), fs::read(dir.join("a").join(name)).unwrap());
     }
     for flags in ["--port 0", "--port 0 --validator.unsigned"] {
+        // The advice for a stalled chain is to remove this directory.
+        drop(fs::remove_dir_all(dir.join("new/data/consensus")));
         let node = start(dir, "new", flags);
         node.wait_until("it stops", || node.log().contains("would sign those heights again"));
     }

@@ -37,10 +37,11 @@ pub(super) fn is_missing(directory: &Path) -> bool {
     !directory.join(SIGN_STATE_FILE).exists()
 }
 
-/// The file next to the sign state in which a restore records the number of a block that the chain had reached.
+/// The file in the data directory in which a restore records the number of a block that the chain had reached. It is
+/// not next to the sign state, because operators remove that directory in order to sign again.
 pub const RESTORED_FILE: &str = "restored";
 
-/// Returns the block number that a restore has recorded in `directory`, or 0.
+/// Returns the block number that a restore has recorded in the data directory `directory`, or 0.
 pub(crate) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
     let path = directory.join(RESTORED_FILE);
     let number = match fs::read_to_string(&path) {
@@ -80,7 +81,8 @@ pub(super) async fn decide(
     if head < restored_head && (*declared_unsigned || trusted.is_empty()) {
         let reason = format!(
             "this validator was restored from a backup at block {restored_head}, but has only block {head}, so it would \
-             sign those heights again. First sync the chain without --validator.key, or import a snapshot"
+             sign those heights again. First sync the chain without --validator.key and with the surviving nodes in \
+             trusted-peers, or import a snapshot"
         );
         return Err(NodeError::Chain { reason });
     }
@@ -182,22 +184,23 @@ fn low_watermark(heads: &BTreeMap<PeerId, u64>, trusted: usize, own: u64) -> Opt
 pub(super) fn open(
     directory: &Path,
     head: u64,
+    restored_head: u64,
     chain: &pervade_consensus::ChainIdentity,
     key: Option<&PublicKey>,
     missing: MissingSignState,
 ) -> Result<(ConsensusFiles, RecoveredState), NodeError> {
     let store = DirectoryStore::open(directory).map_err(NodeError::file("open", directory))?;
     let (files, recovered) = ConsensusFiles::open(Box::new(store), chain, key, missing)?;
-    if let Some(state) = &recovered.signing {
-        let restored_head = restored_head(directory)?;
-        if head < restored_head && state.height.max(state.low_watermark) <= restored_head {
-            let reason = format!(
-                "this validator was restored from a backup at block {restored_head}, but has only block {head} and no \
-                 newer sign state, so it could double sign. Delete {}, and start again",
-                directory.join(SIGN_STATE_FILE).display()
-            );
-            return Err(NodeError::Chain { reason });
-        }
+    if let Some(state) = &recovered.signing
+        && head < restored_head
+        && state.height.max(state.low_watermark) <= restored_head
+    {
+        let reason = format!(
+            "this validator was restored from a backup at block {restored_head}, but has only block {head} and no \
+             newer sign state, so it could double sign. Delete {}, and start again",
+            directory.join(SIGN_STATE_FILE).display()
+        );
+        return Err(NodeError::Chain { reason });
     }
     Ok((files, recovered))
 }

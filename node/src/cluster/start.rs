@@ -44,6 +44,8 @@ use tokio::{
 pub struct ClusterSettings {
     /// The peer-to-peer configuration.
     pub network: NetworkConfig,
+    /// The data directory, in which a restore leaves its markers.
+    pub datadir: PathBuf,
     /// The directory of the WAL and the sign state.
     pub directory: PathBuf,
     /// The local consensus key, or `None` for a follower or a validator with a remote signer.
@@ -102,11 +104,12 @@ impl Cluster {
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;
         // Only a local key has a local sign state.
         let public_key = signer.as_ref().map(Signer::public_key);
+        let restored_head = signing::restored_head(&settings.datadir)?;
         let (missing, early) = match &public_key {
             Some(key) if signing::is_missing(&settings.directory) => {
                 let context = signing::RecoveryContext {
                     head: head.number(),
-                    restored_head: signing::restored_head(&settings.directory)?,
+                    restored_head,
                     declared_unsigned: settings.declared_unsigned,
                     alone: is_sole_validator(&ledger, key)?,
                     trusted,
@@ -116,7 +119,7 @@ impl Cluster {
             _ => (MissingSignState::Fail, Vec::new()),
         };
         let (files, recovered) =
-            signing::open(&settings.directory, head.number(), &chain, public_key.as_ref(), missing)?;
+            signing::open(&settings.directory, head.number(), restored_head, &chain, public_key.as_ref(), missing)?;
         let files = Arc::new(Mutex::new(files));
 
         let (broadcast_sender, broadcast_receiver) = mpsc::channel(transactions::BROADCAST_QUEUE_MAX);
@@ -138,7 +141,7 @@ impl Cluster {
             network.clone(),
             view.clone(),
             trusted_peers,
-            settings.directory.join(startup_sync::RESTORING_FILE),
+            settings.datadir.join(startup_sync::RESTORING_FILE),
             shutdown.clone(),
         ));
 

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The file next to the sign state that exists from a restore until the node has executed a new block.
+/// The file in the data directory that exists from a restore until the node has executed a new block.
 pub const RESTORING_FILE: &str = "restoring";
 const RESTORING_ADVICE: &str = "on a chain without empty blocks, send any transaction. If the chain is halted, check \
                                 that this node has its last block, and delete the file";

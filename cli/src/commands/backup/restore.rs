@@ -63,10 +63,10 @@ pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
 
     // The markers precede the keys. Even a backup of an empty chain does not show that the key has not signed since.
     node.create_dir(&node.dir)?;
-    node.create_dir(&datadir.consensus())?;
+    node.create_dir(datadir.root())?;
     let head = format!("{}\n", manifest.head.max(1));
     for (name, text) in [(RESTORED_FILE, head.as_str()), (RESTORING_FILE, "")] {
-        let marker = datadir.consensus().join(name);
+        let marker = datadir.root().join(name);
         pervade_fs::replace(&marker, text.as_bytes()).map_err(NodeError::file("write", &marker))?;
         node.hand_over(&marker)?;
     }
