@@ -180,7 +180,7 @@ pub enum NodeError {
     #[error(
         "block {height} is signed by this validator's key, but its sign state ends at height {recorded}: another \
          process is signing with this key, or data/consensus was restored from an old backup. Stop the other process. \
-         If there is none, remove the whole data directory and restart"
+         If there is none, remove data/consensus and restart"
     )]
     Doppelganger {
         /// The number of the signed block.

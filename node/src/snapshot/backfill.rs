@@ -97,7 +97,7 @@ impl Backfill {
         // The node advertises a single block from which all blocks have certificates, so there must be no gap.
         if storage.certificate(storage.first_block())?.is_none() {
             let reason =
-                "the oldest stored blocks were imported without certificates: start with an empty data directory";
+                "the oldest stored blocks were imported without certificates: move data/db aside and sync again";
             return Err(NodeError::Setting { setting: "backfill", reason: reason.into() });
         }
         let mut stats = BTreeMap::new();

@@ -394,6 +394,13 @@ async fn slow_validator_exits_with_outdated_sign_state() {
     assert!(!is_running, "the node is still running");
     let log = std::fs::read_to_string(data.with_extension("log")).unwrap();
     assert!(log.contains("another process is signing with this key"), "{log}");
+
+    // Follow the error's advice, and make the quorum depend on the node once it may sign again.
+    std::fs::remove_dir_all(data.join("consensus")).unwrap();
+    cluster.start(&[3]).await.unwrap();
+    cluster.node(3).wait_for_height(height(cluster.node(0)).await + 5, WAIT).await.unwrap();
+    cluster.kill(2).unwrap();
+    cluster.node(3).wait_for_height(height(cluster.node(0)).await + 3, WAIT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
