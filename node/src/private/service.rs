@@ -23,6 +23,9 @@ use pervade_storage::Storage;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
+/// The number of devices that are read from the store at once.
+const DEVICES_PER_PAGE: usize = 1_024;
+
 /// The follower's last findings.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
@@ -139,15 +142,30 @@ impl PrivateService {
     /// Checks that a new definition keeps the key, and so the tag, of each device that has messages.
     fn check_keys(&self, new: &Definition, stream: &PrivateStream) -> Result<()> {
         let (id, keys) = (new.stream(), new.keys().map_err(Error::from)?);
-        let old = registered_definition(&self.store, id, stream)?.and_then(|old| old.keys().ok()).unwrap_or_default();
-        for device in keys.keys().chain(old.keys()) {
+        let had_keys = match registered_definition(&self.store, id, stream)? {
+            Some(old) => old.keys().unwrap_or_default().into_keys().collect(),
+            None => self.devices_with_keys(id)?,
+        };
+        for device in keys.keys().chain(&had_keys) {
             if self.store.device_by_id(id, device)?.is_some_and(|known| known.key.as_ref() != keys.get(device)) {
                 return Err(rejected(
-                    "a device with messages cannot get another key; give it a new ID, or erase it first",
+                    "a device with messages cannot get another key or lose its own; pass its key, give it a new ID, or \
+                     erase it first",
                 ));
             }
         }
         Ok(())
+    }
+
+    /// Returns the IDs of the stored devices that have keys.
+    fn devices_with_keys(&self, stream: B256) -> Result<Vec<String>> {
+        let (mut ids, mut after) = (Vec::new(), None);
+        loop {
+            let page = self.store.devices(stream, after, DEVICES_PER_PAGE)?;
+            let Some(last) = page.last() else { return Ok(ids) };
+            after = Some(last.tag);
+            ids.extend(page.into_iter().filter(|device| device.key.is_some()).map(|device| device.id));
+        }
     }
 
     fn stream_status(&self, head: &mut Head<'_>, id: B256, report: &StreamReport) -> Result<PrivateStreamStatus> {

@@ -1,5 +1,5 @@
 //! The enrollment rule of a private fleet, which is part of its definition.
-use super::print_field;
+use super::{print_field, private::print_backup_reminder};
 use crate::{account::Account, commands::private::node_status, remote::Remote};
 use alloy_primitives::B256;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -43,8 +43,9 @@ impl PrivateFleet {
             return Err(NodeError::Setting { setting: "rpc", reason: reason.into() });
         }
         let stored: Option<PrivateDefinition> = node.call("pervade_getPrivateDefinition", json!([stream])).await?;
-        let stored =
-            stored.ok_or_else(|| node.error("it does not have the fleet's definition yet; retry later".into()))?;
+        let stored = stored.ok_or_else(|| {
+            node.error("it does not have the fleet's definition yet; retry later, or see `fleet add --redefine`".into())
+        })?;
         let definition = Definition::decode(&stored.definition).map_err(invalid)?;
         Ok(Self { rule: definition.enrollment().map_err(invalid)?, definition, status: status(node, stream).await? })
     }
@@ -57,6 +58,7 @@ impl PrivateFleet {
         account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
         account.send(THINGS_ADDRESS, &updateDefinitionCall { stream, definitionHash: self.definition.hash() }).await?;
         self.rule = Some(rule);
+        print_backup_reminder();
         Ok(())
     }
 

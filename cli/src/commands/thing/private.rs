@@ -17,7 +17,7 @@ use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
 use pervade_private_streams::{Definition, DeviceKey, Enrollment, Invalid};
-use pervade_rpc_types::PrivateDefinition;
+use pervade_rpc_types::{PrivateDefinition, PrivateStatus};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,6 +48,10 @@ pub struct PrivateArgs {
     /// gateway has a backlog. Let them resume once all new gateways have subscribed
     #[arg(long, requires = "private")]
     pub devices_paused: bool,
+    /// Replace a definition that is lost, because it changed after the node's backup. The stream keeps its readings,
+    /// readers and the device keys of the backup. Repeat all other options and later keys
+    #[arg(long, requires = "private")]
+    pub redefine: bool,
     /// The values of `pervade fleet add --admit` and `--admit-prefix`.
     #[arg(skip)]
     pub quota: Option<(u32, String)>,
@@ -71,6 +75,13 @@ struct Known {
     on_chain: Option<PrivateStream>,
 }
 
+impl Known {
+    /// Returns whether the stream has registered another version, which the node lacks.
+    fn is_outdated(&self) -> bool {
+        self.on_chain.as_ref().is_some_and(|stream| stream.definitionHash != self.definition.hash())
+    }
+}
+
 impl Registration {
     /// Checks everything that can be checked without a transaction. Returns `None` for a public thing.
     ///
@@ -92,7 +103,7 @@ impl Registration {
         }
         check_public_documents(args, draft)?;
         let members = Members::read(&account.node).await?;
-        check_node(account, args, &members).await?;
+        let status = check_node(account, args, &members).await?;
         let readers = args.private.readers.iter().map(|name| Ok((members.id(name)?, name.clone())));
         let readers = readers.collect::<Result<_, NodeError>>()?;
         if names::get(&account.node, thing_name(account.address(), &args.id)).await?.is_some() {
@@ -101,6 +112,7 @@ impl Registration {
             return Err(invalid("private", reason));
         }
         let known = find(account, &args.id).await?;
+        check_definitions(account, args, known.as_ref(), &status).await?;
         if let Some(known) = &known {
             check_gateways(account, args, known).await?;
         }
@@ -121,7 +133,8 @@ impl Registration {
 
     /// Returns the description that is registered now.
     pub(super) fn description(&self) -> Option<String> {
-        self.known.as_ref().filter(|known| known.on_chain.is_some()).map(|known| known.definition.description.clone())
+        let registered = self.known.as_ref().filter(|known| known.on_chain.is_some() && !known.is_outdated());
+        registered.map(|known| known.definition.description.clone())
     }
 
     /// Stores the definition on the node, then registers or updates the stream and adds the readers.
@@ -166,10 +179,7 @@ impl Registration {
         }
         let remark = if on_chain.is_some() { ", already registered" } else { "" };
         print_field(if definition.is_fleet { "fleet" } else { "thing" }, &format!("{stream}  {id}, private{remark}"));
-        print_field(
-            "backup",
-            "only the owner's nodes have this stream's definition; run `pervade backup` on one of them",
-        );
+        print_backup_reminder();
         if gateways.len() > 1 {
             print_field("note", "the gateways divide the devices, and do not replace each other");
         }
@@ -183,6 +193,11 @@ impl Registration {
         }
         Ok(stream)
     }
+}
+
+/// Reminds the owner of a backup after a definition has changed.
+pub(super) fn print_backup_reminder() {
+    print_field("backup", "only the owner's nodes have this stream's definition; run `pervade backup` on one of them");
 }
 
 /// Rejects a change of gateways while messages may be in transit. The gateways learn of it at different times, and cannot
@@ -250,8 +265,9 @@ fn invalid(setting: &'static str, reason: impl Into<String>) -> NodeError {
     NodeError::Setting { setting, reason: reason.into() }
 }
 
-/// Checks that the node may receive the definition. None of these requests contains anything private.
-async fn check_node(account: &Account, args: &AddArgs, members: &Members) -> Result<(), NodeError> {
+/// Checks that the node may receive the definition, and returns its status. None of these requests contains anything
+/// private.
+async fn check_node(account: &Account, args: &AddArgs, members: &Members) -> Result<PrivateStatus, NodeError> {
     let (node, owner) = (&account.node, account.address());
     if !node.is_confidential() && !args.private.allow_plain_http {
         let reason = "plain HTTP to another host would expose the stream's secret and your API key. Use https://, or \
@@ -284,12 +300,41 @@ async fn check_node(account: &Account, args: &AddArgs, members: &Members) -> Res
     if !status.is_synced {
         return Err(node.error("the node is catching up with the chain; try again later".into()));
     }
+    Ok(status)
+}
+
+/// Checks that the node lacks no definition that the command depends on, unless `--redefine` replaces it.
+async fn check_definitions(
+    account: &Account,
+    args: &AddArgs,
+    known: Option<&Known>,
+    status: &PrivateStatus,
+) -> Result<(), NodeError> {
+    let (node, owner) = (&account.node, account.address());
+    match (known.is_some_and(Known::is_outdated), args.private.redefine) {
+        // Without the definition, the node cannot count the devices that the quota has admitted.
+        (true, true) if args.private.quota.is_some() => {
+            return Err(invalid("admit", "cannot be used with --redefine; run `pervade fleet admit` afterward"));
+        }
+        (true, true) => {
+            print_field("warning", "the lost definition's settings, webhook secrets and enrollments are not restored");
+            return Ok(());
+        }
+        (true, false) => {
+            let reason = "the node has only an older version of this stream's definition. Try again later, or pass \
+                          --redefine if no other node has the current one";
+            return Err(node.error(reason.into()));
+        }
+        (false, true) => return Err(invalid("redefine", "the node has no outdated definition with this ID")),
+        (false, false) if known.is_some_and(|known| known.on_chain.is_some()) => return Ok(()),
+        (false, false) => {}
+    }
     // Without its definition, an existing stream with this ID would go unnoticed and be registered a second time.
     for stream in status.streams.iter().filter(|stream| stream.is_owner && !stream.has_definition).map(|it| it.stream) {
         if stream_on_chain(node, stream).await?.is_some_and(|known| known.owner == owner && !known.isRetired) {
             return Err(node.error(format!(
-                "the node has not received the definition of your stream {stream} yet. Try again later, or retire that \
-                 stream with `pervade thing remove` if its definition is lost"
+                "the node has not received the definition of your stream {stream} yet. Try again later. If it is lost, \
+                 add that stream again with --redefine, or retire it with `pervade thing remove`"
             )));
         }
     }
@@ -300,9 +345,10 @@ async fn definitions(node: &Remote, id: &str) -> Result<Vec<PrivateDefinition>, 
     node.call("pervade_findPrivateDefinitions", json!([id])).await
 }
 
-/// Returns the account's current definition with this ID, or else one that it has stored but never registered.
+/// Returns the account's current definition with this ID. Failing that, it returns what is left of older versions, or
+/// else one that the account has stored but never registered.
 async fn find(account: &Account, id: &str) -> Result<Option<Known>, NodeError> {
-    let mut unregistered = None;
+    let (mut unregistered, mut outdated) = (None, Vec::new());
     for stored in definitions(&account.node, id).await? {
         let definition =
             Definition::decode(&stored.definition).map_err(|error| account.node.error(error.to_string()))?;
@@ -311,11 +357,34 @@ async fn find(account: &Account, id: &str) -> Result<Option<Known>, NodeError> {
         }
         match stream_on_chain(&account.node, definition.stream()).await? {
             None => unregistered = Some(Known { definition, on_chain: None }),
-            Some(on_chain) if on_chain.isRetired || on_chain.definitionHash != definition.hash() => {}
+            Some(on_chain) if on_chain.isRetired => {}
+            Some(on_chain) if on_chain.definitionHash != definition.hash() => outdated.push((definition, on_chain)),
             on_chain => return Ok(Some(Known { definition, on_chain })),
         }
     }
-    Ok(unregistered)
+    let Some((mut definition, on_chain)) = outdated.first().cloned() else { return Ok(unregistered) };
+    let versions = outdated.iter().map(|(version, _)| version).filter(|version| version.secret == definition.secret);
+    let versions = Vec::from_iter(versions.cloned());
+    salvage(&mut definition, &versions).map_err(|error| invalid("redefine", error.to_string()))?;
+    Ok(Some(Known { definition, on_chain: Some(on_chain) }))
+}
+
+/// Reduces a definition to what holds whichever of its `versions` is the newest: the keys on which they do not differ,
+/// and a rule that admits no new device if any has a rule.
+fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), Invalid> {
+    let (mut keys, mut changed, mut has_rule) = (BTreeMap::new(), BTreeSet::new(), false);
+    for version in versions {
+        has_rule |= version.enrollment()?.is_some();
+        for (id, key) in version.keys()? {
+            if keys.insert(id.clone(), key.clone()).is_some_and(|other| other != key) {
+                changed.insert(id);
+            }
+        }
+    }
+    keys.retain(|id, _| !changed.contains(id));
+    definition.description = "{}".into();
+    definition.set_keys(&keys)?;
+    if has_rule { definition.set_enrollment(&Enrollment::default()) } else { Ok(()) }
 }
 
 /// Stops a repeated command that lacks `--private` from publishing a private stream's ID, description and messages.

@@ -14,6 +14,7 @@ use alloy_primitives::{B256, I256, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_client::rpc_types::PrivateDefinition;
 use pervade_contracts::{
     IPrivateStreams as abi,
     IThings::{Comparison, Trigger, TriggerKind},
@@ -236,6 +237,20 @@ fn forgeries_replays_bad_payloads_and_death_certificates_do_not_end_a_silence() 
         commit_signed(&network, &owner.node, DEVICE_KEY, network.time.get(), |_| ());
         network.wait(1);
     }
+}
+
+#[test]
+fn replacement_of_a_lost_definition_must_keep_the_keys_of_stored_devices() {
+    let network = with_signing_device();
+    let owner = network.owner();
+    commit_signed(&network, &owner, DEVICE_KEY, START, |_| ());
+    let stream = network.stream;
+    network.send(OWNER, &abi::updateDefinitionCall { stream, definitionHash: B256::repeat_byte(1) });
+    let mut definition = network.definition.clone();
+    let put = |bytes: Vec<u8>| owner.service.put_definition(&PrivateDefinition { stream, definition: bytes.into() });
+    put(definition.encode()).unwrap();
+    definition.description = "{}".into();
+    assert!(put(definition.encode()).unwrap_err().contains("lose its own"));
 }
 
 #[test]

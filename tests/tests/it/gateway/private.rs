@@ -116,3 +116,39 @@ async fn late_backlog_of_a_signing_device_counts_once_at_its_event_times() -> ey
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fleet_whose_definition_changed_after_the_backup_can_be_redefined() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    let key = hex::encode(gateway_key(1).credential().verifying_key().to_encoded_point(true));
+    let add = format!("fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/f/{{{{N}}}} {mapping}");
+    let fleet = printed_id(&testbed.run(&format!("{add} --admit 0 --device-key urn:x:k=secp256k1:{key}"))?, "fleet")?;
+    let tag = printed_id(&testbed.run("fleet enroll urn:x:{{N}} N=a")?, "thing")?;
+    let deliver = async |testbed: &CliTestbed, count: usize| {
+        testbed.publish("f/a", json!({ "v": count }).to_string()).await?;
+        wait_until("the reading", async || Ok(readings(testbed, tag).await?.len() == count)).await
+    };
+    deliver(&testbed, 1).await?;
+    let error = |result: eyre::Result<String>| result.map_or_else(|error| error.to_string(), |_| String::new());
+    assert!(error(testbed.run(&format!("{add} --redefine"))).contains("no outdated definition"));
+
+    // A restored store lacks the definitions since its backup.
+    let definitions =
+        || fs::read_dir(dir.path().join("node/private/definitions"))?.map(|file| Ok(file?.path())).collect();
+    let saved: eyre::Result<Vec<_>> = definitions();
+    assert!(testbed.run("fleet admit urn:x:{{N}} 5")?.contains("pervade backup"));
+    let saved = saved?;
+    definitions()?.iter().filter(|path| !saved.contains(path)).try_for_each(fs::remove_file)?;
+    testbed.restart().await?;
+    wait_until("the advice", async || Ok(error(testbed.run(&add)).contains("pass --redefine"))).await?;
+    assert!(error(testbed.run(&format!("{add} --redefine --admit 1"))).contains("fleet admit"));
+    assert_eq!(printed_id(&testbed.run(&format!("{add} --redefine"))?, "fleet")?, fleet);
+    deliver(&testbed, 2).await?;
+
+    let stored = testbed.node.rpc.call("pervade_getPrivateDefinition", json!([fleet])).await?;
+    let text = String::from_utf8_lossy(&hex::decode(stored["definition"].as_str().unwrap_or_default())?).into_owned();
+    assert!(text.contains(&key) && text.contains(r#""limit":0"#), "{text}");
+    Ok(())
+}
