@@ -41,9 +41,19 @@ pub(super) fn dispatch<R: Send>(requests: impl Iterator<Item = (Vec<u32>, R)>, h
     });
 }
 
-/// Returns the response to a request of the node with the authenticated key `peer`. The caller must have caught up
-/// with the chain.
-pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request) -> Result<Vec<u8>> {
+/// Returns the response to a request of the node with the authenticated key `peer`. `is_current` says whether this
+/// node has caught up with the chain.
+///
+/// Returns `None` if the node cannot tell yet. An owner would take "unavailable" to mean that the node lacks the data.
+pub(super) fn respond(
+    service: &PrivateService,
+    is_current: bool,
+    peer: NodeId,
+    request: &Request,
+) -> Result<Option<Vec<u8>>> {
+    if !is_current {
+        return Ok(None);
+    }
     let (Request::Definition { stream: id } | Request::Batches { stream: id, .. }) = *request;
     let mut head = service.head()?;
     let (head, store, member) = (&mut head, &service.store, service.progress.borrow().member);
@@ -55,8 +65,9 @@ pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request)
         let _ = settle_staged(head, store, id, own);
     }
     // A member that reads the stream may have to show its evidence to an arbiter.
-    if own.is_some() || (member.is_some() && store.statistics(id).batches > 0) {
-        record_tombstones(head, store, id)?;
+    let may_serve = own.is_some() || (member.is_some() && store.statistics(id).batches > 0);
+    if may_serve && !record_tombstones(head, store, id)? {
+        return Ok(None);
     }
     let stream = stream.filter(|stream| store.recorded_tombstones(id) >= stream.tombstones);
     match (request, stream) {
@@ -64,12 +75,12 @@ pub(super) fn respond(service: &PrivateService, peer: NodeId, request: &Request)
             let definition = registered_definition(store, id, &stream)?;
             let mut response = Vec::new();
             append_item(&mut response, definition.map(|definition| definition.encode()).as_deref());
-            Ok(response)
+            Ok(Some(response))
         }
         (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {
-            export(head, store, (id, &stream), &members, scope, batches)
+            export(head, store, (id, &stream), &members, scope, batches).map(Some)
         }
-        _ => Ok(unavailable()),
+        _ => Ok(Some(unavailable())),
     }
 }
 

@@ -315,9 +315,10 @@ impl Threads {
     fn respond(&self, InboundRequest { peer, data, responder, .. }: InboundRequest) {
         let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { return };
         let is_able = self.service.report().has_caught_up && !self.sync.is_behind() && !self.shutdown.is_triggered();
-        let response = if is_able { server::respond(&self.service, node, &request) } else { Ok(server::unavailable()) };
-        match response {
-            Ok(response) => {
+        match server::respond(&self.service, is_able, node, &request) {
+            // Without a response, the peer's request fails.
+            Ok(None) => {}
+            Ok(Some(response)) => {
                 counter!("pervade_private_served_bytes_total").increment(response.len() as u64);
                 // The peer sees a failure, and retries.
                 let _ = responder.respond(response.into());

@@ -350,7 +350,7 @@ impl TestNode {
     }
 
     pub(super) fn respond(&self, peer: NodeId, request: &Request) -> Vec<u8> {
-        server::respond(&self.service, peer, request).unwrap()
+        server::respond(&self.service, true, peer, request).unwrap().unwrap()
     }
 
     pub(super) fn status(&self) -> PrivateStreamStatus {

@@ -1,6 +1,6 @@
 //! Tests an owner whose store lacks batches, as after the restore of a backup. Its second node plays the lost machine.
 use super::network::{AUDITOR, Network, OWNER, READER, START, TestNode};
-use crate::private::server::unavailable;
+use crate::private::server::{respond, unavailable};
 
 /// Returns the node that commits, and a node of the same owner that has none of its batches.
 fn lost_and_restored(network: &Network) -> (TestNode, TestNode) {
@@ -51,6 +51,14 @@ fn owner_gives_up_a_batch_once_all_sources_have_lacked_it_for_the_delay() {
     };
     assert_eq!(after(2 * DELAY, &[&lost, &reader]), (1, 0), "a node of the reader may have it");
     assert_eq!(after(2 * DELAY, &[&reader, &second]), (1, 0), "a node of the owner may have it");
+    for _ in 0..2 {
+        network.wait(DELAY);
+        network.sync_over(&restored, &|peer, request| match peer == second.id {
+            true => respond(&second.service, false, restored.id, request).unwrap(),
+            false => Some(unavailable()),
+        });
+    }
+    assert_eq!(after(30, &[]), (1, 0), "a node that is catching up may have it");
     let all = [&lost, &reader, &second];
     assert_eq!((after(DELAY, &all), after(30, &all)), ((1, 0), (1, 1)));
     assert_eq!(restored.status().complete_block.to::<u64>(), network.head());
