@@ -29,6 +29,19 @@ fn wait_for_blocks(node: &RunningNode) {
     node.wait_until("it has blocks", || node.is_zero("eth_blockNumber") == Some(false));
 }
 
+/// Starts a node, and runs it until it has more than three new blocks.
+fn advance(dir: &Path, name: &str, flags: &str) {
+    let [port] = free_ports();
+    let node = RunningNode::start(&dir.join(name), port, &format!("{START} {flags}"));
+    wait_for_blocks(&node);
+    let head = || {
+        let response = http(port, "POST /", r#"{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}"#);
+        u64::from_str_radix(response.split_once("\"0x")?.1.split_once('"')?.0, 16).ok()
+    };
+    let first = head().unwrap();
+    node.wait_until("it has new blocks", || head() > Some(first + 3));
+}
+
 /// Runs `check` while a bit is flipped at `offset` in every page of a file.
 fn while_damaged(file: &Path, offset: usize, check: impl FnOnce()) {
     let intact = fs::read(file).unwrap();
@@ -93,17 +106,7 @@ fn validator_that_is_restored_over_an_older_disk_image_does_not_sign() {
     found(dir, ["a"]);
     wait_for_blocks(&start(dir, "a", "--port 0"));
     assert!(Command::new("cp").arg("-a").arg(&data).arg(dir.join("image")).status().unwrap().success());
-    let advance = || {
-        let [port] = free_ports();
-        let node = RunningNode::start(&dir.join("a"), port, &format!("{START} --port 0"));
-        wait_for_blocks(&node);
-        let head = || {
-            let response = http(port, "POST /", r#"{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}"#);
-            u64::from_str_radix(response.split_once("\"0x")?.1.split_once('"')?.0, 16).ok()
-        };
-        let first = head().unwrap();
-        node.wait_until("it has new blocks", || head() > Some(first + 3));
-    };
+    let advance = || advance(dir, "a", "--port 0");
     let restore = || {
         fs::remove_dir_all(data.join("private")).unwrap();
         assert!(succeed(dir, "restore backup --dir a --yes").contains("disk image"));
@@ -120,6 +123,24 @@ fn validator_that_is_restored_over_an_older_disk_image_does_not_sign() {
     let node = start(dir, "a", "--port 0");
     node.wait_until("it stops", || node.log().contains("no newer sign state"));
     assert_eq!(fs::read(data.join("consensus/signed")).unwrap(), signed);
+}
+
+#[test]
+fn restored_validator_that_is_behind_a_peer_rejects_the_unsigned_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a", "b"]);
+    let _peer = start(dir, "b", "--syncmode full");
+    advance(dir, "a", "--syncmode full");
+    succeed(dir, "backup backup --dir a");
+    succeed(dir, "restore backup --dir new --yes");
+    // The restored node gets a chain that reaches its backup, as from a snapshot, but not the head.
+    advance(dir, "a", "--syncmode full");
+    assert!(Command::new("cp").args(["-a", "a/data/db", "new/data"]).current_dir(dir).status().unwrap().success());
+    advance(dir, "a", "--syncmode full");
+    let node = start(dir, "new", "--syncmode full --validator.unsigned");
+    node.wait_until("it stops", || node.log().contains("but this restored validator has only block"));
+    assert!(!dir.join("new/data/consensus/signed").exists());
 }
 
 #[test]

@@ -18,7 +18,7 @@ use std::{
     path::Path,
     time::Duration,
 };
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, sleep_until};
 
 /// The interval between warnings while waiting for trusted peers.
 const WARNING_PERIOD: Duration = Duration::from_secs(5);
@@ -28,6 +28,9 @@ const ADVICE: &str = "start the missing peers (`systemctl start pervade`) or cor
 /// The advice that is logged while a restored node waits for trusted peers.
 const RESTORED_ADVICE: &str = "if peers keep disconnecting, the old machine probably still runs this node, so stop \
                                it; if they are down, start them or correct trusted-peers";
+/// The advice for a restored validator that may be behind.
+const SYNC_ADVICE: &str = "First run it without --validator.key, and with the surviving nodes in trusted-peers, until \
+                           `pervade status` shows their head";
 /// The number of heights above the best known head at which the key may have signed: the height in progress, and one
 /// more because head announcements lag.
 const UNDECIDED_HEIGHTS: u64 = 2;
@@ -57,6 +60,8 @@ pub(super) struct RecoveryContext {
     pub(super) head: u64,
     /// The result of [`restored_head`].
     pub(super) restored_head: u64,
+    /// Whether the node has not executed a new block since a restore.
+    pub(super) is_restoring: bool,
     /// Whether the operator confirmed that the key has not signed.
     pub(super) declared_unsigned: bool,
     /// Whether this key is the only validator.
@@ -77,12 +82,21 @@ pub(super) async fn decide(
     events: &mut NetworkEvents,
     shutdown: &Shutdown,
 ) -> Result<(MissingSignState, Vec<NetworkEvent>), NodeError> {
-    let RecoveryContext { head, restored_head, declared_unsigned, alone, trusted } = context;
+    let RecoveryContext { head, restored_head, is_restoring, declared_unsigned, alone, trusted } = context;
     if head < restored_head && (*declared_unsigned || trusted.is_empty()) {
         let reason = format!(
             "this validator was restored from a backup at block {restored_head}, but has only block {head}, so it would \
-             sign those heights again. First sync the chain without --validator.key and with the surviving nodes in \
-             trusted-peers, or import a snapshot"
+             sign those heights again. {SYNC_ADVICE}"
+        );
+        return Err(NodeError::Chain { reason });
+    }
+    if *is_restoring && *declared_unsigned {
+        return Ok((MissingSignState::Create { low_watermark: 0 }, check_head(context, events, shutdown).await?));
+    }
+    if *is_restoring && trusted.is_empty() {
+        let reason = format!(
+            "this validator was restored, and has no trusted peers to ask for the chain's head. {SYNC_ADVICE}. Then \
+             start it once with --validator.unsigned"
         );
         return Err(NodeError::Chain { reason });
     }
@@ -119,26 +133,65 @@ pub(super) async fn decide(
             event = events.recv() => event,
         };
         let Some(event) = event else { return Err(interrupted) };
-        let (peer, number) = match &event {
-            NetworkEvent::PeerConnected { peer, status, .. } => (*peer, status.head.number),
-            NetworkEvent::PeerStatus { peer, head } => (*peer, head.number),
-            NetworkEvent::PeerDisconnected { peer } => {
-                peers.on_disconnected(peer);
-                buffered.remove(peer);
-                continue;
+        match buffer_status(&mut buffered, event) {
+            Some((peer, None)) => peers.on_disconnected(&peer),
+            Some((peer, Some(number))) if trusted.contains(&peer) && number >= *restored_head => {
+                peers.on_head(peer, number, Instant::now());
             }
-            // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
-            _ => continue,
-        };
-        if trusted.contains(&peer) && number >= *restored_head {
-            peers.on_head(peer, number, Instant::now());
+            _ => {}
         }
-        buffered.insert(peer, event);
     };
     if low_watermark > 0 {
         tracing::warn!(low_watermark, "sign state is missing; signing is disabled through this height");
     }
     Ok((MissingSignState::Create { low_watermark }, buffered.into_values().collect()))
+}
+
+/// Checks that no peer is ahead, for long enough that all running peers connect. Only trusted peers count, if there are
+/// any. Returns the latest status event of each connected peer.
+async fn check_head(
+    RecoveryContext { head, trusted, .. }: &RecoveryContext,
+    events: &mut NetworkEvents,
+    shutdown: &Shutdown,
+) -> Result<Vec<NetworkEvent>, NodeError> {
+    let (seconds, mut buffered) = (EXCLUSIVE_CONNECTION_AGE.as_secs(), BTreeMap::new());
+    tracing::info!(seconds, "node was restored; checking that no peer is ahead before signing");
+    let deadline = Instant::now() + EXCLUSIVE_CONNECTION_AGE;
+    loop {
+        let event = tokio::select! {
+            () = shutdown.triggered() => None,
+            () = sleep_until(deadline) => return Ok(buffered.into_values().collect()),
+            event = events.recv() => event,
+        };
+        let event = event.ok_or(NodeError::Interrupted { waiting_for: "the heads of peers" })?;
+        if let Some((peer, number)) = buffer_status(&mut buffered, event)
+            && let Some(number) = number.filter(|number| number > head)
+            && (trusted.is_empty() || trusted.contains(&peer))
+        {
+            let reason = format!(
+                "peer {peer} has block {number}, but this restored validator has only block {head}, so it would sign \
+                 those heights again. {SYNC_ADVICE}"
+            );
+            return Err(NodeError::Chain { reason });
+        }
+    }
+}
+
+/// Keeps the latest status event of each connected peer. Returns the event's peer with its head, or with `None` if it
+/// has disconnected.
+fn buffer_status(buffered: &mut BTreeMap<PeerId, NetworkEvent>, event: NetworkEvent) -> Option<(PeerId, Option<u64>)> {
+    let (peer, number) = match &event {
+        NetworkEvent::PeerConnected { peer, status, .. } => (*peer, status.head.number),
+        NetworkEvent::PeerStatus { peer, head } => (*peer, head.number),
+        NetworkEvent::PeerDisconnected { peer } => {
+            buffered.remove(peer);
+            return Some((*peer, None));
+        }
+        // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
+        _ => return None,
+    };
+    buffered.insert(peer, event);
+    Some((peer, Some(number)))
 }
 
 /// The heads that trusted peers have reported, and the ages of their connections.

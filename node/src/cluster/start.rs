@@ -110,6 +110,7 @@ impl Cluster {
                 let context = signing::RecoveryContext {
                     head: head.number(),
                     restored_head,
+                    is_restoring: settings.datadir.join(startup_sync::RESTORING_FILE).exists(),
                     declared_unsigned: settings.declared_unsigned,
                     alone: is_sole_validator(&ledger, key)?,
                     trusted,
