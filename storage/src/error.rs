@@ -139,7 +139,9 @@ pub enum StorageError {
         reason: String,
     },
     /// A snapshot cannot be restored because the directory already contains a chain.
-    #[error("{path} already contains a chain; choose another data directory, or remove this one first")]
+    #[error(
+        "{path} already contains a chain; choose another data directory, or first move only this subdirectory aside"
+    )]
     NotEmpty {
         /// The database directory.
         path: PathBuf,

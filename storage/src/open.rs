@@ -183,8 +183,8 @@ fn check_durable_head(
         column: "write-ahead log",
         reason: format!(
             "block {number} {hash} was durable, but the database ends at block {head} or has a different block \
-             at that height; the disk has lost or changed data: restore a backup or sync again in an empty \
-             directory (if you restored an older backup on purpose, remove the file \"head\" in {})",
+             at that height; the disk has lost or changed data: restore a backup, or move only this database \
+             aside and sync again (if you restored an older backup on purpose, remove the file \"head\" in {})",
             dir.display()
         ),
     })
