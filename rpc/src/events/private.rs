@@ -62,10 +62,11 @@ fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Res
     let record = view.stream(stream)?;
     let has_owner =
         filter.only_owner.is_none_or(|owner| owner == record.member) && !filter.except_owners.contains(&record.member);
-    if !has_owner || !(is_whole || record.isFleet) {
+    // Another stream is no device of this one, so its feed must not wait for this one's batches.
+    let mut devices = Vec::from_iter(filter.source.iter().copied().filter(|name| !is_whole && !view.is_reader(*name)));
+    if !has_owner || !(is_whole || (record.isFleet && !devices.is_empty())) {
         return Ok(None);
     }
-    let mut devices = if is_whole { Vec::new() } else { filter.source.clone() };
     devices.sort_unstable();
     devices.dedup();
     Ok(Some(Selection { stream, devices, subjects: filter.subject.clone(), properties: filter.property.clone() }))

@@ -105,6 +105,20 @@ async fn feed_that_starts_after_a_missing_batch_does_not_wait_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn feed_of_one_stream_does_not_wait_for_another_fleet() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.withheld.insert(1);
+    fixture.commit(&[(1, 0, 1)]).await;
+    let other = B256::repeat_byte(7);
+    fixture.service.progress.send_modify(|progress| Arc::make_mut(progress).streams.extend([(other, u64::MAX)]));
+    for (source, waiting_for) in [(fixture.tag(1), json!(fixture.stream)), (other, Value::Null)] {
+        let filter = json!([{"kinds": ["reading"], "private": true, "source": [source]}]);
+        assert_eq!(fixture.node.call("pervade_getEvents", filter).await["waitingFor"], waiting_for);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_block_is_split_only_for_a_client_that_accepts_it() {
     // Each reading weighs 512 events, so 128 of them fill a page exactly.
     let (fixture, data) = (Fixture::start(OWNER).await, vec![b'a'; 511 * 128]);
