@@ -41,7 +41,11 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     let retired = if stream.isRetired { ", retired" } else { "" };
     print_field("owner", &format!("{} of {}{retired}", stream.owner, members.name(stream.member)));
     if status.is_owner && !status.has_definition {
-        print_field("problem", "this node has no definition; start another node of the owner, or restore a backup");
+        print_field(
+            "problem",
+            "this node has no definition; start another node of the owner, or restore a newer backup. If there is neither, \
+             add the stream again with --redefine",
+        );
     }
     print_field("batches", &describe_batches(status));
     if stream.lastCommitTime != 0 {

@@ -49,7 +49,7 @@ pub struct PrivateArgs {
     #[arg(long, requires = "private")]
     pub devices_paused: bool,
     /// Replace a definition that is lost, because it changed after the node's backup. The stream keeps its readings,
-    /// readers and the device keys of the backup. Repeat all other options and later keys
+    /// readers and the device keys of the backup. Repeat later keys and all other options, except `--admit`
     #[arg(long, requires = "private")]
     pub redefine: bool,
     /// The values of `pervade fleet add --admit` and `--admit-prefix`.
@@ -317,7 +317,11 @@ async fn check_definitions(
             return Err(invalid("admit", "cannot be used with --redefine; run `pervade fleet admit` afterward"));
         }
         (true, true) => {
-            print_field("warning", "the lost definition's settings, webhook secrets and enrollments are not restored");
+            print_field(
+                "warning",
+                "settings, webhook secrets and enrollments are not restored, nor are device keys and a quota from after \
+                 the backup",
+            );
             return Ok(());
         }
         (true, false) => {
