@@ -71,7 +71,7 @@ pub(super) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
-    /// The time since which all sources have responded to each fetch that failed.
+    /// The time since which all sources have responded to each fetch that failed, and none has delivered a part.
     answered_since: Option<Instant>,
     /// The hash of the last definition that was found in the store.
     definition: Option<B256>,
@@ -379,7 +379,8 @@ impl FollowedStream {
                 true => self.backlog.on_progress(number),
                 false => {
                     self.backlog.on_failure(number, now);
-                    self.answered_since = fetched.is_answered.then(|| self.answered_since.unwrap_or(now));
+                    let is_fruitless = fetched.is_answered && !fetched.has_parts;
+                    self.answered_since = is_fruitless.then(|| self.answered_since.unwrap_or(now));
                 }
             }
         }

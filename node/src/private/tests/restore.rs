@@ -70,3 +70,22 @@ fn owner_gives_up_a_batch_once_all_sources_have_lacked_it_for_the_delay() {
     network.sync(&restored, &[&lost]);
     assert_eq!((restored.values(network.tag("a")), restored.status().missing), (vec![1, 2], 0));
 }
+
+#[test]
+fn owner_does_not_give_up_while_parts_arrive() {
+    let network = Network::new();
+    let (lost, restored) = lost_and_restored(&network);
+    let reader = network.node(READER, 0);
+    network.grant(READER, Some("a"), 0, u64::MAX);
+    network.commit(&lost, &[("a", 1), ("b", 1)]);
+    network.sync(&reader, &[&lost]);
+    // The part arrives just before the delay would end. Then the delay starts again.
+    for (sweep, disputed) in (0..21).map(|sweep| (sweep, u64::from(sweep == 20))) {
+        network.wait(30);
+        network.sync_over(&restored, &|peer, request| {
+            Some(if peer == reader.id && sweep >= 9 { reader.respond(restored.id, request) } else { unavailable() })
+        });
+        assert_eq!(restored.status().disputed, disputed, "sweep {sweep}");
+    }
+    assert_eq!(restored.values(network.tag("a")), [1]);
+}
