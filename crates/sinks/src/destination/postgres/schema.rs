@@ -274,6 +274,8 @@ pub(super) async fn add_private(transaction: &Transaction<'_>, schema: &str) -> 
     }
     let columns: Vec<_> = BATCH.iter().map(|column| format!("ADD COLUMN {} {}", column.name, column.kind)).collect();
     let script = [
+        // Queries lock the view before its tables. Replacing it first takes the same order, which avoids a deadlock.
+        VIEW.replace("{schema}", schema).replace("{index}", PUBLIC_INDEX),
         format!("ALTER TABLE {schema}.{} {};", READING_VALUES.name, columns.join(", ")),
         format!("CREATE INDEX ON {schema}.series (fleet);"),
         ERASURES.create(schema),
