@@ -17,6 +17,8 @@ use serde_json::{
 use std::{sync::Arc, time::Duration};
 
 const STREAM: B256 = B256::repeat_byte(5);
+/// The time that the node takes to list the streams. It lasts several iterations of the service loop.
+const LIST_DELAY: Duration = Duration::from_millis(300);
 
 /// A node whose chain has one private stream and makes no blocks.
 struct ScriptedNode {
@@ -40,7 +42,10 @@ impl NodeRpc for ScriptedNode {
             "eth_sendRawTransaction" => json!(B256::ZERO),
             "pervade_getRequests" => json!({ "requests": [] }),
             "link_things" => json!([[], null]),
-            "pervade_getGatewayStreams" => json!({ "streams": [STREAM] }),
+            "pervade_getGatewayStreams" => {
+                tokio::time::sleep(LIST_DELAY).await;
+                json!({ "streams": [STREAM] })
+            }
             "pervade_getThing" => {
                 json!(RegisteredThing { gateways: self.gateways.clone(), private: true, ..Default::default() })
             }
@@ -95,6 +100,13 @@ async fn until(status: &StatusBoard, condition: impl Fn(&GatewayStatus) -> bool)
 async fn until_problem(status: &StatusBoard, text: &str) {
     until(status, |status| status.streams.iter().any(|stream| stream.id == STREAM && stream.problem.contains(text)))
         .await;
+}
+
+#[tokio::test]
+async fn counts_the_first_scan_as_a_lookup() {
+    let (_node, status) = start(true, Journal::in_memory());
+    until(&status, |status| status.head == 1 && status.lookups == 0).await;
+    assert_eq!(status.get().streams.len(), 1);
 }
 
 #[tokio::test]

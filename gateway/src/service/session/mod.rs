@@ -187,7 +187,7 @@ impl Session {
         state.subscriptions.scan_all(session.chain.clone(), state.private.ids());
         session.status.update(|status| {
             status.problem.clear();
-            status.head = session.processed_block;
+            (status.head, status.lookups) = (session.processed_block, state.subscriptions.lookups());
         });
         Ok(session)
     }

@@ -143,8 +143,7 @@ pub(crate) struct SubscriptionManager {
     /// The last description version that was assigned.
     last_version: u64,
     ownership: Ownership,
-    /// A token of which each refresh and each subscription holds a clone until its first connection has
-    /// succeeded or failed.
+    /// A token that each scan and refresh holds, and each subscription until its first connection has an outcome.
     in_progress: Arc<()>,
 }
 
@@ -234,7 +233,9 @@ impl SubscriptionManager {
         let (mut cursor, mut has_more) = (None, true);
         let public = self.things.iter().filter(|(_, subscribed)| subscribed.private.is_none());
         let known = public.map(|(id, subscribed)| (*id, pervade_link::fingerprint(&subscribed.registered))).collect();
+        let token = self.in_progress.clone();
         let scan = tokio::spawn(async move {
+            let _token = token;
             let mut current = BTreeSet::from_iter(chain.unchanged(known).await.unwrap_or_default());
             first.extend(private_streams(&chain, own).await);
             let mut things = Vec::from_iter(first);

@@ -25,7 +25,7 @@ impl SubscriptionManager {
         counts
     }
 
-    /// Returns the number of refreshes and first connections whose results are not in the status yet.
+    /// Returns the number of scans, refreshes and first connections whose results are not in the status yet.
     pub(crate) fn lookups(&self) -> usize {
         // Count the tasks first, because each sends its result before it drops its token.
         let running = Arc::strong_count(&self.in_progress).saturating_sub(1);
