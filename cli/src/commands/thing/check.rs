@@ -13,7 +13,7 @@ use pervade_gateway::{
     Thing, limits::ATTEMPT_TIMEOUT,
 };
 use pervade_node::{NodeError, gateway::bindings};
-use pervade_rpc_types::GatewayStatus;
+use pervade_rpc_types::{GatewayStatus, HoldReason};
 use serde_json::json;
 use std::{
     collections::BTreeSet,
@@ -185,7 +185,9 @@ pub(super) async fn confirm(
         let Some(tenant) = status.tenant_of(owner) else {
             return Err(unusable(&format!("the thing is registered, but its {}", Tenants::not_a_tenant(owner).reason)));
         };
-        let is_settled = status.head >= head && status.lookups == 0;
+        // The gateway repeats the failed lookup of a private stream, and subscribes only afterward.
+        let held = status.streams.iter().find(|it| it.id == thing && it.held_back == Some(HoldReason::Node));
+        let is_settled = status.head >= head && status.lookups == 0 && held.is_none();
         if !is_settled && started.elapsed() < CHECK_TIME_MAX {
             tokio::time::sleep(POLL).await;
             continue;
@@ -199,8 +201,10 @@ pub(super) async fn confirm(
         if !is_settled {
             print_field("warning", "the gateway has not confirmed the thing yet; see `pervade thing show`");
         }
-        if !tenant.problem.is_empty() {
-            print_field("problem", &tenant.problem);
+        for problem in held.map(|stream| &stream.problem).into_iter().chain([&tenant.problem]) {
+            if !problem.is_empty() {
+                print_field("problem", problem);
+            }
         }
         break;
     }
