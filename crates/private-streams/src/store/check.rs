@@ -1,6 +1,7 @@
 //! Verifies the checksums of a store without opening or changing it.
 use super::{
     DEFINITIONS_DIRECTORY, FORMAT, FORMAT_FILE, STREAMS_DIRECTORY, Store, files,
+    part::MAGIC,
     segment::Segment,
     staging,
     stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
@@ -126,6 +127,13 @@ fn check_segment(stream: &Path, number: u32) -> Result<Segment, Error> {
     let mut segment = Segment::new(stream, number);
     let is_sealed = segment.index_path().try_exists().at(stream)?;
     segment.read_parts()?;
+    // No checksum covers the magic bytes, and reads do not need them.
+    let source = segment.source()?;
+    for part in segment.parts(None)? {
+        if source.bytes(part.offset, MAGIC.len() as u64)? != MAGIC {
+            return Err(Error::corrupt(&segment.path, format!("invalid part at offset {}", part.offset)));
+        }
+    }
     if is_sealed {
         let sealed = Segment::open(stream, number)?;
         sealed.load_index()?;

@@ -286,7 +286,8 @@ fn check_names_any_corrupt_file_and_accepts_a_torn_end() {
     for path in files {
         let intact = fs::read(&path).unwrap();
         let is_growing = path.ends_with("0000000001.segment") || path.ends_with("tombstones");
-        for offset in [9, intact.len() / 2].into_iter().chain((!is_growing).then_some(intact.len() - 1)) {
+        // The last write of a growing file is in its second half.
+        for offset in 0..if is_growing { intact.len() / 2 } else { intact.len() } {
             let mut bytes = intact.clone();
             bytes[offset] ^= 1;
             fs::write(&path, bytes).unwrap();
