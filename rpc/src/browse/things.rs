@@ -95,6 +95,9 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         Ok::<_, RpcError>(named.into_iter().filter(move |(_, of)| owner.is_none_or(|owner| owner == *of)))
     };
     found.extend(private_things(false)?);
+    if found.is_empty() && arguments.has_private_role() && hides_devices(api) {
+        return Err(RpcError::PrivateBehind);
+    }
     if found.is_empty() && arguments.optional(2)?.unwrap_or(false) {
         found.extend(retired(api, &id, owner)?.into_iter().chain(private_things(true)?));
     }
@@ -108,6 +111,12 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         }
     };
     Err(RpcError::argument(0, reason))
+}
+
+/// Returns whether the private store may have devices that it cannot show now.
+fn hides_devices(api: &Api) -> bool {
+    let progress = api.context.private.as_ref().map(|service| service.progress().borrow().clone());
+    progress.is_some_and(|progress| !progress.is_synced || !progress.erasing.is_empty())
 }
 
 /// Searches the retained logs for the retired things with this ID. Returns each with the account that registered it.

@@ -222,3 +222,20 @@ async fn unfinished_erasure_blocks_only_its_own_stream() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_that_is_behind_does_not_deny_a_device() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 1)]).await;
+    for (is_synced, erasing) in [(false, None), (true, Some(fixture.stream))] {
+        fixture.service.progress.send_modify(|progress| {
+            let progress = Arc::make_mut(progress);
+            (progress.is_synced, progress.erasing) = (is_synced, erasing.into_iter().collect());
+        });
+        for (key, expected) in [(PRIVATE_KEY, "has not caught up"), (OTHER_KEY, "no thing with the ID")] {
+            fixture.use_key(key);
+            let (_, message) = fixture.node.error("pervade_resolveThing", json!([device_id(1)])).await;
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+}
