@@ -59,10 +59,11 @@ pub(super) struct Job {
     pub(super) parts: Vec<Part>,
 }
 
-/// The devices that a reader may have of some batches.
+/// The devices and event times that a reader may have of some batches.
 #[derive(Debug, Clone)]
 pub(super) struct Part {
     pub(super) scope: Scope,
+    pub(super) access: Access,
     pub(super) commitments: Vec<Commitment>,
     /// The nodes of the reader.
     pub(super) nodes: Vec<NodeId>,
@@ -130,14 +131,16 @@ impl Fetcher {
     /// Stores the parts of a job that the store still lacks, and returns whether any have arrived.
     fn import_parts(&self, job: &Job, transport: &impl Transport) -> Result<bool> {
         let (started, mut has_parts) = (Instant::now(), false);
-        for Part { scope, commitments, nodes } in job.parts.iter().take_while(|_| started.elapsed() < JOB_TIME_TARGET) {
+        for part in job.parts.iter().take_while(|_| started.elapsed() < JOB_TIME_TARGET) {
+            let Part { scope, access, commitments, nodes } = part;
             let mut lacking = Vec::new();
             for commitment in commitments {
-                let missing = self.service.store.missing(job.stream, commitment.number, scope, &job.access)?;
+                let missing = self.service.store.missing(job.stream, commitment.number, scope, access)?;
                 lacking.extend(missing.map(|_| *commitment));
             }
             if !lacking.is_empty() {
-                let from_reader = Job { owner_nodes: Vec::new(), reader_nodes: nodes.clone(), ..job.clone() };
+                let (access, reader_nodes) = (access.clone(), nodes.clone());
+                let from_reader = Job { access, owner_nodes: Vec::new(), reader_nodes, ..job.clone() };
                 has_parts |= !self.import(&from_reader, scope, &lacking, transport)?.is_empty();
             }
         }

@@ -78,7 +78,7 @@ pub(super) fn respond(
             Ok(Some(response))
         }
         (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {
-            export(head, store, (id, &stream), &members, scope, batches).map(Some)
+            export(head, store, (id, &stream), (member, &members), scope, batches).map(Some)
         }
         _ => Ok(Some(unavailable())),
     }
@@ -91,15 +91,18 @@ pub(super) fn unavailable() -> Vec<u8> {
     response
 }
 
+/// Returns the batches that a node of `members` may read, from the store of the member `own`.
 fn export(
     head: &mut Head<'_>,
     store: &Store,
     (id, stream): (B256, &PrivateStream),
-    members: &[u32],
+    (own, members): (Option<u32>, &[u32]),
     requested: &Scope,
     batches: &[u64],
 ) -> Result<Vec<u8>> {
     let readers = head.state.readers(id)?;
+    // An owner that has lost a batch also takes the event times that this member has of it.
+    let fallback = members.contains(&stream.member).then(|| access(stream, &readers, own.as_slice()));
     let access = access(stream, &readers, members);
     let (mut response, mut messages) = (Vec::new(), 0u64);
     for number in batches {
@@ -108,9 +111,11 @@ fn export(
             scopes.any(|allowed| covers(&allowed, requested))
         });
         let item = match readable {
-            Some(batch) => {
-                store.export(id, *number, requested, &access)?.inspect(|_| messages += u64::from(batch.count))
+            Some(batch) => match (store.export(id, *number, requested, &access)?, &fallback) {
+                (None, Some(held)) => store.export(id, *number, requested, held)?,
+                (item, _) => item,
             }
+            .inspect(|_| messages += u64::from(batch.count)),
             None => None,
         };
         if response.len() + LENGTH_BYTES + item.as_ref().map_or(0, Vec::len) > PRIVATE_RESPONSE_BYTES_MAX {

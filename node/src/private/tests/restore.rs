@@ -34,6 +34,28 @@ fn owner_gets_back_what_each_reader_has() {
 }
 
 #[test]
+fn owner_gets_back_the_times_that_each_reader_has_of_a_batch() {
+    for device in [None, Some("a")] {
+        let network = Network::new();
+        let (lost, restored) = lost_and_restored(&network);
+        let [reader, auditor] = [READER, AUDITOR].map(|member| network.node(member, 0));
+        network.grant(READER, device, START + 100, u64::MAX);
+        network.grant(AUDITOR, None, 0, START + 50);
+        network.wait(120);
+        network.ages.set(vec![100, 50, 0]);
+        network.commit(&lost, &[("a", 1), ("a", 2), ("a", 3)]);
+        network.sync(&reader, &[&lost]);
+        network.sync(&auditor, &[&lost]);
+
+        for (online, values, missing) in [(&reader, vec![3], 1), (&auditor, vec![1, 3], 1), (&lost, vec![1, 2, 3], 0)] {
+            network.wait(30);
+            network.sync(&restored, &[online]);
+            assert_eq!((restored.values(network.tag("a")), restored.status().missing), (values, missing), "{device:?}");
+        }
+    }
+}
+
+#[test]
 fn owner_gives_up_a_batch_once_all_sources_have_lacked_it_for_the_delay() {
     const DELAY: u64 = 300;
     let network = Network::new();
