@@ -120,7 +120,8 @@ impl PrivateView<'_> {
         // The node may not have examined the batches after the complete block yet, for example after a new grant.
         let mut next = self.batches_through(stream, self.complete_block(stream))? + 1;
         if next <= last {
-            for held in self.store().held(stream).any {
+            let (held, owner) = (self.store().held(stream), self.stream(stream)?.member);
+            for held in if self.progress.member == Some(owner) { held.whole } else { held.any } {
                 ranges.push(next..=held.start().saturating_sub(1));
                 next = next.max(held.end() + 1);
             }

@@ -239,3 +239,17 @@ async fn store_that_is_behind_does_not_deny_a_device() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owner_reports_a_partial_batch_that_it_has_not_examined() {
+    // A restored owner has what a reader of one device has returned.
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(Some(1), 0).await;
+    fixture.commit(&[(1, 0, 1), (2, 0, 2)]).await;
+    fixture.service.progress.send_modify(|progress| {
+        let progress = Arc::make_mut(progress);
+        (progress.member, progress.streams) = (Some(OWNER), [(fixture.stream, 0)].into());
+    });
+    let page = fixture.node.call("pervade_getObservations", json!([{"fleet": fixture.stream}])).await;
+    assert_eq!(page["gaps"][0]["reason"], "fetching", "{page}");
+}
