@@ -50,6 +50,11 @@ impl Backlog {
         &self.failed
     }
 
+    /// Returns whether a batch has failed, and the current sweep has finished with it.
+    pub(super) fn awaits_sweep(&self, batch: u64) -> bool {
+        self.failed.contains(batch) && !self.queue.contains(batch) && !self.in_flight.contains(batch)
+    }
+
     /// Returns the batches that should be requested now.
     pub(super) const fn queue(&self) -> &Ranges {
         &self.queue

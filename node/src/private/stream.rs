@@ -71,7 +71,8 @@ pub(super) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     since: Instant,
-    /// The time since which all sources have responded to each fetch that failed, and none has delivered a part.
+    /// The time since which all sources have responded to each fetch that failed, and none has delivered a failed
+    /// batch or a part.
     answered_since: Option<Instant>,
     /// The hash of the last definition that was found in the store.
     definition: Option<B256>,
@@ -379,6 +380,12 @@ impl FollowedStream {
             return;
         };
         let is_all = *scope == Scope::Whole && fetched.job.access == self.access();
+        // New batches do not count, or they would keep the feeds waiting forever.
+        let has_recovered =
+            fetched.has_parts || fetched.stored.iter().flatten().any(|number| self.backlog.failed().contains(*number));
+        if has_recovered {
+            self.answered_since = None;
+        }
         for number in commitments.iter().map(|commitment| commitment.number) {
             match fetched.stored.as_ref().is_ok_and(|stored| stored.contains(&number)) {
                 true if is_all => self.forget(number),
@@ -386,7 +393,7 @@ impl FollowedStream {
                 true => self.backlog.on_progress(number),
                 false => {
                     self.backlog.on_failure(number, now);
-                    let is_fruitless = fetched.is_answered && !fetched.has_parts;
+                    let is_fruitless = fetched.is_answered && !has_recovered;
                     self.answered_since = is_fruitless.then(|| self.answered_since.unwrap_or(now));
                 }
             }
@@ -405,7 +412,7 @@ impl FollowedStream {
         let before = self.awaited.len();
         for number in Vec::from_iter(self.awaited.iter().take(SCAN_BATCHES_MAX)) {
             let due = context.head.batch(self.id, number)?.blockTime.saturating_add(delay.as_secs());
-            if context.head.time < due || !self.backlog.failed().contains(number) {
+            if context.head.time < due || !self.backlog.awaits_sweep(number) {
                 break;
             }
             self.awaited.remove(number);

@@ -1,6 +1,11 @@
 //! Tests an owner whose store lacks batches, as after the restore of a backup. Its second node plays the lost machine.
-use super::network::{AUDITOR, Network, OWNER, READER, START, TestNode};
-use crate::private::server::{respond, unavailable};
+use super::network::{AUDITOR, Calls, Network, OWNER, READER, START, TestNode};
+use crate::private::{
+    follower::JOBS_PER_OWNER_MAX,
+    server::{respond, unavailable},
+    wire::{REQUEST_BATCHES_MAX, Request},
+};
+use pervade_chainspec::NodeId;
 
 /// Returns the node that commits, and a node of the same owner that has none of its batches.
 fn lost_and_restored(network: &Network) -> (TestNode, TestNode) {
@@ -110,4 +115,36 @@ fn owner_does_not_give_up_while_parts_arrive() {
         assert_eq!(restored.status().disputed, disputed, "sweep {sweep}");
     }
     assert_eq!(restored.values(network.tag("a")), [1]);
+}
+
+#[test]
+fn owner_does_not_give_up_while_a_slow_reader_returns_batches() {
+    let network = Network::new();
+    let (lost, restored) = lost_and_restored(&network);
+    let reader = network.node(READER, 0);
+    network.grant(READER, None, 0, u64::MAX);
+    for _ in 0..=JOBS_PER_OWNER_MAX * REQUEST_BATCHES_MAX {
+        network.commit(&lost, &[("a", 1)]);
+    }
+    network.sync(&reader, &[&lost]);
+    network.commit(&lost, &[("a", 2)]);
+    // All batches use up their quick retries.
+    for _ in 0..8 {
+        network.wait(30);
+        network.sync(&restored, &[]);
+    }
+    let peers = |peer: NodeId, request: &Request| {
+        Some(if peer == reader.id { reader.respond(restored.id, request) } else { unavailable() })
+    };
+    // Each round of jobs takes the whole delay, and the first includes the batch that no one has.
+    for _ in 0..2 {
+        network.wait(300);
+        let jobs = restored.follower.lock().step(true, network.instant());
+        assert_eq!(restored.status().disputed, 0);
+        for job in jobs {
+            restored.follower.lock().on_fetched(&restored.fetcher.run(job, &Calls(&peers)), network.instant());
+        }
+    }
+    network.sync_over(&restored, &peers);
+    assert_eq!(restored.status().missing, 1);
 }
