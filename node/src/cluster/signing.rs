@@ -147,8 +147,8 @@ pub(super) async fn decide(
     Ok((MissingSignState::Create { low_watermark }, buffered.into_values().collect()))
 }
 
-/// Checks that no peer is ahead, for long enough that all running peers connect. Only trusted peers count, if there are
-/// any. Returns the latest status event of each connected peer.
+/// Checks that no peer is ahead, for long enough that all running peers connect. Returns the latest status event of
+/// each connected peer.
 async fn check_head(
     RecoveryContext { head, trusted, .. }: &RecoveryContext,
     events: &mut NetworkEvents,
@@ -156,25 +156,34 @@ async fn check_head(
 ) -> Result<Vec<NetworkEvent>, NodeError> {
     let (seconds, mut buffered) = (EXCLUSIVE_CONNECTION_AGE.as_secs(), BTreeMap::new());
     tracing::info!(seconds, "node was restored; checking that no peer is ahead before signing");
-    let deadline = Instant::now() + EXCLUSIVE_CONNECTION_AGE;
+    let (deadline, mut heads) = (Instant::now() + EXCLUSIVE_CONNECTION_AGE, BTreeMap::new());
     loop {
         let event = tokio::select! {
             () = shutdown.triggered() => None,
-            () = sleep_until(deadline) => return Ok(buffered.into_values().collect()),
+            () = sleep_until(deadline) => break,
             event = events.recv() => event,
         };
         let event = event.ok_or(NodeError::Interrupted { waiting_for: "the heads of peers" })?;
-        if let Some((peer, number)) = buffer_status(&mut buffered, event)
-            && let Some(number) = number.filter(|number| number > head)
-            && (trusted.is_empty() || trusted.contains(&peer))
-        {
-            let reason = format!(
-                "peer {peer} has block {number}, but this restored validator has only block {head}, so it would sign \
-                 those heights again. {SYNC_ADVICE}"
-            );
-            return Err(NodeError::Chain { reason });
+        if let Some((peer, Some(number))) = buffer_status(&mut buffered, event) {
+            heads.insert(peer, number);
+            if number > *head && (trusted.is_empty() || trusted.contains(&peer)) {
+                break;
+            }
         }
     }
+    let Some((peer, number)) = best_peer(&heads, trusted).filter(|(_, number)| number > head) else {
+        return Ok(buffered.into_values().collect());
+    };
+    let reason = format!(
+        "peer {peer} has block {number}, but this restored validator has only block {head}, so it would sign those \
+         heights again. {SYNC_ADVICE}"
+    );
+    Err(NodeError::Chain { reason })
+}
+
+/// Returns the peer with the highest head. Any peer can claim one, so the others count only if no trusted peer has.
+fn best_peer(heads: &BTreeMap<PeerId, u64>, trusted: &BTreeSet<PeerId>) -> Option<(PeerId, u64)> {
+    heads.iter().map(|(peer, number)| (*peer, *number)).max_by_key(|(peer, number)| (trusted.contains(peer), *number))
 }
 
 /// Keeps the latest status event of each connected peer. Returns the event's peer with its head, or with `None` if it
@@ -273,6 +282,14 @@ mod tests {
         assert_eq!((peers.connected_for(Duration::ZERO, start + age), peers.heads[&peer]), (0, 8));
         peers.on_head(peer, 9, start + age);
         assert_eq!([age * 2 - tick, age * 2].map(|after| peers.connected_for(age, start + after)), [0, 1]);
+    }
+
+    #[test]
+    fn other_peers_count_only_if_no_trusted_one_has_reported() {
+        let [trusted, absent, other] = [(); 3].map(|()| PeerId::random());
+        let heads = [(trusted, 7), (other, 9)].into();
+        assert_eq!(best_peer(&heads, &[trusted, absent].into()), Some((trusted, 7)));
+        assert_eq!(best_peer(&heads, &[absent].into()), Some((other, 9)));
     }
 
     #[test]
