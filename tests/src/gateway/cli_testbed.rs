@@ -71,7 +71,10 @@ impl CliTestbed {
         let file = dir.join("gateway.toml");
         std::fs::write(&file, config.replace("BROKER", &address))?;
         let options = options.arg("--gateway").arg(file.display().to_string());
-        Ok(Self { broker, node: RunningNode::start(&options).await?, options, address })
+        let node = RunningNode::start(&options).await?;
+        let is_synced = async || Ok(node.rpc.call("pervade_privateStatus", json!([])).await?["isSynced"] == true);
+        wait_until("the private store", is_synced).await?;
+        Ok(Self { broker, node, options, address })
     }
 
     /// Kills the node with SIGKILL and starts it again.

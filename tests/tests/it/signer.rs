@@ -85,8 +85,9 @@ async fn second_node_takes_over_a_remote_signer() {
     let signer_is = |state: &'static str| move |status: &Value| status["cluster"]["signer"] == state;
     until(cluster.node(1), "disconnected", signer_is("disconnected")).await;
     wait_for_blocks(cluster.node(1), 3).await;
+    until(cluster.node(1), "a warning", |_| cluster.node(1).log().contains("the remote signer is unavailable")).await;
     let log = cluster.node(1).log();
-    assert!(log.contains("the remote signer is unavailable") && !log.contains("SignatureUnavailable"), "{log}");
+    assert!(!log.contains("SignatureUnavailable"), "{log}");
     let _socket_signer = Signer::start(&socket_node, &SIGNER_WITH_KEYSTORE, &[]).unwrap();
     until(cluster.node(1), "connected", signer_is("connected")).await;
 

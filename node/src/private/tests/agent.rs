@@ -340,6 +340,9 @@ fn reader_proves_a_breach_during_an_erasure_and_stores_nothing_that_is_erased() 
     reader.node.start_backup();
     erase(&network, "b");
     assert_eq!(reader.act(&network, &[]), NOTHING);
+    while reader.node.service.store.recorded_tombstones(network.stream) == 0 {
+        std::thread::yield_now();
+    }
 
     // The owner erases again, but offers the new batch as it was before.
     network.commit(&owner.node, &[("a", 9), (ERASED, 2)]);
