@@ -105,6 +105,16 @@ impl Definition {
         Ok(())
     }
 
+    /// Returns the description without the keys and the enrollment rule, which only nodes apply. A change of those
+    /// does not change the result.
+    pub fn gateway_description(&self) -> String {
+        let Ok(mut description) = serde_json::from_str::<Map<_, _>>(&self.description) else {
+            return self.description.clone();
+        };
+        description.retain(|term, _| term != KEYS_TERM && term != crate::enrollment::TERM);
+        Value::Object(description).to_string()
+    }
+
     fn key_of(&self, id: &str) -> Option<DeviceKey> {
         self.keys().ok()?.remove(id)
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The member of a description that has the rule.
-const TERM: &str = "pervade:enrollment";
+pub(crate) const TERM: &str = "pervade:enrollment";
 
 /// The devices whose messages the owner's nodes accept, in addition to those with a key or with stored messages.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -101,7 +101,8 @@ impl StreamTask {
         }
         let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
         let definition = self.definition().await?;
-        let Definition { id, description, is_fleet, secret, .. } = definition.clone();
+        let (Definition { id, is_fleet, secret, .. }, description) =
+            (definition.clone(), definition.gateway_description());
         let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet);
         context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(Hold::node)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };

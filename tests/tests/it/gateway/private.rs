@@ -131,6 +131,8 @@ async fn fleet_whose_definition_changed_after_the_backup_can_be_redefined() -> e
         wait_until("the reading", async || Ok(readings(testbed, tag).await?.len() == count)).await
     };
     deliver(&testbed, 1).await?;
+    let log = fs::read_to_string(dir.path().join("broker/mosquitto.log"))?;
+    assert_eq!(log.matches(", c0, ").count(), 1, "an enrollment must not interrupt the lasting session: {log}");
     let error = |result: eyre::Result<String>| result.map_or_else(|error| error.to_string(), |_| String::new());
     assert!(error(testbed.run(&format!("{add} --redefine"))).contains("no outdated definition"));
 
