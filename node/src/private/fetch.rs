@@ -32,8 +32,8 @@ pub(super) trait Transport: Sync {
     fn request(&self, node: NodeId, request: Bytes) -> Result<Bytes, RequestError>;
 }
 
-/// A function that verifies and consumes the bytes that a peer has sent for a batch.
-type Consumer<'a> = dyn FnMut(&Commitment, &[u8]) -> Result<()> + 'a;
+/// A function that verifies and consumes the bytes that a peer has sent for a batch. It returns whether it needs no more.
+type Consumer<'a> = dyn FnMut(&Commitment, &[u8]) -> Result<bool> + 'a;
 
 /// The data that a [`Job`] fetches.
 #[derive(Debug, Clone)]
@@ -75,7 +75,7 @@ pub(super) struct Fetched {
     pub(super) job: Job,
     /// The numbers of the batches that were stored, or the error of this node's store.
     pub(super) stored: Result<Vec<u64>>,
-    /// Whether a [`Part`] of another batch was stored.
+    /// Whether a part of another batch was stored.
     pub(super) has_parts: bool,
     /// Whether every source was asked, and has responded each time.
     pub(super) is_answered: bool,
@@ -112,14 +112,15 @@ impl Fetcher {
     /// Tries each source until everything is stored.
     pub(super) fn run(&self, job: Job, transport: &impl Transport) -> Fetched {
         let transport = &RecordingTransport { inner: transport, has_responded: Mutex::default() };
+        let mut has_parts = false;
         let stored = match &job.wanted {
             Wanted::Definition(info) => {
                 self.definition(job.stream, info, &self.sources(&job), transport).map(|()| Vec::new())
             }
-            Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport),
+            Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport, &mut has_parts),
         };
-        match stored.and_then(|stored| Ok((self.import_parts(&job, transport)?, stored))) {
-            Ok((has_parts, stored)) => {
+        match stored.and_then(|stored| self.import_parts(&job, transport, &mut has_parts).map(|()| stored)) {
+            Ok(stored) => {
                 let has_responded = |node| transport.has_responded.lock().get(node) == Some(&true);
                 let is_answered = job.owner_nodes.iter().chain(&job.reader_nodes).all(has_responded);
                 Fetched { job, stored: Ok(stored), has_parts, is_answered }
@@ -128,9 +129,9 @@ impl Fetcher {
         }
     }
 
-    /// Stores the parts of a job that the store still lacks, and returns whether any have arrived.
-    fn import_parts(&self, job: &Job, transport: &impl Transport) -> Result<bool> {
-        let (started, mut has_parts) = (Instant::now(), false);
+    /// Stores the parts of a job that the store still lacks, and sets `has_parts` if any arrive.
+    fn import_parts(&self, job: &Job, transport: &impl Transport, has_parts: &mut bool) -> Result<()> {
+        let started = Instant::now();
         for part in job.parts.iter().take_while(|_| started.elapsed() < JOB_TIME_TARGET) {
             let Part { scope, access, commitments, nodes } = part;
             let mut lacking = Vec::new();
@@ -141,20 +142,24 @@ impl Fetcher {
             if !lacking.is_empty() {
                 let (access, reader_nodes) = (access.clone(), nodes.clone());
                 let from_reader = Job { access, owner_nodes: Vec::new(), reader_nodes, ..job.clone() };
-                has_parts |= !self.import(&from_reader, scope, &lacking, transport)?.is_empty();
+                let stored = self.import(&from_reader, scope, &lacking, transport, has_parts)?;
+                *has_parts |= !stored.is_empty();
             }
         }
-        Ok(has_parts)
+        Ok(())
     }
 
     /// Stores batches without the messages that are erased. It does not wait for the erasures themselves, or an owner
     /// could keep a breach from its readers by erasing other devices.
+    ///
+    /// The owner also stores less than it has asked for, and then sets `has_parts` if any message is new.
     fn import(
         &self,
         job: &Job,
         scope: &Scope,
         commitments: &[Commitment],
         transport: &impl Transport,
+        has_parts: &mut bool,
     ) -> Result<Vec<u64>> {
         let store = &self.service.store;
         if !record_tombstones(&mut self.service.head()?, store, job.stream)? {
@@ -168,9 +173,16 @@ impl Fetcher {
                 false => lacking.push(*commitment),
             }
         }
+        let is_owner = self.service.progress.borrow().member == Some(job.owner);
         stored.extend(self.batches(job, scope, &lacking, transport, &mut |commitment, bytes| {
-            store.import(job.stream, commitment, scope, &job.access, bytes)?;
-            Ok(())
+            if !is_owner {
+                store.import(job.stream, commitment, scope, &job.access, bytes)?;
+                return Ok(true);
+            }
+            let new = store.import_any(job.stream, commitment, bytes)?;
+            let is_complete = store.missing(job.stream, commitment.number, scope, &job.access)?.is_none();
+            *has_parts |= new > 0 && !is_complete;
+            Ok(is_complete)
         })?);
         Ok(stored)
     }
@@ -232,7 +244,7 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Passes batches from the sources of a job to `consume`, and returns the numbers of those that it has accepted.
+    /// Passes batches from the sources of a job to `consume`, and returns the numbers of those that it has completed.
     pub(super) fn batches(
         &self,
         job: &Job,
@@ -249,11 +261,12 @@ impl Fetcher {
             while !rest.is_empty() && started.elapsed() < JOB_TIME_TARGET {
                 let batches = rest.iter().map(|commitment| commitment.number).collect();
                 let items = self.items(*node, &Request::Batches { stream, scope: scope.clone(), batches }, transport);
-                let before = stored.len();
+                let mut has_delivered = false;
                 for (item, commitment) in items.iter().zip(rest) {
                     let outcome = match item.as_ref().map(|bytes| consume(commitment, bytes)) {
-                        Some(Ok(())) => {
-                            stored.push(commitment.number);
+                        Some(Ok(is_complete)) => {
+                            has_delivered = true;
+                            stored.extend(is_complete.then_some(commitment.number));
                             "stored"
                         }
                         Some(Err(PrivateError::Store(Error::Invalid(reason)))) => {
@@ -265,7 +278,7 @@ impl Fetcher {
                     };
                     counter!("pervade_private_fetches_total", "outcome" => outcome).increment(1);
                 }
-                rest = if stored.len() > before { rest.get(items.len()..).unwrap_or_default() } else { &[] };
+                rest = if has_delivered { rest.get(items.len()..).unwrap_or_default() } else { &[] };
             }
             lacking.retain(|commitment| !stored.contains(&commitment.number));
         }

@@ -8,7 +8,7 @@ use super::{
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
-use pervade_contracts::private::PrivateStream;
+use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
 use pervade_private_streams::{BATCH_MESSAGES_MAX, Scope, Store};
 use std::{
@@ -101,23 +101,22 @@ fn export(
     batches: &[u64],
 ) -> Result<Vec<u8>> {
     let readers = head.state.readers(id)?;
-    // An owner that has lost a batch also takes the event times that this member has of it.
-    let fallback = members.contains(&stream.member).then(|| access(stream, &readers, own.as_slice()));
     let access = access(stream, &readers, members);
     let (mut response, mut messages) = (Vec::new(), 0u64);
     for number in batches {
-        let readable = head.state.batch(id, *number)?.filter(|batch| {
+        let may_read = |members: &[u32], batch: &BatchHeader| {
             let mut scopes = members.iter().filter_map(|member| scope(stream, &readers, *member, batch));
             scopes.any(|allowed| covers(&allowed, requested))
-        });
-        let item = match readable {
-            Some(batch) => match (store.export(id, *number, requested, &access)?, &fallback) {
-                (None, Some(held)) => store.export(id, *number, requested, held)?,
-                (item, _) => item,
-            }
-            .inspect(|_| messages += u64::from(batch.count)),
-            None => None,
         };
+        let mut item = None;
+        if let Some(batch) = head.state.batch(id, *number)?.filter(|batch| may_read(members, batch)) {
+            item = store.export(id, *number, requested, &access)?;
+            // An owner that has lost a batch takes any part. It asks a reader of single devices for those separately.
+            if item.is_none() && members.contains(&stream.member) && may_read(own.as_slice(), &batch) {
+                item = store.export_held(id, *number, requested)?;
+            }
+            messages += item.as_ref().map_or(0, |_| u64::from(batch.count));
+        }
         if response.len() + LENGTH_BYTES + item.as_ref().map_or(0, Vec::len) > PRIVATE_RESPONSE_BYTES_MAX {
             break;
         }

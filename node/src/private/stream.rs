@@ -345,25 +345,19 @@ impl FollowedStream {
         let readers: BTreeSet<u32> = self.readers.iter().map(|reader| reader.member).collect();
         let (mut reader_nodes, mut parts) = (Vec::new(), Vec::new());
         for reader in readers.into_iter().filter(|reader| *reader != owner) {
-            // An empty list of devices stands for the whole stream.
             let (mut is_source, mut by_devices) = (false, BTreeMap::<_, Vec<_>>::new());
             for batch in batches {
                 let readable = scope(&self.info, &self.readers, reader, batch);
                 is_source |= readable.is_some();
-                let lists = match readable.filter(|_| self.is_owner()) {
-                    Some(Scope::Devices(tags)) => {
-                        Vec::from_iter(tags).chunks(SCOPE_DEVICES_MAX).map(<[_]>::to_vec).collect()
+                if let Some(Scope::Devices(devices)) = readable.filter(|_| self.is_owner()) {
+                    for chunk in Vec::from_iter(devices).chunks(SCOPE_DEVICES_MAX) {
+                        by_devices.entry(chunk.to_vec()).or_default().push(Commitment::from(batch));
                     }
-                    Some(Scope::Whole) => vec![Vec::new()],
-                    None => Vec::new(),
-                };
-                for devices in lists {
-                    by_devices.entry(devices).or_default().push(Commitment::from(batch));
                 }
             }
             reader_nodes.extend(nodes_of(reader).filter(|_| is_source));
             parts.extend(by_devices.into_iter().map(|(devices, commitments)| Part {
-                scope: if devices.is_empty() { Scope::Whole } else { Scope::Devices(devices.into_iter().collect()) },
+                scope: Scope::Devices(devices.into_iter().collect()),
                 access: access(&self.info, &self.readers, &[reader]),
                 commitments,
                 nodes: nodes_of(reader).collect(),

@@ -33,8 +33,8 @@ pub use check::Inventory;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{
-    Access, Commitment, Definition, DeviceMessage, DeviceProof, Erasure, Error, Header, Invalid, Message, Scope, Span,
-    Tombstone, batch::Contents, encode_messages, error::At,
+    Access, Commitment, Definition, DeviceMessage, DeviceProof, Erasure, Error, Header, Invalid, Message,
+    SCOPE_DEVICES_MAX, Scope, Span, Tombstone, batch::Contents, encode_messages, error::At,
 };
 use alloy_primitives::{Address, B256};
 use files::Source;
@@ -264,6 +264,29 @@ impl Store {
             contents.hide(|tag, dated| !access.allows(tag, dated.span));
             contents.encode()
         }))
+    }
+
+    /// Encodes whatever is held of `scope`, for an owner that has lost the batch. If the batch is held only for some
+    /// devices, that is at most [`SCOPE_DEVICES_MAX`] of them.
+    pub fn export_held(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {
+        let scope = match self.load(stream, batch)? {
+            Some(held) if held.kind == Kind::Scoped => {
+                let tags = held.contents.evidence.proofs.into_keys().filter(|tag| scope.includes(*tag));
+                Scope::Devices(tags.take(SCOPE_DEVICES_MAX).collect())
+            }
+            _ => scope.clone(),
+        };
+        if scope == Scope::Devices(BTreeSet::new()) {
+            return Ok(None);
+        }
+        Ok(self.select(stream, batch, &scope, &Access::default())?.map(|(_, contents)| contents.encode()))
+    }
+
+    /// Like [`Self::import`], but accepts any devices and event times, as [`Self::export_held`] returns them.
+    pub fn import_any(&self, stream: B256, commitment: &Commitment, bytes: &[u8]) -> Result<usize, Error> {
+        let tags: BTreeSet<_> = Contents::decode(stream, bytes)?.evidence.proofs.into_keys().collect();
+        let scope = if tags.is_empty() { Scope::Whole } else { Scope::Devices(tags) };
+        self.import(stream, commitment, &scope, &Access::default(), bytes)
     }
 
     /// Verifies that `bytes` is exactly `scope` of a commitment, stores what is new, and counts the new messages.

@@ -378,7 +378,8 @@ impl Task {
             let messages = store.inspect(stream, commitment, &scope, &job.access, bytes)?;
             scan.fill_gap(&mut service.head()?, commitment.number, &messages, &mut |device, batch, message| {
                 assessor.add(device, batch, message);
-            })
+            })?;
+            Ok(true)
         });
         delivered.map(drop)
     }

@@ -61,6 +61,24 @@ fn owner_gets_back_the_times_that_each_reader_has_of_a_batch() {
 }
 
 #[test]
+fn owner_gets_back_what_a_reader_has_although_its_grant_has_grown() {
+    // The grant grows by earlier times, by another device, or to the whole stream.
+    for (before, after) in [(None, None), (Some("a"), Some("a")), (Some("a"), Some("b")), (Some("a"), None)] {
+        let network = Network::new();
+        let (lost, restored) = lost_and_restored(&network);
+        let reader = network.node(READER, 0);
+        network.grant(READER, before, START + 100, u64::MAX);
+        network.wait(120);
+        network.ages.set(vec![100, 0, 100]);
+        network.commit(&lost, &[("a", 1), ("a", 2), ("b", 3)]);
+        network.sync(&reader, &[&lost]);
+        network.grant(READER, after, 0, u64::MAX);
+        network.sync(&restored, &[&reader]);
+        assert_eq!((restored.values(network.tag("a")), restored.status().missing), (vec![2], 1), "{after:?}");
+    }
+}
+
+#[test]
 fn owner_gives_up_a_batch_once_all_sources_have_lacked_it_for_the_delay() {
     const DELAY: u64 = 300;
     let network = Network::new();
