@@ -64,10 +64,12 @@ pub(super) async fn latest(args: &LatestArgs) -> Result<(), NodeError> {
     if !filter.fleet.is_empty() {
         return Err(node.error(format!("{} is a fleet; name one of its devices", args.name.thing)));
     }
-    let mut latest = node.client(PAGE_TIMEOUT)?.latest_values(&filter).await.map_err(|error| failed(&node, &error))?;
+    let (mut latest, gaps) =
+        node.client(PAGE_TIMEOUT)?.latest_values(&filter).await.map_err(|error| failed(&node, &error))?;
     latest.sort_by_cached_key(|entry| (entry.observation.subject, entry.observation.iri.clone()));
     print(latest.iter().map(|entry| watch::line(entry, 0)));
     warn_if_empty(latest.len());
+    gaps.iter().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
     Ok(())
 }
 

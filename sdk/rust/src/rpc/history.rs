@@ -1,10 +1,13 @@
 //! Queries of a node's observation index. The results are not verified, but each observation names its transaction and
 //! log, which [`crate::ChainClient`] can prove.
 use super::{ClientError, HttpRpcClient, decode_result};
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use alloy_primitives::{Bytes, U64};
 use core::num::NonZeroU64;
-use pervade_rpc_types::{Aggregate, AggregatePage, HistoryFilter, ObservationEntry, ObservationPage};
+use pervade_rpc_types::{Aggregate, AggregatePage, HistoryFilter, HistoryGap, ObservationEntry, ObservationPage};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
@@ -64,19 +67,24 @@ impl HttpRpcClient {
         .await
     }
 
-    /// Returns the latest observation for each subject and property of the filter's only source.
+    /// Returns the latest observation for each subject and property of the filter's only source, and the gaps of a
+    /// private device, in which it may have newer ones.
     ///
     /// # Errors
     /// See [`Self::observations`].
-    pub async fn latest_values(&self, filter: &HistoryFilter) -> Result<Vec<ObservationEntry>, ClientError> {
-        let (mut latest, mut cursor) = (Vec::new(), None);
+    pub async fn latest_values(
+        &self,
+        filter: &HistoryFilter,
+    ) -> Result<(Vec<ObservationEntry>, BTreeSet<HistoryGap>), ClientError> {
+        let (mut latest, mut gaps, mut cursor) = (Vec::new(), BTreeSet::new(), None);
         loop {
             let page: ObservationPage =
                 self.history("pervade_getLatestValues", filter, json!({ "cursor": cursor })).await?;
             latest.extend(page.observations);
+            gaps.extend(page.gaps.into_iter().flatten());
             cursor = page.next;
             if cursor.is_none() {
-                return Ok(latest);
+                return Ok((latest, gaps));
             }
         }
     }
