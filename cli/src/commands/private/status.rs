@@ -25,6 +25,10 @@ pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
     if let Some(problem) = &status.agent_problem {
         print_field("problem", problem);
     }
+    if !status.is_synced {
+        // An old block says nothing about what the store lacks.
+        return Ok(());
+    }
     if status.streams.is_empty() {
         print_field("streams", "none");
     }

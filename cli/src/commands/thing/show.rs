@@ -48,8 +48,12 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
 pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     let node = node(args);
     let name = names::find(&node, &args.thing, args.owner).await?;
-    let unknown = || node.error(format!("no thing is registered as {name}"));
-    let thing = names::get(&node, name).await?.ok_or_else(unknown)?;
+    let Some(thing) = names::get(&node, name).await? else {
+        return Err(node.error(match crate::commands::private::node_status(&node).await {
+            Ok(status) if !status.is_synced => format!("it is catching up, and does not know {name} yet"),
+            _ => format!("no thing is registered as {name}"),
+        }));
+    };
     // A client without the role `private` gets only the blinded ID.
     let private_id = if thing.private { names::id_of(&node, name).await.unwrap_or_default() } else { None };
     print_field("id", private_id.as_ref().unwrap_or(&thing.id));
