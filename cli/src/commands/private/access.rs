@@ -107,7 +107,11 @@ impl StreamAccess {
             return Err(invalid(format!("{name} is not the full ID of a device, which starts with {stem}")));
         }
         let tag: Option<B256> = node.call("pervade_getPrivateTag", json!([self.identifier, name])).await?;
-        tag.ok_or_else(|| invalid(format!("this node has no messages of {name} in this stream")))
+        tag.ok_or_else(|| {
+            invalid(format!(
+                "this node has no messages of {name} in this stream; use its tag, or a node that has the definition"
+            ))
+        })
     }
 }
 

@@ -69,6 +69,9 @@ pub(super) async fn run(args: &ReplayArgs) -> Result<(), NodeError> {
         node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
         let update = IPrivateStreams::updateDefinitionCall { stream: id, definitionHash: definition.hash() };
         account.send(THINGS_ADDRESS, &update).await?;
+        if definition.enrollment().is_ok_and(|rule| rule.is_some()) {
+            print_field("note", "messages of devices that are still not enrolled become dead letters again");
+        }
     } else {
         if !thing.trust_level.accepts_attestations() {
             return Err(invalid(
