@@ -94,7 +94,7 @@ pub enum RpcError {
     NotOwnDevice,
     /// The node has no access to the private stream or device that a query names.
     #[error(
-        "this node's member is not a reader of this private stream or device; ask the owner, or use a reader's node"
+        "this node's member is not a reader of this private stream or device, or its store failed to open; ask the owner, or use a reader's node"
     )]
     NotReader,
     /// The private store cannot serve a query in its current state.

@@ -129,7 +129,9 @@ fn submit(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
 }
 
 fn service(api: &Api) -> Result<&dyn PrivateStreams, RpcError> {
-    api.context.private.as_deref().ok_or(RpcError::InvalidParams { reason: "this node has no private store" })
+    api.context.private.as_deref().ok_or(RpcError::InvalidParams {
+        reason: "this node has no private store; if it failed to open, the log says why",
+    })
 }
 
 fn failed(reason: String) -> RpcError {
