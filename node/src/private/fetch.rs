@@ -179,7 +179,7 @@ impl Fetcher {
                 store.import(job.stream, commitment, scope, &job.access, bytes)?;
                 return Ok(true);
             }
-            let new = store.import_any(job.stream, commitment, bytes)?;
+            let new = store.import_any(job.stream, commitment, scope, bytes)?;
             let is_complete = store.missing(job.stream, commitment.number, scope, &job.access)?.is_none();
             *has_parts |= new > 0 && !is_complete;
             Ok(is_complete)

@@ -283,10 +283,22 @@ impl Store {
     }
 
     /// Like [`Self::import`], but accepts any devices and event times, as [`Self::export_held`] returns them.
-    pub fn import_any(&self, stream: B256, commitment: &Commitment, bytes: &[u8]) -> Result<usize, Error> {
+    pub fn import_any(
+        &self,
+        stream: B256,
+        commitment: &Commitment,
+        requested: &Scope,
+        bytes: &[u8],
+    ) -> Result<usize, Error> {
         let tags: BTreeSet<_> = Contents::decode(stream, bytes)?.evidence.proofs.into_keys().collect();
         let scope = if tags.is_empty() { Scope::Whole } else { Scope::Devices(tags) };
-        self.import(stream, commitment, &scope, &Access::default(), bytes)
+        let (kind, mut contents, _) = self.verified(stream, commitment, &scope, &Access::default(), bytes)?;
+        if kind == Kind::Scoped {
+            // A peer could fill the disk by proving that made-up devices are absent.
+            let present: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
+            contents.retain(|tag| present.contains(&tag) || (*requested != Scope::Whole && requested.includes(tag)));
+        }
+        self.stream_or_create(stream)?.add(commitment, kind, contents)
     }
 
     /// Verifies that `bytes` is exactly `scope` of a commitment, stores what is new, and counts the new messages.

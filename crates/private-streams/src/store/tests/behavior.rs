@@ -68,6 +68,19 @@ fn the_number_of_staged_batches_is_limited() {
 }
 
 #[test]
+fn an_owner_keeps_no_proofs_of_absence_that_it_has_not_requested() {
+    let ((_peer_directory, peer, stream), (_owner_directory, owner, _)) = (open(), open());
+    let commitment = commitment(1, peer.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap());
+    assert!(peer.promote(stream, &commitment).unwrap());
+    let scope = Scope::Devices([tag(0), tag(1)].into());
+    let bytes = peer.export_held(stream, 1, &scope).unwrap().unwrap();
+    for (requested, new, missing) in [(&Scope::Whole, 1, Some(Scope::Devices([tag(1)].into()))), (&scope, 0, None)] {
+        assert_eq!(owner.import_any(stream, &commitment, requested, &bytes).unwrap(), new);
+        assert_eq!(owner.missing(stream, 1, &scope, &Access::all()).unwrap(), missing);
+    }
+}
+
+#[test]
 fn a_single_thing_has_its_stream_as_its_tag() {
     let ((_owner_directory, owner, _), (_reader_directory, reader, _)) = (open(), open());
     let thing = Definition { id: device_id(0), is_fleet: false, ..fleet() };
