@@ -39,6 +39,11 @@ async fn slow_private_messages_are_committed_once_despite_kills_and_leave_no_tra
     let added = testbed
         .run(&format!("fleet add urn:x:{{{{NAME}}}} --private --mqtt BROKER/marked-topic/{{{{NAME}}}} {mapping}"))?;
     let stream = printed_id(&added, "fleet")?;
+    // Redeliveries that start with the packet ID 1 could be renumbered, so they would be kept and marked.
+    testbed.publish("marked-topic/marked-first", r#"{"t":0}"#).await?;
+    let first = testbed.node.rpc.call("pervade_getPrivateTag", json!([stream, "urn:x:marked-first"])).await?;
+    let first = serde_json::from_value(first)?;
+    wait_until("the first reading", async || Ok(readings(&testbed, first).await?.len() == 1)).await?;
 
     for kill in 0..KILLS {
         for device in DEVICES {
