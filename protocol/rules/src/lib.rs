@@ -4,8 +4,8 @@
 //! them while the blocks of earlier versions still replay. Code that runs off chain uses [`Rules::LATEST`].
 //!
 //! # Invariants
-//! - The rules of a released version never change. `snapshots/` holds their text, and a test compares it.
-//! - A version is defined as its differences from the previous one.
+//! - Rules change only deliberately. `snapshots/` holds their text, and a test compares it.
+//! - A change of the rules changes their [digest](Rules::digest), which nodes compare with their peers and their data.
 //!
 //! The Governance precompile decides which version is active. This crate only holds data.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
@@ -15,8 +15,6 @@
 extern crate alloc;
 
 /// Defines a struct of numeric parameters that can list them, so that a snapshot cannot omit one.
-///
-/// A parameter that a later version introduces is an `Option`, which is `None` in earlier versions and is not listed.
 macro_rules! parameters {
     ($(#[$meta:meta])* $name:ident { $($(#[doc = $doc:literal])+ $field:ident: $kind:ty,)+ }) => {
         $(#[$meta])*
@@ -27,12 +25,11 @@ macro_rules! parameters {
 
         impl $name {
             pub(crate) fn parameters(&self) -> alloc::vec::Vec<crate::Parameter> {
-                [$((stringify!($field), concat!($($doc),+), crate::Value::get(self.$field))),+]
-                    .into_iter()
-                    .filter_map(|(name, text, value)| {
-                        Some(crate::Parameter { name, description: text.trim(), value: value? })
-                    })
-                    .collect()
+                alloc::vec![$(crate::Parameter {
+                    name: stringify!($field),
+                    description: concat!($($doc),+).trim(),
+                    value: self.$field as u64,
+                }),+]
             }
         }
     };
@@ -41,8 +38,7 @@ macro_rules! parameters {
 mod limits;
 mod prices;
 mod test_version;
-mod v1;
-mod v2;
+mod v3;
 
 pub use limits::{AttestationLimits, Limits, MappingLimits};
 pub use prices::{GasPrices, WorkPrices};
@@ -51,15 +47,18 @@ use alloc::{string::ToString, vec::Vec};
 use alloy_primitives::{Address, B256, keccak256};
 use core::fmt;
 
+/// The end of every error that refuses a file or directory because it belongs to a chain with other rules.
+pub const NEW_CHAIN_ADVICE: &str = "before 1.0, a breaking release may need a new chain: export the readings with the \
+    release that ran the old chain, then start with a new genesis file and an empty data directory \
+    (see docs/reference/compatibility.md)";
+
 /// The number of a protocol version. It can also name a version that this build does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProtocolVersion(u16);
 
 impl ProtocolVersion {
-    /// The version with which every chain starts.
-    pub const V1: Self = Self(1);
-    /// The version that adds private streams.
-    pub const V2: Self = Self(2);
+    /// The oldest version that this build executes.
+    pub const V3: Self = Self(3);
     /// The newest version that chains can use.
     pub const LATEST: Self = Rules::LATEST.version;
     /// The version after the newest one. It only exists to test upgrades, and changes with each release.
@@ -93,6 +92,9 @@ impl fmt::Display for ProtocolVersion {
 pub struct Rules {
     /// The version that these rules belong to.
     pub version: ProtocolVersion,
+    /// The hash of the recorded behavior of the consensus code, in hexadecimal: the replay chains, the results of the
+    /// mapping corpus and the values of all constants. It tells apart builds whose prices and limits are equal.
+    pub fingerprint: &'static str,
     /// The changes to the precompiles' functions, oldest first.
     pub functions: &'static [Functions],
     /// The payload formats for which a mapping can be defined, by their names in `ISemantics.Format`.
@@ -132,20 +134,18 @@ pub struct Parameter {
 }
 
 impl Rules {
-    /// The rules of version 1.
-    pub const V1: &'static Self = &v1::RULES;
-    /// The rules of version 2.
-    pub const V2: &'static Self = &v2::RULES;
+    /// The rules of version 3.
+    pub const V3: &'static Self = &v3::RULES;
     /// The rules of the newest version. Consensus code must use the rules of its block instead.
-    pub const LATEST: &'static Self = Self::V2;
-    /// The rules of the released versions, oldest first.
-    pub const RELEASED: &'static [&'static Self] = &[Self::V1, Self::V2];
+    pub const LATEST: &'static Self = Self::V3;
+    /// The rules of the versions that chains can use, oldest first.
+    pub const SUPPORTED: &'static [&'static Self] = &[Self::V3];
     /// The rules of [`ProtocolVersion::TEST`].
     pub const TEST: &'static Self = &test_version::RULES;
 
     /// Returns the rules of a version, or `None` if this build does not know it.
     pub fn for_version(version: ProtocolVersion) -> Option<&'static Self> {
-        Self::RELEASED.iter().copied().chain([Self::TEST]).find(|rules| rules.version == version)
+        Self::SUPPORTED.iter().copied().chain([Self::TEST]).find(|rules| rules.version == version)
     }
 
     /// Returns whether a precompile has the function with this selector.
@@ -158,7 +158,8 @@ impl Rules {
 
     /// Returns all prices and limits, grouped by the name of the field that holds them.
     pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 5] {
-        let Self { version: _, functions: _, formats: _, limits, gas, work, mapping, attestation } = self;
+        let Self { version: _, fingerprint: _, functions: _, formats: _, limits, gas, work, mapping, attestation } =
+            self;
         [
             ("limits", limits.parameters()),
             ("gas", gas.parameters()),
@@ -168,16 +169,16 @@ impl Rules {
         ]
     }
 
-    /// Returns the Keccak-256 hash of the snapshot text, which is the same in every build that knows the version.
+    /// Returns the Keccak-256 hash of the snapshot text. Builds whose digests differ cannot share a chain.
     pub fn digest(&self) -> B256 {
         keccak256(self.to_string())
     }
 }
 
-/// Returns the rules with which every chain starts.
+/// Returns the rules of the oldest version.
 impl Default for &'static Rules {
     fn default() -> Self {
-        Rules::V1
+        Rules::V3
     }
 }
 
@@ -185,6 +186,7 @@ impl Default for &'static Rules {
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "version {}", self.version)?;
+        writeln!(f, "fingerprint {}", self.fingerprint)?;
         for (group, mut parameters) in self.parameters() {
             parameters.sort_unstable_by_key(|parameter| parameter.name);
             for Parameter { name, value, .. } in parameters {
@@ -202,28 +204,5 @@ impl fmt::Display for Rules {
             }
         }
         Ok(())
-    }
-}
-
-/// The type of a parameter.
-trait Value {
-    /// Returns the value, or `None` if the version does not have the parameter.
-    fn get(self) -> Option<u64>;
-}
-
-macro_rules! integer_values {
-    ($($kind:ty),+) => {
-        $(impl Value for $kind {
-            fn get(self) -> Option<u64> {
-                self.try_into().ok()
-            }
-        })+
-    };
-}
-integer_values!(u8, u32, u64, usize);
-
-impl<T: Value> Value for Option<T> {
-    fn get(self) -> Option<u64> {
-        self?.get()
     }
 }

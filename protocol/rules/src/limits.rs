@@ -76,7 +76,7 @@ parameters! {
         /// The maximum number of gateways of a request. A report can contain a signature from each of them.
         request_gateways_max: usize,
         /// The maximum number of devices of a fleet command, and of updates in one call.
-        command_devices_max: Option<usize>,
+        command_devices_max: usize,
         /// The maximum size of a Contract Database value in bytes. It equals the maximum contract code size (EIP-170),
         /// because blobs and code are stored in the same table.
         database_value_bytes_max: usize,
@@ -193,49 +193,49 @@ parameters! {
         trigger_load_gas_max: u64,
         /// The most by which a private reading can be dated after its arrival, in milliseconds. It is the ten minutes
         /// that gateways allow a signed time, plus the largest tolerance of a mapping.
-        private_lead_ms_max: Option<u64>,
+        private_lead_ms_max: u64,
         /// The maximum number of messages in a batch of a private stream.
-        private_messages_max: Option<u32>,
+        private_messages_max: u32,
         /// The maximum number of different gateways that ever commit a batch to one private stream.
-        private_gateways_max: Option<u64>,
+        private_gateways_max: u64,
         /// The maximum number of readers of a private stream. Each pair of a member and a device counts once.
-        private_readers_max: Option<usize>,
+        private_readers_max: usize,
         /// The maximum number of open triggers and measurements on a private stream. One transaction must be able to
         /// check all of them.
-        private_triggers_max: Option<usize>,
+        private_triggers_max: usize,
         /// The maximum number of marks or disclosures in one call.
-        private_items_max: Option<usize>,
+        private_items_max: usize,
         /// The maximum number of open challenges of one member in a private stream.
-        private_challenges_max: Option<usize>,
+        private_challenges_max: usize,
         /// The maximum number of pending erasures of a private stream.
-        private_erasures_max: Option<usize>,
+        private_erasures_max: usize,
         /// The response time of a challenge, in seconds.
-        challenge_seconds: Option<u32>,
+        challenge_seconds: u32,
         /// The maximum response time of a private trigger or measurement, and the maximum grace period,
         /// in seconds (30 days).
-        response_seconds_max: Option<u32>,
+        response_seconds_max: u32,
         /// The maximum number of running measurements of a public thing. The sender of a message pays for all of them.
-        thing_measurements_max: Option<usize>,
+        thing_measurements_max: usize,
         /// The maximum number of slots of a measurement. One transaction must be able to read all of them.
-        measured_slots_max: Option<u64>,
+        measured_slots_max: u64,
         /// The maximum number of signed messages in a measurement. A slot with more than its equal share is a gap.
-        measured_messages_max: Option<u64>,
+        measured_messages_max: u64,
         /// The maximum number of registers in a tariff.
-        tariff_registers_max: Option<usize>,
+        tariff_registers_max: usize,
         /// The maximum number of windows times registers. One transaction must be able to compute a meter's total.
-        tariff_weights_max: Option<usize>,
+        tariff_weights_max: usize,
         /// The maximum number of meters in a total.
-        total_meters_max: Option<usize>,
+        total_meters_max: usize,
         /// The maximum number of meter exchanges in a total.
-        total_exchanges_max: Option<usize>,
+        total_exchanges_max: usize,
         /// The time after which the next block is due while a deadline is running, in seconds.
-        heartbeat_seconds: Option<u64>,
+        heartbeat_seconds: u64,
         /// The delay of a block from which the chain counts as having halted, in seconds.
-        halt_seconds_min: Option<u64>,
+        halt_seconds_min: u64,
         /// The maximum time for which deadlines stay paused after a halt, in seconds.
-        recovery_seconds_max: Option<u64>,
+        recovery_seconds_max: u64,
         /// The number of recoveries in one minute of uptime after which a halt must be twice as long to get one.
-        recoveries_per_minute_max: Option<u64>,
+        recoveries_per_minute_max: u64,
     }
 }
 

@@ -104,7 +104,7 @@ parameters! {
         /// The gas for hashing a `RequestContent`, apart from the words of its affordance and input.
         request_hash: u64,
         /// Each device of a fleet command that is listed, updated or read.
-        command_device: Option<u64>,
+        command_device: u64,
         /// The intrinsic gas of a system transaction with 32 bytes of calldata (Yellow Paper, EIP-2028, EIP-7623).
         scheduled_intrinsic: u64,
         /// The flat gas that is charged for the accounting after a callback.
@@ -136,15 +136,15 @@ parameters! {
         /// The gas per word of the calldata of `enroll`. Each word can become a string or a list in memory.
         enroll_word: u64,
         /// Checking and encoding one word of a tariff or a list of meters, even if it is already stored.
-        definition_word: Option<u64>,
+        definition_word: u64,
         /// Decoding one node of the trie proof of a private batch, in addition to hashing it.
-        trie_node: Option<u64>,
+        trie_node: u64,
         /// The timers and changes of stage of a measurement, which its approval pays for in advance.
-        measurement_timers: Option<u64>,
+        measurement_timers: u64,
         /// The gas that the customer of a private measurement deposits for the arbiter's statement.
-        ruling: Option<u64>,
+        ruling: u64,
         /// The addition to that for each meter of a total.
-        ruling_meter: Option<u64>,
+        ruling_meter: u64,
     }
 }
 

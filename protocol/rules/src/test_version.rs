@@ -3,8 +3,7 @@
 //! It differs from the newest version in one price, one function, one format and one limit of mappings.
 use crate::{
     Functions, GasPrices, MappingLimits, ProtocolVersion, Rules,
-    v1::{DATABASE, GOVERNANCE, SEMANTICS, THINGS},
-    v2::{self, ADDED_TO_THINGS},
+    v3::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
 };
 
 /// The selector of `IContractDatabase.slotOf`.
@@ -12,17 +11,10 @@ const SLOT_OF: u32 = 0xe8ba_7b88;
 
 pub(crate) const RULES: Rules = Rules {
     version: ProtocolVersion::TEST,
-    functions: &[
-        THINGS,
-        DATABASE,
-        SEMANTICS,
-        GOVERNANCE,
-        ADDED_TO_THINGS,
-        Functions { added: &[], removed: &[SLOT_OF], ..DATABASE },
-    ],
+    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, Functions { added: &[], removed: &[SLOT_OF], ..DATABASE }],
     // All formats except M-Bus, which is the last.
-    formats: v2::RULES.formats.split_at(13).0,
-    gas: GasPrices { call: 400, ..v2::RULES.gas },
-    mapping: MappingLimits { rules_max: 100, ..v2::RULES.mapping },
-    ..v2::RULES
+    formats: v3::RULES.formats.split_at(13).0,
+    gas: GasPrices { call: 400, ..v3::RULES.gas },
+    mapping: MappingLimits { rules_max: 100, ..v3::RULES.mapping },
+    ..v3::RULES
 };
