@@ -62,10 +62,9 @@ test-agreements: deps ## Play random games against each party of an agreement: G
 
 COMMANDS ?= 100000
 COMMAND_CHECK = ulimit -n $$(ulimit -Hn) && $(TARGET_DIR)/release/gateway commands $(if $(SEED),--seed $(SEED))
-test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and three gateways and on version 1: COMMANDS=N SEED=N
+test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and three gateways: COMMANDS=N SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(COMMAND_CHECK) --gateways 1,1,1,3,3,3 --devices 64 --count $(COMMANDS) --faults $$(($(COMMANDS) / 200))
-	$(COMMAND_CHECK) --gateways 1,3 --protocol-version 1 --count $$(($(COMMANDS) / 25)) --faults $$(($(COMMANDS) / 2500))
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(TEST_BIN)/pervade
@@ -203,7 +202,7 @@ bench-client: deps ## Measure the code size, heap and stack of the C SDK
 	sdk/c/check.sh
 
 ##@ Building
-.PHONY: build release maxperf dist dist-arm64 sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference replay-record replay-release help help-all
+.PHONY: build release maxperf dist dist-arm64 sdk-packages deps test-deps format lint tidy audit findings contracts explorer packages reference record-rules help help-all
 # Includes the tests, because a different set of targets would rebuild the dependencies with different features.
 build: deps ## Build all binaries and tests
 	$(TEST_CARGO) build $(TEST_FLAGS) --bins --tests --examples
@@ -260,13 +259,13 @@ audit: ## Check the licenses, sources and advisories of dependencies
 	scripts/audit.sh
 
 reference: deps ## Regenerate openrpc.json, and the tables in the reference and the specification
-	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test frozen --test server --test bindings reference::
+	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test guards --test server --test bindings reference::
 
-replay-record: deps ## Record all unreleased segments of the replay chains again
-	REPLAY=record $(TEST_CARGO) test $(TEST_FLAGS) --test it -- --exact replay::released_files_are_unchanged --nocapture
-
-replay-release: deps ## Mark all recorded segments of the replay chains as released, which makes them permanent
-	REPLAY=release $(TEST_CARGO) test $(TEST_FLAGS) --test it -- --exact replay::released_files_are_unchanged
+# Each step reads what the previous one wrote.
+record-rules: deps ## Record the replay chains, mapping digests, constants and fingerprint after a deliberate change of the rules
+	REPLAY=record $(TEST_CARGO) test $(TEST_FLAGS) --test it -- --exact replay::recorded_chains_match_their_scripts
+	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test it -- determinism:: --skip ::slow_
+	for step in sources fingerprint versions reference; do REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test guards $$step::; done
 
 findings: ## Regenerate findings/README.md
 	scripts/index-findings.py

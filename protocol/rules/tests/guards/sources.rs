@@ -1,5 +1,5 @@
 //! Reads the sources of the consensus code, to find rules that bypass [`Rules`](pervade_rules::Rules).
-use crate::{PROCEDURE, assert_file, is_rewriting, path, read};
+use crate::{PROCEDURE, assert_file, path, read};
 use alloy_primitives::keccak256;
 use std::fs;
 
@@ -107,11 +107,7 @@ fn constants_of_the_consensus_code_equal_their_snapshot() {
     }
     lines.sort();
     let file = "protocol/rules/snapshots/constants.txt";
-    if is_rewriting() {
-        fs::write(path(file), lines.concat()).unwrap();
-    }
-    let advice =
-        format!("A price or limit belongs in `Rules`, and no other value may change a released version. {PROCEDURE}");
+    let advice = format!("A price or limit belongs in `Rules`. {PROCEDURE}");
     assert_file(file, &lines.concat(), &advice);
 }
 

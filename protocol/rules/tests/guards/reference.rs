@@ -1,5 +1,5 @@
 //! Generates the specification's tables of prices, limits and functions.
-use crate::{assert_file, is_rewriting, path, read};
+use crate::{assert_file, path, read};
 use pervade_rules::{Functions, Parameter, Rules};
 use std::{collections::BTreeSet, fmt::Write, fs};
 
@@ -40,37 +40,10 @@ fn function_table(functions: &Functions) -> String {
     format!("| Selector | Signature |\n|---|---|\n{}", rows.collect::<String>())
 }
 
-/// Lists what a version changes or adds.
-fn differences(before: &Rules, rules: &Rules) -> Result<String, std::fmt::Error> {
-    assert_eq!(before.formats, rules.formats, "the page does not list changed formats yet");
-    let mut text = format!("\n## Version {}\n\nThe digest of these rules is `{}`.", rules.version, rules.digest());
-    writeln!(
-        text,
-        " They differ from version {} as follows.\n\n| Name | Value | Meaning |\n|---|--:|---|",
-        before.version
-    )?;
-    for ((group, old), (_, new)) in before.parameters().into_iter().zip(rules.parameters()) {
-        for Parameter { name, description, value } in new.into_iter().filter(|parameter| !old.contains(parameter)) {
-            writeln!(text, "| `{group}.{name}` | {} | {description} |", with_separators(value))?;
-        }
-    }
-    for functions in rules.functions.iter().filter(|functions| !before.functions.contains(functions)) {
-        assert!(functions.removed.is_empty(), "the page does not list removed functions yet");
-        let mut precompiles = PRECOMPILES.iter().zip(Rules::V1.functions);
-        let (name, _) = precompiles.find(|(_, first)| first.precompile == functions.precompile).unwrap();
-        write!(text, "\n{name} has these new functions:\n\n{}", function_table(functions))?;
-    }
-    Ok(text)
-}
-
 #[test]
-fn the_specification_lists_the_rules_of_every_version() {
+fn the_specification_lists_the_rules() {
     let page = read(PAGE);
-    let mut expected = [page.split_once(MARKER).expect("the marker").0, MARKER, &tables(Rules::V1).unwrap()].concat();
-    expected.extend(Rules::RELEASED.windows(2).map(|pair| differences(pair[0], pair[1]).unwrap()));
-    if is_rewriting() {
-        fs::write(path(PAGE), &expected).unwrap();
-    }
+    let expected = [page.split_once(MARKER).expect("the marker").0, MARKER, &tables(Rules::LATEST).unwrap()].concat();
     assert_file(PAGE, &expected, "Run `make reference`.");
 }
 

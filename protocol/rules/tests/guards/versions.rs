@@ -1,35 +1,31 @@
-//! Compares each released version with its snapshot, and checks what all versions must have in common.
-use crate::{PROCEDURE, assert_file, is_rewriting, path};
+//! Compares each version with its snapshot, and checks what all versions must have in common.
+use crate::{PROCEDURE, assert_file, path};
 use alloy_primitives::{Address, keccak256};
 use pervade_rules::{Functions, ProtocolVersion, Rules};
 use std::fs;
 
 fn all() -> impl Iterator<Item = &'static Rules> {
-    Rules::RELEASED.iter().copied().chain([Rules::TEST])
+    Rules::SUPPORTED.iter().copied().chain([Rules::TEST])
 }
 
 #[test]
-fn released_versions_equal_their_snapshots() {
-    for rules in Rules::RELEASED {
+fn versions_equal_their_snapshots() {
+    for rules in Rules::SUPPORTED {
         let file = format!("protocol/rules/snapshots/v{}.txt", rules.version);
-        // `REWRITE` only creates the snapshot of a new version. Nothing overwrites one.
-        if is_rewriting() && !path(&file).exists() {
-            fs::write(path(&file), rules.to_string()).unwrap();
-        }
-        assert_file(&file, &rules.to_string(), &format!("A released version may never change. {PROCEDURE}"));
+        assert_file(&file, &rules.to_string(), PROCEDURE);
         assert_eq!(rules.digest(), keccak256(fs::read(path(&file)).unwrap()));
     }
     let next = format!("protocol/rules/snapshots/v{}.txt", ProtocolVersion::LATEST.next());
-    assert!(!path(&next).exists(), "{next} belongs to a version that is missing from Rules::RELEASED");
+    assert!(!path(&next).exists(), "{next} belongs to a version that is missing from Rules::SUPPORTED");
 }
 
 #[test]
 fn versions_are_numbered_without_gaps() {
-    for (number, rules) in (1..).zip(all()) {
+    for (number, rules) in (3..).zip(all()) {
         assert_eq!(Rules::for_version(ProtocolVersion::new(number)), Some(rules));
     }
-    assert_eq!(Rules::RELEASED.last(), Some(&Rules::LATEST));
-    assert_eq!(Rules::for_version(ProtocolVersion::new(0)), None);
+    assert_eq!(Rules::SUPPORTED.last(), Some(&Rules::LATEST));
+    assert_eq!(Rules::for_version(ProtocolVersion::new(2)), None);
     assert_eq!(Rules::for_version(ProtocolVersion::TEST.next()), None);
 }
 
@@ -49,7 +45,7 @@ fn the_newest_change_to_a_function_decides() {
         Functions { precompile: Address::ZERO, added: &[(1, "a"), (2, "b"), (3, "c")], removed: &[] };
     const SECOND: Functions = Functions { added: &[(4, "d")], removed: &[1, 2], ..FIRST };
     const THIRD: Functions = Functions { added: &[(2, "b")], ..FIRST };
-    let rules = Rules { functions: &[FIRST, SECOND, THIRD], ..*Rules::V1 };
+    let rules = Rules { functions: &[FIRST, SECOND, THIRD], ..*Rules::V3 };
     let has = |precompile| [1, 2, 3, 4, 5].map(|selector| rules.has_function(precompile, [0, 0, 0, selector]));
     assert_eq!(has(Address::ZERO), [false, true, true, true, false]);
     assert_eq!(has(Address::with_last_byte(1)), [false; 5]);
@@ -77,7 +73,7 @@ fn every_version_can_work_with_the_state_of_earlier_ones() {
         );
     }
     for rules @ Rules { limits, .. } in all() {
-        assert!(deposit_gas(rules) <= deposit_gas(Rules::V1), "deposits cover the overhead of version 1");
+        assert!(deposit_gas(rules) <= deposit_gas(Rules::V3), "deposits cover the overhead of the oldest version");
         assert!(deposit_gas(rules) + u64::from(limits.callback_gas_max) <= limits.system_gas_min);
         assert!(limits.thing_triggers_max <= 64, "a list of triggers has a bitmap of 64 bits");
         assert!(limits.database_indexes_max <= 8, "the indexes of a table share one slot");
