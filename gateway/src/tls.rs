@@ -6,7 +6,6 @@ use crate::{
     target::{Target, TargetHost},
 };
 use pervade_tls::{Trust, identity};
-use rumqttc::tokio_rustls::TlsConnector;
 use rustls::{
     pki_types::{ServerName, UnixTime},
     time_provider::TimeProvider,
@@ -18,6 +17,7 @@ use std::{
     },
     time::{Duration, UNIX_EPOCH},
 };
+use tokio_rustls::TlsConnector;
 
 /// The start of 2026. A host that reports an earlier time has no clock.
 const PLAUSIBLE_SINCE: Duration = Duration::from_secs(1_767_225_600);

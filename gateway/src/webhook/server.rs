@@ -10,7 +10,6 @@ use crate::{
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use rumqttc::tokio_rustls::TlsAcceptor;
 use rustls::{ServerConfig, crypto::ring};
 use serde::Deserialize;
 use std::{
@@ -26,6 +25,7 @@ use tokio::{
     task::AbortHandle,
     time::{sleep, timeout},
 };
+use tokio_rustls::TlsAcceptor;
 use url::Url;
 
 /// The delay after a failure to bind the address.

@@ -6,7 +6,7 @@ use crate::{
     servers::{free_port, tls, trusting},
 };
 use pervade_gateway::{Bindings, Failure, FailureCode, Operation, Presence, ProbeReport, Thing};
-use rumqttc::{tokio_rustls::TlsAcceptor, v5::mqttbytes::QoS};
+use rumqttc::v5::mqttbytes::QoS;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::json;
 use std::{sync::Arc, time::Duration};
@@ -14,6 +14,7 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
 };
+use tokio_rustls::TlsAcceptor;
 
 const HOST: &str = "broker.example";
 const RETAIN: &str = r#", "mqv:retain": true"#;

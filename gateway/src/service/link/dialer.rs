@@ -21,7 +21,6 @@ use parking_lot::Mutex;
 use pervade_client::rpc::redact_url;
 use pervade_link::{GATEWAY_QUEUE_MAX, GatewayEnd, PROTOCOL, ToGateway, Unmetered, channel, pump, socket_config};
 use pervade_tls::Trust;
-use rumqttc::tokio_rustls::TlsConnector;
 use rustls::pki_types::ServerName;
 use std::{
     sync::{
@@ -30,6 +29,7 @@ use std::{
     },
     time::Instant,
 };
+use tokio_rustls::TlsConnector;
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
     tungstenite::{self, client::IntoClientRequest},

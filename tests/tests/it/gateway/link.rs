@@ -11,13 +11,13 @@ use pervade_tests::{
     },
     harness::{NodeOptions, RunningNode, free_ports, write_secret},
 };
-use rumqttc::tokio_rustls::{TlsAcceptor, rustls};
 use serde_json::{json, value::to_raw_value};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
 };
+use tokio_rustls::{TlsAcceptor, rustls};
 
 const MAPPING: &str = "--mapping models/climate/json-sensor.mapping.json --no-check";
 /// The traffic that may depend on the time alone. It amounts to 1.7 MB a day.
