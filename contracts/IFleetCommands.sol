@@ -4,7 +4,7 @@ pragma solidity ^0.8.24;
 import {IPrecompile} from "./IPrecompile.sol";
 import {IThings} from "./IThings.sol";
 
-/// @title Commands to many devices, a part of the Things precompile since protocol version 2
+/// @title Commands to many devices, a part of the Things precompile
 /// @notice A fleet command is one request that lists instances of a fleet, or tags of a private stream. Each device has its own outcome,
 /// which one gateway attests. The request succeeds, with an empty result, only if every device has confirmed. Otherwise it fails with the
 /// code of the outcome that all devices share, or with 1 (unknown) if they differ. It expires and is canceled like any other request.

@@ -7,7 +7,7 @@ import {IThings} from "./IThings.sol";
 /// @title Measurements, which are part of the Things precompile at 0x0000000000000000000000000000000000007101
 /// @notice A measurement reduces the readings of one public or private device in one period to an outcome on which a payment can depend.
 /// Unlike a trigger, it has no funds, quota, permission or callback that a party could take away. Agreement.sol is an escrow for one.
-/// These functions exist from protocol version 2. docs/specification/measurements.md specifies them. Times are in Unix seconds.
+/// docs/specification/measurements.md specifies these functions. Times are in Unix seconds.
 interface IMeasurements is IPrecompile {
     /// @notice A measurement of a public device goes from Grace directly to Final.
     enum Stage {

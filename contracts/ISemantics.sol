@@ -10,7 +10,7 @@ interface ISemantics is IPrecompile {
     enum Format { Json, Cbor, SenmlJson, SenmlCbor, Binary, Epcis, AbiEvent, AbiCall, Protobuf, Sparkplug, Text, MessagePack, Xml, MBus }
 
     /// @notice The type of a value. For a Position, `number` holds the WGS 84 latitude in its high 128 bits and the longitude in its
-    /// low 128 bits, each as an int128 in units of 1e-7 degrees. From protocol version 2, a property can be a Counter, which accumulates
+    /// low 128 bits, each as an int128 in units of 1e-7 degrees. A property can be a Counter, which accumulates
     /// like the register of a meter. Its values have the kind Number.
     enum ValueKind { Number, Text, Bool, Bytes, Position, Counter }
 

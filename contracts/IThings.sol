@@ -381,7 +381,7 @@ interface IThings is IPrecompile {
     /// Results below the minimum still reach the requester, but do not update the latest values or fire triggers.
     function setMinTrustLevel(bytes32 thing, TrustLevel minimum) external;
     function minTrustLevelOf(bytes32 thing) external view returns (TrustLevel minimum);
-    /// @notice Sets the options of a thing or fleet, which instances inherit. Needs protocol version 2.
+    /// @notice Sets the options of a thing or fleet, which instances inherit.
     /// @param options A bit mask. 1: messages are urgent. 2: a public fleet stores no latest values, which cannot be taken back.
     function setOptions(bytes32 thing, uint8 options) external;
     function optionsOf(bytes32 thing) external view returns (uint8 options);
@@ -421,7 +421,7 @@ interface IThings is IPrecompile {
     /// from that balance. Unused funds can be withdrawn.
     function request(Request calldata request_) external payable returns (uint256 requestId);
     function cancel(uint256 requestId) external;
-    /// @notice Records that a gateway holds the request until the device is online again. Since protocol version 2, only that gateway
+    /// @notice Records that a gateway holds the request until the device is online again. Only that gateway
     /// can call this for a write or an invocation.
     /// @param signature The gateway's signature over Custody(bytes32 requestHash).
     function queue(uint256 requestId, bytes calldata signature) external;

@@ -6,8 +6,8 @@ import {IThings} from "./IThings.sol";
 
 /// @title Totals, which are part of the Things precompile at 0x0000000000000000000000000000000000007101
 /// @notice A total is a measurement whose outcome is one number per meter: the increases of its counters, weighted by a tariff.
-/// Approve, cancel and follow it with IMeasurements. examples/Metered.sol is an escrow for one. These functions exist from protocol
-/// version 2, and docs/specification/totals.md specifies them. Times are in Unix seconds, and quantities at the scale of their property.
+/// Approve, cancel and follow it with IMeasurements. examples/Metered.sol is an escrow for one.
+/// docs/specification/totals.md specifies these functions. Times are in Unix seconds, and quantities at the scale of their property.
 interface ITotals is IPrecompile {
     /// @notice Estimated: a gap hides which weight applies, so the lowest possible one does, or a meter with a key advanced across
     /// an end of the period. Doubtful: the fallback applies to some time.

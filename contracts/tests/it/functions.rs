@@ -6,7 +6,7 @@ use pervade_contracts::{
 use std::collections::BTreeSet;
 
 #[test]
-fn the_interfaces_declare_the_functions_of_the_released_versions() {
+fn the_interfaces_declare_the_functions_of_the_latest_rules() {
     let things = [
         IThings::IThingsCalls::SIGNATURES,
         IPrivateStreams::IPrivateStreamsCalls::SIGNATURES,

@@ -22,7 +22,6 @@ pub(super) fn new_key(frame: &mut Frame<'_>, change: &Change) -> Result<Option<A
         return Ok(None);
     }
     frame.charge(frame.rules().gas.key)?;
-    // A compact key, which only version 1 lets a validator propose, has no address. Later versions do not enact it.
     Ok(FixedBytes::<33>::try_from(&public_key[..]).ok().and_then(|key| consensus_address(&key)))
 }
 

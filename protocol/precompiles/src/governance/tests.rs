@@ -8,7 +8,7 @@ use super::{
 };
 use crate::counting_host::CountingHost;
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::{MemberConfig, NodeId, PermissionRule, ProtocolVersion, Rules, params::PERMISSIONS_ALL};
+use pervade_chainspec::{MemberConfig, NodeId, PermissionRule, Rules, params::PERMISSIONS_ALL};
 
 const ADMIN: Address = Address::repeat_byte(1);
 const EMPLOYEE: Address = Address::repeat_byte(2);
@@ -113,15 +113,14 @@ fn validator_change_is_charged_for_each_key_of_the_new_set() {
 }
 
 #[test]
-fn only_version_1_proposes_or_enacts_a_compact_key() {
-    let mut key = vec![2u8; 33];
-    key[0] = 5;
-    let change = Change::Validator { account: EMPLOYEE, public_key: key.into(), power: 1 };
-    for (version, outcome) in [(ProtocolVersion::V1, Enactment::Enacted(2)), (ProtocolVersion::V2, Enactment::Obsolete)]
-    {
+fn compact_key_is_neither_proposed_nor_enacted() {
+    for (prefix, outcome) in [(3, Enactment::Enacted(2)), (5, Enactment::Obsolete)] {
+        let mut key = vec![2u8; 33];
+        key[0] = prefix;
+        let change = Change::Validator { account: EMPLOYEE, public_key: key.into(), power: 1 };
         let mut host = CountingHost::new();
-        (host.chain.protocol_version, host.chain.validators) = (version, set_with(9));
-        assert_eq!(host.run(|frame| change.check(frame)).is_ok(), version == ProtocolVersion::V1);
+        host.chain.validators = set_with(9);
+        assert_eq!(host.run(|frame| change.check(frame)).is_ok(), prefix == 3);
         assert_eq!(host.run(|frame| change.enact(frame)), outcome);
     }
 }

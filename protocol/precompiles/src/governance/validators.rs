@@ -147,7 +147,7 @@ pub(super) fn changed(
     }
     // Validation checks that each key is a point on the curve.
     frame.charge(frame.rules().gas.secp256k1.saturating_mul(u64::try_from(after.len()).unwrap_or(u64::MAX)))?;
-    Ok(check_validator_set(&after, frame.rules().version)
+    Ok(check_validator_set(&after)
         .map(|()| after)
         .map_err(|reason| invalid(ProposalFault::InvalidValidatorSet).with_diagnostic(reason)))
 }

@@ -8,19 +8,12 @@ use crate::{Frame, PrecompileError};
 use alloy_primitives::B256;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::{IPrecompile::MalformedArguments, ProtocolVersion};
 use pervade_semantics::{Property, SemanticModel};
 
 /// The IRI and properties of a model. The model's ID is the hash of their ABI encoding.
 type Document = (String, Vec<ISemantics::Property>);
 
 pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -> Result<B256, PrecompileError> {
-    let has_counter = call.properties.iter().any(|property| property.kind == ISemantics::ValueKind::Counter);
-    if has_counter && frame.rules().version < ProtocolVersion::V2 {
-        // The decoder of version 1 does not know this kind.
-        let malformed = MalformedArguments { selector: ISemantics::defineModelCall::SELECTOR.into() };
-        return Err(PrecompileError::with_diagnostic(&malformed, "the kind Counter needs protocol version 2"));
-    }
     let document = call.abi_encode().split_off(4);
     frame.charge_words(document.len(), frame.rules().gas.model_word)?;
     let id = frame.keccak(&document)?;

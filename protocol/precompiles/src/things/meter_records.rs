@@ -8,7 +8,6 @@ use super::{
     messages::{invalid_proof, sequence_bit_in},
     observations::{latest_ms, message_time},
     recorder::{Checked, Content, Recorder, RejectionCode},
-    signatures::has_meter_keys,
 };
 use crate::{
     Frame,
@@ -21,7 +20,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 
 /// Returns the key that must have signed a message's payload, if the thing has a meter key and the message has values.
 pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<PublicKey>> {
-    if !has_meter_keys(frame) || !content.has_mapping() {
+    if !content.has_mapping() {
         return Ok(None);
     }
     Ok(thing.key(frame)?.filter(|key| key.meter_mapping().is_some()))

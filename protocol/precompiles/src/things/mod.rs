@@ -138,7 +138,7 @@ const TOTALS: U256 = slot(46);
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///
 /// Stored deposits were computed with it and are released with it, so no later version may need more.
-const CALLBACK_OVERHEAD_GAS_WORST: u64 = Rules::V1.gas.scheduled_intrinsic + Rules::V1.limits.callback_overhead_gas;
+const CALLBACK_OVERHEAD_GAS_WORST: u64 = Rules::V3.gas.scheduled_intrinsic + Rules::V3.limits.callback_overhead_gas;
 
 type Result<T> = std::result::Result<T, PrecompileError>;
 

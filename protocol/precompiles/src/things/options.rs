@@ -8,7 +8,7 @@ use super::{
 use crate::Frame;
 use alloy_primitives::B256;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion};
+use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT};
 
 impl Thing {
     pub(super) fn stores_latest(&self) -> bool {
@@ -50,7 +50,7 @@ pub(super) fn get(frame: &mut Frame<'_>, call: IThings::optionsOfCall) -> Result
 
 /// Reverts with `LatestNotStored` if `source` belongs to a fleet that stores no latest values.
 pub(crate) fn check_stores_latest(frame: &mut Frame<'_>, source: B256) -> Result<()> {
-    if frame.rules().version >= ProtocolVersion::V2 && !Thing::at(frame, source)?.stores_latest() {
+    if !Thing::at(frame, source)?.stores_latest() {
         return Err(custom(&ISemantics::LatestNotStored { source }));
     }
     Ok(())

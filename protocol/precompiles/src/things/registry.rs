@@ -7,7 +7,7 @@ use super::{
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
     private::StreamRecord,
-    signatures::{digest_in, has_meter_keys, key_type, parse_key, signed_by},
+    signatures::{digest_in, key_type, parse_key, signed_by},
     triggers::changes,
 };
 use crate::{
@@ -117,7 +117,7 @@ fn check_possession(frame: &mut Frame<'_>, key: Option<&PublicKey>, call: &IThin
 
 /// Validates and parses a public key. Returns `None` for a thing without a key.
 fn checked_key(frame: &mut Frame<'_>, kind: IThings::KeyType, key: &[u8]) -> Result<Option<PublicKey>> {
-    if !has_meter_keys(frame) || key.len() != PublicKey::METER_KEY_BYTES {
+    if key.len() != PublicKey::METER_KEY_BYTES {
         check_limit(Limit::KeyBytes, key.len(), frame.rules().limits.thing_key_bytes_max)?;
     }
     if kind == IThings::KeyType::None && key.is_empty() {

@@ -7,7 +7,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolStruct;
 use pervade_attestation::{KeyType, PublicKey};
-use pervade_contracts::{ProtocolVersion, digest};
+use pervade_contracts::digest;
 
 /// Charges for and returns the EIP-712 digest of a struct.
 pub(crate) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
@@ -19,16 +19,10 @@ pub(super) fn key_type(stated: IThings::KeyType) -> Result<KeyType> {
     KeyType::from_index(stated as u8).ok_or_else(|| custom(&IThings::InvalidProof {}))
 }
 
-/// Returns whether the protocol version knows the keys of meters that sign records in their own format.
-pub(super) fn has_meter_keys(frame: &Frame<'_>) -> bool {
-    frame.rules().version >= ProtocolVersion::V2
-}
-
 /// Parses a registered public key. Returns `None` if it is invalid.
 pub(super) fn parse_key(frame: &mut Frame<'_>, key_type: KeyType, bytes: &[u8]) -> Result<Option<PublicKey>> {
     frame.charge(frame.rules().gas.secp256k1)?;
-    let parse = if has_meter_keys(frame) { PublicKey::from_registered } else { PublicKey::from_raw };
-    verified(parse(key_type, bytes))
+    verified(PublicKey::from_registered(key_type, bytes))
 }
 
 /// Returns whether a key signed a digest, either directly or as the payload of a COSE_Sign1.

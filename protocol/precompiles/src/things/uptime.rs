@@ -12,7 +12,7 @@
 //! +0 Clock, +1 number and weight of the current round
 //! +2 mapping(validator => 1 + the last round in which it proposed), and the array of pauses: halts with their recoveries
 //! ```
-use super::{Result, UPTIME, private::rule, wheel};
+use super::{Result, UPTIME, wheel};
 use crate::{
     Frame,
     governance::{self, Parameter},
@@ -29,7 +29,7 @@ const PAUSE_BITS: [usize; 2] = [40, 40];
 const CLOCK_BITS: [usize; 7] = [40, 40, 40, 40, 40, 40, 16];
 const ROUND_BITS: [usize; 2] = [64, 64];
 
-/// The state of the clock. It is all zeros before protocol version 2.
+/// The state of the clock.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Clock {
     /// The time of the latest block in Unix seconds.
@@ -50,8 +50,7 @@ pub(super) struct Clock {
 
 impl Clock {
     pub(super) fn load(frame: &mut Frame<'_>) -> Result<Self> {
-        let exists = frame.rules().limits.halt_seconds_min.is_some();
-        let word = if exists { frame.load(THINGS_ADDRESS, UPTIME)? } else { U256::ZERO };
+        let word = frame.load(THINGS_ADDRESS, UPTIME)?;
         let [block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries] = unpack(CLOCK_BITS, word);
         Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries })
     }
@@ -106,8 +105,8 @@ impl Clock {
 
     /// Returns the time at which a timer or a running deadline needs the next block.
     pub(super) fn next_due(self, frame: &mut Frame<'_>) -> Result<Option<u64>> {
-        let beat = frame.rules().limits.heartbeat_seconds.filter(|_| !self.has_passed(self.horizon));
-        Ok(beat.map(|seconds| self.block_time.saturating_add(seconds)).into_iter().chain(wheel::first(frame)?).min())
+        let beat = self.block_time.saturating_add(frame.rules().limits.heartbeat_seconds);
+        Ok((!self.has_passed(self.horizon)).then_some(beat).into_iter().chain(wheel::first(frame)?).min())
     }
 
     /// Returns the number of seconds by which this block is late.
@@ -173,20 +172,19 @@ pub(super) fn after_pause(frame: &mut Frame<'_>, time: u64) -> Result<u64> {
 /// Returns an error if the state cannot be read.
 pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
-    let Some(halt_seconds) = limits.halt_seconds_min else { return Ok(()) };
     let mut clock = Clock::load(frame)?;
     if clock.block_time == 0 {
         clock.block_time = now;
     }
     let delay = clock.delay(frame)?;
     let mut counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
-    let doublings = clock.recoveries.checked_div(rule(limits.recoveries_per_minute_max)?).unwrap_or_default();
-    if delay.unbounded_shr(narrow(doublings)) >= halt_seconds {
-        let recovery = delay.min(rule(limits.recovery_seconds_max)?);
+    let doublings = clock.recoveries.checked_div(limits.recoveries_per_minute_max).unwrap_or_default();
+    if delay.unbounded_shr(narrow(doublings)) >= limits.halt_seconds_min {
+        let recovery = delay.min(limits.recovery_seconds_max);
         clock.pause(frame, now.saturating_add(recovery))?;
         (clock.recoveries, counted) = (clock.recoveries.saturating_add(1), 0);
-    } else if delay >= halt_seconds {
-        counted = counted.min(rule(limits.heartbeat_seconds)?);
+    } else if delay >= limits.halt_seconds_min {
+        counted = counted.min(limits.heartbeat_seconds);
     }
     let uptime = clock.uptime.saturating_add(counted);
     if uptime / 60 != clock.uptime / 60 {

@@ -78,7 +78,7 @@ fn read(envelope: &[u8], key: Option<&DeviceKey>, decoded: DecodedPayload) -> Re
 }
 
 fn latest_ms() -> u64 {
-    ARRIVAL_MS + Rules::LATEST.limits.private_lead_ms_max.unwrap()
+    ARRIVAL_MS + Rules::LATEST.limits.private_lead_ms_max
 }
 
 #[test]

@@ -9,17 +9,17 @@ use crate::{
     Frame,
     error::not_authorized,
     governance,
-    things::{IThings, Result, balances, custom, private::rule},
+    things::{IThings, Result, balances, custom},
 };
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IMeasurements::{self as abi, Stage};
 
 /// Returns the deposit in wei. It does not depend on the current base fee, which the parties may be able to lower.
-pub(super) fn deposit(frame: &Frame<'_>, meters: usize) -> Result<u128> {
+pub(super) fn deposit(frame: &Frame<'_>, meters: usize) -> u128 {
     let prices = &frame.rules().gas;
-    let gas = rule(prices.ruling_meter)?.saturating_mul(meters as u64).saturating_add(rule(prices.ruling)?);
-    Ok(u128::from(gas).saturating_mul(u128::from(frame.call().chain.base_fee.initial())))
+    let gas = prices.ruling_meter.saturating_mul(meters as u64).saturating_add(prices.ruling);
+    u128::from(gas).saturating_mul(u128::from(frame.call().chain.base_fee.initial()))
 }
 
 pub(super) fn confirm(

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     Access, Frame,
     error::{no_value, not_authorized},
-    things::{Result, counts, entry::Thing, private::rule},
+    things::{Result, counts, entry::Thing},
 };
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolCall;
@@ -56,7 +56,7 @@ fn approve(frame: &mut Frame<'_>, call: abi::approveMeasurementCall) -> Result<a
         true => Metering::load(frame, measurement.id)?.check(frame)?,
         false => terms::check(frame, &measurement.terms)?,
     };
-    frame.charge(rule(frame.rules().gas.measurement_timers)?)?;
+    frame.charge(frame.rules().gas.measurement_timers)?;
     measurement.enter(frame, Stage::Measuring)?;
     if !thing.is_private() {
         Roster::Public.push(frame, measurement.id)?;

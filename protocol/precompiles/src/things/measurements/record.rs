@@ -17,7 +17,7 @@ use crate::{
     things::{
         MEASUREMENT_COUNT, MEASUREMENTS, Result, custom,
         entry::{EntryKind, MEASURED_BY, Thing},
-        private::{self, Hold, Holder, Key, Row, StreamRecord, Table, calling_member, rule},
+        private::{self, Hold, Holder, Key, Row, StreamRecord, Table, calling_member},
         queue::QueueEntry,
         uptime::Clock,
         wheel,
@@ -110,10 +110,9 @@ impl Thing {
     /// Reverts if a running measurement depends on the settings of this public thing or fleet. The total of a fleet
     /// leaves its instances free, so that meters can be installed and exchanged.
     pub(in crate::things) fn check_unmeasured(&self, frame: &mut Frame<'_>) -> Result<()> {
-        let has_instances = self.kind() == EntryKind::Fleet && frame.rules().limits.thing_measurements_max.is_some();
         let table = match self.is_measured() {
             true => table_of(self),
-            false if has_instances => instances_table_of(self),
+            false if self.kind() == EntryKind::Fleet => instances_table_of(self),
             false => return Ok(()),
         };
         table.first(frame)?.map_or(Ok(()), |Listed(measurement)| Err(custom(&UnderMeasurement { measurement })))
@@ -156,7 +155,7 @@ impl Measurement {
         let hash = frame.keep_content((event.creator, terms).abi_encode_params())?;
         frame.store(THINGS_ADDRESS, slot, word(hash))?;
         if members != [0; 3] {
-            let deposit = confirmation::deposit(frame, meters)?;
+            let deposit = confirmation::deposit(frame, meters);
             frame.store(THINGS_ADDRESS, offset(slot, MEMBERS), members_word(members, true, deposit))?;
         }
         frame.emit(THINGS_ADDRESS, &event).map(|()| event.measurement)
@@ -365,7 +364,7 @@ impl Measurement {
             }
         }
         let count = table.count(frame)?;
-        check_limit(Limit::Measurements, count, rule(frame.rules().limits.thing_measurements_max)?)?;
+        check_limit(Limit::Measurements, count, frame.rules().limits.thing_measurements_max)?;
         thing.set_measured(frame, count != 0)
     }
 

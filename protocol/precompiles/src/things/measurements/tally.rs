@@ -147,7 +147,7 @@ impl<C: Cells> Tally<'_, C> {
     fn has_all(&mut self, sequences: RangeInclusive<u64>) -> Result<bool> {
         let (first, last) = sequences.into_inner();
         let total = last.saturating_sub(first).saturating_mul(self.terms.slots());
-        if Some(total) > self.rules.limits.measured_messages_max {
+        if total > self.rules.limits.measured_messages_max {
             return Ok(false);
         }
         for index in first >> 8..=last >> 8 {
@@ -202,7 +202,7 @@ mod tests {
             ..MeasurementTerms::at_most(MEASURED, I256::unchecked_from(8))
         };
         let mut cells = BTreeMap::<u64, U256>::new();
-        let mut tally = Tally { terms: &terms, rules: Rules::V2, cells: &mut cells };
+        let mut tally = Tally { terms: &terms, rules: Rules::LATEST, cells: &mut cells };
         for (sequence, observation) in messages {
             let (sequence, time) = (Some(sequence), EventTime::message(observation.time_ms));
             tally.add(Report { sequence, time, mapping: B256::ZERO, observations: &[observation] }).unwrap();

@@ -8,7 +8,7 @@ use crate::{
         Result, custom,
         entry::Thing,
         observations::load_decoder,
-        private::{StreamRecord, rule},
+        private::StreamRecord,
         signatures::parse_key,
         triggers,
     },
@@ -66,7 +66,7 @@ pub(super) fn check(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result<[
 pub(super) fn check_common(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
     let MeasurementTerms { supplier, customer, .. } = *terms;
     require(!supplier.is_zero() && !customer.is_zero() && supplier != customer, MeasurementFault::Parties)?;
-    let maximum = rule(frame.rules().limits.response_seconds_max)?;
+    let maximum = frame.rules().limits.response_seconds_max;
     if terms.graceSeconds.max(terms.responseSeconds) > maximum {
         return Err(limit_exceeded(Limit::ResponseSeconds, maximum));
     }
@@ -90,7 +90,7 @@ pub(super) fn members(frame: &mut Frame<'_>, terms: &MeasurementTerms) -> Result
 fn check_numbers(frame: &Frame<'_>, terms: &MeasurementTerms) -> Result<()> {
     let (limits, interval) = (&frame.rules().limits, u64::from(terms.interval));
     let sizes: [(Limit, u64, u64); 2] = [
-        (Limit::MeasuredSlots, terms.slots(), rule(limits.measured_slots_max)?),
+        (Limit::MeasuredSlots, terms.slots(), limits.measured_slots_max),
         (Limit::RadiusMeters, terms.radiusMeters.into(), limits.radius_meters_max.into()),
     ];
     if let Some((limit, _, maximum)) = sizes.into_iter().find(|(_, value, maximum)| value > maximum) {

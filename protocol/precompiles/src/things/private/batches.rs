@@ -1,6 +1,6 @@
 //! Commitments to batches.
 use super::{
-    StreamRecord, abi, rule,
+    StreamRecord, abi,
     table::{load_pair, store_pair},
 };
 use crate::{
@@ -59,7 +59,7 @@ impl StreamRecord {
         }
         if last == 0 {
             index = counters.gateways;
-            let maximum = rule(frame.rules().limits.private_gateways_max)?;
+            let maximum = frame.rules().limits.private_gateways_max;
             if index >= maximum {
                 return Err(limit_exceeded(Limit::Gateways, maximum));
             }
@@ -109,11 +109,11 @@ fn check(frame: &Frame<'_>, call: &abi::commitCall) -> Result<()> {
         return invalid(CommitmentFault::InvalidSpan);
     }
     let limits = &frame.rules().limits;
-    let lead_ms = rule(limits.private_lead_ms_max)?;
+    let lead_ms = limits.private_lead_ms_max;
     if call.lastMs > latest_ms(frame).saturating_add(lead_ms) {
         return Err(limit_exceeded(Limit::ClockSkewMs, limits.observed_ahead_ms_max.saturating_add(lead_ms)));
     }
-    let maximum = rule(limits.private_messages_max)?;
+    let maximum = limits.private_messages_max;
     if call.count > maximum { Err(limit_exceeded(Limit::PrivateMessages, maximum)) } else { Ok(()) }
 }
 

@@ -1,7 +1,7 @@
 //! Challenges of batches that a reader has not received, and the disputes that they become.
 //!
 //! A dispute lets the member's feeds move past the batch, which they report as a gap. No contract or payment depends on it.
-use super::{Key, Row, StreamRecord, Table, abi, calling_member, check_passed, rule};
+use super::{Key, Row, StreamRecord, Table, abi, calling_member, check_passed};
 use crate::{
     Frame,
     error::check_limit,
@@ -85,8 +85,8 @@ pub(super) fn challenge(frame: &mut Frame<'_>, call: abi::challengeCall) -> Resu
         return Err(custom(&abi::AlreadyRaised { member }));
     }
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
-    check_limit(Limit::Challenges, stream.count_challenges(frame, member, 1)?, rule(limits.private_challenges_max)?)?;
-    let seconds = rule(limits.challenge_seconds)?;
+    check_limit(Limit::Challenges, stream.count_challenges(frame, member, 1)?, limits.private_challenges_max)?;
+    let seconds = limits.challenge_seconds;
     let (batch, deadline) = (call.batch, now.saturating_add(seconds.into()));
     let uptime = deadline.saturating_sub(Clock::load(frame)?.lag());
     table.put(frame, &Challenge { member, batch, deadline: uptime })?;

@@ -1,6 +1,6 @@
 //! Erasures, the retention period, and the tombstones that both produce.
 use super::{
-    Hold, Key, Row, StreamRecord, Table, abi, rule,
+    Hold, Key, Row, StreamRecord, Table, abi,
     table::{load_pair, store_pair},
 };
 use crate::{
@@ -135,7 +135,7 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     } else {
         let table = stream.erasure_table();
         table.put(frame, &erasure)?;
-        check_limit(Limit::PendingErasures, table.count(frame)?, rule(frame.rules().limits.private_erasures_max)?)?;
+        check_limit(Limit::PendingErasures, table.count(frame)?, frame.rules().limits.private_erasures_max)?;
     }
     Ok(abi::eraseReturn { erasure: erasure.id, isComplete: is_complete })
 }

@@ -1,7 +1,7 @@
 //! [`Hold`]: what an open trigger or measurement demands of its stream.
 //!
 //! A hold repeats the terms of its holder in two words, so that one transaction can check all holds of a stream.
-use super::{Key, Row, StreamRecord, Table, abi, rule};
+use super::{Key, Row, StreamRecord, Table, abi};
 use crate::{
     Frame, PrecompileError,
     error::check_limit,
@@ -117,7 +117,7 @@ impl StreamRecord {
     pub(in crate::things) fn put_hold(&self, frame: &mut Frame<'_>, hold: &Hold) -> Result<()> {
         let table = self.hold_table();
         table.put(frame, hold)?;
-        check_limit(Limit::PrivateTriggers, table.count(frame)?, rule(frame.rules().limits.private_triggers_max)?)?;
+        check_limit(Limit::PrivateTriggers, table.count(frame)?, frame.rules().limits.private_triggers_max)?;
         self.revise(frame)
     }
 

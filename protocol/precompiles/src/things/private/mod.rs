@@ -36,7 +36,7 @@ pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};
 
 use super::{Result, custom, triggers, triggers::private as facts, uptime::Clock};
-use crate::{Access, Frame, PrecompileError, governance};
+use crate::{Access, Frame, governance};
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolCall;
 use pervade_contracts::IPrivateStreams as abi;
@@ -77,11 +77,6 @@ pub(super) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
         abi::tombstoneOfCall::SELECTOR => frame.dispatch(View, erasure::tombstone_of),
         _ => Err(frame.unknown_function()),
     }
-}
-
-/// Returns a price or limit that every version with private streams has.
-pub(super) fn rule<T>(value: Option<T>) -> Result<T> {
-    value.ok_or_else(|| PrecompileError::internal("the protocol version has no private streams"))
 }
 
 /// Returns the member that the caller acts for, or reverts.

@@ -1,5 +1,5 @@
 //! The members that may read a private stream.
-use super::{Holder, Key, Row, StreamRecord, Table, abi, rule};
+use super::{Holder, Key, Row, StreamRecord, Table, abi};
 use crate::{
     Frame,
     error::check_limit,
@@ -171,7 +171,7 @@ pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Res
     let before = table.get(frame, reader.key())?;
     if fromTime < toTime {
         table.put(frame, &reader)?;
-        check_limit(Limit::Readers, table.count(frame)?, rule(frame.rules().limits.private_readers_max)?)?;
+        check_limit(Limit::Readers, table.count(frame)?, frame.rules().limits.private_readers_max)?;
     } else {
         table.remove(frame, reader.key())?;
     }

@@ -15,7 +15,7 @@ use crate::{
         IThings::{self, Aggregation, Operation, ReportFault},
         Result, custom,
         entry::{EntryKind, FleetCache, Thing},
-        private::{StreamRecord, rule},
+        private::StreamRecord,
     },
 };
 use alloy_primitives::{Address, B256, U256};
@@ -39,8 +39,8 @@ fn invalid(fault: FleetCommandFault) -> PrecompileError {
 
 /// Checks the number of devices or updates, and charges for them.
 fn charge_devices(frame: &mut Frame<'_>, count: usize) -> Result<()> {
-    check_limit(Limit::CommandDevices, count, rule(frame.rules().limits.command_devices_max)?)?;
-    frame.charge_words(count.saturating_mul(32), rule(frame.rules().gas.command_device)?)
+    check_limit(Limit::CommandDevices, count, frame.rules().limits.command_devices_max)?;
+    frame.charge_words(count.saturating_mul(32), frame.rules().gas.command_device)
 }
 
 fn is_outcome(status: DeviceStatus) -> bool {
@@ -135,7 +135,7 @@ impl Request {
     /// Returns the status of each device of a fleet command.
     pub(in crate::things) fn statuses(&self, frame: &mut Frame<'_>) -> Result<Vec<DeviceStatus>> {
         let count: usize = DEVICE_COUNT.get(self.field(frame, TALLY)?).saturating_to();
-        frame.charge_words(count.saturating_mul(32), frame.rules().gas.command_device.unwrap_or_default())?;
+        frame.charge_words(count.saturating_mul(32), frame.rules().gas.command_device)?;
         let mut statuses = Vec::with_capacity(count);
         for index in (STATUSES..).take(count.div_ceil(32)) {
             statuses.extend(self.field(frame, index)?.to_le_bytes::<32>().map(status_from));

@@ -47,7 +47,7 @@ use crate::{
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{Custody, IPrecompile::Limit, ProtocolVersion};
+use pervade_contracts::{Custody, IPrecompile::Limit};
 use record::Callback;
 
 /// The failure code of a request whose deadline passed.
@@ -120,8 +120,7 @@ pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<I
     let gateway = signer(frame, digest, &call.signature)?.filter(|gateway| gateways.contains(gateway));
     let (gateway, caller) = (gateway.ok_or_else(|| custom(&IThings::InvalidProof {}))?, frame.call().caller);
     // A gateway sends a command only if its own transaction has won, so a copy of its claim would block the command.
-    let is_exclusive = frame.rules().version != ProtocolVersion::V1 && request.operation() != Operation::ReadProperty;
-    if is_exclusive && caller != gateway {
+    if request.operation() != Operation::ReadProperty && caller != gateway {
         return Err(not_authorized(caller));
     }
     transition(frame, &mut request, Status::Queued)?;

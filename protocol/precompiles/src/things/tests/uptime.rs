@@ -5,14 +5,14 @@ use crate::{
     things::uptime::{Clock, advance_uptime, after_pause},
 };
 use alloy_primitives::{Address, Bytes};
-use pervade_chainspec::{PervadeConfig, ProtocolVersion, Rules, ValidatorConfig, params::THINGS_ADDRESS};
+use pervade_chainspec::{PervadeConfig, Rules, ValidatorConfig, params::THINGS_ADDRESS};
 
 const VALIDATOR: Address = Address::repeat_byte(0xe0);
 
 fn host() -> MemoryHost {
     let validator = ValidatorConfig { account: VALIDATOR, public_key: Bytes::new(), power: 1 };
     let mut chain = PervadeConfig::new(vec![validator], 200_000_000);
-    (chain.protocol_version, chain.empty_block_period_ms) = (ProtocolVersion::V2, 10_000);
+    chain.empty_block_period_ms = 10_000;
     MemoryHost::new(chain)
 }
 
@@ -39,8 +39,8 @@ fn a_pause_lasts_from_the_block_before_a_halt_to_the_end_of_the_last_adjoining_r
 
 #[test]
 fn a_late_block_without_a_recovery_counts_as_one_heartbeat() {
-    let recoveries = Rules::V2.limits.recoveries_per_minute_max.unwrap();
-    for (gap, uptime) in [(19, 9), (20, Rules::V2.limits.heartbeat_seconds.unwrap())] {
+    let recoveries = Rules::LATEST.limits.recoveries_per_minute_max;
+    for (gap, uptime) in [(19, 9), (20, Rules::LATEST.limits.heartbeat_seconds)] {
         let mut host = host();
         for halt in 0..=recoveries {
             block(&mut host, VALIDATOR, halt * 20);

@@ -25,7 +25,6 @@ use crate::{
 };
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::ProtocolVersion;
 use std::ops::Range;
 
 /// Returns the firing that a reading of `thing` causes.
@@ -113,9 +112,8 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
 ///
 /// A shared watermark can make a live reading late, unless the times come from one clock. That only repeats a
 /// `Threshold` firing, but it would split a `Sustained` run or lose the exit from a `Geofence`.
-fn may_share_watermark(frame: &Frame<'_>, trigger: &Trigger, message: &AcceptedMessage, reading: &Reading) -> bool {
-    frame.rules().version >= ProtocolVersion::V2
-        && trigger.config.kind == TriggerKind::Threshold
+fn may_share_watermark(trigger: &Trigger, message: &AcceptedMessage, reading: &Reading) -> bool {
+    trigger.config.kind == TriggerKind::Threshold
         && message.thing.fleet() == Some(trigger.config.thing)
         && message.is_in_gateway_order
         && !reading.has_own_time
@@ -131,7 +129,7 @@ fn track(
     let thing = message.name;
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
     let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
-    let is_quiet = side != Side::Beyond && may_share_watermark(frame, trigger, message, reading);
+    let is_quiet = side != Side::Beyond && may_share_watermark(trigger, message, reading);
     if is_quiet || live.is_resting() {
         let shared_ms: u64 = frame.load(THINGS_ADDRESS, trigger.shared_slot())?.saturating_to();
         if let Some(resting) = live.rest(shared_ms, reading).filter(|_| is_quiet) {

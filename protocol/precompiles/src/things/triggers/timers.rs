@@ -29,7 +29,6 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::ProtocolVersion;
 
 const TRIGGER_ID: Field = Field::new(0, 64);
 const KEY: Field = Field::new(64, 184);
@@ -49,7 +48,7 @@ pub(super) fn start(frame: &mut Frame<'_>, trigger: &mut Trigger, is_on_fleet: b
             restart(frame, trigger, trigger.config.thing, first_subject(trigger), from).map(drop)
         }
         TriggerKind::Silence => {
-            trigger.has_resolution = frame.rules().version >= ProtocolVersion::V2;
+            trigger.has_resolution = true;
             Ok(())
         }
         _ => Ok(()),

@@ -2,7 +2,7 @@
 use super::{
     CONTRACT, OWNER, RELAYER,
     gateway_attestation::{attest, message, sensor},
-    harness_of, send, trigger,
+    harness, send, trigger,
 };
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolEvent;
@@ -10,7 +10,6 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     ISemantics,
     IThings::{self, Comparison, FiringKind, TriggerKind, TrustLevel},
-    ProtocolVersion,
 };
 use pervade_evm_ext::test_utils::Harness;
 use pervade_semantics::{Format, SemanticModel, json};
@@ -78,7 +77,7 @@ fn fitting(value: &ISemantics::Observation) -> Vec<IThings::Trigger> {
 }
 
 fn check(name: &str, model: &Path, program: String, payload: Bytes) {
-    let mut harness = harness_of(ProtocolVersion::LATEST);
+    let mut harness = harness();
     harness.evm.ctx.block.timestamp = U256::from(NOW);
     let (model, mapping) = define(&mut harness, model, program);
     let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);

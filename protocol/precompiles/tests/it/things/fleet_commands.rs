@@ -6,7 +6,7 @@ use super::{
     revert_of, send, transfer,
 };
 use alloy_primitives::{Address, B256, U256};
-use pervade_chainspec::{MemberConfig, PervadeConfig, ProtocolVersion, params::THINGS_ADDRESS};
+use pervade_chainspec::{MemberConfig, PervadeConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{
     IFleetCommands::{
         self as abi,
@@ -22,9 +22,9 @@ use pervade_evm_ext::test_utils::{Harness, forwarder};
 use pervade_precompiles::things;
 
 /// Returns a chain, a fleet that the contract may write to, and its instances.
-fn prepared(version: ProtocolVersion, count: usize) -> (Harness, B256, Vec<B256>) {
+fn prepared(count: usize) -> (Harness, B256, Vec<B256>) {
     let mut chain = PervadeConfig::new(Vec::new(), 200_000_000);
-    (chain.protocol_version, chain.members) = (version, vec![MemberConfig::new("utility", OWNER)].into());
+    chain.members = vec![MemberConfig::new("utility", OWNER)].into();
     let (accounts, code) = ([OWNER, OTHER, RELAYER, gateway(0).address()], forwarder(THINGS_ADDRESS, 0xf1));
     let mut harness = Harness::with_code(chain, &accounts, &[(CONTRACT, &code)]);
     let fleet = fleet(&mut harness, &accounts[2..], TrustLevel::Gateway);
@@ -65,7 +65,7 @@ fn invalid(fault: Fault) -> abi::InvalidFleetCommand {
 
 #[test]
 fn request_succeeds_only_if_every_device_confirms() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 2);
+    let (mut harness, fleet, devices) = prepared(2);
     let codes = [(Confirmed, 0), (Unknown, 1), (NotSent, 2), (Refused, 3), (HandedOver, 4), (Replaced, 9)];
     for ((first, code), (second, _)) in codes.into_iter().flat_map(|first| codes.map(|second| (first, second))) {
         let id = send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap();
@@ -81,7 +81,7 @@ fn request_succeeds_only_if_every_device_confirms() {
 
 #[test]
 fn one_claim_wins_and_open_devices_are_unknown_after_the_deadline() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 34);
+    let (mut harness, fleet, devices) = prepared(34);
     let id = send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap();
     send(&mut harness, RELAYER, &update(id, [(31, Claimed), (32, Confirmed), (33, Refused)])).unwrap();
     send(&mut harness, gateway(0).address(), &update(id, [(30, Claimed), (31, Claimed)])).unwrap();
@@ -99,7 +99,7 @@ fn one_claim_wins_and_open_devices_are_unknown_after_the_deadline() {
 
 #[test]
 fn needs_a_grant_for_each_device_and_a_gateway_for_each_outcome() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 2);
+    let (mut harness, fleet, devices) = prepared(2);
     let (id, stranger) = (send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap(), Device::new(7));
     assert!(!is_private(&mut harness, id));
     stranger.register(&mut harness);
@@ -127,7 +127,7 @@ fn needs_a_grant_for_each_device_and_a_gateway_for_each_outcome() {
 
 #[test]
 fn private_stream_takes_tags_up_to_the_limit() {
-    let mut harness = prepared(ProtocolVersion::V2, 0).0;
+    let mut harness = prepared(0).0;
     let tags: Vec<B256> = (0..1_025).map(|number: u64| U256::from(number).into()).collect();
     for is_fleet in [false, true] {
         let (id, gateways) = (tags[usize::from(is_fleet)], vec![RELAYER]);
@@ -147,19 +147,17 @@ fn private_stream_takes_tags_up_to_the_limit() {
 }
 
 #[test]
-fn since_version_2_no_other_account_can_submit_the_claim_of_a_command() {
-    for (version, winner) in [(ProtocolVersion::V1, OTHER), (ProtocolVersion::V2, gateway(0).address())] {
-        let (mut harness, _, devices) = prepared(version, 1);
-        let id = submit(&mut harness, write(devices[0])).unwrap();
-        let claim = custody(&gateway(0), id, harness.request_hash(id));
-        let wins = |sender: &Address| send(&mut harness, *sender, &claim).is_ok();
-        assert_eq!([OTHER, RELAYER, gateway(0).address()].into_iter().find(wins), Some(winner));
-    }
+fn no_other_account_can_submit_the_claim_of_a_command() {
+    let (mut harness, _, devices) = prepared(1);
+    let id = submit(&mut harness, write(devices[0])).unwrap();
+    let claim = custody(&gateway(0), id, harness.request_hash(id));
+    let wins = |sender: &Address| send(&mut harness, *sender, &claim).is_ok();
+    assert_eq!([OTHER, RELAYER, gateway(0).address()].into_iter().find(wins), Some(gateway(0).address()));
 }
 
 #[test]
-fn any_account_can_still_submit_the_claim_of_a_read() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+fn any_account_can_submit_the_claim_of_a_read() {
+    let (mut harness, fleet, devices) = prepared(1);
     grant(&mut harness, fleet, 0b1);
     let id =
         submit(&mut harness, IThings::Request { operation: Operation::ReadProperty, ..write(devices[0]) }).unwrap();
@@ -170,7 +168,7 @@ fn any_account_can_still_submit_the_claim_of_a_read() {
 
 #[test]
 fn command_changes_a_known_affordance_through_one_gateway_without_a_mapping() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+    let (mut harness, fleet, devices) = prepared(1);
     let mut failure =
         |command| revert_of(&mut harness, CONTRACT, &abi::commandFleetCall { command, devices: devices.clone() });
     for unsupported in [
@@ -186,7 +184,7 @@ fn command_changes_a_known_affordance_through_one_gateway_without_a_mapping() {
 
 #[test]
 fn retired_fleet_takes_no_updates() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1);
+    let (mut harness, fleet, devices) = prepared(1);
     let id = send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap();
     send(&mut harness, OWNER, &IThings::retireCall { thing: fleet }).unwrap();
     let superseded = IThings::InvalidReport { fault: ReportFault::Superseded };
@@ -195,7 +193,7 @@ fn retired_fleet_takes_no_updates() {
 
 #[test]
 fn each_device_and_update_is_charged() {
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 2);
+    let (mut harness, fleet, devices) = prepared(2);
     let [one, two] = [1, 2].map(|count: usize| {
         let id = send(&mut harness, CONTRACT, &command(fleet, &devices[..count])).unwrap();
         assert_eq!(send(&mut harness, OTHER, &abi::devicesOfCall { requestId: id }).unwrap().devices, devices[..count]);
@@ -205,18 +203,18 @@ fn each_device_and_update_is_charged() {
         (summary, harness.gas_used)
     });
     // An update is two words of calldata with one nonzero byte.
-    let (device, input) = (Rules::LATEST.gas.command_device.unwrap(), 63 * 4 + 16 + 2 * Rules::LATEST.gas.abi_word);
+    let (device, input) = (Rules::LATEST.gas.command_device, 63 * 4 + 16 + 2 * Rules::LATEST.gas.abi_word);
     assert_eq!((two.0 - one.0, two.1 - one.1), (device, device + input));
 }
 
-/// The single command is that of version 1, and its callback is not even counted.
+/// The callback of the single command is not even counted.
 #[test]
 fn thousand_devices_cost_at_most_a_fifth_each_even_if_every_outcome_has_its_own_transaction() {
-    let (mut harness, _, devices) = prepared(ProtocolVersion::V1, 1);
+    let (mut harness, _, devices) = prepared(1);
     let (id, mut single) = (submit(&mut harness, write(devices[0])).unwrap(), harness.gas_used);
     report(&mut harness, id, 0, b"ok", vec![response(&gateway(0), id, 0, b"ok")]).unwrap();
     single += harness.gas_used;
-    let (mut harness, fleet, devices) = prepared(ProtocolVersion::V2, 1_000);
+    let (mut harness, fleet, devices) = prepared(1_000);
     for batch in [1_u16, 100] {
         let (id, mut total) = (send(&mut harness, CONTRACT, &command(fleet, &devices)).unwrap(), harness.gas_used);
         for first in (0..1_000).step_by(usize::from(batch)) {

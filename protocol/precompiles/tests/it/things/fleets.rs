@@ -2,7 +2,7 @@
 use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER,
     gateway_attestation::{GATEWAYS, attest, message, sensor},
-    harness, harness_of, revert_of, send, trigger,
+    harness, revert_of, send, trigger,
     triggers::run_scheduled,
 };
 use alloy_primitives::{Address, B256, Bytes};
@@ -10,7 +10,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile,
     IThings::{self, TriggerKind, TrustLevel},
-    OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion, Rules,
+    OPTION_NO_LATEST, OPTION_URGENT, Rules,
     fleet::instance_name,
 };
 use pervade_evm_ext::test_utils::Harness;
@@ -143,7 +143,7 @@ fn queries_tell_fleets_instances_and_single_things_apart() {
 
 #[test]
 fn a_retired_fleet_is_not_urgent() {
-    let mut harness = harness_of(ProtocolVersion::V2);
+    let mut harness = harness();
     let thing = fleet(&mut harness, &[RELAYER], TrustLevel::Gateway);
     send(&mut harness, OWNER, &IThings::setOptionsCall { thing, options: OPTION_URGENT }).unwrap();
     assert!(harness.as_protocol(THINGS_ADDRESS, |frame| things::any_urgent(frame, [thing])).unwrap());
@@ -153,7 +153,7 @@ fn a_retired_fleet_is_not_urgent() {
 
 #[test]
 fn a_bound_fleet_without_latest_values_can_still_become_urgent() {
-    let mut harness = harness_of(ProtocolVersion::V2);
+    let mut harness = harness();
     let (thing, options) = (fleet(&mut harness, &[RELAYER], TrustLevel::Gateway), OPTION_NO_LATEST | OPTION_URGENT);
     send(&mut harness, OWNER, &IThings::setOptionsCall { thing, options: OPTION_NO_LATEST }).unwrap();
     let binding = IThings::grantBindingCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX };

@@ -3,7 +3,7 @@ use super::{
     CONTRACT, Device, OTHER, OWNER, RELAYER,
     bundled_mappings::{bundled, define},
     gateway_attestation::{attest, message, sensor},
-    harness_of, revert_of, send, trigger,
+    harness, revert_of, send, trigger,
 };
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolEvent;
@@ -13,7 +13,6 @@ use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded},
     ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
-    ProtocolVersion,
     batch::{self, Batch, Entry, Stream},
 };
 use pervade_evm_ext::test_utils::Harness;
@@ -39,7 +38,7 @@ struct Station {
 
 impl Station {
     fn new() -> Self {
-        let mut harness = harness_of(ProtocolVersion::LATEST);
+        let mut harness = harness();
         harness.evm.ctx.block.timestamp = U256::from(END);
         let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
         let mut station = Self { harness, thing, mapping: B256::ZERO };
@@ -192,25 +191,23 @@ fn a_gateway_still_attests_the_messages_of_a_meter_that_have_no_mapping() {
 }
 
 #[test]
-fn an_unsigned_message_pays_for_loading_the_key_only_since_version_2() {
-    for (version, pays) in [(ProtocolVersion::V1, false), (ProtocolVersion::V2, true)] {
-        let mut harness = harness_of(version);
-        let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
-        let gas = [(KeyType::None, Bytes::new()), (KeyType::Secp256k1, Device::new(1).key())].map(|(kind, key)| {
-            send(&mut harness, OWNER, &IThings::rotateKeyCall { thing, keyType: kind, key }).unwrap();
-            assert_eq!(attest(&mut harness, RELAYER, &message(thing, B256::repeat_byte(1), "")).0, PAYLOAD);
-            harness.gas_used
-        });
-        assert_eq!(gas[0] < gas[1], pays, "{gas:?}");
-    }
+fn an_unsigned_message_pays_for_loading_the_key() {
+    let mut harness = harness();
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    let gas = [(KeyType::None, Bytes::new()), (KeyType::Secp256k1, Device::new(1).key())].map(|(kind, key)| {
+        send(&mut harness, OWNER, &IThings::rotateKeyCall { thing, keyType: kind, key }).unwrap();
+        assert_eq!(attest(&mut harness, RELAYER, &message(thing, B256::repeat_byte(1), "")).0, PAYLOAD);
+        harness.gas_used
+    });
+    assert!(gas[0] < gas[1], "{gas:?}");
 }
 
 #[test]
-fn only_a_meter_key_since_version_2_may_exceed_the_limit_on_keys() {
+fn only_a_meter_key_may_exceed_the_limit_on_keys() {
     let exceeded = LimitExceeded { limit: Limit::KeyBytes, maximum: U256::from(65) };
-    for (version, length) in [(ProtocolVersion::V1, 97), (ProtocolVersion::V2, 96), (ProtocolVersion::V2, 98)] {
+    for length in [96, 98] {
         let call = IThings::registerCall { key: vec![4; length].into(), ..Device::new(1).registration(OWNER) };
-        assert!(revert_of(&mut harness_of(version), OWNER, &call).is(&exceeded), "{length}");
+        assert!(revert_of(&mut harness(), OWNER, &call).is(&exceeded), "{length}");
     }
 }
 

@@ -31,7 +31,7 @@ use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
-use pervade_chainspec::{PervadeConfig, ProtocolVersion, params::THINGS_ADDRESS};
+use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{
     DeviceMessage,
     IThings::{self, Comparison, TriggerKind},
@@ -140,13 +140,9 @@ impl Device {
 }
 
 pub(super) fn harness() -> Harness {
-    harness_of(ProtocolVersion::V1)
-}
-
-fn harness_of(protocol_version: ProtocolVersion) -> Harness {
     let code = forwarder(THINGS_ADDRESS, 0xf1);
     Harness::with_code(
-        PervadeConfig { protocol_version, ..PervadeConfig::new(Vec::new(), 200_000_000) },
+        PervadeConfig::new(Vec::new(), 200_000_000),
         &[OWNER, OTHER, RELAYER],
         &[(CONTRACT, &code), (OTHER_CONTRACT, &code)],
     )

@@ -45,7 +45,7 @@ fn signature_for_other_content_is_rejected() {
             let queue = custody(&gateway(0), id, forwarded.hash());
             assert!(revert_of(&mut harness, RELAYER, &queue).is(&IThings::InvalidProof {}), "{forwarded:?}");
         }
-        send(&mut harness, RELAYER, &custody(&gateway(0), id, asked.hash())).unwrap();
+        send(&mut harness, gateway(0).address(), &custody(&gateway(0), id, asked.hash())).unwrap();
         report_signed(&mut harness, id, 0, b"done", vec![answer.signed_for(asked.hash())]).unwrap();
     }
 }

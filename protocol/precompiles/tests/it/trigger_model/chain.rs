@@ -11,7 +11,7 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::{
-    PervadeConfig, ProtocolVersion,
+    PervadeConfig,
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::{
@@ -61,8 +61,8 @@ pub struct Chain {
 }
 
 impl Chain {
-    pub fn precompile(version: ProtocolVersion) -> Self {
-        let mut chain = Self::new(Ids { is_version_1: version == ProtocolVersion::V1, ..Ids::default() }, None);
+    pub fn precompile() -> Self {
+        let mut chain = Self::new(Ids::default(), None);
         chain.ids.mappings = [true, false].map(|falls_back| chain.define(falls_back));
         chain.register();
         chain.freeze()
@@ -85,8 +85,7 @@ impl Chain {
         contracts.extend(mock.map(|mock| (THINGS_ADDRESS, mock)));
         let precompiles = if mock.is_some() { &[] } else { pervade_precompiles::IMPLEMENTED };
         let [harness, prepared] = [(); 2].map(|()| {
-            let protocol_version = if ids.is_version_1 { ProtocolVersion::V1 } else { ProtocolVersion::LATEST };
-            let config = PervadeConfig { protocol_version, ..PervadeConfig::new(Vec::new(), 200_000_000) };
+            let config = PervadeConfig::new(Vec::new(), 200_000_000);
             let mut harness = Harness::with_precompiles(config, &[OWNER, GATEWAY], &contracts, precompiles);
             harness.evm.ctx.block.basefee = BASE_FEE;
             harness

@@ -14,8 +14,6 @@ pub struct Ids {
     pub fleet: B256,
     pub instances: [B256; 2],
     pub mappings: [Mapping; 2],
-    /// Whether the chain runs protocol version 1 instead of the latest one.
-    pub is_version_1: bool,
 }
 
 /// A mapping with the rules of [`Rule::ALL`].

@@ -19,7 +19,6 @@ use chain::Chain;
 use generate::{Generator, KINDS};
 use history::{Ids, Operation, Outcome, Setup};
 use parking_lot::Mutex;
-use pervade_chainspec::ProtocolVersion;
 use pervade_contracts::IThings::{Firing, FiringKind, Trigger, TriggerKind as Kind};
 use std::{
     collections::BTreeMap,
@@ -162,7 +161,7 @@ impl Checker<'_> {
             .unwrap();
         let first = self.precompile.run(&setup, &splits[0]);
         assert_matches_model("precompile", &first, &expected[0], &setup, &splits[0]);
-        if seed.is_multiple_of(self.sampling.mock) && !ids.is_version_1 {
+        if seed.is_multiple_of(self.sampling.mock) {
             assert_matches_model("mock", &self.mock.run(&setup, &splits[0]), &expected[0], &setup, &splits[0]);
         }
         if seed.is_multiple_of(self.sampling.second_split) {
@@ -185,13 +184,13 @@ impl Checker<'_> {
 }
 
 /// Checks one history for each seed, on all cores.
-fn check(version: ProtocolVersion, seeds: Range<u64>, sampling: Sampling) -> Coverage {
+fn check(seeds: Range<u64>, sampling: Sampling) -> Coverage {
     let (seeds, failed, coverage) = (Mutex::new(seeds), Mutex::new(Vec::new()), Mutex::default());
     let next_seed = || seeds.lock().next().filter(|_| failed.lock().len() < FAILURES_MAX);
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
-                let precompile = Chain::precompile(version);
+                let precompile = Chain::precompile();
                 let mut checker =
                     Checker { mock: Chain::mock(precompile.ids), precompile, sampling, coverage: &coverage };
                 while let Some(seed) = next_seed() {
@@ -213,22 +212,17 @@ fn check(version: ProtocolVersion, seeds: Range<u64>, sampling: Sampling) -> Cov
 
 #[test]
 fn precompile_and_mock_match_the_model_in_any_split() {
-    check(ProtocolVersion::LATEST, 0..1_000, Sampling::ALL).assert_complete();
-}
-
-#[test]
-fn version_1_matches_the_model() {
-    check(ProtocolVersion::V1, 0..1_000, Sampling { second_split: 5, ..Sampling::ALL }).assert_complete();
+    check(0..1_000, Sampling::ALL).assert_complete();
 }
 
 #[test]
 fn slow_precompile_matches_the_model_in_a_hundred_thousand_histories() {
     if let Some(seed) = std::env::var("TRIGGER_SEED").ok().filter(|seed| !seed.is_empty()) {
         let seed = seed.parse().expect("the seed must be a number");
-        check(ProtocolVersion::LATEST, seed..seed + 1, Sampling::ALL);
+        check(seed..seed + 1, Sampling::ALL);
         return;
     }
-    let coverage = check(ProtocolVersion::LATEST, 0..100_000, Sampling { second_split: 5, mock: 25 });
+    let coverage = check(0..100_000, Sampling { second_split: 5, mock: 25 });
     coverage.0.iter().for_each(|(behavior, count)| println!("{count:>7}  {behavior}"));
     coverage.assert_complete();
 }
@@ -273,7 +267,7 @@ fn mock_accepts_the_same_triggers_and_reserves_the_same_deposit() {
         |trigger| trigger.otherThing = trigger.thing,
         |trigger| trigger.area.extend(trigger.area.first().copied()),
     ];
-    let precompile = Chain::precompile(ProtocolVersion::LATEST);
+    let precompile = Chain::precompile();
     let ids = precompile.ids;
     let mut chains = [precompile, Chain::mock(ids)];
     let (mut differences, mut accepted) = (Vec::new(), 0);

@@ -144,7 +144,7 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
-                if t.kind == Kind::Threshold && t.thing == self.ids.fleet && !self.ids.is_version_1 {
+                if t.kind == Kind::Threshold && t.thing == self.ids.fleet {
                     self.share_watermark(&reading, timestamp_ms.is_none() && message.trust != TrustLevel::Device);
                 }
                 if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
@@ -216,8 +216,7 @@ impl Model {
                 let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
                 s.has_reading = true;
                 let resolution = t.interval.min(t.duration);
-                let resolution =
-                    if t.thing == self.ids.fleet && !self.ids.is_version_1 { resolution.max(1) } else { 1 };
+                let resolution = if t.thing == self.ids.fleet { resolution.max(1) } else { 1 };
                 let shift = u64::from(u32::from_be_bytes(*reading.thing.first_chunk().unwrap()));
                 let last_heard = (s.now..s.now + resolution).find(|time| (time + shift).is_multiple_of(resolution));
                 let previous = s.subjects.insert(key, Subject { last_heard, ..Subject::default() });

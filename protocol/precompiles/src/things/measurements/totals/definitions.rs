@@ -8,7 +8,7 @@ use crate::{
     Frame, PrecompileError,
     error::check_limit,
     slots::{offset, word},
-    things::{METER_LISTS, Result, TARIFFS, measurements::terms, private::rule},
+    things::{METER_LISTS, Result, TARIFFS, measurements::terms},
 };
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolValue;
@@ -26,7 +26,7 @@ const PART_BYTES: usize = 24_576;
 
 /// Charges for the definition in the calldata before it is decoded, so that an invalid one pays too.
 pub(super) fn charge(frame: &mut Frame<'_>) -> Result<()> {
-    frame.charge_words(frame.call().input.len(), rule(frame.rules().gas.definition_word)?)
+    frame.charge_words(frame.call().input.len(), frame.rules().gas.definition_word)
 }
 
 fn store(frame: &mut Frame<'_>, table: U256, encoded: &[u8]) -> Result<B256> {
@@ -86,8 +86,8 @@ pub(super) fn compile(tariff: abi::Tariff) -> Tariff {
 pub(super) fn define_tariff(frame: &mut Frame<'_>, call: abi::defineTariffCall) -> Result<B256> {
     let (abi::Tariff { boundaries, registers, .. }, limits) = (&call.tariff, &frame.rules().limits);
     let (windows, max_gap) = (boundaries.len().saturating_sub(1), u64::from(call.tariff.maxGapSeconds));
-    check_limit(Limit::Registers, registers.len(), rule(limits.tariff_registers_max)?)?;
-    check_limit(Limit::Weights, windows.saturating_mul(registers.len()), rule(limits.tariff_weights_max)?)?;
+    check_limit(Limit::Registers, registers.len(), limits.tariff_registers_max)?;
+    check_limit(Limit::Weights, windows.saturating_mul(registers.len()), limits.tariff_weights_max)?;
     let is_period = boundaries.is_sorted_by(|start, end| start < end)
         && matches!(boundaries[..], [start, .., end] if (1..start).contains(&max_gap) && end <= limits.trigger_seconds_max);
     require(is_period, TotalFault::Boundaries)?;
@@ -109,7 +109,7 @@ pub(super) fn meter_key(meter: &Meter) -> Option<&Bytes> {
 }
 
 pub(super) fn define_meters(frame: &mut Frame<'_>, call: abi::defineMetersCall) -> Result<B256> {
-    check_limit(Limit::Meters, call.meters.len(), rule(frame.rules().limits.total_meters_max)?)?;
+    check_limit(Limit::Meters, call.meters.len(), frame.rules().limits.total_meters_max)?;
     require(!call.meters.is_empty(), TotalFault::Meters)?;
     let (mut devices, mut keys) = (BTreeSet::new(), BTreeSet::new());
     for meter in &call.meters {

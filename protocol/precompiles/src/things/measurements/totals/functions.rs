@@ -107,11 +107,11 @@ fn submit_totals(frame: &mut Frame<'_>, call: abi::submitTotalsCall) -> Result<a
 fn open_corrections(frame: &mut Frame<'_>, call: abi::openCorrectionsCall) -> Result<abi::openCorrectionsReturn> {
     let mut measurement = load_own(frame, call.measurement)?;
     measurement.require_stage(measurement.stage == Stage::Final)?;
-    let maximum = private::rule(frame.rules().limits.response_seconds_max)?;
+    let maximum = frame.rules().limits.response_seconds_max;
     if call.correctionSeconds > maximum {
         return Err(limit_exceeded(Limit::ResponseSeconds, maximum));
     }
-    frame.charge(private::rule(frame.rules().gas.measurement_timers)?)?;
+    frame.charge(frame.rules().gas.measurement_timers)?;
     measurement.start_deadline(frame, call.correctionSeconds).map(|()| abi::openCorrectionsReturn {})
 }
 

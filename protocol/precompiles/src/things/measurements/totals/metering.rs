@@ -15,7 +15,7 @@ use crate::{
             terms,
         },
         observations::load_decoder,
-        private::{StreamRecord, rule},
+        private::StreamRecord,
     },
 };
 use alloy_primitives::{B256, I256, U256};
@@ -104,7 +104,6 @@ impl Metering {
     pub(in crate::things::measurements) fn check(&self, frame: &mut Frame<'_>) -> Result<[u32; 3]> {
         let common = self.common_terms();
         terms::check_common(frame, &common)?;
-        // Only version 2 can define a counter, so this also rejects the mappings that follow the rules of version 1.
         let decoder = load_decoder(frame, common.mappingId)?;
         let known = || decoder.iter().flat_map(|decoder| decoder.compiled().model().properties());
         let is_counter = |id: &B256| known().any(|property| property.id == *id && property.is_counter);
@@ -138,7 +137,7 @@ impl Metering {
 
     pub(super) fn declare(&mut self, frame: &mut Frame<'_>, exchange: Exchange) -> Result<()> {
         let (count, successor) = (self.exchanges.len().saturating_add(1), &exchange.successor);
-        check_limit(Limit::Exchanges, count, rule(self.rules.limits.total_exchanges_max)?)?;
+        check_limit(Limit::Exchanges, count, self.rules.limits.total_exchanges_max)?;
         let is_valid = (exchange.meter as usize) < self.meters.len()
             && exchange.time <= frame.call().block_timestamp
             && self.exchanges.iter().all(|other| other.meter != exchange.meter || other.time < exchange.time)

@@ -8,7 +8,7 @@ use crate::{
         IThings::{self, FiringKind, TriggerKind, TriggerStatus},
         Result, TrustLevel, custom,
         observations::load_decoder,
-        private::{Hold, Holder, StreamRecord, rule},
+        private::{Hold, Holder, StreamRecord},
         triggers::{functions, record::Trigger, timers, to_ms},
     },
 };
@@ -136,7 +136,7 @@ impl Agreement {
 fn check_terms(frame: &mut Frame<'_>, config: &IThings::Trigger, terms: &Terms) -> Result<()> {
     use TriggerKind::{Exposure, Geofence, Published, Silence, Sustained, Threshold};
     let (limits, now) = (&frame.rules().limits, frame.call().block_timestamp);
-    let maximum = rule(limits.response_seconds_max)?;
+    let maximum = limits.response_seconds_max;
     if terms.responseSeconds > maximum {
         return Err(limit_exceeded(Limit::ResponseSeconds, maximum));
     }

@@ -3,11 +3,7 @@ use super::{agreement::Agreement, facts::invalid};
 use crate::{
     Frame,
     error::check_limit,
-    things::{
-        IThings::TriggerKind,
-        Result,
-        private::{Decoder, rule},
-    },
+    things::{IThings::TriggerKind, Result, private::Decoder},
 };
 use alloy_primitives::{B256, Bytes};
 use pervade_attestation::KeyType;
@@ -39,7 +35,7 @@ impl Agreement {
         }
         charge_hash(frame, KEY_INPUT_BYTES)?;
         for node in proof {
-            frame.charge(rule(frame.rules().gas.trie_node)?)?;
+            frame.charge(frame.rules().gas.trie_node)?;
             charge_hash(frame, node.len())?;
         }
         match private::verify(header.root, header.key_of(self.trigger.terms.device), proof) {
@@ -112,7 +108,7 @@ impl Agreement {
 }
 
 pub(in crate::things) fn disclose(frame: &mut Frame<'_>, call: abi::discloseCall) -> Result<abi::discloseReturn> {
-    check_limit(Limit::BatchItems, call.disclosures.len(), rule(frame.rules().limits.private_items_max)?)?;
+    check_limit(Limit::BatchItems, call.disclosures.len(), frame.rules().limits.private_items_max)?;
     let mut agreement = Agreement::open(frame, call.triggerId)?;
     // These kinds depend on the absence of other messages, which no message proves.
     if matches!(agreement.trigger.config.kind, TriggerKind::Silence | TriggerKind::Sustained) {

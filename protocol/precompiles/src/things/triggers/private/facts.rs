@@ -11,7 +11,7 @@ use crate::{
         IThings::{Firing, FiringKind, TriggerKind},
         Result, TrustLevel, custom,
         geodesy::Position,
-        private::{calling_member, rule},
+        private::calling_member,
         triggers::{
             definition,
             kinds::{Area, Period, Reading, Side},
@@ -146,7 +146,7 @@ impl Agreement {
 }
 
 pub(in crate::things) fn endorse(frame: &mut Frame<'_>, call: abi::endorseCall) -> Result<abi::endorseReturn> {
-    check_limit(Limit::BatchItems, call.marks.len(), rule(frame.rules().limits.private_items_max)?)?;
+    check_limit(Limit::BatchItems, call.marks.len(), frame.rules().limits.private_items_max)?;
     let (mut agreement, member) = (Agreement::open(frame, call.triggerId)?, calling_member(frame)?);
     let other = agreement.trigger.other_party(member).ok_or_else(|| not_authorized(frame.call().caller))?;
     frame.emit(THINGS_ADDRESS, &abi::Endorsed { triggerId: call.triggerId, member })?;

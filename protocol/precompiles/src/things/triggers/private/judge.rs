@@ -13,7 +13,7 @@ use crate::{
     things::{
         IThings::TriggerKind,
         Result,
-        private::{Decoder, rule},
+        private::Decoder,
         triggers::{
             kinds::{Reading, Side, Track},
             to_ms,
@@ -188,7 +188,7 @@ pub fn to_endorse(frame: &mut Frame<'_>, judge: &mut Judge, member: u32, complet
     if !agreement.trigger.is_open || agreement.trigger.other_party(member).is_none() {
         return Ok(next);
     }
-    let maximum = rule(frame.rules().limits.private_items_max)?;
+    let maximum = frame.rules().limits.private_items_max;
     for run in judge.runs(frame, complete_before)? {
         if next.len() == maximum || judge.established.contains(&run.first) {
             continue;

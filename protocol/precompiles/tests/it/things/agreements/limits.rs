@@ -5,7 +5,7 @@ use pervade_contracts::{Rules, limits::TRANSACTION_GAS_MAX};
 
 /// Returns a trip with the most slots, of one second each, that is about to end.
 fn longest() -> (Trip, u64) {
-    let (mut trip, slots) = (Trip::new(Public), Rules::V2.limits.measured_slots_max.unwrap());
+    let (mut trip, slots) = (Trip::new(Public), Rules::LATEST.limits.measured_slots_max);
     (trip.terms.startTime, trip.terms.endTime, trip.terms.interval) = (START + 1 - slots, START + 1, 1);
     (trip.funded(), slots)
 }
@@ -14,7 +14,7 @@ fn longest() -> (Trip, u64) {
 fn a_slot_with_more_than_its_share_of_messages_is_a_gap() {
     for extra in [0, 1] {
         let (mut trip, slots) = longest();
-        let last = Rules::V2.limits.measured_messages_max.unwrap() / slots + extra;
+        let last = Rules::LATEST.limits.measured_messages_max / slots + extra;
         for sequence in 0..=last {
             let time = START - 10 + u64::from(sequence > 0) + u64::from(sequence == last);
             trip.submit(&[trip.sign(sequence, time, 4, 59)]).unwrap();
@@ -70,7 +70,7 @@ fn deadlines_pass_on_a_chain_whose_blocks_are_all_late() {
         trip.run_to(Stage::Grace);
         let is_open = |trip: &mut Trip| trip.progress().stage == Stage::Grace;
         // The recoveries, and three of the four blocks that make up the grace period.
-        (0..doublings * Rules::V2.limits.recoveries_per_minute_max.unwrap() + 3).for_each(|_| trip.block(seconds));
+        (0..doublings * Rules::LATEST.limits.recoveries_per_minute_max + 3).for_each(|_| trip.block(seconds));
         assert!(is_open(&mut trip), "{seconds}");
         (0..4).for_each(|_| trip.block(seconds));
         assert!(!is_open(&mut trip), "{seconds}");
@@ -81,7 +81,7 @@ fn deadlines_pass_on_a_chain_whose_blocks_are_all_late() {
 fn a_halt_of_a_slow_chain_leaves_time_for_the_backlog() {
     let mut trip = Trip::new(Public).funded();
     trip.run_to(Stage::Grace);
-    (0..=Rules::V2.limits.recoveries_per_minute_max.unwrap()).for_each(|_| trip.block(15));
+    (0..=Rules::LATEST.limits.recoveries_per_minute_max).for_each(|_| trip.block(15));
     for _ in 0..2 {
         trip.block(300);
         (0..19).for_each(|_| trip.block(15));

@@ -24,7 +24,7 @@ use pervade_contracts::{
     IPrivateStreams,
     ISemantics::{self, ValueKind},
     IThings::{self, Message},
-    ProtocolVersion, digest,
+    digest,
     private::{BatchHeader, PrivateMessage},
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, START, forwarder};
@@ -88,7 +88,6 @@ impl Trip {
         let mut chain = PervadeConfig::new(validators.collect(), 200_000_000);
         let members = [("carrier", SUPPLIER), ("retailer", CUSTOMER), ("auditor", ARBITER), ("accomplice", ACCOMPLICE)];
         chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
-        chain.protocol_version = ProtocolVersion::V2;
         configure(&mut chain);
         let code = forwarder(THINGS_ADDRESS, 0xf1);
         let mut harness = Harness::with_code(

@@ -37,7 +37,7 @@ fn the_period_has_whole_slots_and_one_before_it_and_ends_in_the_future() {
         interval: interval as u32,
         ..keyless.clone()
     };
-    let latest = Rules::V2.limits.trigger_seconds_max;
+    let latest = Rules::LATEST.limits.trigger_seconds_max;
     for (valid, invalid) in [
         (period(BEGIN, BEGIN + 7, 7), period(BEGIN, BEGIN, 7)),
         (period(BEGIN, BEGIN + 14, 7), period(BEGIN, BEGIN + 15, 7)),
@@ -65,7 +65,8 @@ fn with_a_key_and_no_destination_the_grace_period_lasts_at_least_a_slot() {
 
 #[test]
 fn a_destination_is_a_circle_or_a_polygon_within_the_limit() {
-    let (mut trip, most, fault) = (Trip::new(Public), Rules::V2.limits.polygon_vertices_max, Some(Fault::Destination));
+    let (mut trip, most, fault) =
+        (Trip::new(Public), Rules::LATEST.limits.polygon_vertices_max, Some(Fault::Destination));
     let cases = [(1, None), (2, fault), (3, None), (most, None), (most + 1, fault)]
         .map(|(vertices, fault)| (MeasurementTerms { destination: area(vertices), ..trip.terms.clone() }, fault));
     assert_faults(&mut trip, cases);

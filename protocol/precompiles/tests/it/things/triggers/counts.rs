@@ -1,9 +1,8 @@
 //! The counts of readings, with which public proof bundles show that they are complete.
-use super::{private::harness_at, *};
+use super::{private::harness_with_members, *};
 use pervade_contracts::{
     IMeasurements::countReadingsCall,
     IPrecompile::NotAuthorized,
-    ProtocolVersion,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in, with_added},
 };
 
@@ -17,7 +16,7 @@ fn counts(world: &mut World, thing: B256) -> Option<(u64, Vec<u64>)> {
 
 #[test]
 fn counting_starts_after_its_block_or_at_the_first_enrollment_and_never_stops() {
-    let mut world = World::on(harness_at(ProtocolVersion::V2));
+    let mut world = World::on(harness_with_members());
     let ((fleet, [old, _]), block) = (world.fleet(), world.harness.block().0);
     world.assert_reverts(OTHER, &countReadingsCall { thing: fleet }, &NotAuthorized { caller: OTHER });
     world.send(OWNER, &countReadingsCall { thing: fleet });
@@ -39,7 +38,7 @@ fn counting_starts_after_its_block_or_at_the_first_enrollment_and_never_stops() 
 
 #[test]
 fn an_instance_can_be_counted_without_its_fleet() {
-    let mut world = World::on(harness_at(ProtocolVersion::V2));
+    let mut world = World::on(harness_with_members());
     let ((_, instances), block) = (world.fleet(), world.harness.block().0);
     world.send(OWNER, &countReadingsCall { thing: instances[0] });
     world.wait(1);

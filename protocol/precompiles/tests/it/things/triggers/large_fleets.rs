@@ -1,15 +1,12 @@
 //! Tests of the rules with which most readings of a fleet write no slot.
-use super::{
-    super::{Device, harness_of},
-    *,
-};
+use super::{super::Device, *};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
     DeviceMessage,
     IMeasurements::countReadingsCall,
     IPrecompile::NotAuthorized,
     IThings::{InvalidOptions, setOptionsCall},
-    OPTION_NO_LATEST, OPTION_URGENT, ProtocolVersion,
+    OPTION_NO_LATEST, OPTION_URGENT,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in},
     digest,
 };
@@ -25,8 +22,8 @@ struct Site {
 }
 
 impl Site {
-    fn new(version: ProtocolVersion, devices: usize) -> Self {
-        let mut world = World::on(harness_of(version));
+    fn new(devices: usize) -> Self {
+        let mut world = World::new();
         world.mapping = world.define_mapping(r#"{"observations": [{"property": "urn:temperature", "value": "$"}]}"#);
         let fleet = world.fleet().0;
         let devices = (0..devices).map(|number| world.enroll(fleet, &format!("d{number}"))).collect();
@@ -74,22 +71,21 @@ const BATCH_SLOTS: usize = 2;
 
 #[test]
 fn quiet_readings_write_no_slot_per_device() {
-    let writes = |version, options: Option<u8>| {
-        let mut site = Site::new(version, 50);
+    let writes = |options: Option<u8>| {
+        let mut site = Site::new(50);
         if let Some(options) = options {
             site.world.send(OWNER, &site.options(options));
         }
         site.watch(TriggerKind::Threshold, 0, 0);
         site.writes(1)[0]
     };
-    assert!(writes(ProtocolVersion::V1, None) > 100);
-    assert_eq!(writes(ProtocolVersion::V2, None), 50 + BATCH_SLOTS);
-    assert_eq!(writes(ProtocolVersion::V2, Some(OPTION_NO_LATEST)), BATCH_SLOTS);
+    assert_eq!(writes(None), 50 + BATCH_SLOTS);
+    assert_eq!(writes(Some(OPTION_NO_LATEST)), BATCH_SLOTS);
 }
 
 #[test]
 fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
-    let mut site = Site::new(ProtocolVersion::V2, 50);
+    let mut site = Site::new(50);
     site.world.send(OWNER, &site.options(OPTION_NO_LATEST));
     site.watch(TriggerKind::Threshold, 0, 0);
     site.watch(TriggerKind::Silence, 3_600, 420);
@@ -100,7 +96,7 @@ fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
 
 #[test]
 fn first_silence_timers_of_a_fleet_do_not_expire_in_one_burst() {
-    let mut site = Site::new(ProtocolVersion::V2, 50);
+    let mut site = Site::new(50);
     site.watch(TriggerKind::Silence, 3_600, 600);
     for device in 0..50 {
         site.report(&[(device, 0, 4)]);
@@ -121,7 +117,7 @@ fn first_silence_timers_of_a_fleet_do_not_expire_in_one_burst() {
 fn silence_is_never_early_and_late_by_less_than_its_resolution() {
     for (duration, interval, resolution) in [(3_600, 0, 1), (480, 60, 60), (3_600, 420, 420), (3_600, 1, 1), (9, 99, 9)]
     {
-        let mut site = Site::new(ProtocolVersion::V2, 12);
+        let mut site = Site::new(12);
         site.watch(TriggerKind::Silence, duration, interval);
         site.writes(0);
         assert_eq!(site.world.wait(duration - 1), []);
@@ -132,19 +128,8 @@ fn silence_is_never_early_and_late_by_less_than_its_resolution() {
 }
 
 #[test]
-fn silence_from_before_the_upgrade_stays_exact() {
-    let mut site = Site::new(ProtocolVersion::V1, 12);
-    site.watch(TriggerKind::Silence, 3_600, 420);
-    let old = std::mem::replace(&mut site.world.harness, harness_of(ProtocolVersion::V2));
-    site.world.harness.evm.ctx.journaled_state = old.evm.ctx.journaled_state;
-    site.world.send(OWNER, &site.options(OPTION_URGENT));
-    site.writes(1);
-    assert_eq!(site.world.wait(3_600).len(), 12);
-}
-
-#[test]
 fn only_a_threshold_on_a_fleet_shares_a_watermark_and_only_for_times_from_the_gateway() {
-    let mut site = Site::new(ProtocolVersion::V2, 1);
+    let mut site = Site::new(1);
     let (thing, device) = (site.devices[0], Device::new(7));
     site.world.send(OWNER, &IThings::rotateKeyCall { thing, keyType: IThings::KeyType::Secp256k1, key: device.key() });
     site.watch(TriggerKind::Threshold, 0, 0);
@@ -172,7 +157,7 @@ fn only_a_threshold_on_a_fleet_shares_a_watermark_and_only_for_times_from_the_ga
 
 #[test]
 fn backlog_behind_an_unrecorded_reading_does_not_hide_the_next_excursion() {
-    let mut site = Site::new(ProtocolVersion::V2, 2);
+    let mut site = Site::new(2);
     site.watch(TriggerKind::Threshold, 0, 0);
     site.report(&[(0, 1, 4), (0, 50, 4), (1, 60, 4), (0, 20, 12), (0, 55, 13), (0, 70, 14), (1, 70, 15)]);
     let firings = site.world.deliver();
@@ -182,7 +167,7 @@ fn backlog_behind_an_unrecorded_reading_does_not_hide_the_next_excursion() {
 
 #[test]
 fn readings_with_timestamps_behind_an_unrecorded_one_both_fire() {
-    let mut site = Site::new(ProtocolVersion::V2, 2);
+    let mut site = Site::new(2);
     site.watch(TriggerKind::Threshold, 0, 0);
     site.report(&[(0, 1, 4), (0, 4, 4), (1, 9, 4)]);
     site.world.mapping = site.world.define_mapping(
@@ -195,7 +180,7 @@ fn readings_with_timestamps_behind_an_unrecorded_one_both_fire() {
 }
 
 #[test]
-fn shared_watermark_loses_no_firing_of_version_1_in_any_order() {
+fn shared_watermark_loses_no_firing_of_a_trigger_per_device_in_any_order() {
     for seed in 0..16 {
         let mut random = StdRng::seed_from_u64(seed);
         let readings = Vec::from_iter((0..120u32).map(|number| {
@@ -203,9 +188,12 @@ fn shared_watermark_loses_no_firing_of_version_1_in_any_order() {
             let value = if random.random_ratio(1, 3) { 10 + i64::from(number) } else { 4 };
             (random.random_range(0..3usize), u64::from(number).saturating_sub(delay), value)
         }));
-        let [own, shared] = [ProtocolVersion::V1, ProtocolVersion::V2].map(|version| {
-            let mut site = Site::new(version, 3);
-            site.watch(TriggerKind::Threshold, 0, 0);
+        let [own, shared] = [false, true].map(|is_on_fleet| {
+            let mut site = Site::new(3);
+            let watched = if is_on_fleet { vec![site.fleet] } else { site.devices.clone() };
+            for thing in watched {
+                site.world.create(Trigger { thing, ..site.world.on_temperature(TriggerKind::Threshold) });
+            }
             site.report(&readings);
             degrees(&site.world.wait(1))
         });
@@ -230,7 +218,7 @@ fn every_excursion_fires_at_its_first_reading_in_any_split() {
             is_beyond[device] = is_hot;
         }
         let [whole, split] = [120, 7].map(|size| {
-            let mut site = Site::new(ProtocolVersion::V2, 3);
+            let mut site = Site::new(3);
             site.watch(TriggerKind::Threshold, 0, 0);
             let block = |batch: &[(usize, u64, i64)]| {
                 site.report(batch);
@@ -247,7 +235,7 @@ fn every_excursion_fires_at_its_first_reading_in_any_split() {
 
 #[test]
 fn fleet_without_latest_values_hides_old_ones_and_still_logs_counts_and_fires() {
-    let mut site = Site::new(ProtocolVersion::V2, 1);
+    let mut site = Site::new(1);
     site.watch(TriggerKind::Threshold, 0, 0);
     site.report(&[(0, 1, 4)]);
     let (source, model, property) = (site.devices[0], site.world.model, keccak256(TEMPERATURE));
@@ -275,7 +263,7 @@ fn fleet_without_latest_values_hides_old_ones_and_still_logs_counts_and_fires() 
 
 #[test]
 fn only_the_owner_of_an_unbound_fleet_stops_its_latest_values_and_cannot_resume_them() {
-    let mut site = Site::new(ProtocolVersion::V2, 1);
+    let mut site = Site::new(1);
     site.watch(TriggerKind::Threshold, 0, 0);
     let [urgent, both, unknown] = [OPTION_URGENT, OPTION_URGENT | OPTION_NO_LATEST, 4].map(|it| site.options(it));
     let (thing, single, until) = (site.devices[0], site.world.thing, START + 10);

@@ -150,11 +150,8 @@ fn default_queue_holds_1024_firings() {
 
 #[test]
 fn public_trigger_on_a_private_stream_may_name_neither_a_property_nor_a_mapping() {
-    use pervade_contracts::{
-        IPrivateStreams::{IsPrivate, registerPrivateCall},
-        ProtocolVersion,
-    };
-    let (mut world, id) = (World::on(super::private::harness_at(ProtocolVersion::V2)), B256::repeat_byte(1));
+    use pervade_contracts::IPrivateStreams::{IsPrivate, registerPrivateCall};
+    let (mut world, id) = (World::on(super::private::harness_with_members()), B256::repeat_byte(1));
     let register = registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways: vec![RELAYER] };
     world.thing = world.send(OWNER, &register);
     world.grant(world.thing, CONTRACT, WATCH);

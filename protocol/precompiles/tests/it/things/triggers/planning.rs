@@ -23,13 +23,13 @@ fn planned(world: &mut World, base_fee: u64) -> usize {
 
 #[test]
 fn a_block_postpones_a_bounded_number_of_calls() {
-    let mut world = with_due(vec![100_000; Rules::V1.limits.skipped_calls_max + 1]);
+    let mut world = with_due(vec![100_000; Rules::LATEST.limits.skipped_calls_max + 1]);
     assert_eq!([BASE_FEE + 1, BASE_FEE].map(|base_fee| planned(&mut world, base_fee)), [0, 1]);
 }
 
 #[test]
 fn a_call_whose_funds_are_promised_to_another_counts_as_skipped() {
-    let most = Rules::V1.limits.skipped_calls_max;
+    let most = Rules::LATEST.limits.skipped_calls_max;
     for (skipped, calls) in [(most - 1, 2), (most, 1)] {
         // The funds cover the first call and the cheaper last one.
         let mut world = with_due(std::iter::repeat_n(100_000, 1 + skipped).chain([90_000]));
@@ -40,7 +40,7 @@ fn a_call_whose_funds_are_promised_to_another_counts_as_skipped() {
 
 #[test]
 fn a_block_runs_a_bounded_number_of_calls() {
-    let limits = &Rules::V1.limits;
+    let limits = &Rules::LATEST.limits;
     let mut world = with_due(vec![100_000; limits.system_transactions_max + 1]);
     // Postponed calls need no timer check, which has a limit of its own.
     for _ in 0..=limits.system_transactions_max / limits.skipped_calls_max {

@@ -306,17 +306,6 @@ fn one_transaction_bills_a_meter_under_the_largest_tariff() {
 }
 
 #[test]
-fn version_1_rejects_a_counter_like_any_unknown_kind() {
-    let chain = PervadeConfig { protocol_version: ProtocolVersion::V1, ..PervadeConfig::new(Vec::new(), 200_000_000) };
-    let (mut harness, counter) = (Harness::with_code(chain, &[SUPPLIER], &[]), counter_model());
-    let mut unknown = counter.clone();
-    unknown.properties[0].kind = ValueKind::__Invalid;
-    let [counter, unknown] = [counter, unknown]
-        .map(|call| (harness.send(SUPPLIER, SEMANTICS_ADDRESS, U256::ZERO, &call).unwrap_err(), harness.gas_used));
-    assert_eq!(counter, unknown);
-}
-
-#[test]
 fn the_deposit_pays_for_the_largest_ruling() {
     let mut community = Community::new(Private, 250).funded(short_tariff(Default::default()));
     community.run_to(Stage::Ruling);

@@ -184,7 +184,7 @@ fn a_total_pays_only_for_the_windows_in_which_a_source_has_served() {
 
 #[test]
 fn limits_the_time_for_corrections() {
-    let (mut trip, most) = (approved(Public, 1).trip, Rules::V2.limits.response_seconds_max.unwrap());
+    let (mut trip, most) = (approved(Public, 1).trip, Rules::LATEST.limits.response_seconds_max);
     trip.run_to(Stage::Final);
     let open =
         |seconds| trip.things(CUSTOMER, &ITotals::openCorrectionsCall { measurement: 1, correctionSeconds: seconds });

@@ -64,7 +64,7 @@ fn a_halt_postpones_the_deadline_of_a_challenge() {
 #[test]
 fn limits_the_open_challenges_of_each_member() {
     let mut fleet = Fleet::new();
-    let (stream, most) = (fleet.stream, Rules::V2.limits.private_challenges_max.unwrap());
+    let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_challenges_max);
     for batch in 1..=most as u64 {
         fleet.commit_readings(&[]);
         fleet.send(OTHER, &challenge(stream, batch));

@@ -99,7 +99,7 @@ fn expiring_pays_for_no_holds_while_no_day_is_old_enough() {
 #[test]
 fn limits_the_pending_erasures() {
     let mut fleet = Fleet::new();
-    let (stream, most) = (fleet.stream, Rules::V2.limits.private_erasures_max.unwrap());
+    let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_erasures_max);
     fleet.open(Fleet::threshold);
     let held = erasure(stream, TRUCK, TODAY, TODAY);
     (0..most).for_each(|_| fleet.harness.call_free(OWNER, THINGS_ADDRESS, &held));

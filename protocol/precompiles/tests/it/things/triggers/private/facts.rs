@@ -41,7 +41,7 @@ fn rejects_endorsements_that_do_not_fit_the_trigger() {
     for call in [at(ms(0)), at(EXPIRY * 1_000 - 1)] {
         fleet.send(OWNER, &call);
     }
-    let most = Rules::V2.limits.private_items_max.unwrap();
+    let most = Rules::LATEST.limits.private_items_max;
     fleet.assert_reverts(OWNER, &marks(id, vec![mark(1, true); most + 1]), &exceeded(Limit::BatchItems, most));
 }
 
@@ -49,7 +49,7 @@ fn rejects_endorsements_that_do_not_fit_the_trigger() {
 fn one_transaction_can_establish_the_most_marks_however_far_apart() {
     let mut fleet = Fleet::new();
     let terms = Terms { counterparty: CARRIER, expiry: (1 << 37) - 1, ..TERMS };
-    let (id, most) = (fleet.open_with(fleet.threshold(), terms), Rules::V2.limits.private_items_max.unwrap() as u64);
+    let (id, most) = (fleet.open_with(fleet.threshold(), terms), Rules::LATEST.limits.private_items_max as u64);
     let marks: Vec<_> = (0..most).rev().map(|number| mark(number * 2_000_000_000, number % 2 == 0)).collect();
     fleet.harness.gas_limit = TRANSACTION_GAS_MAX;
     assert_eq!(fleet.endorse(OWNER, id, &marks).len() as u64, most / 2);
@@ -141,7 +141,7 @@ fn a_disclosure_can_select_one_reading_of_a_large_message() {
 #[test]
 fn limits_the_size_of_disclosures() {
     let mut fleet = Fleet::new();
-    let (id, most) = (fleet.open(Fleet::threshold), Rules::V2.limits.private_items_max.unwrap());
+    let (id, most) = (fleet.open(Fleet::threshold), Rules::LATEST.limits.private_items_max);
     let call = |disclosures| abi::discloseCall { triggerId: id, disclosures };
     let full = fleet.commit_readings(&[(1, 9); private::DEVICE_MESSAGES_MAX]).disclosure(TRUCK, 0);
     let overfull = fleet.commit_readings(&[(1, 9); private::DEVICE_MESSAGES_MAX + 1]).disclosure(TRUCK, 0);
@@ -218,5 +218,5 @@ fn a_false_disclosure_pays_for_each_word_that_is_hashed() {
         fleet.assert_reverts(OTHER, &call, &invalid(FactFault::NotCommitted));
         fleet.harness.gas_used - call.abi_encode().iter().map(|byte| if *byte == 0 { 4 } else { 16 }).sum::<u64>()
     });
-    assert_eq!(hashed, [unhashed + Rules::V2.gas.keccak_word; 3]);
+    assert_eq!(hashed, [unhashed + Rules::LATEST.gas.keccak_word; 3]);
 }

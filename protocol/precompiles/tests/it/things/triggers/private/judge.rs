@@ -84,12 +84,12 @@ fn a_silence_ends_before_the_second_of_a_commitment_once_that_has_passed() {
 
 #[test]
 fn limits_the_marks_to_endorse_and_the_unproven_facts() {
-    let (mut fleet, most) = (Fleet::new(), Rules::V2.limits.exposure_slots_max);
+    let (mut fleet, most) = (Fleet::new(), Rules::LATEST.limits.exposure_slots_max);
     let expiry = START + most + 2;
     let id = fleet.open_with(Trigger { duration: 1, ..fleet.silence() }, Terms { expiry, ..TERMS });
     let (mut judge, header) = (fleet.judge(id, &[]), fleet.commit_readings(&[(1, 1)]).header);
     // Each second after the first starts or ends a silence.
     (START..expiry).step_by(2).for_each(|time| judge.add_batch(&BatchHeader { blockTime: time, ..header }));
-    assert_eq!(Some(to_endorse(&mut fleet, &mut judge, CARRIER).len()), Rules::V2.limits.private_items_max);
+    assert_eq!(to_endorse(&mut fleet, &mut judge, CARRIER).len(), Rules::LATEST.limits.private_items_max);
     assert_eq!(fleet.query(|frame, _| queries::unproven(frame, &judge, expiry)).len() as u64, most);
 }

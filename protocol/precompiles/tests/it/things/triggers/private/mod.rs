@@ -15,7 +15,7 @@ use pervade_chainspec::{MemberConfig, PervadeConfig};
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
     IPrivateStreams::{self as abi, FactFault},
-    ProtocolVersion, Rules,
+    Rules,
     private::{self, BatchHeader, Disclosure, Mark, PrivateMessage, Terms},
 };
 use pervade_evm_ext::test_utils::forwarder;
@@ -39,11 +39,10 @@ const EXPIRY: u64 = START + 10_000;
 const RESPONSE: u64 = 60;
 const TERMS: Terms = Terms { device: TRUCK, counterparty: RETAILER, expiry: EXPIRY, responseSeconds: RESPONSE as u32 };
 
-pub(super) fn harness_at(version: ProtocolVersion) -> Harness {
+pub(super) fn harness_with_members() -> Harness {
     let mut chain = PervadeConfig::new(Vec::new(), 200_000_000);
     let members = [("carrier", OWNER), ("retailer", OTHER), ("rival", RIVAL_ACCOUNT)];
     chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
-    chain.protocol_version = version;
     let code = forwarder(THINGS_ADDRESS, 0xf1);
     Harness::with_code(chain, &[OWNER, OTHER, RELAYER, RIVAL_ACCOUNT], &[(CONTRACT, &code), (OTHER_CONTRACT, &code)])
 }
@@ -128,7 +127,7 @@ impl std::ops::DerefMut for Fleet {
 
 impl Fleet {
     fn new() -> Self {
-        let mut world = World::on(harness_at(ProtocolVersion::V2));
+        let mut world = World::on(harness_with_members());
         let stream = world.send(OWNER, &registration(1, true));
         let mut fleet = Self { world, stream };
         fleet.set_reader(RETAILER, B256::ZERO, 0, u64::MAX).unwrap();

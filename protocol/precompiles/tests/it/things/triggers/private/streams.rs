@@ -18,14 +18,11 @@ fn heartbeat(stream: B256) -> abi::commitCall {
 }
 
 #[test]
-fn version_1_has_none_of_the_functions() {
-    let (mut old, mut new) = (harness_at(ProtocolVersion::V1), harness_at(ProtocolVersion::V2));
+fn every_function_of_the_interface_is_dispatched() {
+    let mut harness = harness_with_members();
     for selector in abi::IPrivateStreamsCalls::SELECTORS {
-        let is_unknown = |harness: &mut Harness| {
-            let failure = harness.transact(OWNER, THINGS_ADDRESS, U256::ZERO, selector.into()).unwrap_err();
-            failure.is(&UnknownFunction { selector: selector.into() })
-        };
-        assert!(is_unknown(&mut old) && !is_unknown(&mut new), "{selector:x?}");
+        let failure = harness.transact(OWNER, THINGS_ADDRESS, U256::ZERO, selector.into()).unwrap_err();
+        assert!(!failure.is(&UnknownFunction { selector: selector.into() }), "{selector:x?}");
     }
 }
 
@@ -166,7 +163,7 @@ fn checks_the_size_and_the_times_of_a_batch() {
     ] {
         fleet.assert_reverts(RELAYER, &call, &abi::InvalidCommitment { fault });
     }
-    let (latest, most) = (START * 1_000 + 87_030_000, Rules::V2.limits.private_messages_max.unwrap());
+    let (latest, most) = (START * 1_000 + 87_030_000, Rules::LATEST.limits.private_messages_max);
     fleet.assert_reverts(RELAYER, &spanning(hour, latest + 1), &exceeded(Limit::ClockSkewMs, 87_030_000));
     let too_many = abi::commitCall { count: most + 1, ..valid };
     fleet.assert_reverts(RELAYER, &too_many, &exceeded(Limit::PrivateMessages, most as usize));
@@ -178,7 +175,7 @@ fn checks_the_size_and_the_times_of_a_batch() {
 #[test]
 fn limits_the_gateways_that_ever_commit() {
     let mut fleet = Fleet::new();
-    let (stream, most) = (fleet.stream, Rules::V2.limits.private_gateways_max.unwrap());
+    let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_gateways_max);
     fleet.send(OWNER, &IThings::assignGatewaysCall { thing: stream, gateways: vec![RELAYER, OTHER] });
     let counters = Counters { gateways: most - 1, ..Counters::default() };
     fleet.query(|frame, _| frame.store(THINGS_ADDRESS, layout::counters_slot(stream), counters.word()));
@@ -272,7 +269,7 @@ fn the_device_of_a_single_thing_is_its_stream() {
 #[test]
 fn limits_the_readers() {
     let mut fleet = Fleet::new();
-    let (stream, most) = (fleet.stream, Rules::V2.limits.private_readers_max.unwrap());
+    let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_readers_max);
     for device in (1..most).map(|number| B256::from(U256::from(number))) {
         let call = abi::setReaderCall { stream, member: RIVAL, device, fromTime: 0, toTime: 1 };
         fleet.harness.call_free(OWNER, THINGS_ADDRESS, &call);

@@ -27,7 +27,7 @@ fn rejects_invalid_terms() {
     for (trigger, terms, fault) in cases {
         fleet.assert_reverts(CONTRACT, &abi::createPrivateTriggerCall { trigger, terms }, &abi::InvalidTerms { fault });
     }
-    let (trigger, longest) = (fleet.threshold(), Rules::V2.limits.response_seconds_max.unwrap());
+    let (trigger, longest) = (fleet.threshold(), Rules::LATEST.limits.response_seconds_max);
     let with = |terms| abi::createPrivateTriggerCall { trigger: trigger.clone(), terms };
     fleet.assert_reverts(OWNER, &with(TERMS), &IThings::CallerIsNotContract {});
     fleet.assert_reverts(CONTRACT, &with(Terms { counterparty: 4, ..TERMS }), &UnknownMember { memberId: 4 });
@@ -119,8 +119,8 @@ fn a_suspended_trigger_misses_no_fact() {
 #[test]
 fn one_transaction_can_check_the_most_triggers() {
     let mut fleet = Fleet::new();
-    let (stream, limits) = (fleet.stream, Rules::V2.limits);
-    let most = limits.private_triggers_max.unwrap();
+    let (stream, limits) = (fleet.stream, Rules::LATEST.limits);
+    let most = limits.private_triggers_max;
     fleet.commit_readings(&[]);
     for number in 1..=most {
         let (device, trigger) = (B256::from(U256::from(number)), fleet.silence());
