@@ -37,7 +37,6 @@ const AWAITS_FIRST_READING: Field = Field::new(169, 1);
 const IS_RECONFIGURED: Field = Field::new(170, 1);
 const DEPOSIT: Field = Field::new(171, 2);
 const IS_PRIVATE: Field = Field::new(173, 1);
-const HAS_RESOLUTION: Field = Field::new(174, 1);
 const PLACES: [Field; 2] = [Field::new(176, 8), Field::new(184, 8)];
 const PLANNED: Field = Field::new(192, 16);
 // The outbox word.
@@ -80,8 +79,6 @@ pub(in crate::things) struct Trigger {
     pub(super) planned: u64,
     /// Whether a `Silence` trigger on a single thing has not had any reading yet.
     pub(super) awaits_first_reading: bool,
-    /// Whether a `Silence` trigger on a fleet rounds its times. One that protocol version 1 created never does.
-    pub(super) has_resolution: bool,
     /// Whether the trigger evaluates the facts of a private device. It then watches no thing.
     pub(super) is_private: bool,
     pub(super) marks: Marks,
@@ -253,7 +250,6 @@ impl Trigger {
             is_scheduled: IS_SCHEDULED.is_set(head),
             planned: PLANNED.get_u64(head),
             awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
-            has_resolution: HAS_RESOLUTION.is_set(head),
             is_private,
             marks: Marks {
                 is_reconfigured: IS_RECONFIGURED.is_set(head),
@@ -280,7 +276,6 @@ impl Trigger {
             (IS_RECONFIGURED, self.marks.is_reconfigured.into()),
             (DEPOSIT, self.deposit_calls),
             (IS_PRIVATE, self.is_private.into()),
-            (HAS_RESOLUTION, self.has_resolution.into()),
             (PLANNED, self.planned),
         ]);
         let outbox = pack([

@@ -47,10 +47,6 @@ pub(super) fn start(frame: &mut Frame<'_>, trigger: &mut Trigger, is_on_fleet: b
             trigger.awaits_first_reading = true;
             restart(frame, trigger, trigger.config.thing, first_subject(trigger), from).map(drop)
         }
-        TriggerKind::Silence => {
-            trigger.has_resolution = true;
-            Ok(())
-        }
         _ => Ok(()),
     }
 }
@@ -92,7 +88,7 @@ fn restart(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256,
     let key = Trigger::subject_key(frame, thing, subject)?;
     let (slot, mut monitor) = load_monitor(frame, trigger, key)?;
     let was_silent = monitor.is_silent();
-    if let Some(deadline) = monitor.report(&trigger.config, trigger.has_resolution, thing, time) {
+    if let Some(deadline) = monitor.report(&trigger.config, thing, time) {
         frame.store(THINGS_ADDRESS, offset(slot, 1), word(thing ^ trigger.config.thing))?;
         frame.store(THINGS_ADDRESS, offset(slot, 2), word(subject ^ thing))?;
         wheel::put(frame, deadline, trigger.owner, timer(trigger, key))?;

@@ -63,11 +63,12 @@ impl Monitor {
     }
 
     /// Records a reading. Returns the time to set a timer for, unless the subject has one.
-    pub(crate) fn report(&mut self, config: &Trigger, has_resolution: bool, thing: B256, now: u64) -> Option<u64> {
+    pub(crate) fn report(&mut self, config: &Trigger, thing: B256, now: u64) -> Option<u64> {
+        let is_on_fleet = thing != config.thing;
         let has_timer = matches!(self.phase, Phase::Watching | Phase::Canceled);
         (self.phase, self.last_time) =
-            (Phase::Watching, rounded(config, thing, now).filter(|_| has_resolution).unwrap_or(now));
-        let jitter = if has_resolution { first_timer_jitter(config, now) } else { 0 };
+            (Phase::Watching, rounded(config, thing, now).filter(|_| is_on_fleet).unwrap_or(now));
+        let jitter = if is_on_fleet { first_timer_jitter(config, now) } else { 0 };
         (!has_timer).then_some(now.saturating_add(config.duration).saturating_sub(jitter))
     }
 
