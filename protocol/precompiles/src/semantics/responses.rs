@@ -94,9 +94,7 @@ impl PayloadDecoder {
         let config = AbiDecoderConfig::new().strict(true);
         let decoded = <(sol_data::Array<ISemantics::Observation>,)>::abi_decode_params_with_config(encoded, config);
         let Ok((list,)) = decoded else { return Ok(None) };
-        // No value has this kind. Version 1 fails to decode it, and so charges for none of the steps below.
-        let has_counter = list.iter().any(|observed| observed.kind == ISemantics::ValueKind::Counter);
-        if has_counter || list.len() > self.0.mapping.limits().observations_max {
+        if list.len() > self.0.mapping.limits().observations_max {
             return Ok(None);
         }
         let properties = self.0.mapping.model().properties();

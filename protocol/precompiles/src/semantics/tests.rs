@@ -120,17 +120,16 @@ fn latest_text_occupies_the_slot_for_its_length_and_clears_the_other() {
 }
 
 #[test]
-fn too_many_observations_or_a_counter_are_refused_before_any_step_is_charged() {
+fn too_many_observations_are_refused_before_any_step_and_a_counter_at_its_step() {
     let (mut host, Rules { gas, work, mapping, .. }) = (CountingHost::new(), Rules::LATEST);
     let (decoder, maximum) = (load_decoder(&mut host, PROGRAM), mapping.observations_max);
-    for (kind, count, expected) in [
-        (abi::ValueKind::Text, maximum, Some(maximum)),
-        (abi::ValueKind::Text, maximum + 1, None),
-        (abi::ValueKind::Counter, 1, None),
+    for (kind, count, expected, steps) in [
+        (abi::ValueKind::Text, maximum, Some(maximum), maximum as u64),
+        (abi::ValueKind::Text, maximum + 1, None, 0),
+        (abi::ValueKind::Counter, 1, None, 1),
     ] {
         let encoded = (vec![abi::Observation { kind, ..observations::to_abi(text(1)) }; count],).abi_encode_params();
         assert_eq!(host.run(|frame| decoder.decode(frame, &encoded)).map(|list| list.len()), expected);
-        let steps = expected.unwrap_or_default() as u64;
         assert_eq!(host.usage.gas, words(encoded.len()) * gas.abi_word + steps * work.step, "{count}");
     }
 }
