@@ -68,20 +68,7 @@ pub(in crate::commands) async fn define_compiled(
         account.send(SEMANTICS_ADDRESS, &define).await?;
     }
     print_field("mapping", &format!("{id}  {name}"));
-    print_guesses(&account.node, id).await;
     Ok(id)
-}
-
-/// Warns if a mapping on chain follows rules that can record a wrong value.
-pub(in crate::commands) async fn print_guesses(node: &Remote, id: B256) {
-    let guesses = Vec::from_iter(fetch(node, id).await.iter().flat_map(Mapping::guesses).map(ToString::to_string));
-    if !guesses.is_empty() {
-        let fix = "Under version 2, change its description to give it a new ID, and add the thing again";
-        print_field(
-            "unsafe",
-            &format!("protocol version 1 defined this mapping, so {}. {fix}", guesses.join(", and ")),
-        );
-    }
 }
 
 /// Reads a mapping and its model from the chain and compiles them as the version that defined them.

@@ -8,9 +8,7 @@ use crate::account::{Account, AccountArgs};
 use alloy_primitives::keccak256;
 use clap::{Args, Subcommand};
 pub(super) use files::load;
-use pervade_contracts::Rules;
 use pervade_node::NodeError;
-use pervade_semantics::Mapping;
 use std::path::PathBuf;
 
 /// The subcommands of `pervade mapping`.
@@ -125,10 +123,6 @@ pub fn run(command: MappingCommand) -> Result<(), NodeError> {
             println!("document: {} bytes, keccak256 {}", program.len(), keccak256(&program));
             if let Some(signature) = mapping.signature() {
                 println!("signature: {} ({})", signature.canonical(), signature.hash());
-            }
-            let old = Mapping::compile_with(mapping.model(), mapping.format(), &program, Rules::V1);
-            for guess in old.iter().flat_map(Mapping::guesses) {
-                println!("unsafe if defined under protocol version 1: {guess}");
             }
             Ok(())
         }

@@ -1,5 +1,5 @@
 //! `pervade thing list` and `pervade thing show`.
-use super::{NameArgs, Operation, definitions, names, node, options, print_field, watch};
+use super::{NameArgs, Operation, names, node, options, print_field, watch};
 use crate::{commands::private::node_status, remote::Remote};
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
@@ -82,9 +82,6 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
             let mapping = description.mapping(operation, &affordance);
             let decoding = mapping.map_or("raw bytes".to_owned(), |mapping| format!("mapping {mapping}"));
             print_field("subscribed", &format!("{affordance}, {decoding}"));
-            if let Some(mapping) = mapping {
-                definitions::print_guesses(&node, mapping).await;
-            }
         }
     }
     for (consumer, (operations, _)) in names::grants(&node, name, thing.fleet).await? {
